@@ -89,11 +89,6 @@ class Scenario(msgspec.Struct):
         excesses = (self._excess(cost) for cost in suspects if not is_accepted(self._metric(cost), accepted))
         return max(excesses, default=0.0)
 
-    def next_seeds(self, gate_seed: int) -> list[int]:
-        """The seeds of two more pairs. The first pair has ``FIRST_SEED`` in every gate."""
-        last = gate_seed + len(self.head)
-        return [last + 1, last + 2]
-
     def has_grown(self, name: str) -> bool:
         """Whether the cost is worse, or looks worse but is not confirmed."""
         costs = [cost for cost in self._measured() if cost.name == name]

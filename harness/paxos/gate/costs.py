@@ -1,7 +1,7 @@
-"""Measures the cost scenarios in both revisions. ``harness.regression.samples`` compares them."""
+"""Measures the cost scenarios in both revisions. ``harness.regression.driver`` decides how often."""
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -10,12 +10,10 @@ from harness.paxos.gate.arms import scenario_check
 from harness.paxos.gate.scenarios import CostScenario, LibraryScenario
 from harness.paxos.gate.session import Session
 from harness.paxos.meters.requests import ALLOCATED, Failed, Sample
-from harness.regression.result import Finding, is_accepted
+from harness.regression.driver import confirm_costs
 from harness.regression.samples import FIRST_SEED, Cost, Scenario
 from reports.wording import count, joined
 
-CLEAR_SUSPICION = 3.0
-"""A cost that has grown by this many tolerances is nearly always confirmed."""
 AnyScenario = CostScenario | LibraryScenario
 
 
@@ -37,27 +35,24 @@ class CostStage:
         self, session: Session, scenarios: Sequence[AnyScenario], costs: Sequence[Cost], *, real: bool = False
     ) -> None:
         self._session = session
-        self._scenarios = scenarios
+        self._scenarios = {one.name: one for one in scenarios}
         self._store = str(session.scratch) if real else ""
         self._samples = {one.name: Scenario(one.name, costs, one.headlines, one.steady) for one in scenarios}
-        self._unmeasurable: set[str] = set()
         self.unknown: list[str] = []
 
     @property
-    def findings(self) -> tuple[Finding, ...]:
-        return tuple(finding for samples in self._samples.values() for finding in samples.findings())
+    def samples(self) -> list[Scenario]:
+        return list(self._samples.values())
 
     def run(self, until: float, accepted: Sequence[str], without: Sequence[AnyScenario] = ()) -> None:
         """Begin scenarios until that share of the budget is spent. Suspects are always decided. Raises Violated."""
-        first_pairs = [_Pair(scenario, FIRST_SEED) for scenario in self._scenarios if scenario not in without]
-        self._measure(self._session.until(until, first_pairs, at_least=2))
-        skipped = [pair.scenario.name for pair in first_pairs if not self._samples[pair.scenario.name].head]
-        if skipped := [name for name in skipped if name not in self._unmeasurable]:
+        wanted = [scenario for scenario in self._scenarios.values() if scenario not in without]
+        begun = self._session.until(until, wanted, at_least=2)
+        failed = self._measure(_Pair(scenario, FIRST_SEED) for scenario in begun)
+        if skipped := [one.name for one in wanted if not self._samples[one.name].head and one.name not in failed]:
             self._session.notes.append(f"the budget left no time for {_named(skipped)}")
-        while not self._has_regression(accepted) and (suspect := self._prime_suspect(accepted)):
-            seeds = self._samples[suspect.name].next_seeds(self._session.seed)
-            self._measure(_Pair(suspect, seed) for seed in seeds)
-        allocating = [scenario for scenario in self._scenarios if self._samples[scenario.name].has_grown(ALLOCATED)]
+        confirm_costs(self.samples, self._add_pairs, self._session.seed, accepted)
+        allocating = [self._scenarios[samples.name] for samples in self.samples if samples.has_grown(ALLOCATED)]
         if allocating and isinstance(allocating[0], CostScenario):
             self._find_allocating_functions(allocating[0])
 
@@ -71,33 +66,27 @@ class CostStage:
         if not isinstance(base, Failed) and not isinstance(head, Failed):
             self._samples[scenario.name].details = (base, head)
 
-    def _has_regression(self, accepted: Sequence[str]) -> bool:
-        return any(one.decision == "worse" and not is_accepted(one.metric, accepted) for one in self.findings)
+    def _add_pairs(self, samples: Scenario, seeds: Sequence[int]) -> bool:
+        failed = self._measure(_Pair(self._scenarios[samples.name], seed) for seed in seeds)
+        return not failed
 
-    def _prime_suspect(self, accepted: Sequence[str]) -> AnyScenario | None:
-        """Scenarios with faults vary most, so those without come first. Of the clear suspects, take the first."""
-        candidates = [one for one in self._scenarios if one.name not in self._unmeasurable]
-        suspects = [one for one in candidates if self._samples[one.name].suspicion(accepted)]
-
-        def priority(scenario: AnyScenario) -> tuple[bool, float]:
-            return scenario.steady, min(CLEAR_SUSPICION, self._samples[scenario.name].suspicion(accepted))
-
-        return max(suspects, key=priority, default=None)
-
-    def _measure(self, pairs: Iterator[_Pair]) -> None:
+    def _measure(self, pairs: Iterable[_Pair]) -> set[str]:
+        """Returns the scenarios that could not be measured."""
+        failed = set()
         for pair, (base, head, waited_s) in self._session.each(self._run_pair, pairs, "measuring costs"):
             self._session.extra_s += waited_s
             name = pair.scenario.name
             if isinstance(head, Failed):
-                self._unmeasurable.add(name)
+                failed.add(name)
                 self._explain_failure(pair, head)
             elif isinstance(base, Failed):
-                self._unmeasurable.add(name)
+                failed.add(name)
                 self._session.notes.append(f"the base cannot run the scenario {name!r}: {base.sentence}")
             else:
                 self._samples[name].head.append(head)
                 if base is not None:
                     self._samples[name].base.append(base)
+        return failed
 
     def _explain_failure(self, pair: _Pair, failure: Failed) -> None:
         """A run with all checks shows whether the system or the measuring has failed."""

@@ -38,6 +38,7 @@ from harness.paxos.meters.requests import Check, Failed, MeasureLibrary
 from harness.regression.base import NO_HISTORY
 from harness.regression.change import Change, find_change
 from harness.regression.checkout import check_out
+from harness.regression.driver import cost_comparisons
 from harness.regression.gate import BASELINE, read_baseline
 from harness.regression.preconditions import without_base
 from harness.regression.repository import Repository
@@ -256,8 +257,8 @@ class _Gate:
 
     def _measure_recovery(self) -> None:
         if self._can_affect(arms.SIMULATOR, "the metrics under faults"):
-            self._recovery = RecoveryStage(self._session, self._scope.is_confined)
-            self._recovery.run(RECOVERY_UNTIL)
+            self._recovery = RecoveryStage(self._session, self._scope.is_confined, RECOVERY_UNTIL)
+            self._recovery.run()
 
     def _why_base_cannot_run(self) -> str:
         if self._session.base is None:
@@ -278,11 +279,10 @@ class _Gate:
             notes.append(f"not measured, because their runs use no changed file: {joined(self._unmeasured)}")
         first_round = None
         if self._recovery is not None:
-            comparisons += filter(None, [self._recovery.comparison])
+            comparisons += filter(None, [self._recovery.rounds.comparison])
             unknown += self._recovery.unknown
-            first_round = self._recovery.first_round
-        if costs := tuple(finding for stage in cost_stages for finding in stage.findings):
-            comparisons.append(Comparison("costs", True, "pair of runs", costs))
+            first_round = self._recovery.rounds.first_round
+        comparisons += cost_comparisons([samples for stage in cost_stages for samples in stage.samples])
         return replace(
             self._result,
             schedules=self._session.runs,

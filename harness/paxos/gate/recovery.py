@@ -1,15 +1,14 @@
-"""Compares recovery time and latency under faults, on as many of the stored plans as the decision needs."""
+"""Measures recovery time and latency in the stored plans. ``harness.regression.driver`` decides in how many."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
 from harness.paxos.gate.figures import figures_from
 from harness.paxos.gate.session import Session
 from harness.paxos.meters.requests import Check, Checked, Failed
-from harness.regression.decision import compare_virtual, with_noise_marked
+from harness.regression.driver import PlanPair, RecoveryRounds
 from harness.regression.gate import BASELINE, PLANS, SALT_SEED_STEP, hash_of_plans, read_baseline
-from harness.regression.result import Comparison, Finding
 from harness.runs.record.figures import Figures, pooled
 from nemesis.plan import decode_plan
 from reports.wording import count
@@ -26,62 +25,37 @@ Outcomes = list[tuple[Check, Checked | Failed]]
 class RecoveryStage:
     """Without a base, it compares with the stored baseline. For ``is_confined``, see ``Scope``."""
 
-    def __init__(self, session: Session, is_confined: bool) -> None:
+    def __init__(self, session: Session, is_confined: bool, until: float) -> None:
+        self._until = until
         self._is_confined = is_confined
         self._unaffected = 0
         self._session = session
         self._plans = PLANS.read_bytes().splitlines()
         self._baseline = None if session.base else read_baseline(BASELINE)
-        self._base: dict[int, Figures] = {}
-        self._head: dict[int, Figures] = {}
-        self.comparison: Comparison | None = None
-        self.first_round: Comparison | None = None
-        """The comparison on the plans that every whole gate runs. Its values can be followed over commits."""
+        self.rounds = RecoveryRounds(self._run_plans)
         self.unknown: list[str] = []
 
-    def run(self, until: float) -> None:
-        """Run plans until that share of the budget is spent, or longer if a metric looks worse. Raises Violated."""
+    def run(self) -> None:
+        """Run plans until the share ``until`` of the budget is spent, or longer if a metric looks worse. Raises Violated."""
         if self._baseline is not None and self._baseline.plans_hash != hash_of_plans(PLANS):
             self.unknown.append(f"{BASELINE} was measured with other plans; renew it with `make baseline`")
             return
         order = sorted(range(len(self._plans)), key=lambda index: index % _STRIDE)
-        self._measure(order[: ROUNDS[0]], until, at_least=MIN_PLANS)
-        if len(self._head) == ROUNDS[0]:
-            self.first_round = self.comparison
-        tried = len(self._head)
-        for plans in ROUNDS:
-            findings = self.comparison.findings if self.comparison else ()
-            if any(finding.decision == "worse" for finding in findings):
-                break
-            is_suspicious = any(map(_looks_worse, findings))
-            if not is_suspicious and not any(finding.decision == "unknown" for finding in findings):
-                break
-            self._measure(order[tried:plans], until, at_least=plans if is_suspicious else 0)
-            tried = len(self._head)
+        self.rounds.run([order[:plans] for plans in ROUNDS], at_least=MIN_PLANS, eager=True, enough=len(order))
         if self._unaffected:
-            some = f"{self._unaffected} of {count(len(self._head), 'stored plan')}"
+            some = f"{self._unaffected} of {count(len(self.rounds.pairs), 'stored plan')}"
             self._session.notes.append(f"{some} entered no changed function, and so were not run on the base")
-        if self.comparison is not None and len(self._head) < len(self._plans):
-            self.comparison = replace(self.comparison, findings=tuple(map(with_noise_marked, self.comparison.findings)))
 
-    def _measure(self, indexes: Sequence[int], until: float, at_least: int) -> None:
+    def _run_plans(self, indexes: Sequence[int], at_least: int) -> Iterator[tuple[int, PlanPair]]:
         session = self._session
-        waiting = [index for index in indexes if index not in self._head]
-        for index, (base, head) in session.each(
-            self._run, session.until(until, waiting, at_least), "measuring recovery"
-        ):
+        begun = session.until(self._until, indexes, at_least)
+        for index, (base, head) in session.each(self._run, begun, "measuring recovery"):
             for request, outcome in head:
                 session.count_run(f"stored plan {index + 1}", request, outcome)
             self._unaffected += base is head
             before = self._baseline.figures[index] if self._baseline else _figures(base)
             after = _figures(head, with_unstarted=all(map(_notes_unstarted, base)))
-            if before is not None and after is not None:
-                self._base[index] = before
-                self._head[index] = after
-        if measured := sorted(self._head):
-            self.comparison = compare_virtual(
-                [self._base[one] for one in measured], [self._head[one] for one in measured]
-            )
+            yield index, None if before is None or after is None else (before, after)
 
     def _run(self, index: int) -> tuple[Outcomes, Outcomes]:
         salts = self._baseline.salts if self._baseline else 1
@@ -112,7 +86,3 @@ def _figures(outcomes: Outcomes, *, with_unstarted: bool = True) -> Figures | No
         observed = outcome.observed if with_unstarted else replace(outcome.observed, unstarted=None)
         figures.append(figures_from(decode_plan(request.plan), observed))
     return pooled(figures)
-
-
-def _looks_worse(finding: Finding) -> bool:
-    return finding.interval is not None and finding.interval.ratio > 1 + finding.interval.floor

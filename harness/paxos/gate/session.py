@@ -11,13 +11,12 @@ from typing import NamedTuple, Self, TypeVar
 from harness.api.listener import Listener, Work
 from harness.paxos.gate.revision import Revision
 from harness.paxos.meters.requests import AnyCheck, Checked, Failed
+from harness.regression.driver import MAX_STRETCH
 from reports.wording import count
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 
-MAX_STRETCH = 3
-"""However busy the machine is, the budget ends after this multiple of it in real time."""
 WAITING_RUNS_PER_JOB = 3
 """Runs in real time mostly wait, so a job makes several at once. Each is charged that part of its duration at least."""
 

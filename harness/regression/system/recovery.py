@@ -1,23 +1,13 @@
-"""Compares two builds of a user's system under faults, on as many of the gate's plans as the decision needs."""
-
-from collections.abc import Callable, Sequence
+"""Runs one of the gate's plans with faults on a user's system."""
 
 import msgspec
-from msgspec.structs import replace
 
-from harness.regression.decision import compare_virtual, with_noise_marked
 from harness.regression.measure import Measured, measure
 from harness.regression.provenance import Provenance, checking
-from harness.regression.result import Comparison
-from harness.regression.system_plans import DURATION_NS, PLANS, system_plan
+from harness.regression.system_plans import DURATION_NS, system_plan
 from harness.runs.plan_file import complete_plan
-from harness.runs.record.figures import Figures
 from harness.runs.system_plan import PlanOptions, base_plan
 from nemesis.plan import Plan
-
-ROUNDS = (12, PLANS)
-MeasurePair = Callable[[Sequence[int]], list[tuple[Figures, Figures]]]
-"""Runs the plans with these numbers, and returns the figures of base and head for those that both have passed."""
 
 
 def numbered_plan(asked: PlanOptions, number: int, duration_ns: int = DURATION_NS) -> Plan:
@@ -31,18 +21,3 @@ def measure_plan(
     plan = numbered_plan(asked, number, duration_ns)
     with checking(provenance, plan):
         return measure(plan)
-
-
-def compare_recovery(measure_pair: MeasurePair) -> Comparison | None:
-    """None if no plan passes on both builds."""
-    pairs: list[tuple[Figures, Figures]] = []
-    done = 0
-    for plans in ROUNDS:
-        pairs += measure_pair(range(done, plans))
-        done = plans
-        if not pairs:
-            return None
-        comparison = compare_virtual([base for base, _ in pairs], [head for _, head in pairs])
-        if comparison.having("worse") or not comparison.having("unknown"):
-            break
-    return replace(comparison, findings=tuple(map(with_noise_marked, comparison.findings)))

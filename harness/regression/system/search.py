@@ -17,6 +17,7 @@ from harness.failures.reproducing.causes import suspected_cause
 from harness.failures.reproducing.runner import Attempt, runner_for
 from harness.regression.builds import BuildWorkers
 from harness.regression.changed_lines import Line
+from harness.regression.driver import MAX_STRETCH
 from harness.regression.provenance import Provenance
 from harness.regression.result import Broken, Reach
 from harness.regression.system.changed_functions import Aimed, all_but, executed_lines
@@ -28,9 +29,6 @@ from harness.runs.system_plan import PlanOptions, plan_for
 from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 from nemesis.storm.memory import Memory
-
-MAX_STRETCH = 3
-"""However busy the machine is, the budget ends after this multiple of it in real time."""
 
 
 class _Run(NamedTuple):

@@ -1,6 +1,6 @@
 """The stages of the gate for a user's system. The base is another build, or what a baseline has stored of one."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -11,18 +11,20 @@ from harness.backends.lines.coverage import Coverage
 from harness.errors import HarnessFault, UserError
 from harness.failures.findings.signature import Signature
 from harness.regression.builds import BuildWorkers
+from harness.regression.driver import PlanPair, RecoveryRounds, confirm_costs, cost_comparisons
 from harness.regression.gate import Measurement, broken_runs
 from harness.regression.measure import Measured
 from harness.regression.provenance import OtherBuildRan, Provenance
-from harness.regression.result import Broken, Comparison, GateResult
+from harness.regression.result import Broken, GateResult
 from harness.regression.samples import FIRST_SEED, USUAL_PAIRS, Scenario
 from harness.regression.system.changed_functions import ChangedNumbers, lines_to_aim_at
 from harness.regression.system.costs import COSTS, SCENARIOS, Amounts, CostRun, measure_costs
-from harness.regression.system.recovery import compare_recovery, measure_plan, numbered_plan
+from harness.regression.system.recovery import measure_plan, numbered_plan
 from harness.regression.system.search import Search
-from harness.runs.record.figures import Figures
+from harness.regression.system_plans import PLANS
 from harness.runs.system_plan import PlanOptions
 
+ROUNDS = (range(12), range(PLANS))
 FIRST_SEARCH_SHARE = 0.25
 """This much of the search comes before the metrics under faults, and is done even after a regression."""
 StoredCosts = Mapping[str, Sequence[Amounts]]
@@ -127,15 +129,11 @@ class Stages:
         is_first = not self._scenarios
         scenario = Scenario(name, COSTS, headlines=[cost.name for cost in COSTS] if is_first else ())
         self._scenarios.append(scenario)
-        seeds = [FIRST_SEED]
-        while self._add_pairs(scenario, seeds) and scenario.suspicion(self._result.accepted):
-            if self._result_so_far().worse:  # one confirmed regression decides the gate
-                return
-            # A baseline has stored the first few seeds only.
-            seeds = scenario.next_seeds(self._seed if isinstance(self._base, Build) else 0)
+        if self._add_pairs(scenario, [FIRST_SEED]) and not self._result_so_far().worse:
+            seed = self._seed if isinstance(self._base, Build) else 0  # a baseline has stored the first seeds only
+            confirm_costs([scenario], self._add_pairs, seed, self._result.accepted)
 
     def _add_pairs(self, scenario: Scenario, seeds: Sequence[int]) -> bool:
-        """Returns whether all could be measured."""
         what = f"scenario {scenario.name!r}"
         heads = self._head.costs(scenario.name, seeds, self._settings.store)
         self._runs += len(heads)
@@ -172,13 +170,15 @@ class Stages:
 
     def _compare_recovery(self, base: Build) -> None:
         self._settings.show("measuring recovery from faults")
-        comparison = compare_recovery(partial(self._measure_plans, base))
-        if comparison is None:
+        rounds = RecoveryRounds(partial(self._run_plans, base))
+        rounds.run(ROUNDS)
+        if rounds.comparison is None:
             self._unknown.append("the base breaks a rule in every plan with faults, so recovery was not compared")
         else:
-            self._result = replace(self._result, comparisons=(*self._result.comparisons, comparison))
+            self._result = replace(self._result, comparisons=(*self._result.comparisons, rounds.comparison))
 
-    def _measure_plans(self, base: Build, numbers: Sequence[int]) -> list[tuple[Figures, Figures]]:
+    def _run_plans(self, base: Build, numbers: Sequence[int], _at_least: int) -> Iterator[tuple[int, PlanPair]]:
+        """The budget limits only the search, so all plans run."""
         head = self._head
         settings = self._settings
         heads = head.under_faults(numbers, settings.duration_ns)
@@ -189,8 +189,8 @@ class Stages:
                 (broken,) = head.workers.map(keep, [number])
                 raise Violated(broken)
         bases = base.under_faults(numbers, settings.duration_ns)
-        pairs = zip(bases, heads, strict=True)
-        return [(before.figures, after.figures) for before, after in pairs if not before.rule and not after.rule]
+        for number, before, after in zip(numbers, bases, heads, strict=True):
+            yield number, None if before.rule or after.rule else (before.figures, after.figures)
 
     def _search_until(self, share: float) -> None:
         search = self._search
@@ -209,12 +209,10 @@ class Stages:
         unknown = [*result.unknown, *self._unknown]
         if search is not None and 2 * len(search.undecided) > search.runs:
             unknown.append(f"most runs of the search had no verdict: {search.undecided[0]}")
-        findings = tuple(finding for scenario in self._scenarios for finding in scenario.findings())
-        costs = [Comparison("costs", True, "pair of runs", findings)] if findings else []
         return replace(
             result,
             schedules=result.schedules + self._runs + (search.runs if search else 0),
-            comparisons=(*result.comparisons, *costs),
+            comparisons=(*result.comparisons, *cost_comparisons(self._scenarios)),
             unknown=tuple(unknown),
             reach=search.reach if search else None,
         )
