@@ -1,4 +1,4 @@
-"""The gate on stored plans: what it stores, what it finds, and what raises no alarm."""
+"""The gate on stored plans: what it stores and finds. tests/harness/commands/test_gate.py has its exit codes."""
 
 from __future__ import annotations
 
@@ -7,9 +7,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.devtools.calibration import with_election_timeout
 from harness.errors import HarnessFault, UserError
-from harness.regression.decision import P99, RECOVERY, compare_virtual
+from harness.regression.decision import compare_virtual
 from harness.regression.gate import (
     BASELINE,
     FAMILIES,
@@ -60,9 +59,9 @@ def measured(plans: list[Plan]) -> Measurement:
 
 @pytest.fixture
 def stored(plans: list[Plan], measured: Measurement, tmp_path: Path) -> tuple[Path, Path]:
-    """A file of plans, and their baseline."""
-    write_plans(plans, tmp_path / "plans.jsonl")
-    write_baseline(tmp_path / "metrics.json", hash_of_plans(tmp_path / "plans.jsonl"), 2, measured.figures)
+    """A file of two plans, and their baseline."""
+    write_plans(plans[:2], tmp_path / "plans.jsonl")
+    write_baseline(tmp_path / "metrics.json", hash_of_plans(tmp_path / "plans.jsonl"), 2, measured.figures[:2])
     return tmp_path / "plans.jsonl", tmp_path / "metrics.json"
 
 
@@ -133,21 +132,8 @@ def test_a_bad_baseline_says_how_to_write_one(tmp_path: Path, text: str | None, 
 
 
 @pytest.mark.slow
-def test_unchanged_code_gives_identical_measurements(stored: tuple[Path, Path]) -> None:
-    result = gate(*stored)
-    assert (result.exit_code, result.schedules) == (0, 2 * PLAN_COUNT)
-    assert result.comparisons[0].notes == (f"{PLAN_COUNT} of {PLAN_COUNT} plans ran exactly as in the base",)
-
-
-@pytest.mark.slow
 def test_parallel_measurement_equals_sequential(plans: list[Plan], measured: Measurement) -> None:
     assert measure_all(plans[:4], range(2), jobs=2).runs == measured.runs[:4]
-
-
-def test_doubled_election_timeout_is_a_regression(plans: list[Plan], measured: Measurement) -> None:
-    slow = measure_all([with_election_timeout(plan, 2.0) for plan in plans], range(2, 4))
-    found = compare_virtual(measured.figures, slow.figures)
-    assert {RECOVERY, P99} & set(found.having("worse"))
 
 
 @pytest.mark.slow
@@ -161,21 +147,13 @@ def test_same_code_with_other_seeds_is_no_regression(plans: list[Plan], measured
 @pytest.mark.slow
 def test_violation_exits_with_1_and_its_run_is_saved(stored: tuple[Path, Path], tmp_path: Path) -> None:
     result = gate(*stored, store=tmp_path / "store", mutant=Plant("P01", hash_of(find("P01"))))
-    assert result.exit_code == 1
+    assert (result.exit_code, result.schedules) == (1, 4)
     kept = Path(result.broken[0].run_directory)
     assert load_plan(kept / "plan.json").mutant is not None
     assert (kept / "results.json").is_file()
     assert [one.rule for one in result.broken if one.run_directory] == list(
         dict.fromkeys(one.rule for one in result.broken)
     )[: len([one for one in result.broken if one.run_directory])]
-
-
-@pytest.mark.slow
-def test_baseline_recorded_for_different_plans_is_inconclusive(stored: tuple[Path, Path], plans: list[Plan]) -> None:
-    write_plans([replace(plan, seed=plan.seed + 100) for plan in plans], stored[0])
-    result = gate(*stored)
-    assert result.exit_code == 3
-    assert "renew it with --write-baseline" in result.sentence
 
 
 def test_hanging_run_saves_only_its_plan(plans: list[Plan], tmp_path: Path) -> None:

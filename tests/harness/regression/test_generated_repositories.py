@@ -13,7 +13,8 @@ from harness.regression.repository import Repository
 from harness.regression.system.changed_functions import changed_numbers
 from tests.harness.regression.repositories import clone_of, commit, git, new_repository, snapshot
 
-SEEDS = [*range(3), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 40))]
+SEEDS = [*range(3), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 20))]
+"""Further seeds only repeat the choices of these, in other combinations."""
 HOOKS = ("post-checkout", "post-index-change", "reference-transaction", "fsmonitor")
 SETTINGS = {
     "clone.defaultRemoteName": "other",

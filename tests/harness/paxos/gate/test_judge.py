@@ -2,6 +2,7 @@
 
 import ast
 import os
+import re
 import shutil
 from contextlib import closing
 
@@ -9,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.api.listener import Listener
-from harness.paxos.gate import arms, real_checks, recovery, scenarios, search, sources
+from harness.paxos.gate import arms, scenarios, search, sources
 from harness.paxos.gate.judge import Options, judge
 from harness.paxos.gate.revision import Revision
 from harness.paxos.meters import files_contract, requests
@@ -18,7 +19,7 @@ from harness.regression.build_server import TARGET_VARIABLES
 from harness.runs.record.own_commit import PACKAGE_ROOT
 from nemesis.plan import decode_plan
 from paxos_impl.process.files import DirectoryFiles
-from tests.harness.regression.repositories import commit, new_repository
+from tests.harness.regression.repositories import commit, git, new_repository
 
 IN_VERSION_0_3 = {
     "harness.paxos.backends.simulated.disk",
@@ -84,13 +85,23 @@ def _outside_a_pull_request(monkeypatch):
         monkeypatch.delenv(variable, raising=False)
 
 
-@pytest.fixture
-def project(tmp_path):
-    repository = new_repository(tmp_path / "project")
+@pytest.fixture(scope="module")
+def shared_project(tmp_path_factory):
+    repository = new_repository(tmp_path_factory.mktemp("gate") / "project")
     for package in sources.PACKAGES:
         shutil.copytree(PACKAGE_ROOT / package, repository.top / package)
     commit(repository, {".gitignore": "__pycache__\n"})
     return repository
+
+
+@pytest.fixture
+def project(shared_project):
+    """Undoing a test's edits is faster than another copy."""
+    first = shared_project.commit("HEAD")
+    yield shared_project
+    git(shared_project, "reset", "--hard", first.hash)
+    git(shared_project, "clean", "--force", "-d")
+    shutil.rmtree(shared_project.top.with_name("store"), ignore_errors=True)
 
 
 def append(project, path, text):
@@ -132,10 +143,13 @@ def test_project_is_the_worktree_that_the_user_is_in(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-def test_missing_module_is_not_taken_from_the_installed_project(project):
+def test_missing_module_fails_the_gate_and_is_not_taken_from_the_installed_project(project):
     (project.top / "paxos_impl/acceptor.py").unlink()
-    (broken,) = judged(project, 1).broken
+    result = judged(project, 600)
+    (broken,) = result.broken
+    assert result.exit_code == 1
     assert "No module named 'paxos_impl.acceptor'" in broken.sentence
+    assert re.search(r"paxos_impl/\S+\.py", result.sentence), "it names the file that raised the error"
 
 
 def test_every_scenario_is_a_valid_plan():
@@ -158,11 +172,9 @@ def test_meters_import_only_released_modules():
 def test_waste_fails_the_gate_and_is_named(project, monkeypatch):
     shortest = scenarios.SIMULATED[0]
     monkeypatch.setattr(scenarios, "SIMULATED", [shortest._replace(plan=shortest.plan | {"duration_ns": 10**9})])
-    monkeypatch.setattr(recovery, "MIN_PLANS", 5)
-    monkeypatch.setattr(recovery, "ROUNDS", (5,))
     monkeypatch.setattr(search, "MIN_SIMULATED_RUNS", 2)
     monkeypatch.setattr(search, "MIN_ORDER_REQUESTS", 0)
-    monkeypatch.setattr(real_checks, "REAL_TRIES", 1)
+    monkeypatch.setattr(search, "_why_unavailable", lambda arm: "it is slow" if arm.is_real_time else "")
     shutil.rmtree(project.top / "harness/paxos/meters")  # as in an older release
     commit(project, {})
     append(project, "paxos_impl/log.py", WASTEFUL)
@@ -243,6 +255,7 @@ def test_only_scenarios_that_enter_a_changed_function_are_measured(project, monk
 def test_change_to_the_tcp_layer_is_searched_and_measured_only_there(project, monkeypatch):
     monkeypatch.setattr(search, "why_no_virtual_time", lambda: "it is slow")
     monkeypatch.setattr(scenarios, "LIBRARY", ())
+    monkeypatch.setattr("harness.paxos.gate.judge.add_counters", lambda tree: None)  # no cost is measured
     replace_text(project, "paxos_impl/process/tcp/dialer.py", "self._attempts += 1", "self._attempts += 2 - 1")
     result = judged(project, 0.1, seed=6)
     assert (result.exit_code, result.seed, result.comparisons, result.reach.missed) == (0, 6, (), ())
@@ -312,12 +325,3 @@ def test_scenario_shows_the_slow_recovery_that_it_is_about(name, cost, path, old
     before = measured(project, scenario, store)
     replace_text(project, f"paxos_impl/{path}", old, new)
     assert measured(project, scenario, store)[cost] > 3 * before[cost]
-
-
-@pytest.mark.slow
-def test_code_that_cannot_be_imported_fails_the_gate(project):
-    append(project, "paxos_impl/log.py", "\nraise KeyError('oops')\n")
-    result = judged(project, 600)
-    assert result.exit_code == 1
-    assert "oops" in result.sentence
-    assert "paxos_impl/log.py" in result.sentence
