@@ -123,54 +123,65 @@ class SeenMessages:
         self._on_told_confirmation: Handler = handlers.get("told_confirmation", ignore)
         self.on_send: dict[type, OnSend] = {}
         self._on_receive: dict[type, OnReceive] = {}
-        if judges or records:
-            self.on_send |= {
-                Promise: self._sent_promise,
-                Accepted: self._sent_vote,
-                Vote: self._sent_vote if records else self._sent_vote_to_learner,
-                HeartbeatReply: self._sent_heartbeat_reply,
-            }
-        if judges:
-            self.on_send |= {
-                Heartbeat: self._sent_heartbeat,
-                Prepare: self._sent_prepare,
-                PreVote: self._sent_pre_vote,
-                PreVoteReply: self._sent_pre_vote_reply,
-                Reply: self._sent_reply,
-                LocalValue: self._sent_local_value,
-                Learn: self._sent_learn,
-                SnapshotPage: self._sent_snapshot_page,
-                CatchUp: self._sent_catch_up,
-                FetchPage: self._sent_fetch_page,
-                MembersReply: self._sent_members_reply,
-            }
-            self._on_receive |= {
-                Accept: self._received_from_leader,
-                Heartbeat: self._received_from_leader,
-                Learn: self._note_commit_source,
-                Request: self._received_request,
-                Promise: self._received_promise,
-                Accepted: self._received_vote,
-                Vote: self._received_vote,
-                CatchUp: self._received_catch_up,
-                Truncated: self._received_truncated,
-                Applied: self._received_applied,
-                SnapshotPage: self._received_snapshot_page,
-                ChangeMembers: self._received_change_members,
-                StateChecksum: self._received_checksum,
-            }
-            self._hears_snapshots = "heard_snapshot" in handlers
-            if self._hears_snapshots or plan.timing.adaptive:
-                self._on_receive[HeartbeatReply] = self._received_heartbeat_reply
+        self._hears_snapshots = "heard_snapshot" in handlers
         self.adaptive = AdaptiveTiming(plan, loop) if judges and plan.timing.adaptive else None
+        if judges or records:
+            self._watch_recorded_messages(records=records)
+        if judges:
+            self._watch_checked_messages()
         if self.adaptive is not None:
-            self.on_send[Probe] = self.adaptive.sent_probe
-            self._on_receive |= {
-                ProbeReply: self.adaptive.received_probe_reply,
-                Resign: self.adaptive.received_resignation,
-                Pace: self._received_pace,
-                Relayed: self._received_relayed,
-            }
+            self._watch_adaptive_messages(self.adaptive)
+
+    def _watch_recorded_messages(self, *, records: bool) -> None:
+        """Watch the messages that state something the sender must not forget."""
+        self.on_send |= {
+            Promise: self._sent_promise,
+            Accepted: self._sent_vote,
+            Vote: self._sent_vote if records else self._sent_vote_to_learner,
+            HeartbeatReply: self._sent_heartbeat_reply,
+        }
+
+    def _watch_checked_messages(self) -> None:
+        """Watch the messages that only the oracles need."""
+        self.on_send |= {
+            Heartbeat: self._sent_heartbeat,
+            Prepare: self._sent_prepare,
+            PreVote: self._sent_pre_vote,
+            PreVoteReply: self._sent_pre_vote_reply,
+            Reply: self._sent_reply,
+            LocalValue: self._sent_local_value,
+            Learn: self._sent_learn,
+            SnapshotPage: self._sent_snapshot_page,
+            CatchUp: self._sent_catch_up,
+            FetchPage: self._sent_fetch_page,
+            MembersReply: self._sent_members_reply,
+        }
+        self._on_receive |= {
+            Accept: self._received_from_leader,
+            Heartbeat: self._received_from_leader,
+            Learn: self._note_commit_source,
+            Request: self._received_request,
+            Promise: self._received_promise,
+            Accepted: self._received_vote,
+            Vote: self._received_vote,
+            CatchUp: self._received_catch_up,
+            Truncated: self._received_truncated,
+            Applied: self._received_applied,
+            SnapshotPage: self._received_snapshot_page,
+            ChangeMembers: self._received_change_members,
+            StateChecksum: self._received_checksum,
+        }
+        if self._hears_snapshots or self.adaptive is not None:
+            self._on_receive[HeartbeatReply] = self._received_heartbeat_reply
+
+    def _watch_adaptive_messages(self, adaptive: AdaptiveTiming) -> None:
+        self.on_send[Probe] = adaptive.sent_probe
+        self._on_receive |= {
+            ProbeReply: adaptive.received_probe_reply,
+            Resign: adaptive.received_resignation,
+            Pace: self._received_pace,
+            Relayed: self._received_relayed,
+        }
 
     def _report(
         self,
