@@ -1,4 +1,4 @@
-"""What the Makefile runs for `make torture`."""
+"""The entry point of `make torture`."""
 
 import click
 

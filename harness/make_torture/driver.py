@@ -64,7 +64,7 @@ def run_parts(parts: Sequence[Part]) -> list[Outcome]:
 
 
 def _run_part(part: Part, progress: PartProgress) -> tuple[Outcome, bool]:
-    """Also returns whether the part was interrupted, which the exit code of a failure does not tell."""
+    """Also returns whether the part was interrupted, which a failure's exit code does not show."""
     try:
         result = _perform(part, progress)
     except BrokenPipeError:
@@ -133,7 +133,7 @@ def _outcome_of_error(part: Part, error: BaseException) -> Outcome:
 
 
 def _saved_traceback(part: Part, error: BaseException) -> Path | None:
-    """The file in the part's store. If it cannot be written, the traceback is printed instead."""
+    """Save the traceback in the part's store, and return its path. If that fails, print it instead."""
     with part.parse() as context:
         path = Path(context.params["store"], f"error-{part.title.replace(' ', '-')}.txt")
     try:

@@ -1,4 +1,4 @@
-"""What the screen says about one part, taken from its run, its campaign or its error."""
+"""Summarises one part for the screen, from its run, its campaign or its error."""
 
 from __future__ import annotations
 
@@ -40,9 +40,9 @@ class Outcome:
     """The `torture` commands to run next."""
     runs: int = 0
     agreed: int | None = None
-    """On how many instances the learners agreed. None unless they were seen to agree on all."""
+    """The number of instances on which the learners agreed. None unless they were seen to agree on all."""
     metrics: dict[str, Any] = field(default_factory=dict)
-    """Those of results.json. A campaign has none."""
+    """The metrics from results.json. Empty for a campaign."""
     load_ns: int = 0
     """How long a single run was under load and faults."""
     faults: list[str] = field(default_factory=list)
@@ -144,7 +144,7 @@ def _excuse_warnings(result: Results | CampaignResult) -> list[str]:
 
 
 def _report_in(directory: Path) -> Path | None:
-    """The page, by way of a link `latest` if that leads to it. A campaign's link is beside it, a run's one level up."""
+    """The report's path, through the link `latest` if possible. A campaign's link is beside it, a run's one level up."""
     links = (directory.parent / LATEST, directory.parent.parent / LATEST)
     shortest = next((link for link in links if link.resolve() == directory.resolve()), directory)
     page = shortest / "report.html"

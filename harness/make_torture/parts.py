@@ -16,7 +16,7 @@ class Part(NamedTuple):
     about: str
     variable: str
     arguments: tuple[str, ...]
-    """Those of `torture`, beginning with the name of the command."""
+    """The arguments for `torture`, starting with the subcommand."""
 
     @property
     def is_simulated(self) -> bool:

@@ -20,7 +20,7 @@ from reports.wording import count, printed, share, shown, span
 
 COLUMNS = 80
 ROWS = 21
-"""A screen has 24. The command line, make's own line about a failure and the next prompt take the others."""
+"""A screen has 24 rows. The command line, make's error line and the next prompt take the other three."""
 TITLE_COLUMNS = 14
 LABEL_COLUMNS = 9
 HEADLINE_ROWS = 4
@@ -148,7 +148,7 @@ def _figures(agreed: str, served: str = "", median: str = "", p99: str = "") -> 
 
 
 def _outages(outcomes: Sequence[Outcome], columns: int, max_rows: int) -> list[Line]:
-    """``max_rows`` is for each part."""
+    """``max_rows`` applies to each part."""
     lines: list[Line] = []
     for outcome in outcomes:
         if "outage_causes_ns" in outcome.metrics:
@@ -196,7 +196,7 @@ def _breakdown(
 
 
 def _filled(heading: str, items: Sequence[str], columns: int) -> list[str]:
-    """A list with commas, in which no item is split between two rows."""
+    """Wrap a comma-separated list without splitting an item."""
     rows = [heading]
     for item in items:
         if len(f"{rows[-1]} {item},") > columns:
@@ -249,7 +249,7 @@ def _paragraph(label: str, text: str, columns: int, max_rows: int) -> list[Line]
 
 
 def _wrapped(label: str, text: str, columns: int, max_rows: int) -> list[str]:
-    """The text in at most this many rows. An ellipsis marks where it is cut."""
+    """Wrap the text to at most ``max_rows`` rows. An ellipsis marks where it is cut."""
     from rich.cells import cell_len, chop_cells
 
     plain = printed(" ".join(text.split()), MAX_SENTENCE)
