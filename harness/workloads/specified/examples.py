@@ -3,9 +3,11 @@
 The plan stores them, so that it sends the same requests with every version of Hypothesis.
 """
 
+import sys
 import typing
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from decimal import Decimal
 from functools import lru_cache
 from types import UnionType
@@ -20,6 +22,7 @@ Examples = dict[str, list[Any]]
 EXAMPLES_MAX = 24
 SETS_OF_EXAMPLES = 16
 """Seeds share this many sets, so that a campaign does not spend its time in Hypothesis."""
+OWN_PACKAGES = ("harness", "nemesis", "paxos_impl", "reports")
 
 
 def example_name(operation: Operation, parameter: Parameter) -> str:
@@ -60,7 +63,7 @@ def _draw(description: Description, operation_name: str, parameter_name: str, se
         verbosity=hypothesis.Verbosity.quiet,
     )
     try:
-        with warnings.catch_warnings():
+        with warnings.catch_warnings(), _without_constants_of_the_harness():
             warnings.simplefilter("ignore")
             strategy = parameter.source.strategy
             if strategy is None:
@@ -75,6 +78,34 @@ def _draw(description: Description, operation_name: str, parameter_name: str, se
             f"write @operation({parameter.name}=...) with a list of plain values, or a strategy for them"
         ) from error
     return list(found.values())
+
+
+@contextmanager
+def _without_constants_of_the_harness() -> Iterator[None]:
+    """Hypothesis parses every imported module outside site-packages for constants to draw, and has no setting for that.
+
+    In a clone this includes the harness, which takes seconds of the time that a user's file has to load.
+    """
+    providers: Any = sys.modules.get("hypothesis.internal.conjecture.providers")
+    is_local = getattr(providers, "is_local_module_file", None)
+    if is_local is None:  # another version of Hypothesis
+        yield
+        return
+
+    own_files = {
+        getattr(module, "__file__", None)
+        for name, module in list(sys.modules.items())
+        if name.partition(".")[0] in OWN_PACKAGES
+    }
+
+    def is_users_file(path: str) -> bool:
+        return path not in own_files and is_local(path)
+
+    providers.is_local_module_file = is_users_file
+    try:
+        yield
+    finally:
+        providers.is_local_module_file = is_local
 
 
 def _strategy_for(annotation: Any) -> Any:
