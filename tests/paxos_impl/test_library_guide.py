@@ -1,5 +1,6 @@
 """The library's guide works as it is written."""
 
+import json
 import os
 import re
 import signal
@@ -54,9 +55,12 @@ def test_example_prints_what_the_guide_shows(block, folder):
 
 @pytest.mark.slow
 @needs_virtual_time
-def test_users_machine_passes_under_torture(folder):
+def test_users_machine_passes_a_campaign_with_faults_on_paxos_server(folder):
     printed, shown = follow(TORTURE_BLOCK, folder)
     assert re.fullmatch(pattern(shown), printed), printed
+    campaign = json.loads((folder / "store/campaign/latest/campaign.json").read_text())
+    assert campaign["situations"]["failover"] > 0
+    assert {"partition", "power"}.isdisjoint(campaign["not_tried"])
 
 
 @pytest.mark.nightly
