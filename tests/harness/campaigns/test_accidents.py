@@ -26,9 +26,8 @@ def survive(subject, accidents, seed, directory):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("subject", "accidents"), [("program", 8), ("paxos", 3)])
-def test_campaign_survives_a_few_accidents(subject, accidents, tmp_path):
-    survive(subject, accidents, 1, tmp_path)
+def test_campaign_survives_a_few_accidents(tmp_path):
+    survive("program", 8, 1, tmp_path)
 
 
 @pytest.mark.nightly

@@ -11,19 +11,18 @@ from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import SECOND, Fault
 
 SYSTEM = str(Path(__file__).with_name("served_store.py"))
-VIRTUAL = pytest.param("virtual", marks=pytest.mark.skipif(bool(why_no_virtual_time()), reason="virtual time"))
-BOXES = pytest.param("boxes", marks=pytest.mark.skipif(bool(abilities().boxes), reason="boxes"))
+VIRTUAL = pytest.mark.skipif(bool(why_no_virtual_time()), reason="virtual time")
+BOXES = pytest.mark.skipif(bool(abilities().boxes), reason="boxes")
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("backend", [VIRTUAL, BOXES])
 @pytest.mark.parametrize(
-    ("workload", "store", "rule"),
+    ("backend", "workload", "store", "rule"),
     [
-        ("register", "Sharded", None),
-        ("log", "LimitsBatches", None),
-        ("log", "SkipsRecords", "linearizability/skipped"),
-        ("set@eventual", "Diverges", "consistency/not-converged"),
+        pytest.param("boxes", "register", "Sharded", None, marks=BOXES),
+        pytest.param("virtual", "log", "LimitsBatches", None, marks=VIRTUAL),
+        pytest.param("boxes", "log", "SkipsRecords", "linearizability/skipped", marks=BOXES),
+        pytest.param("virtual", "set@eventual", "Diverges", "consistency/not-converged", marks=VIRTUAL),
     ],
 )
 def test_sample(backend, workload, store, rule, tmp_path):

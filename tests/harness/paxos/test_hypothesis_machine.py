@@ -35,12 +35,10 @@ class TestSnapshots(machine_of(BUSY).TestCase):  # type: ignore[misc]
     settings = CHEAP
 
 
-@pytest.mark.parametrize(
-    "examples", [pytest.param(30, marks=pytest.mark.slow), pytest.param(300, marks=pytest.mark.nightly)]
-)
+@pytest.mark.nightly
 @pytest.mark.parametrize("plan", [SMALL, CLASSIC, BUSY], ids=["collapsed", "classic", "snapshots"])
-def test_hypothesis_finds_no_violation_in_the_correct_paxos(plan: object, examples: int) -> None:
-    thorough = settings(CHEAP, max_examples=examples, stateful_step_count=50)
+def test_hypothesis_finds_no_violation_in_the_correct_paxos(plan: object) -> None:
+    thorough = settings(CHEAP, max_examples=300, stateful_step_count=50)
     run_state_machine_as_test(machine_of(plan), settings=thorough)  # type: ignore[arg-type]
 
 

@@ -6,6 +6,7 @@ import shutil
 import tempfile
 from collections import Counter
 from decimal import Decimal
+from functools import partial
 from pathlib import Path
 from uuid import UUID
 
@@ -17,7 +18,11 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from paxos_impl import Cluster, KeyValueStore, Settings, SetupError, StateMachine, backup_directory, read_only, restore
 from tests.any_text import any_text
 
+pytestmark = pytest.mark.filterwarnings("ignore:the log was kept.*Book.notes")
+
 NODES = ("r0", "r1", "r2")
+OUTCOMES = {"upgrade", "restore", "another class", "changed code", "swapped directories", "old copy"}
+"""The steps that must have succeeded, and the mistakes that must have been refused."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -204,10 +209,32 @@ class CarelessUser(RuleBasedStateMachine):
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:the log was kept.*Book.notes")
-@pytest.mark.parametrize("examples", [10, pytest.param(200, marks=pytest.mark.nightly)])
-def test_acknowledged_commands_survive_a_careless_user(tmp_path, examples):
+def test_acknowledged_commands_survive_each_careless_step(tmp_path):
+    entry = Entry(UUID(int=1), Decimal("0.10"), datetime.date(2024, 2, 29), frozenset("ab"), 2**80)
     seen = Counter()
-    limits = settings(max_examples=examples, stateful_step_count=12, phases=[Phase.generate])
+    user = CarelessUser(tmp_path, seen)
+    steps = (
+        partial(user.create, snapshot_every=5000, entry=entry),
+        partial(user.start_wrong_code, entry),
+        partial(user.swap_directories, NODES),
+        partial(user.bring_back_old_copies, ["r1"], entry),
+        partial(user.upgrade, kill=True, renames=False),
+        partial(user.replace_notes, [Decimal("1.50")]),
+        partial(user.restart_node, "r0"),
+        partial(user.move_to_backup, is_live=False),
+    )
+    try:
+        for step in steps:
+            step()
+            user.nothing_is_lost()
+    finally:
+        user.teardown()
+    assert set(seen) == OUTCOMES
+
+
+@pytest.mark.nightly
+def test_acknowledged_commands_survive_a_careless_user(tmp_path):
+    seen = Counter()
+    limits = settings(max_examples=200, stateful_step_count=12, phases=[Phase.generate])
     run_state_machine_as_test(seed(1)(lambda: CarelessUser(tmp_path, seen)), settings=limits)
-    assert set(seen) == {"upgrade", "restore", "another class", "changed code", "swapped directories", "old copy"}
+    assert set(seen) == OUTCOMES

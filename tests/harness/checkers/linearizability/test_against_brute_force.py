@@ -167,12 +167,10 @@ def test_every_model_agrees_with_brute_force_on_a_few_histories(name: str, asks:
     assert illegal > 10
 
 
-@pytest.mark.parametrize(
-    "histories", [pytest.param(1500, marks=pytest.mark.slow), pytest.param(15_000, marks=pytest.mark.nightly)]
-)
+@pytest.mark.nightly
 @pytest.mark.parametrize(("name", "asks"), CASES)
-def test_every_model_agrees_with_brute_force_on_many_histories(name: str, asks: Asks, histories: int) -> None:
-    compare(MODELS[name](FIRST[name]) if name in FIRST else MODELS[name](), asks, 2, histories)
+def test_every_model_agrees_with_brute_force_on_many_histories(name: str, asks: Asks) -> None:
+    compare(MODELS[name](FIRST[name]) if name in FIRST else MODELS[name](), asks, 2, 15_000)
 
 
 def test_zones_engine_checks_most_unambiguous_histories_without_search() -> None:

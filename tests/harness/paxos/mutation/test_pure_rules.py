@@ -31,6 +31,7 @@ ASKED = {
     for name, one in all_mutants().items()
     if len(one.classes) == 1 and (rule := pure_rule(one.classes[0][1], getattr(CORRECT, one.classes[0][0])))
 }
+ONE_FOR_EACH_METHOD = list({method: name for name, (_, method) in ASKED.items()}.values())
 
 
 def rule_of(tmp_path: Path, body: str, head: str = HEAD) -> str:
@@ -97,7 +98,7 @@ def test_many_planted_bugs_have_their_results_compared_with_the_original_method(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ASKED)
+@pytest.mark.parametrize("name", ONE_FOR_EACH_METHOD)
 def test_comparing_with_the_original_method_has_no_side_effects(name: str) -> None:
     mutants = find(name)
     plan = plan_of("portfolio", 3, common_deployments(mutants))

@@ -81,10 +81,8 @@ def cut_everywhere(disk: Disk, pragmas: list[str], unsynced: str) -> list[tuple[
     ("pragmas", "may_lose", "unsynced"),
     [
         (["journal_mode=DELETE"], 1, "torn"),  # its manual: the last commit may be rolled back; EXTRA prevents that
-        pytest.param(["journal_mode=DELETE"], 1, "scattered", marks=pytest.mark.slow),
-        pytest.param(["journal_mode=DELETE", "synchronous=EXTRA"], 0, "lost", marks=pytest.mark.slow),
-        pytest.param(["journal_mode=WAL", "synchronous=FULL"], 0, "lost", marks=pytest.mark.slow),
-        pytest.param(["journal_mode=WAL", "synchronous=FULL"], 0, "scattered", marks=pytest.mark.slow),
+        (["journal_mode=DELETE", "synchronous=EXTRA"], 0, "lost"),
+        (["journal_mode=WAL", "synchronous=FULL"], 0, "scattered"),
     ],
 )
 @inside

@@ -149,14 +149,8 @@ def test_lockstep_digest_matches_the_simulator_for_portfolio_plans(lockstep, see
     assert lockstep(plan).digest == simulate(plan).digest
 
 
-@pytest.mark.parametrize(
-    "seeds",
-    [
-        *(pytest.param(range(start, start + 10), marks=pytest.mark.slow) for start in range(4, 24, 10)),
-        *(pytest.param(range(start, start + 45), marks=pytest.mark.nightly) for start in range(24, 204, 45)),
-    ],
-    ids=str,
-)
+@pytest.mark.nightly
+@pytest.mark.parametrize("seeds", [range(start, start + 45) for start in range(24, 204, 45)], ids=str)
 def test_lockstep_digest_matches_the_simulator_for_many_portfolio_plans(lockstep, seeds: range) -> None:
     different = []
     for seed in seeds:

@@ -57,11 +57,6 @@ def test_correct_paxos_passes_a_few_plans() -> None:
     assert survive(range(4)) == {"collapsed": 2, "classic": 2}
 
 
-@pytest.mark.slow
-def test_correct_paxos_passes_forty_more_plans() -> None:
-    assert survive(range(10, 50)) == {"collapsed": 20, "classic": 20}
-
-
 @pytest.mark.nightly
 def test_correct_paxos_passes_six_hundred_plans() -> None:
     assert survive(range(1000, 1600)) == {"collapsed": 300, "classic": 300}

@@ -53,21 +53,13 @@ def digests_elsewhere(python: str, many: list[Plan], hash_seed: int) -> list[str
     return digests
 
 
-@pytest.mark.slow
-def test_digest_is_equal_in_a_fresh_process_with_another_hash_seed() -> None:
-    many = plans(4)
-    here = [simulate(plan).digest for plan in many]
-    assert len(set(here)) == 4
-    hash_seed = 2 if os.environ.get("PYTHONHASHSEED") == "1" else 1
-    assert digests_elsewhere(sys.executable, many, hash_seed) == here
-
-
 @pytest.mark.parametrize(
-    "hash_seeds", [pytest.param(8, marks=pytest.mark.slow), pytest.param(50, marks=pytest.mark.nightly)]
+    "hash_seeds", [pytest.param(2, marks=pytest.mark.slow), pytest.param(50, marks=pytest.mark.nightly)]
 )
 def test_digests_are_equal_in_fresh_processes_with_other_hash_seeds(hash_seeds: int) -> None:
     many = plans(6, first=100)
     here = [simulate(plan).digest for plan in many]
+    assert len(set(here)) == len(many)
     for hash_seed in range(hash_seeds):
         assert digests_elsewhere(sys.executable, many, hash_seed) == here, f"PYTHONHASHSEED={hash_seed}"
 
