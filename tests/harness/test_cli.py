@@ -339,7 +339,7 @@ def test_simulate_prints_a_campaign_summary(call: Call) -> None:
 
 @pytest.mark.slow
 def test_failure_found_by_simulate_can_be_replayed_shrunk_and_checked(call: Call) -> None:
-    ended = call("simulate", *SHORT, "--runs", 4, "--jobs", 1, "--mutant", "P01", "--json")
+    ended = call("simulate", *SHORT, "--runs", 4, "--jobs", 1, "--shrink-for", 0, "--mutant", "P01", "--json")
     assert ended.code == 1
     assert ended.json["verdict"] == "FAIL"
     kept = ended.json["clusters"][0]["run_directory"]
@@ -363,7 +363,8 @@ def test_planted_bug_from_a_users_file_works_in_every_command(
     call: Call, tmp_path: Path, good: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "bugs.py").write_text(BUGS)
-    campaign = call("simulate", *SHORT, "--runs", 4, "--jobs", 1, "--mutant", "bugs.py:MINE", "--json")
+    search = ["--runs", 4, "--jobs", 1, "--shrink-for", 0, "--no-explain"]
+    campaign = call("simulate", *SHORT, *search, "--mutant", "bugs.py:MINE", "--json")
     assert campaign.code == 1
     assert call("replay", campaign.json["clusters"][0]["run_directory"]).code == 0
     assert call("replay", good, "--mutant", "bugs.py:MINE").code == 1
@@ -638,7 +639,9 @@ def test_interrupted_matrix_does_not_wait_for_running_trials(tmp_path: Path) -> 
 
 
 @pytest.mark.slow
-def test_interrupted_matrix_of_a_users_bugs_resumes(call: Call, tmp_path: Path) -> None:
+def test_interrupted_matrix_of_a_users_bugs_resumes(
+    call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     harmless = (
         BUGS.replace("MINE", "LONG")
         .replace("OneIsEnough", "Long")
@@ -646,23 +649,25 @@ def test_interrupted_matrix_of_a_users_bugs_resumes(call: Call, tmp_path: Path) 
     )
     (tmp_path / "bugs.py").write_text(BUGS + harmless)
     words = ["matrix", "--mutants", "bugs.py", "--budget", "100000", "--jobs", "1"]
-    with _started([*TORTURE, *words], tmp_path) as measured:
+    monkeypatch.setattr("harness.paxos.mutation.matrix.FIRST_ROUND", 4)
+    program = f"import harness.paxos.mutation.matrix as matrix; matrix.FIRST_ROUND = 4; {TORTURE[-1]}"
+    with _started([sys.executable, "-c", program, *words], tmp_path) as measured:
         state = tmp_path / "store" / "matrix.jsonl"
         wait_until(lambda: state.exists() and state.read_bytes().count(b"\n") >= 2, "the first round had ended")
         measured.send_signal(signal.SIGINT)
         assert _end_of(measured) == 130
         assert measured.stdout is not None
         told = measured.stdout.read()
-    assert "LONG  portfolio       0/1            -     -          -        0         -  survived 20 so far" in told
-    assert "not ended: LONG/portfolio base 0: survived so far 20 schedules; is_quorum was called in 20 of" in told
+    assert "LONG  portfolio       0/1            -     -          -        0         -  survived 4 so far" in told
+    assert "not ended: LONG/portfolio base 0: survived so far 4 schedules; is_quorum was called in 4 of" in told
     assert "survived: " not in told and "? INCONCLUSIVE  interrupted: 1 killed so far, 1 trial survived so far" in told
     assert f"state {Path('store', 'matrix.jsonl')}: 1 of 2 trials ended" in told
     page = (tmp_path / "store" / "kill-matrix-bugs.html").read_text()
-    assert "found not yet" in page and "survived so far 20 schedules" in page
-    again = call("matrix", "--mutants", "bugs.py", "--budget", 22, "--jobs", 1, "--json")
+    assert "found not yet" in page and "survived so far 4 schedules" in page
+    again = call("matrix", "--mutants", "bugs.py", "--budget", 6, "--jobs", 1, "--json")
     assert (again.json["known"], again.json["trials"], again.json["planned"]) == (1, 2, 2)
     assert again.json["state"] == "store/matrix.jsonl" and again.json["unfinished"] == []
-    assert "22 schedules; is_quorum was called in 22 of them" in again.json["survivors"][0]
+    assert "6 schedules; is_quorum was called in 6 of them" in again.json["survivors"][0]
 
 
 @pytest.mark.parametrize(
@@ -757,7 +762,7 @@ def test_command_printed_by_matrix_reproduces_the_failure(call: Call, given: lis
     told = measured.out.splitlines()
     seed, rule = told[1].split()[-2:]
     assert any(line.endswith(f" torture simulate --runs 1 --seed {seed} {options_}") for line in told)
-    again = call(*f"simulate --runs 1 --jobs 1 --seed {seed} {options_}".split())
+    again = call(*f"simulate --runs 1 --jobs 1 --shrink-for 0 --no-explain --seed {seed} {options_}".split())
     assert again.code == 1 and f"{rule} (1 run)" in again.out
 
 

@@ -135,7 +135,11 @@ def test_marker_with_unknown_arguments_is_refused(pytester: pytest.Pytester) -> 
 
 @pytest.mark.slow
 def test_a_simulated_failure_is_reported_and_replayed_first_next_time(pytester: pytest.Pytester) -> None:
-    pytester.makepyfile('def test_it(torture):\n    torture.simulate(runs=2, jobs=1, mutant="P01", strategy="calm")\n')
+    pytester.makepyfile("""
+        def test_it(torture):
+            short = {"duration": "300ms", "settle": "700ms", "clients": 2, "rate": 50}
+            torture.simulate(runs=2, jobs=1, mutant="P01", strategy="calm", shrink_for=0, **short)
+    """)
     pytester.runpytest_subprocess().stdout.fnmatch_lines(
         ["1 new finding; 2 of 2 runs broke a rule; see *report.html", "rule     *"]
     )

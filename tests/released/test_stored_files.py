@@ -57,6 +57,21 @@ def torture(stored, tmp_path, monkeypatch):
     return run
 
 
+@pytest.fixture
+def read(stored, monkeypatch, capsys):
+    """Like ``torture``, for commands that run nothing. They need no process of their own."""
+    monkeypatch.chdir(stored)
+
+    def run(*words):
+        with pytest.raises(SystemExit) as ended:
+            main([*words, "--json"])
+        printed = capsys.readouterr()
+        assert ended.value.code in (0, 1), printed.err
+        return json.loads(printed.out)
+
+    return run
+
+
 def lost(old, new, path=""):
     """The paths of the values in ``old`` that ``new`` lacks or has changed. Additional keys are fine."""
     if isinstance(old, dict) and isinstance(new, dict):
@@ -92,19 +107,19 @@ def test_known_findings_keep_every_value(stored, capsys):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("run", [REAL_RUN, PAXOS_FAILURE, OWN_FAILURE])
-def test_run_gets_the_same_verdicts_and_a_report(run, stored, torture):
+def test_run_gets_the_same_verdicts_and_a_report(run, stored, read):
     recorded = read_results(stored / run)
-    checked = torture("check", run)
+    checked = read("check", run)
     assert checked["verdict"] == recorded.verdict
     assert lost({check.name: check.verdict for check in recorded.checks}, checked["checks"]) == []
-    assert recorded.verdict in (stored / torture("report", run)["report"]).read_text()
-    assert torture("events", run)["events"]
+    assert recorded.verdict in (stored / read("report", run)["report"]).read_text()
+    assert read("events", run)["events"]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("store", "failure"), [("paxos", PAXOS_FAILURE), ("own", OWN_FAILURE)])
-def test_campaign_report_links_to_its_failure(store, failure, stored, torture):
-    written = torture("report", f"{store}/campaign/latest")
+def test_campaign_report_links_to_its_failure(store, failure, stored, read):
+    written = read("report", f"{store}/campaign/latest")
     assert written["warnings"] == []
     assert Path(failure).name in (stored / written["report"]).read_text()
 

@@ -117,6 +117,7 @@ def test_command_accepts_a_dask_scheduler_address(
     monkeypatch.chdir(tmp_path)
     Path("bugs.py").write_text(BUGS)
     command = ["simulate", "--cluster", address, "--runs", "4", "--nodes", "3", "--mutant", "bugs.py:MINE", "--json"]
+    command += ["--duration", "300ms", "--clients", "2", "--rate", "50"]
     with pytest.raises(SystemExit) as ended:
         main(command)
     told = json.loads(capsys.readouterr().out)

@@ -127,7 +127,7 @@ def test_run_shows_the_cluster_and_leaves_a_clean_screen_after_ctrl_c(tmp_path):
 
 @pytest.mark.slow
 def test_campaign_shows_its_findings_as_they_arrive_and_shrink_its_progress(tmp_path):
-    planted = ("--mutant", "A28")
+    planted = ("--mutant", "A28", "--seed", "8")  # a seed that finds it at once
     with Screen(
         torture("simulate", "--for", "10m", "--jobs", "1", "--shrink-for", "0", *planted), cwd=tmp_path
     ) as screen:

@@ -71,7 +71,8 @@ def test_faults_follow_the_logged_leader_through_a_failover(tmp_path, backend):
     ids=["unknown", "restarted", "deposed"],
 )
 def test_run_says_that_it_could_not_aim(tmp_path, body, faults, reason):
-    results = execute(plan_of(tmp_path, body, *faults), tmp_path / "runs", backend="virtual", report=False).results
+    plan = plan_of(tmp_path, body, *faults, duration="5s" if body is CACHES_THE_LEADER else "2s")
+    results = execute(plan, tmp_path / "runs", backend="virtual", report=False).results
     assert results.verdict is Verdict.INCONCLUSIVE, results.sentence
     assert reason in results.sentence
     assert [fault.index for fault in results.faults if "missed" in fault.evidence] == [len(faults) - 1]

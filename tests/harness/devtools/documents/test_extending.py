@@ -36,7 +36,7 @@ def apply_diff(path: Path, diff: str) -> None:
 @pytest.fixture
 def extended(tmp_path: Path) -> Path:
     for package in ("harness", "nemesis", "paxos_impl", "reports"):
-        shutil.copytree(ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__"))
+        shutil.copytree(ROOT / package, tmp_path / package)  # with its bytecode, which stays valid for unedited files
     for block in BLOCK.finditer(PAGE):
         if block["file"] and block["file"].endswith(".diff"):
             apply_diff(tmp_path / block["file"].removesuffix(".diff"), block["text"])

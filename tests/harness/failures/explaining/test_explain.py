@@ -114,7 +114,7 @@ def test_replay_that_does_not_fail_is_not_presented_as_the_run(tmp_path):
 
 @pytest.mark.slow
 def test_paxos_account_names_the_instance_and_the_step_that_broke_a_rule(tmp_path):
-    campaign = harness.simulate(mutant="A08", runs=60, jobs=1, fail_fast=True, store=tmp_path)
+    campaign = harness.simulate(mutant="A08", runs=60, jobs=1, fail_fast=True, explain=False, store=tmp_path)
     explanation = harness.explain(campaign.findings[0].directory)
     assert "promise/incomplete" in explanation.summary[0]
     assert any(sentence.startswith("Instance (slot)") for sentence in explanation.summary)
