@@ -11,7 +11,7 @@ USUAL := not slow and not nightly
 # With unpinned versions, deprecation warnings between third-party packages must not fail the tests.
 WARNED := -W default::DeprecationWarning
 # These tests depend on how the pinned msgspec writes a schema, and reports the signatures of its own methods.
-UNPINNED := $(WARNED) --deselect 'tests/harness/devtools/documents/test_pages.py::test_a_generated_page_is_not_stale[schemas/plan.schema.json]' \
+UNPINNED := $(WARNED) --deselect 'tests/harness/documents/test_pages.py::test_a_generated_page_is_not_stale[schemas/plan.schema.json]' \
 	--deselect tests/reports/test_machine_readers.py::test_the_committed_schema_is_not_stale \
 	--deselect tests/released/test_released_names.py::test_released_callables_accept_their_old_arguments
 # Older versions of Hypothesis warn about their own random generator if the garbage collector has frozen it.
@@ -70,18 +70,18 @@ format: set-up ## format the code
 	@$(BIN)/ruff check --fix .
 
 docs: set-up ## regenerate the reference pages and tables in docs/
-	@$(BIN)/python -m harness.devtools.documents
+	@$(BIN)/python -m harness.documents
 	@$(BIN)/python -m benchmarks --no-run
 
 pictures: set-up ## regenerate the sample report and the pictures in docs/ (needs tmux and Chromium)
-	@$(BIN)/python -m harness.devtools.documents.sample_report
+	@$(BIN)/python -m harness.documents.sample_report
 	@$(BIN)/python -m harness.devtools.screen_picture docs/make-torture.svg
 	@cp store/latest/timeline.png docs/timeline.png
 	@PATH="$$(.ci/debian-unstable):$$PATH" $(BIN)/python -m benchmarks.report_pictures
 
 site: set-up ## build the manual as a site in build/site/html; fail on a broken link
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt zensical
-	@$(BIN)/python -m harness.devtools.documents.site
+	@$(BIN)/python -m harness.documents.site
 	@echo "to read it: $(BIN)/python -m http.server --bind localhost --directory build/site/html"
 
 real-bugs: set-up ## reproduce a few known bugs of real systems that are installed (about two minutes)

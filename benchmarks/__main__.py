@@ -24,7 +24,7 @@ from benchmarks.children import ROOT
 from benchmarks.measure import Machine, Report, machine
 from benchmarks.peers import PeerFailed
 from benchmarks.show import page, print_report
-from harness.runs.record.own_commit import own_version
+from harness.record.own_commit import own_version
 
 FIRST = ("real", "failover", "command_line", "simulator")
 """These benchmarks come first, in this order. The others follow alphabetically."""

@@ -33,7 +33,7 @@ from harness.checkers.linearizability.models import CasRegister
 from harness.checkers.linearizability.zones import CAS, READ, WRITE, Columns, check_columns
 from harness.paxos.checkers.agreement import disagreements
 from harness.paxos.oracles.all_oracles import OnlineOracles
-from harness.runs.record.rows import Command, Operation, RowWriter, read_rows
+from harness.record.rows import Command, Operation, RowWriter, read_rows
 
 Ints = NDArray[np.int64]
 NONE = -1

@@ -9,7 +9,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any
 
-from harness.backends.ipc.children import die_with_parent
+from harness.ipc.children import die_with_parent
 
 ROOT = Path(__file__).parent.parent
 EXIT_TIMEOUT_S = 5.0

@@ -14,7 +14,7 @@ from pathlib import Path
 from benchmarks.measure import Report, Table, busy_share
 from benchmarks.peers import PeerFailed
 from harness.paxos.runners import in_real_time
-from harness.runs.record.rows import FaultEvent, Operation, RecordedRun
+from harness.record.rows import FaultEvent, Operation, RecordedRun
 from harness.runs.run import record_run
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Plan, Workload

@@ -16,8 +16,8 @@ import click
 
 from harness.paxos.gate.revision import borrow_compiled, environment_for
 from harness.paxos.gate.sources import PACKAGES
+from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.repository import Repository
-from harness.runs.record.own_commit import PACKAGE_ROOT
 from harness.temporary import TemporaryDirectory
 
 FAILING = (1, 4)

@@ -13,8 +13,8 @@ from pathlib import Path
 
 from benchmarks.children import ROOT
 from harness.devtools.markdown import markdown_table
-from harness.runs.record.own_commit import own_version
-from harness.runs.record.profile import HEALTHY, Cell, Profile, read_profiles
+from harness.record.own_commit import own_version
+from harness.record.profile import HEALTHY, Cell, Profile, read_profiles
 from reports.profile_plot import profile_png
 from reports.profile_text import Figures, cell_name, figure_texts, figures_by_cell
 

@@ -24,8 +24,8 @@ from benchmarks.failover import kill_plan
 from benchmarks.measure import Report, Table, busy_share
 from benchmarks.peers import PeerFailed
 from harness.paxos.runners import in_real_time
+from harness.record.rows import RecordedRun
 from harness.runs.progress import Status
-from harness.runs.record.rows import RecordedRun
 from harness.runs.run import record_run
 from nemesis.plan import SECOND, Cluster, Deployment, Plan, Workload
 from paxos_impl.log import EMPTY_CHECKPOINT, checkpoint_name, frame_in_pieces

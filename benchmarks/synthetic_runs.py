@@ -12,11 +12,11 @@ from msgspec.structs import replace
 from harness.backends.lines.coverage import Coverage, ProgramCoverage, pack_outline, to_bits
 from harness.backends.lines.table import Function, Line, Outline
 from harness.campaigns.tasks import RunRow, Task
-from harness.failures.findings.known import Known
-from harness.failures.findings.symptoms import CRASH, WRONG_DATA, Failure
 from harness.failures.reproducing.runner import Attempt, Begun
-from harness.runs.record.log_warnings import LogWarning, LogWarnings
-from harness.runs.record.results import Verdict
+from harness.findings.known import Known
+from harness.findings.symptoms import CRASH, WRONG_DATA, Failure
+from harness.record.log_warnings import LogWarning, LogWarnings
+from harness.record.results import Verdict
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Plan, SystemUsed
 from nemesis.reproducer import Symptom

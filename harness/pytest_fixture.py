@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from harness.api.options import SystemLike
     from harness.campaigns.tally import CampaignResult
     from harness.failures.reproducing.retest import RetestResult
-    from harness.runs.record.results import Results, Violation
+    from harness.record.results import Results, Violation
     from harness.runs.result import RunResult
     from reports.failure import Explained, FailureSummary
 
@@ -118,7 +118,7 @@ class Torture:
     def simulate(self, system: SystemLike = None, **options: Any) -> CampaignResult:
         """Run a campaign in virtual time. The arguments are those of ``harness.simulate``."""
         from harness.api.running import simulate
-        from harness.failures.findings.finding import NEW
+        from harness.findings.finding import NEW
         from harness.runs.result import RunResult
 
         given = self._arguments(system, {"runs": self._marker_options.get("seeds"), **options})
@@ -193,7 +193,7 @@ class Torture:
     def _run_remembered(self, key: str, given: dict[str, Any], *, explain: bool) -> None:
         """Run the plan that failed last, on its backend, with the system as it is now."""
         from harness.api.running import run
-        from harness.runs.record.store import read_environment
+        from harness.record.store import read_environment
 
         if self._cache is None:
             return
@@ -316,7 +316,7 @@ def _events(violation: Violation) -> Iterator[str]:
 
 def _counterexample(violation: Violation, started_ns: int) -> Iterator[str]:
     """Yield a line for each operation that proves the violation."""
-    from harness.runs.record.results import times_ns
+    from harness.record.results import times_ns
     from reports.operations import operation_text
 
     for number, op in enumerate(violation.operations):

@@ -12,7 +12,7 @@ user's plan runs exactly as written (``scheduler.py``), but a generated one may 
 
 The run continues until all faults have taken effect, up to a limit that the caller sets. The record shows which have
 not. ``plan`` is always what really ran. Attempts without effect are not part of it; a note in the record marks them,
-and readers skip them (``harness.runs.record.rows.last_tries``).
+and readers skip them (``harness.record.rows.last_tries``).
 """
 
 from collections.abc import Callable

@@ -6,14 +6,14 @@ from pathlib import Path, PurePath
 import msgspec
 from msgspec.structs import replace
 
-from harness.failures.findings.finding import Finding, moved_to
+from harness.findings.finding import Finding, moved_to
 from harness.plugins.registry import DEFAULT
-from harness.runs.record.campaign_database import RESULT, is_running, read_document
-from harness.runs.record.campaign_verdict import FINISHED, KILLED, RUNNING, campaign_sentence, campaign_verdict
-from harness.runs.record.excuses import Excuse
-from harness.runs.record.explanation import Explanation
-from harness.runs.record.log_warnings import LogWarnings
-from harness.runs.record.strategy_totals import StrategyTotals as Strategy
+from harness.record.campaign_database import RESULT, is_running, read_document
+from harness.record.campaign_verdict import FINISHED, KILLED, RUNNING, campaign_sentence, campaign_verdict
+from harness.record.excuses import Excuse
+from harness.record.explanation import Explanation
+from harness.record.log_warnings import LogWarnings
+from harness.record.strategy_totals import StrategyTotals as Strategy
 from nemesis.faults import KINDS, TARGET_CLASSES
 from nemesis.faults.verify import VERIFY
 from nemesis.steps import TIMED_RUNS

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple, Protocol
 
-from harness.runs.record.excuses import MAX_INCIDENTS, RULES, Excuse, Incident
+from harness.record.excuses import MAX_INCIDENTS, RULES, Excuse, Incident
 from nemesis.steps import TIMED_RUNS
 from reports.wording import count
 

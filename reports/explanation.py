@@ -5,7 +5,7 @@ from pathlib import PurePosixPath
 
 from msgspec.structs import replace
 
-from harness.runs.record.explanation import Event, Explanation, Frame
+from harness.record.explanation import Event, Explanation, Frame
 from reports.wording import count, instant, printed, shown
 
 MAX_FRAMES = 3

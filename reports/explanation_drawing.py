@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
-from harness.runs.record.explanation import Event, Explanation, Frame, Source
+from harness.record.explanation import Event, Explanation, Frame, Source
 
 _ANSWERED = re.compile(r"answered |\w+\(.*\) (returned|raised) ")
 CLIENTS = "clients"

@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from harness.checkers.anomalies.causes import FAULT_NOTE, without_faults
-from harness.failures.findings.symptoms import is_consequence
+from harness.findings.symptoms import is_consequence
 from harness.plugins.registry import PLUGINS
-from harness.runs.record.explanation import Explanation, read_explanation
-from harness.runs.record.results import (
+from harness.record.explanation import Explanation, read_explanation
+from harness.record.results import (
     SHRINK_FACTS,
     SHRUNK_PLAN,
     SHRUNK_RUN,

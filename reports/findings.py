@@ -7,10 +7,10 @@ from textwrap import indent
 from typing import Protocol
 
 from harness.checkers.anomalies.causes import without_faults
-from harness.failures.findings.finding import FIXED, NEW, NOT_CONFIRMED, NOT_SHRUNK, Finding, moved_to
 from harness.files import write_atomically
-from harness.runs.record.explanation import Explanation
-from harness.runs.record.log_warnings import LogWarnings
+from harness.findings.finding import FIXED, NEW, NOT_CONFIRMED, NOT_SHRUNK, Finding, moved_to
+from harness.record.explanation import Explanation
+from harness.record.log_warnings import LogWarnings
 from reports import caveats
 from reports.explanation import abridged
 from reports.failure import explain_command

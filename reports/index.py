@@ -7,9 +7,9 @@ from pathlib import Path
 import msgspec
 
 from harness.errors import UserError
-from harness.runs.record.campaign_database import is_campaign
-from harness.runs.record.profile import is_profile, read_profiles, verdict_of
-from harness.runs.record.results import RANK, Verdict
+from harness.record.campaign_database import is_campaign
+from harness.record.profile import is_profile, read_profiles, verdict_of
+from harness.record.results import RANK, Verdict
 from reports import profile_text
 from reports.campaign import read_campaign
 from reports.palette import VERDICT_WORDS

@@ -7,7 +7,7 @@ A case is named after the test, its backend and the check, not after the seed: b
 whether a failure is new. The seed is a property of the suite.
 """
 
-from harness.runs.record.results import CheckResult, Results, Verdict, Violation, worst
+from harness.record.results import CheckResult, Results, Verdict, Violation, worst
 from reports.junit_document import Case, CaseOutcome, junit_document
 from reports.model import RunModel
 from reports.wording import shown

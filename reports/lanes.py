@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-from harness.runs.record.periods import merged
-from harness.runs.record.results import FaultResult
+from harness.record.periods import merged
+from harness.record.results import FaultResult
 from nemesis.plan import members
 from reports.model import RunModel, device, takes_down
 from reports.paxos.leaders import traced_terms

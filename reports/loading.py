@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 import msgspec
 import numpy as np
 
-from harness.runs.record.availability import kind_of, reads_in
-from harness.runs.record.results import SHRINK_FACTS, FaultResult, ShrinkFacts, read_results
-from harness.runs.record.rows import (
+from harness.record.availability import kind_of, reads_in
+from harness.record.results import SHRINK_FACTS, FaultResult, ShrinkFacts, read_results
+from harness.record.rows import (
     NO_NODE,
     AgentEvent,
     Command,

@@ -9,8 +9,8 @@ import re
 from collections import Counter
 from dataclasses import dataclass
 
-from harness.runs.record.log_lines import LogLine
-from harness.runs.record.results import Violation
+from harness.record.log_lines import LogLine
+from harness.record.results import Violation
 from harness.workloads.specified.calls import is_call
 from reports.model import RunModel
 from reports.operations import operation_rows

@@ -1,6 +1,6 @@
 """The warnings of a run or a campaign, for the terminal."""
 
-from harness.runs.record.log_warnings import LogWarning, LogWarnings
+from harness.record.log_warnings import LogWarning, LogWarnings
 from reports.wording import count, printed
 
 SHOWN = 4

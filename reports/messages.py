@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.files import write_atomically
-from harness.runs.record.results import Results
-from harness.runs.record.rows import NO_NODE, RecordedRun
+from harness.record.results import Results
+from harness.record.rows import NO_NODE, RecordedRun
 from harness.workloads.specified.calls import is_call, show_call, show_result
 from nemesis.plan import load_plan, members
 from reports.templating import asset, json_for_page

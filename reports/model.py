@@ -20,22 +20,22 @@ import numpy.typing as npt
 
 from harness.checkers.case import Case
 from harness.checkers.recorded.availability import service_level_of
-from harness.runs.record.availability import Availability, window_width_ns
-from harness.runs.record.fault_reach import NodeEvent
-from harness.runs.record.log_lines import LogLine, Logs
-from harness.runs.record.majority import without_majority
-from harness.runs.record.outage_causes import Cause
-from harness.runs.record.periods import Period
-from harness.runs.record.results import CheckResult, FaultResult, Results, ShrinkFacts, Verdict
-from harness.runs.record.rows import (
+from harness.record.availability import Availability, window_width_ns
+from harness.record.fault_reach import NodeEvent
+from harness.record.log_lines import LogLine, Logs
+from harness.record.majority import without_majority
+from harness.record.outage_causes import Cause
+from harness.record.periods import Period
+from harness.record.results import CheckResult, FaultResult, Results, ShrinkFacts, Verdict
+from harness.record.rows import (
     NO_NODE,
     AgentEvent,
     Command,
     FaultEvent,
     RecordedRun,
 )
-from harness.runs.record.service_level import ServiceLevel, service_level, stored_causes
-from harness.runs.record.unstarted import count_unstarted
+from harness.record.service_level import ServiceLevel, service_level, stored_causes
+from harness.record.unstarted import count_unstarted
 from harness.systems.declared import NOTE, Declared
 from nemesis.faults import KINDS
 from nemesis.narrative import noun

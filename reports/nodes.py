@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import NamedTuple
 
-from harness.runs.record.rows import FaultEvent
+from harness.record.rows import FaultEvent
 from nemesis.narrative import noun
 from reports.model import RunModel
 from reports.wording import joined

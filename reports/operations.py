@@ -7,8 +7,8 @@ import math
 from dataclasses import dataclass
 from typing import Any
 
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import client_name
+from harness.record.results import Violation
+from harness.record.rows import client_name
 from harness.workloads.specified.calls import is_call, show_answered, show_call
 from reports.lanes import leader_lane
 from reports.model import FaultSpan, RunModel, device, fault_name

@@ -3,8 +3,8 @@
 from collections import Counter
 from typing import NamedTuple
 
-from harness.runs.record.outage_causes import LABELS, Cause, Phase
-from harness.runs.record.periods import Period, total_ns
+from harness.record.outage_causes import LABELS, Cause, Phase
+from harness.record.periods import Period, total_ns
 from reports import wording
 from reports.model import RunModel, fault_name
 

@@ -14,8 +14,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
-from harness.runs.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
-from harness.runs.record.service_level import ServiceLevel
+from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
+from harness.record.service_level import ServiceLevel
 from nemesis.faults.verify import VERIFY
 from reports import line_coverage, sites, wording
 from reports.baseline import compare_runs

@@ -27,11 +27,11 @@ from matplotlib.patches import Patch
 from matplotlib.ticker import FuncFormatter, MaxNLocator
 from PIL import Image
 
-from harness.runs.record.availability import Availability
-from harness.runs.record.outage_causes import LABELS, Cause
-from harness.runs.record.periods import Period
-from harness.runs.record.results import FaultResult
-from harness.runs.record.service_level import ServiceLevel
+from harness.record.availability import Availability
+from harness.record.outage_causes import LABELS, Cause
+from harness.record.periods import Period
+from harness.record.results import FaultResult
+from harness.record.service_level import ServiceLevel
 from reports.lanes import LETTER_SHARE, Bar, Lane, labelled_end_ns, node_lanes, shaded, timeline_lanes
 from reports.model import OUTCOME_WORDS, OUTCOMES, RunModel
 from reports.palette import (

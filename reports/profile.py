@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from harness.files import write_atomically
-from harness.runs.record.profile import CellRun, Profile, verdict_of
+from harness.record.profile import CellRun, Profile, verdict_of
 from reports import profile_text
 from reports.profile_plot import profile_png
 from reports.templating import render, write_page

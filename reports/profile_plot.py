@@ -15,7 +15,7 @@ from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 from matplotlib.ticker import FuncFormatter, LogLocator, NullLocator
 
-from harness.runs.record.profile import HEALTHY, Cell, Profile
+from harness.record.profile import HEALTHY, Cell, Profile
 from reports.palette import INK, LETTER_COLOURS
 from reports.plots import DPI, STYLE, WIDTH_INCHES, png_bytes
 from reports.profile_text import Figures, all_cells, figures_by_cell, strength_text, timing_text

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from msgspec.structs import asdict
 
-from harness.runs.record.profile import HEALTHY, VERDICTS, Cell, CellRun, Outcome, Profile, Setup
+from harness.record.profile import HEALTHY, VERDICTS, Cell, CellRun, Outcome, Profile, Setup
 from reports.wording import count, joined, share, span
 
 COLUMNS = {

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import msgspec
 
-from harness.runs.record.results import SCHEMA_VERSION, Results
+from harness.record.results import SCHEMA_VERSION, Results
 
 TARGET = Path(__file__).parent.parent / "docs" / "schemas" / "results.schema.json"
 

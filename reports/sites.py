@@ -8,7 +8,7 @@ from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.runs.record.search_files import Step, read_search, read_sites
+from harness.record.search_files import Step, read_search, read_sites
 from nemesis.disk_risks import RISKS, risk_of
 from nemesis.sites import CODE, FILE
 from nemesis.storm.effects import never_seen, settings_found

@@ -8,7 +8,7 @@ from matplotlib.axes import Axes
 from matplotlib.patches import Rectangle
 from matplotlib.patheffects import withStroke
 
-from harness.runs.record.results import leading_violation
+from harness.record.results import leading_violation
 from reports.model import RunModel
 from reports.palette import DEVICE_COLOURS, GRID, INK, LETTER_COLOURS, OUTAGE, QUIET
 from reports.paxos.spacetime import first_diagram

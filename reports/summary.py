@@ -8,9 +8,9 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from harness.runs.record.explanation import Explanation
-from harness.runs.record.log_warnings import LogWarnings
-from harness.runs.record.results import CheckResult, FaultResult, Results, Verdict, Violation
+from harness.record.explanation import Explanation
+from harness.record.log_warnings import LogWarnings
+from harness.record.results import CheckResult, FaultResult, Results, Verdict, Violation
 from reports import failure
 from reports.caveats import Caveats, ExcuseRow, caveats_of
 from reports.evidence import evidence_text

@@ -7,8 +7,8 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from harness.runs.record.results import CheckResult, FaultResult
-from harness.runs.record.rows import UNPLANNED
+from harness.record.results import CheckResult, FaultResult
+from harness.record.rows import UNPLANNED
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY
 from reports.evidence import evidence_text as evidence_text

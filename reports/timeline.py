@@ -16,10 +16,10 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from harness.runs.record.availability import Availability
-from harness.runs.record.periods import Period
-from harness.runs.record.rows import client_name
-from harness.runs.record.service_level import ServiceLevel
+from harness.record.availability import Availability
+from harness.record.periods import Period
+from harness.record.rows import client_name
+from harness.record.service_level import ServiceLevel
 from reports.evidence import evidence_text
 from reports.lanes import Bar, Lane, shaded, timeline_lanes
 from reports.model import OUTCOMES, RunModel

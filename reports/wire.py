@@ -19,7 +19,7 @@ from typing import Any
 
 import msgspec
 
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 from reports.log_view import classify_lines, value_pattern
 from reports.model import RunModel
 from reports.spacetime_layout import (

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from harness.abridging import last_words
-from harness.runs.record.rows import Command, client_name
+from harness.record.rows import Command, client_name
 
 VALUE_LIMIT = 80
 """A report shows this many characters of an untrusted value, and then its length."""

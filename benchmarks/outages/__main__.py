@@ -24,10 +24,10 @@ from harness.checkers.case import Case
 from harness.checkers.recorded.availability import service_level_of
 from harness.devtools.revisions import checked_out
 from harness.errors import UserError
+from harness.record import outage_causes
+from harness.record.own_commit import git_environment
+from harness.record.rows import RecordedRun
 from harness.regression.repository import Repository
-from harness.runs.record import outage_causes
-from harness.runs.record.own_commit import git_environment
-from harness.runs.record.rows import RecordedRun
 from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan, load_plan
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.planning import real_time_tasks
-from harness.runs.record.store import write_plan, write_rows
+from harness.record.store import write_plan, write_rows
 from nemesis.plan import SECOND, Plan
 from paxos_impl.messages import AnyMessage, PreVote
 

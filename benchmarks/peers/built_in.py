@@ -7,7 +7,7 @@ from pathlib import Path
 
 from benchmarks.measure import KEYS, VALUE_BYTES, WARM_UP_S, Load, Outcome, Place, outcome
 from benchmarks.peers import PeerFailed
-from harness.runs.record.rows import Operation, RecordedRun
+from harness.record.rows import Operation, RecordedRun
 from harness.runs.run import record_run
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Deployment, Disk, Limits, Plan, Timing, Workload
 

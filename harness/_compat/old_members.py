@@ -94,13 +94,13 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     },
     "harness.checkers.linearizability.transitions": {"Transitions": {"no_hope": "is_hopeless"}},
     "harness.checkers.roster": {"Roster": {"learner_majority": "harness._compat.retired:learner_majority"}},
-    "harness.runs.clients.black_box": {
+    "harness.clients.black_box": {
         "BlackBoxClients": {
             "look": "poll",
             "visitor": "extra_client",
         }
     },
-    "harness.runs.clients.final_reads": {"FinalReads": {"whole": "is_complete"}},
+    "harness.clients.final_reads": {"FinalReads": {"whole": "is_complete"}},
     "harness.checkers.histories.order": {
         "OrderTracker": {
             "lines_hold": "line_order_wins",
@@ -123,7 +123,7 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     "harness.paxos.oracles.electorate": {"Electorate": {"obey": "apply_decree"}},
     "harness.paxos.oracles.leaderships": {"Snapshots": {"heard": "are_reported"}},
     "harness.runs.progress": {"ServedDuringFaults": {"look": "update"}},
-    "harness.campaigns.workers.pool": {
+    "harness.workers.pool": {
         "Pool": {
             "give": "submit",
             "take": "collect",

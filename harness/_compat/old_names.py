@@ -101,7 +101,7 @@ NAMES: dict[str, dict[str, str]] = {
     "harness.backends.boxes.supervisor": {
         "SCRATCH": "harness.backends.isolation.private_files:SCRATCH_OPTIONS",
         "FDS_MAX": "harness.backends.launcher_protocol:FDS_MAX",
-        "EXIT_CRASHED": "harness.backends.ipc.children:EXIT_CRASHED",
+        "EXIT_CRASHED": "harness.ipc.children:EXIT_CRASHED",
     },
     "harness.backends.client_processes": {
         "reports_of": "pending_reports",
@@ -309,26 +309,26 @@ NAMES: dict[str, dict[str, str]] = {
         "REFUSALS": "USER_DISK_ERRORS",
         "ReaderGone": "OutputClosed",
     },
-    "harness.runs.clients.black_box": {
+    "harness.clients.black_box": {
         "ForeignClients": "BlackBoxClients",
         "LOOK_S": "CHECK_S",
         "LOST_MAX": "STUCK_MAX",
         "NOBODY": "NOT_IN_LOAD",
-        "NO_CONNECTION": "harness.runs.clients.caller:NO_CONNECTION",
-        "WAITING_PER_CLIENT": "harness.runs.clients.schedule:WAITING_PER_CLIENT",
-        "plain": "harness.runs.clients.caller:recordable",
-        "told": "harness.runs.clients.caller:describe_exception",
+        "NO_CONNECTION": "harness.clients.caller:NO_CONNECTION",
+        "WAITING_PER_CLIENT": "harness.clients.schedule:WAITING_PER_CLIENT",
+        "plain": "harness.clients.caller:recordable",
+        "told": "harness.clients.caller:describe_exception",
     },
-    "harness.runs.clients.final_reads": {
+    "harness.clients.final_reads": {
         "AGAIN_S": "RETRY_S",
         "ANSWERS": "SOME_ANSWERED",
         "LastReads": "FinalReads",
     },
-    "harness.runs.clients.processes": {
+    "harness.clients.processes": {
         "ASK_S": "POLL_S",
         "carry_load": "run_load",
-        "HANGS_S": "harness.runs.clients.pollers:HANGS_S",
-        "LEADER_S": "harness.runs.clients.pollers:LEADER_S",
+        "HANGS_S": "harness.clients.pollers:HANGS_S",
+        "LEADER_S": "harness.clients.pollers:LEADER_S",
         "ask_nodes": "run_probe",
         "opened": "harness._compat.retired:opened",
     },
@@ -377,8 +377,8 @@ NAMES: dict[str, dict[str, str]] = {
         "deployment_for": "harness._compat.retired:deployment_for",
         "note_changes": "harness._compat.retired:note_changes",
         "emit": "harness.commands.output:emit",
-        "LOAD_S": "harness.campaigns.workers.time_limit:LOAD_S",
-        "loading": "harness.campaigns.workers.time_limit:loading",
+        "LOAD_S": "harness.workers.time_limit:LOAD_S",
+        "loading": "harness.workers.time_limit:loading",
     },
     "harness.commands.probes": {
         "LEAST_PYTHON": "MIN_PYTHON",
@@ -414,8 +414,8 @@ NAMES: dict[str, dict[str, str]] = {
         "ANSWER_S": "TIMEOUT_S",
         "PRICES": "COST_FIELDS",
     },
-    "harness.devtools.documents.rules": {"judges": "checkers_with_rules"},
-    "harness.devtools.documents.tables": {"markdown": "markdown_table"},
+    "harness.documents.rules": {"judges": "checkers_with_rules"},
+    "harness.documents.tables": {"markdown": "markdown_table"},
     "harness.devtools.kill_matrix.confirmation": {
         "FREE_DURATION_NS": "MIN_DURATION_NS",
         "FREE_TRIES": "REAL_TIME_TRIES",
@@ -556,12 +556,12 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "harness.checkers.histories.task": {"Task": "ReadTask"},
     "harness.checkers.histories.times": {"scale_of": "ns_per_unit"},
-    "harness.backends.maelstrom.protocol.command_line": {
+    "harness.maelstrom.command_line": {
         "BYTE_ORDER_MARK": "BOM_UTF8",
         "program_at": "harness._compat.replaced:program_at",
     },
-    "harness.backends.maelstrom.protocol.messages": {"why_wrong": "explain_malformed"},
-    "harness.backends.maelstrom.protocol.setting": {"USUAL": "DEFAULTS"},
+    "harness.maelstrom.messages": {"why_wrong": "explain_malformed"},
+    "harness.maelstrom.setting": {"USUAL": "DEFAULTS"},
     "harness.paxos.backends.lockstep.messages": {
         "Order": "Request",
         "decode_order": "decode_request",
@@ -701,13 +701,13 @@ NAMES: dict[str, dict[str, str]] = {
         "LONGEST_LIST": "MAX_LIST_LENGTH",
         "MOST_READ_BACK": "MAX_READ_BACK",
     },
-    "harness.runs.record.availability": {"WINDOWS_AT_MOST": "MAX_WINDOWS"},
-    "harness.runs.record.merged": {"Say": "Formatter"},
-    "harness.runs.record.own_commit": {
+    "harness.record.availability": {"WINDOWS_AT_MOST": "MAX_WINDOWS"},
+    "harness.record.merged": {"Say": "Formatter"},
+    "harness.record.own_commit": {
         "ANSWER_S": "GIT_TIMEOUT_S",
         "outside_hooks": "git_environment",
     },
-    "harness.runs.record.rows": {
+    "harness.record.rows": {
         "NOT_LANDED": "nemesis.evidence:NOT_LANDED",
         "landed": "nemesis.evidence:took_effect",
     },
@@ -762,25 +762,25 @@ NAMES: dict[str, dict[str, str]] = {
         "first_difference": "harness.paxos.runners:first_difference",
         "must_be_steady": "harness.paxos.runners:must_be_deterministic",
         "notes_of": "harness.paxos.runners:digest_entries",
-        "LocalExecutor": "harness.campaigns.workers.pool:LocalExecutor",
+        "LocalExecutor": "harness.workers.pool:LocalExecutor",
         "DIGEST_BYTES": "harness.campaigns.tally:DIGEST_BYTES",
         "LITTLE_MEMORY": "harness.campaigns.tasks:LITTLE_MEMORY",
         "run_task": "harness.campaigns.tasks:run_task",
         "seeds": "harness.campaigns.tasks:seeds",
     },
-    "harness.campaigns.workers.dask_cluster": {
+    "harness.workers.dask_cluster": {
         "GONE_S": "NO_WORKERS_S",
         "LOOK_S": "POLL_S",
     },
-    "harness.campaigns.workers.interrupt": {
+    "harness.workers.interrupt": {
         "held_back": "deferred_interrupts",
         "let_through": "unblock_interrupts",
         "ENDING": "INTERRUPTS",
     },
-    "harness.campaigns.workers.pool": {
-        "PARENT_S": "harness.campaigns.workers.worker:PARENT_POLL_S",
-        "PARENT_POLL_S": "harness.campaigns.workers.worker:PARENT_POLL_S",
-        "REAP_S": "harness.campaigns.workers.worker:REAP_S",
+    "harness.workers.pool": {
+        "PARENT_S": "harness.workers.worker:PARENT_POLL_S",
+        "PARENT_POLL_S": "harness.workers.worker:PARENT_POLL_S",
+        "REAP_S": "harness.workers.worker:REAP_S",
         "call_apart": "call_in_new_worker",
     },
     "harness.failures.reproducing.replay": {
@@ -1050,7 +1050,7 @@ NAMES: dict[str, dict[str, str]] = {
         "RecordLost": "harness.paxos.backends.processes.agent_monitor:RecordLost",
         "Recorder": "harness.paxos.backends.processes.agent_monitor:Recorder",
         "SENT_KINDS": "harness.paxos.backends.processes.agent_monitor:SENT_KINDS",
-        "die_with_parent": "harness.backends.ipc.children:die_with_parent",
+        "die_with_parent": "harness.ipc.children:die_with_parent",
     },
     "paxos_impl.process.mailbox": {
         "is_order": "is_control",

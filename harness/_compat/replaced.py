@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import BinaryIO
 
-from harness.backends.maelstrom.protocol.command_line import command_at
 from harness.checkers.histories.events import Event, Fails, Nothing
 from harness.checkers.histories.jepsen_edn import read_blocks
 from harness.checkers.histories.pairing import Clock, Reading, client_events_of, in_blocks, pair_blocks
@@ -12,7 +11,8 @@ from harness.checkers.histories.reader import Format, detect_format
 from harness.checkers.histories.source import HistorySource
 from harness.checkers.linearizability.history import History
 from harness.commands.probes import Finding, probe_features
-from harness.runs.record.results import FaultResult
+from harness.maelstrom.command_line import command_at
+from harness.record.results import FaultResult
 from harness.workloads.workload import Workload
 from nemesis.draws import Draw
 from nemesis.faults import KINDS, Parameter

@@ -19,11 +19,11 @@ from harness.checkers.transactions import uncommitted
 from harness.checkers.transactions.dependencies import Dependencies
 from harness.checkers.transactions.levels import LevelResults
 from harness.checkers.transactions.witness import order_writes
+from harness.clients.context import open_system
 from harness.files import write_atomically
 from harness.paxos.planning import with_options
 from harness.paxos.strategies.elections import bare_quorum, force_election
-from harness.runs.clients.context import open_system
-from harness.runs.record.figures import Figures
+from harness.record.figures import Figures
 from harness.systems.system import System
 from nemesis.draws import Draw
 from nemesis.faults import Fault

@@ -4,9 +4,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 from harness.backends.registry import find_backend
+from harness.record.rows import RowWriter
 from harness.runs.black_box import BlackBoxProcedure
 from harness.runs.progress import Progress
-from harness.runs.record.rows import RowWriter
 from harness.runs.run import Run, RunOutcome, record_run
 from nemesis.plan import Plan
 

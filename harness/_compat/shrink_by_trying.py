@@ -14,7 +14,7 @@ from harness.failures.reproducing.runner import Wanted
 from harness.failures.reproducing.shrinking import excerpt
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.failures.reproducing.shrinking.tactics import TRIES, BlackBoxTactics
-from harness.runs.record.results import Results, read_results
+from harness.record.results import Results, read_results
 from nemesis.faults import Fault
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan

@@ -7,17 +7,17 @@ from pathlib import Path
 from harness.api.listener import Listener
 from harness.api.options import PathLike
 from harness.api.planning import given_plan
-from harness.campaigns.workers.interrupt import interruptible
 from harness.errors import UserError
 from harness.failures.bundles.publishing import publish
 from harness.failures.bundles.writing import Bundle
 from harness.failures.reproducing.backend_choice import deterministic_backend
+from harness.record.results import SHRUNK_PLAN, SHRUNK_RUN
+from harness.record.store import find_run
 from harness.runs.bundle_file import PLANS, SUFFIX, is_bundle
 from harness.runs.execute import execute
-from harness.runs.record.results import SHRUNK_PLAN, SHRUNK_RUN
-from harness.runs.record.store import find_run
 from harness.runs.stored_code import announce_code_of_run
 from harness.temporary import TemporaryDirectory
+from harness.workers.interrupt import interruptible
 from nemesis.plan import PlanError, load_plan
 
 

@@ -8,9 +8,9 @@ from harness.checkers.histories.files import check_file
 from harness.checkers.histories.source import is_history_folder
 from harness.errors import UserError
 from harness.own_files import errors_of
+from harness.record.results import CheckResult
+from harness.record.store import find_run
 from harness.runs.checking import check_run, render
-from harness.runs.record.results import CheckResult
-from harness.runs.record.store import find_run
 from harness.runs.result import RunResult
 from harness.runs.stored_code import announce_code_of_run
 

@@ -14,8 +14,8 @@ from harness.api.options import PathLike, SystemLike, flags, normalized
 from harness.campaigns.earlier import EarlierCampaign, load_earlier
 from harness.campaigns.memory import CampaignMemory
 from harness.errors import UserError
-from harness.masking import concealed_arguments
-from harness.runs.record.search_files import Search, read_search
+from harness.record.search_files import Search, read_search
+from harness.redaction.masking import concealed_arguments
 from harness.systems.find import DEFAULT_SYSTEM
 
 

@@ -9,20 +9,20 @@ from pathlib import Path
 from harness.api.listener import Listener
 from harness.api.options import PathLike
 from harness.api.planning import given_plan
-from harness.campaigns.workers.deadline import OutOfTime, deadline
-from harness.campaigns.workers.interrupt import interruptible
-from harness.campaigns.workers.pool import call_within_deadline
 from harness.errors import UserError
 from harness.failures.explaining.explain import explain_run
-from harness.failures.findings.finding import kept_for
 from harness.failures.reproducing.backend_choice import deterministic_backend
+from harness.findings.finding import kept_for
+from harness.record.explanation import Explanation
+from harness.record.results import SHRUNK_PLAN, SHRUNK_RUN, read_results
+from harness.record.store import find_run, new_run_directory
 from harness.runs.checking import render
 from harness.runs.execute import execute
-from harness.runs.record.explanation import Explanation
-from harness.runs.record.results import SHRUNK_PLAN, SHRUNK_RUN, read_results
-from harness.runs.record.store import find_run, new_run_directory
 from harness.runs.result import RunResult
 from harness.temporary import TemporaryDirectory
+from harness.workers.deadline import OutOfTime, deadline
+from harness.workers.interrupt import interruptible
+from harness.workers.pool import call_within_deadline
 from nemesis.plan import Plan, load_plan
 from reports.failure import is_explicable, is_traced
 

@@ -18,7 +18,6 @@ from harness.api.listener import Listener
 from harness.api.options import SystemLike, flags
 from harness.backends.registry import BACKENDS
 from harness.campaigns.tasks import Task
-from harness.campaigns.workers.time_limit import loading
 from harness.errors import UserError
 from harness.own_files import name_of
 from harness.plugins.registry import plugin_for, plugin_named
@@ -28,6 +27,7 @@ from harness.systems.find import DEFAULT_SYSTEM
 from harness.systems.pickling import stored
 from harness.systems.resolve import named_system
 from harness.systems.system import System
+from harness.workers.time_limit import loading
 from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import Plan, SystemUsed
 

@@ -19,11 +19,7 @@ from harness.api.running import usable_cores
 from harness.backends.registry import find_backend, recorded_backend
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.campaigns.clock import CampaignClock
-from harness.campaigns.workers.deadline import OutOfTime, deadline, seconds_left
-from harness.campaigns.workers.interrupt import interruptible, note_interrupt
-from harness.campaigns.workers.pool import WorkerDied, call_within_deadline
 from harness.errors import HarnessFault, UserError
-from harness.failures.findings.finding import kept_for
 from harness.failures.reproducing.backend_choice import named_backend, search_backend
 from harness.failures.reproducing.ongoing import ongoing_runs
 from harness.failures.reproducing.pinning.start import on_one_build
@@ -39,12 +35,16 @@ from harness.failures.reproducing.shrinking.output import (
     write_shrunk_run,
 )
 from harness.failures.reproducing.shrinking.shrinker import BUDGET, Shrinker, ShrinkResult, must_be_runnable
+from harness.findings.finding import kept_for
+from harness.record.results import SHRUNK_RUN, Verdict, read_results
+from harness.record.store import ensure_writable, find_run, read_environment
 from harness.runs.bundle_file import is_bundle
 from harness.runs.checking import render
 from harness.runs.plan_file import plan_path
-from harness.runs.record.results import SHRUNK_RUN, Verdict, read_results
-from harness.runs.record.store import ensure_writable, find_run, read_environment
 from harness.temporary import TemporaryDirectory
+from harness.workers.deadline import OutOfTime, deadline, seconds_left
+from harness.workers.interrupt import interruptible, note_interrupt
+from harness.workers.pool import WorkerDied, call_within_deadline
 from nemesis.plan import Plan, members
 from reports.wording import count
 

@@ -18,11 +18,7 @@ from harness.api.retest_report import RetestReport
 from harness.api.retest_subject import subject_of
 from harness.api.running import default_jobs
 from harness.backends.registry import find_backend
-from harness.campaigns.workers.interrupt import interruptible
 from harness.errors import UserError
-from harness.failures.findings import known as known_file
-from harness.failures.findings.finding import kept_for, other_plans_of
-from harness.failures.findings.symptoms import title
 from harness.failures.reproducing.backend_choice import deterministic_backend, named_backend
 from harness.failures.reproducing.causes import SHORT_PLAN, signature_of
 from harness.failures.reproducing.passed_retests import note_retest
@@ -31,12 +27,16 @@ from harness.failures.reproducing.retest import MAX_IN_MEMORY_RUNS, MAX_RUNS, Pl
 from harness.failures.reproducing.runner import Attempt, Runner, runner_for
 from harness.failures.reproducing.shrinking.shrinker import must_be_runnable
 from harness.failures.reproducing.trials import Trials
+from harness.findings import known as known_file
+from harness.findings.finding import kept_for, other_plans_of
+from harness.findings.symptoms import title
+from harness.record.results import SHRUNK_PLAN
+from harness.record.store import ensure_writable, new_run_directory
 from harness.runs.bundle_file import SUFFIX
 from harness.runs.checking import render
 from harness.runs.plan_file import plan_path
-from harness.runs.record.results import SHRUNK_PLAN
-from harness.runs.record.store import ensure_writable, new_run_directory
 from harness.temporary import TemporaryDirectory
+from harness.workers.interrupt import interruptible
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan, load_plan
 

@@ -20,14 +20,12 @@ from harness.campaigns.clock import CampaignClock
 from harness.campaigns.tally import CampaignResult, CampaignState
 from harness.campaigns.tasks import Task
 from harness.campaigns.views import write_final_reports
-from harness.campaigns.workers.dask_cluster import DaskExecutor, cluster_threads
-from harness.campaigns.workers.interrupt import interruptible
 from harness.errors import UserError
-from harness.failures.findings.finding import Finding
-from harness.failures.findings.known import Known, broad_entry_warnings, read_known
 from harness.failures.reproducing.backend_choice import deterministic_backend, named_backend
 from harness.failures.reproducing.reruns import find_causes
 from harness.failures.reproducing.runner import HANG_S, Runner, runner_for
+from harness.findings.finding import Finding
+from harness.findings.known import Known, broad_entry_warnings, read_known
 from harness.plugins.registry import plugin_for
 from harness.runs.checking import index_store, render
 from harness.runs.execute import execute
@@ -35,6 +33,8 @@ from harness.runs.result import RunResult
 from harness.runs.run import with_time_to_settle
 from harness.systems.find import parse_settings
 from harness.systems.resolve import named_system, system_used
+from harness.workers.dask_cluster import DaskExecutor, cluster_threads
+from harness.workers.interrupt import interruptible
 from harness.workloads.catalogue import likely_workload
 from harness.workloads.specified.workload import SpecifiedWorkload
 from nemesis.plan import Plan, scaled

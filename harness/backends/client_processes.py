@@ -1,4 +1,4 @@
-"""The harness's side of the processes that run a black-box system's client code (``harness/runs/clients/processes.py``).
+"""The harness's side of the processes that run a black-box system's client code (``harness/clients/processes.py``).
 
 The *load* process runs the workload.
 The *probe* process calls the system's ``setup``, then polls for readiness and leadership.
@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.backends.contract import BackendError
-from harness.runs.clients.context import Context
+from harness.clients.context import Context
 from harness.systems.find import folder_of
 from harness.systems.hooks import has_hook
 from harness.systems.incarnation import PROXIES

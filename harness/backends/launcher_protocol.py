@@ -18,9 +18,9 @@ from contextlib import suppress
 from typing import IO
 
 from harness.backends.exits import check_not_killed
-from harness.backends.ipc.children import wait_or_kill
-from harness.backends.ipc.syscalls import memfd_create
 from harness.backends.python_command import python
+from harness.ipc.children import wait_or_kill
+from harness.ipc.syscalls import memfd_create
 
 MESSAGE_BYTES_MAX = 1 << 16
 LONG = b"long"

@@ -1,6 +1,6 @@
 """Capture a tested program's output line by line, with timestamps, in a file of bounded size.
 
-``harness/runs/record/log_lines.py`` defines the format. If a log grows too large, its middle is replaced by a marker.
+``harness/record/log_lines.py`` defines the format. If a log grows too large, its middle is replaced by a marker.
 
 Standard output is a terminal, because C, Python, Perl and Ruby otherwise buffer it in blocks, and a kill loses the last
 block. Standard error is a pipe: programs do not buffer it, and logging libraries that write there change their format
@@ -16,9 +16,9 @@ import tty
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from harness.masking import Mask
-from harness.runs.record.log_lines import COLOUR, LOAD_BEGINS, LONGEST_LINE, STAMP
-from harness.runs.record.log_lines import LEFT_OUT as LEFT_OUT_TEXT
+from harness.record.log_lines import COLOUR, LOAD_BEGINS, LONGEST_LINE, STAMP
+from harness.record.log_lines import LEFT_OUT as LEFT_OUT_TEXT
+from harness.redaction.masking import Mask
 
 FIRST_BYTES = 8 << 20
 """How much of the beginning of a log is kept."""

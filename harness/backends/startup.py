@@ -20,8 +20,8 @@ from harness.backends.output import FIRST_BYTES
 from harness.backends.stray_data import StrayData
 from harness.checkers.blackbox.runtime_errors import reason
 from harness.errors import UserError
-from harness.runs.record import assertions
-from harness.runs.record.log_lines import last_lines
+from harness.record import assertions
+from harness.record.log_lines import last_lines
 from harness.systems.hooks import CLIENT_IS_WRONG, SETUP, SETUP_IS_WRONG, default_nodes, images_of, other_sizes
 from harness.systems.member_checks import misspelt_hooks
 from harness.systems.system import System

@@ -3,8 +3,8 @@
 from collections import Counter
 from dataclasses import dataclass, field
 
-from harness.failures.findings.signature import Cause
-from harness.failures.findings.symptoms import is_same
+from harness.findings.signature import Cause
+from harness.findings.symptoms import is_same
 from nemesis.plan import Plan
 from nemesis.reproducer import Symptom
 from nemesis.storm.features import FORMING_FAULTS, LARGE_VALUES, culprit, features_of

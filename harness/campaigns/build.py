@@ -8,9 +8,9 @@ from pathlib import Path
 import msgspec
 
 from harness.backends.virtual.fingerprint import file_hashes
-from harness.campaigns.workers.transfer import code_hash
 from harness.plugins.registry import plugin_for
-from harness.runs.record.campaign_database import read_document
+from harness.record.campaign_database import read_document
+from harness.workers.transfer import code_hash
 from nemesis.plan import Plan
 from nemesis.plan_data import with_system_of
 

@@ -27,19 +27,19 @@ from harness.campaigns.store import CampaignStore
 from harness.campaigns.tally import CampaignResult, CampaignState
 from harness.campaigns.tasks import Task
 from harness.campaigns.triage import Triage
-from harness.campaigns.workers.deadline import OutOfTime, deadline
-from harness.campaigns.workers.interrupt import deferred_interrupts
-from harness.campaigns.workers.pool import WORKER_BYTES, WorkerDied, call_within_deadline, local_executor
-from harness.campaigns.workers.transfer import code_hash
 from harness.errors import BuildChanged, HarnessFault, UserError
-from harness.failures.findings.finding import Finding
-from harness.failures.findings.known import Known
-from harness.failures.findings.signature import Signature
 from harness.failures.reproducing.backend_choice import search_backend
 from harness.failures.reproducing.pinning.start import on_one_build
 from harness.failures.reproducing.reruns import can_find_causes, find_causes
 from harness.failures.reproducing.runner import HANG_S, Runner, runner_for
+from harness.findings.finding import Finding
+from harness.findings.known import Known
+from harness.findings.signature import Signature
 from harness.temporary import temporary_directories_below
+from harness.workers.deadline import OutOfTime, deadline
+from harness.workers.interrupt import deferred_interrupts
+from harness.workers.pool import WORKER_BYTES, WorkerDied, call_within_deadline, local_executor
+from harness.workers.transfer import code_hash
 from nemesis.plan import Plan
 
 RETEST_SHARE = 0.6

@@ -33,17 +33,17 @@ from harness.campaigns.shrink_job import Shrunk, run_shrink_job
 from harness.campaigns.tally import CampaignState
 from harness.campaigns.tasks import RunRow, Task, run_alone, run_batch, undecided_row
 from harness.campaigns.triage import FailedTask
-from harness.campaigns.workers.deadline import OutOfTime
-from harness.campaigns.workers.interrupt import deferred_interrupts
-from harness.campaigns.workers.pool import Pool, WorkerDied
 from harness.errors import Disturbed, HarnessFault, UserError, WorkersUnusable
-from harness.failures.findings.finding import NOT_SHRUNK
-from harness.failures.findings.grouping import Group
 from harness.failures.reproducing.ongoing import ongoing_runs
 from harness.failures.reproducing.pinning.own_code import OwnCodeWatch
 from harness.failures.reproducing.runner import Runner, discard_record
-from harness.runs.record.results import Verdict
-from harness.runs.record.store import read_environment
+from harness.findings.finding import NOT_SHRUNK
+from harness.findings.grouping import Group
+from harness.record.results import Verdict
+from harness.record.store import read_environment
+from harness.workers.deadline import OutOfTime
+from harness.workers.interrupt import deferred_interrupts
+from harness.workers.pool import Pool, WorkerDied
 
 BATCH = 2
 """The number of in-memory runs per batch. Larger batches would leave workers idle at the end of a campaign."""

@@ -5,14 +5,14 @@ from pathlib import Path
 
 import msgspec
 
-from harness.campaigns.workers.own_process import call_in_own_process
-from harness.campaigns.workers.transfer import archived, extracted
 from harness.failures.reproducing.pinning.guard import pinned_attempt
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt, Runner
 from harness.plugins.registry import plugin_for
-from harness.runs.record.explanation import Explanation
+from harness.record.explanation import Explanation
 from harness.temporary import PREFIX, TemporaryDirectory
+from harness.workers.own_process import call_in_own_process
+from harness.workers.transfer import archived, extracted
 from nemesis.plan import load_plan
 from nemesis.reproducer import Symptom
 

@@ -12,13 +12,13 @@ from pathlib import Path
 
 from harness.campaigns.explain_job import ExplainJob, ExplainOutcome, run_explain_job
 from harness.campaigns.views import MAX_REPORTS
-from harness.campaigns.workers.deadline import OutOfTime, seconds_left
-from harness.campaigns.workers.pool import Pool
-from harness.campaigns.workers.transfer import archived, extracted
 from harness.errors import HarnessFault, UserError
-from harness.failures.findings.finding import NEW, Finding
 from harness.failures.reproducing.runner import Runner, discard_record
-from harness.runs.record.explanation import read_explanation, run_to_explain, write_explanation
+from harness.findings.finding import NEW, Finding
+from harness.record.explanation import read_explanation, run_to_explain, write_explanation
+from harness.workers.deadline import OutOfTime, seconds_left
+from harness.workers.pool import Pool
+from harness.workers.transfer import archived, extracted
 
 
 class Explainer:

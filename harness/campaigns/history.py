@@ -14,19 +14,19 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.campaigns.build import Build
-from harness.campaigns.workers.deadline import OutOfTime, deadline
 from harness.errors import HarnessFault, UserError
-from harness.failures.findings.finding import BACK_AGAIN, BEST_PLAN, FIXED, NEW, NOT_CONFIRMED, STILL_FAILING, Finding
-from harness.failures.findings.grouping import is_recurrence
-from harness.failures.findings.signature import Signature
 from harness.failures.reproducing.passed_retests import earlier_pass
 from harness.failures.reproducing.retest import MAX_IN_MEMORY_RUNS, MAX_RUNS, PlanRetest, Retest
 from harness.failures.reproducing.runner import Attempt, Runner
 from harness.failures.reproducing.trials import Trials
 from harness.files import write_atomically
-from harness.runs.record.results import SHRUNK_PLAN, Verdict
+from harness.findings.finding import BACK_AGAIN, BEST_PLAN, FIXED, NEW, NOT_CONFIRMED, STILL_FAILING, Finding
+from harness.findings.grouping import is_recurrence
+from harness.findings.signature import Signature
+from harness.record.results import SHRUNK_PLAN, Verdict
 from harness.systems.resolve import named_system, system_of
 from harness.systems.settings import allows, drawn_settings
+from harness.workers.deadline import OutOfTime, deadline
 from nemesis.plan import Plan, PlanError, encode_plan, load_plan
 from nemesis.plan_data import with_system_of
 from nemesis.reproducer import Reproducer

@@ -17,14 +17,14 @@ from harness.campaigns.tally import CampaignResult, CampaignState, FailureCluste
 from harness.campaigns.tasks import RunRow, Task
 from harness.campaigns.triage import Triage
 from harness.campaigns.views import LivePage, formatted
-from harness.campaigns.workers.interrupt import deferred_interrupts
-from harness.failures.findings.finding import Finding
 from harness.failures.reproducing.pinning.pins import Pins
 from harness.failures.reproducing.runner import Runner
-from harness.runs.record.campaign_database import RESULT
-from harness.runs.record.campaign_verdict import FINISHED, RUNNING
-from harness.runs.record.excuses import Excuse
-from harness.runs.record.search_files import EPISODES
+from harness.findings.finding import Finding
+from harness.record.campaign_database import RESULT
+from harness.record.campaign_verdict import FINISHED, RUNNING
+from harness.record.excuses import Excuse
+from harness.record.search_files import EPISODES
+from harness.workers.interrupt import deferred_interrupts
 
 MAX_MISMATCHES = 20
 MAX_VOID_REASONS = 20

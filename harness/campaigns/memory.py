@@ -18,8 +18,8 @@ from harness.backends.lines.coverage import Coverage, read_coverage
 from harness.backends.lines.moved import surviving_sites
 from harness.backends.virtual.code_sites import known_coverage
 from harness.errors import UserError
-from harness.runs.record.campaign_database import is_campaign
-from harness.runs.record.search_files import SEARCH, SITES, Search, Step, read_search, read_sites, step_spacing, thinned
+from harness.record.campaign_database import is_campaign
+from harness.record.search_files import SEARCH, SITES, Search, Step, read_search, read_sites, step_spacing, thinned
 from harness.runs.scheduling import known_sites
 from nemesis.sites import CODE
 from nemesis.storm import forgetting

@@ -10,15 +10,15 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness.campaigns.workers.own_process import call_in_own_process
-from harness.campaigns.workers.transfer import archived
-from harness.failures.findings.signature import Cause, Signature
 from harness.failures.reproducing.causes import suspected_cause
 from harness.failures.reproducing.plan_size import size_of
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
 from harness.failures.reproducing.shrinking.shrinker import BUDGET, Shrinker, ShrinkResult
 from harness.files import write_atomically
+from harness.findings.signature import Cause, Signature
 from harness.temporary import PREFIX, TemporaryDirectory
+from harness.workers.own_process import call_in_own_process
+from harness.workers.transfer import archived
 from nemesis.plan import Plan, PlanError, encode_plan, load_plan
 from nemesis.reproducer import Symptom
 

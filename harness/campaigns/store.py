@@ -19,19 +19,19 @@ from msgspec.structs import replace
 
 from harness.campaigns.tasks import RunRow, Task, unpack
 from harness.campaigns.views import SCRATCH
-from harness.campaigns.workers.deadline import OutOfTime
-from harness.campaigns.workers.interrupt import deferred_interrupts
-from harness.campaigns.workers.pool import WorkerDied, call_within_deadline
-from harness.campaigns.workers.transfer import extracted
 from harness.errors import HarnessFault, UserError, writing_to
-from harness.failures.findings.finding import SYMPTOM_FILE, Finding, moved_to
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
 from harness.failures.reproducing.shrinking.output import write_shrunk, write_shrunk_run
 from harness.failures.reproducing.shrinking.shrinker import ShrinkResult
 from harness.files import is_disk_full, sync_path, sync_tree
-from harness.runs.record.campaign_database import ROWS, STARTING, CampaignDatabase, remove_false_starts
-from harness.runs.record.results import SHRUNK_RUN, read_results, write_results
-from harness.runs.record.store import LATEST, environment, link_latest, new_run_directory, write_environment, write_plan
+from harness.findings.finding import SYMPTOM_FILE, Finding, moved_to
+from harness.record.campaign_database import ROWS, STARTING, CampaignDatabase, remove_false_starts
+from harness.record.results import SHRUNK_RUN, read_results, write_results
+from harness.record.store import LATEST, environment, link_latest, new_run_directory, write_environment, write_plan
+from harness.workers.deadline import OutOfTime
+from harness.workers.interrupt import deferred_interrupts
+from harness.workers.pool import WorkerDied, call_within_deadline
+from harness.workers.transfer import extracted
 from nemesis.plan import Plan
 from nemesis.reproducer import Symptom
 

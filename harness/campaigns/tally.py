@@ -10,13 +10,13 @@ import msgspec
 
 from harness.campaigns.clock import CampaignClock
 from harness.campaigns.tasks import RunRow, Task
-from harness.failures.findings.finding import Finding
 from harness.failures.reproducing.ongoing import OngoingRun
-from harness.runs.record.campaign_verdict import FINISHED, campaign_sentence, campaign_verdict
-from harness.runs.record.excuses import Excuse, added_up
-from harness.runs.record.log_warnings import LogWarnings
-from harness.runs.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict, Violation
-from harness.runs.record.strategy_totals import StrategyTotals
+from harness.findings.finding import Finding
+from harness.record.campaign_verdict import FINISHED, campaign_sentence, campaign_verdict
+from harness.record.excuses import Excuse, added_up
+from harness.record.log_warnings import LogWarnings
+from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict, Violation
+from harness.record.strategy_totals import StrategyTotals
 from harness.runs.result import RunResult
 
 DIGEST_BYTES = 16

@@ -24,17 +24,17 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.campaigns.memory import learned_in, remembering
-from harness.campaigns.workers.own_process import call_in_own_process
-from harness.campaigns.workers.pool import WorkerDied, call_in_new_worker, local_executor
-from harness.campaigns.workers.transfer import archived, extracted, must_have_code
 from harness.checkers.not_tried import not_tried
 from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.backend_choice import search_backend
 from harness.failures.reproducing.runner import HANG_S, Attempt, Runner, runner_for
-from harness.runs.record.excuses import Excuse, from_seed
-from harness.runs.record.log_warnings import LogWarnings
-from harness.runs.record.results import Verdict
+from harness.record.excuses import Excuse, from_seed
+from harness.record.log_warnings import LogWarnings
+from harness.record.results import Verdict
 from harness.temporary import TemporaryDirectory
+from harness.workers.own_process import call_in_own_process
+from harness.workers.pool import WorkerDied, call_in_new_worker, local_executor
+from harness.workers.transfer import archived, extracted, must_have_code
 from nemesis.faults import target_class
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan

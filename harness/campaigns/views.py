@@ -9,12 +9,12 @@ import msgspec
 
 from harness.campaigns.clock import CampaignClock
 from harness.campaigns.tally import CampaignResult
+from harness.record.campaign_database import DATABASE, RESULT, export_views, is_running, read_document
+from harness.record.campaign_verdict import KILLED, RUNNING
+from harness.record.explanation import FILE as EXPLANATION
+from harness.record.explanation import run_to_explain
+from harness.record.results import SHRUNK_RUN
 from harness.runs.checking import check_run, render, render_campaign
-from harness.runs.record.campaign_database import DATABASE, RESULT, export_views, is_running, read_document
-from harness.runs.record.campaign_verdict import KILLED, RUNNING
-from harness.runs.record.explanation import FILE as EXPLANATION
-from harness.runs.record.explanation import run_to_explain
-from harness.runs.record.results import SHRUNK_RUN
 from harness.temporary import remove_leftovers
 
 SCRATCH = "running"

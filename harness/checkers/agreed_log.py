@@ -11,7 +11,7 @@ import msgspec
 
 from harness.checkers.calls import Call, OperationName
 from harness.checkers.model import KNOWN, KeyValueModel, Outcome, shown
-from harness.runs.record.rows import AgentEvent, Ballot, Command, client_name
+from harness.record.rows import AgentEvent, Ballot, Command, client_name
 
 Value = tuple[Command, ...]
 Learner = tuple[str, int]

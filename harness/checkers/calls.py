@@ -5,7 +5,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from harness.runs.record.rows import NO_NODE, Operation, client_name
+from harness.record.rows import NO_NODE, Operation, client_name
 from harness.workloads.specified.calls import is_call, show_call
 
 OperationName = tuple[int, int]

@@ -20,11 +20,11 @@ from harness.checkers.calls import Call, OperationName, pair
 from harness.checkers.model import EFFECTS, LOCAL_READ
 from harness.checkers.roster import Roster, roster_of
 from harness.plugins.registry import plugin_for
-from harness.runs.record.availability import kind_of, reads_in
-from harness.runs.record.excuses import Excuse, in_one_run
-from harness.runs.record.log_lines import Logs
-from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
-from harness.runs.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun
+from harness.record.availability import kind_of, reads_in
+from harness.record.excuses import Excuse, in_one_run
+from harness.record.log_lines import Logs
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun
 from nemesis.plan import Plan
 
 Part = Literal["end", "history", "decided", "trace", "faults"]

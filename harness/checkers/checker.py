@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from harness.checkers.recording import Recording
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 
 
 class Inconclusive(Exception):

@@ -12,7 +12,7 @@ at least 1                         PASS
 
 from msgspec.structs import replace
 
-from harness.runs.record.results import CheckResult, Coverage, Verdict
+from harness.record.results import CheckResult, Coverage, Verdict
 
 
 def all_of(count: int, unit: str) -> Coverage:

@@ -6,8 +6,8 @@ from msgspec.structs import replace
 
 from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
-from harness.runs.record.results import CheckResult, Verdict
-from harness.runs.record.rows import NOT_TESTED
+from harness.record.results import CheckResult, Verdict
+from harness.record.rows import NOT_TESTED
 from nemesis.faults import KINDS
 
 NEEDS = {"durability": "power"}

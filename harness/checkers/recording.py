@@ -13,9 +13,9 @@ import msgspec
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.linearizability.history import freeze, show_value
-from harness.runs.record.log_lines import LogLine
-from harness.runs.record.results import Coverage, Violation
-from harness.runs.record.rows import FaultEvent, client_name, joint_evidence, with_final_restart
+from harness.record.log_lines import LogLine
+from harness.record.results import Coverage, Violation
+from harness.record.rows import FaultEvent, client_name, joint_evidence, with_final_restart
 from harness.workloads.specified import calls
 from nemesis.evidence import took_effect
 from nemesis.narrative import processes_of, silences_connections, what_happened

@@ -17,8 +17,8 @@ from harness.checkers.blackbox.facts import note
 from harness.checkers.blackbox.lost_writes import written_value
 from harness.checkers.case import Case
 from harness.checkers.recording import listed
-from harness.runs.record.excuses import Excuse, in_one_run
-from harness.runs.record.results import CheckResult, Verdict, Violation
+from harness.record.excuses import Excuse, in_one_run
+from harness.record.results import CheckResult, Verdict, Violation
 
 _WAYS_TO_COMMUNICATE = {
     "multicast": r"multicast",

@@ -29,8 +29,8 @@ from harness.checkers.blackbox import (
 from harness.checkers.case import Case
 from harness.checkers.recorded import availability
 from harness.plugins.registry import plugin_for
-from harness.runs.record.results import CheckResult, Verdict
-from harness.runs.record.rows import RecordedRun
+from harness.record.results import CheckResult, Verdict
+from harness.record.rows import RecordedRun
 from nemesis.plan import Plan
 
 Check = Callable[[Case], CheckResult]

@@ -6,7 +6,7 @@ An *agent* is a node. Ids run from 0 over the replicas (``r0``, …) or, with se
 
 import msgspec
 
-from harness.runs.record.rows import CLIENT_SERIAL_BITS
+from harness.record.rows import CLIENT_SERIAL_BITS
 from nemesis.plan import Cluster, members
 
 

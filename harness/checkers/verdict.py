@@ -23,9 +23,9 @@ from harness.checkers.recorded import availability, evidence
 from harness.checkers.recorded.fault_results import fault_results
 from harness.checkers.registry import check_case, guarded
 from harness.plugins.registry import plugin_for
-from harness.runs.record.availability import Availability
-from harness.runs.record.excuses import in_one_run, voiding
-from harness.runs.record.results import (
+from harness.record.availability import Availability
+from harness.record.excuses import in_one_run, voiding
+from harness.record.results import (
     EXIT_CODES,
     EXIT_INTERRUPTED,
     SCHEMA_VERSION,
@@ -36,7 +36,7 @@ from harness.runs.record.results import (
     leading_violation,
     worst,
 )
-from harness.runs.record.rows import RecordedRun
+from harness.record.rows import RecordedRun
 from harness.systems.resolve import system_title
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY

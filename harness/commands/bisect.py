@@ -132,7 +132,7 @@ def _is_built_in(options: dict[str, Any]) -> bool:
 
 
 def _plan_file(path: Path) -> Path:
-    from harness.runs.record.results import SHRUNK_PLAN
+    from harness.record.results import SHRUNK_PLAN
 
     candidates = (path, path / SHRUNK_PLAN, path / "plan.json")
     file = next((candidate for candidate in candidates if candidate.is_file()), None)

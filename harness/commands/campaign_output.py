@@ -21,7 +21,7 @@ from harness.commands.run_output import (
     print_note,
 )
 from harness.commands.wrapping import wrapped, wrapped_step
-from harness.failures.findings.finding import NEW, NOT_CONFIRMED
+from harness.findings.finding import NEW, NOT_CONFIRMED
 from nemesis.strategies.names import descriptive
 from reports.caveats import caveats_of
 from reports.explanation import abridged

@@ -17,7 +17,7 @@ from harness.commands.wrapping import wrapped
 from harness.consistency_levels import ISOLATION, LEVELS
 from harness.errors import UserError
 from harness.own_files import errors_of, is_own_file
-from harness.runs.record.results import EXIT_CODES, CheckResult
+from harness.record.results import EXIT_CODES, CheckResult
 
 MAX_LINE = 2000
 """Longer lines of an explanation are cut; ``--json`` has them in full."""
@@ -131,8 +131,8 @@ def _check_stored_run(path: Path, as_json: bool, export: Path | None, options: d
     from harness.api.checking import refuse_history_options
     from harness.checkers.histories.export import export_run
     from harness.commands.run_output import print_verdict, summary
+    from harness.record.store import find_run
     from harness.runs.checking import check_run, render
-    from harness.runs.record.store import find_run
     from harness.runs.stored_code import announce_code_of_run
 
     directory = find_run(path)
@@ -229,7 +229,7 @@ def _details(result: CheckResult) -> Iterator[str]:
 def _operation(operation: dict[str, Any]) -> str:
     """Describe an operation in one line: its index, client, request, result and times."""
     from harness.checkers.linearizability.history import freeze, show_value
-    from harness.runs.record.rows import client_name
+    from harness.record.rows import client_name
 
     key = "" if operation["key"] is None else f" {operation['key']}"
     value = operation["value"]

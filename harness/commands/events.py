@@ -26,11 +26,11 @@ def command(run: Path, since: int | None, until: int | None, who: str | None, sl
     """Print the operations, faults and log lines of a run (default: store/latest), ordered by time."""
     from harness.checkers.agreed_log import brief
     from harness.checkers.model import shown
-    from harness.runs.record.log_lines import LONGEST_LINE
-    from harness.runs.record.merged import load_began_ns, merged
-    from harness.runs.record.results import read_results
-    from harness.runs.record.rows import RecordedRun
-    from harness.runs.record.store import find_run
+    from harness.record.log_lines import LONGEST_LINE
+    from harness.record.merged import load_began_ns, merged
+    from harness.record.results import read_results
+    from harness.record.rows import RecordedRun
+    from harness.record.store import find_run
     from reports.wording import shown as printable
 
     directory = find_run(run)

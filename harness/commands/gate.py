@@ -28,7 +28,7 @@ from harness.commands.options import (
 from harness.commands.output import emit_result, print_styled
 from harness.commands.progress import Counter, Terminal
 from harness.errors import UserError, writing_to
-from harness.runs.record.results import EXIT_INTERRUPTED
+from harness.record.results import EXIT_INTERRUPTED
 
 if TYPE_CHECKING:
     from harness.regression.repository import Commit
@@ -164,7 +164,7 @@ def _judge_change(options: dict[str, Any], jobs: int, store: Path, as_json: bool
     from harness.commands.gate_output import finish_gate
     from harness.paxos.gate.judge import Options, judge
     from harness.paxos.gate.sources import project_root
-    from harness.runs.record.store import ensure_writable
+    from harness.record.store import ensure_writable
     from harness.systems.find import DEFAULT_SYSTEM
 
     ensure_writable(store / "gate")
@@ -201,8 +201,8 @@ def _compare_with_baseline(
     from harness.commands.gate_output import finish_gate
     from harness.commands.gate_system import with_costs_and_search
     from harness.paxos.planning import plant_of
+    from harness.record.store import ensure_writable
     from harness.regression import gate
-    from harness.runs.record.store import ensure_writable
 
     ensure_writable(store / "gate")
     mutant = options["mutant"]
@@ -218,8 +218,8 @@ def _compare_with_baseline(
 
 def _measured_commit(asked: PlanOptions | None) -> Commit | None:
     """The commit of the built-in Paxos, or for a user's system that of the working directory."""
+    from harness.record.own_commit import PACKAGE_ROOT
     from harness.regression.repository import Repository
-    from harness.runs.record.own_commit import PACKAGE_ROOT
 
     repository = Repository.around(PACKAGE_ROOT if asked is None else Path.cwd())
     if repository is None or (asked is None and repository.top != PACKAGE_ROOT):

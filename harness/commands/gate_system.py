@@ -7,13 +7,13 @@ from msgspec.structs import replace
 
 from harness.commands.gate_output import finish_gate
 from harness.commands.progress import Terminal
-from harness.failures.findings.known import read_known
+from harness.findings.known import read_known
+from harness.record.store import ensure_writable
 from harness.regression.gate import read_baseline
 from harness.regression.result import GateResult
 from harness.regression.system import judge
 from harness.regression.system.stages import Settings
 from harness.regression.system_plans import DURATION_NS
-from harness.runs.record.store import ensure_writable
 from harness.runs.system_plan import PlanOptions, run_name, system_used
 
 SEARCH_BUDGET_S = 90.0

@@ -109,8 +109,8 @@ def _print_table(rows: list[dict[str, Any]]) -> None:
 
 
 def _runs(store: Path) -> list[dict[str, Any]]:
-    from harness.runs.record.campaign_database import is_campaign
-    from harness.runs.record.profile import is_profile
+    from harness.record.campaign_database import is_campaign
+    from harness.record.profile import is_profile
 
     rows = []
     for run in sorted(store.glob("*/*/"), key=lambda path: path.name, reverse=True):
@@ -136,7 +136,7 @@ def _profile_row(directory: Path) -> dict[str, Any]:
 
 
 def _run_row(run: Path) -> dict[str, Any]:
-    from harness.runs.record.results import read_results
+    from harness.record.results import read_results
 
     try:
         results = read_results(run)
@@ -156,9 +156,9 @@ def _campaign_row(directory: Path) -> dict[str, Any]:
 
 
 def _plan_of(system: str) -> Plan:
-    from harness.campaigns.workers.time_limit import loading
     from harness.runs.system_plan import PlanOptions, base_plan
     from harness.systems.find import DEFAULT_SYSTEM
+    from harness.workers.time_limit import loading
     from nemesis.plan import Plan
 
     with loading(system):

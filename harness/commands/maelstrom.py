@@ -11,14 +11,14 @@ from typing import Any
 
 import click
 
-from harness.backends.maelstrom.protocol.command_line import ProgramError, maelstrom_words
-from harness.backends.maelstrom.protocol.setting import LATENCIES
-from harness.backends.maelstrom.protocol.topology import TOPOLOGIES
 from harness.commands.help import Command
 from harness.commands.maelstrom_plan import FAULTS, LEVELS, maelstrom_plan
 from harness.commands.maelstrom_run import run_plan
 from harness.commands.options import Choice, Duration, json_option, store_option
 from harness.errors import UserError
+from harness.maelstrom.command_line import ProgramError, maelstrom_words
+from harness.maelstrom.setting import LATENCIES
+from harness.maelstrom.topology import TOPOLOGIES
 from nemesis.validation import MAX_NODES
 
 WORKLOADS = (

@@ -6,9 +6,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.backends.maelstrom.protocol.command_line import command_at, node_names
-from harness.backends.maelstrom.protocol.setting import Setting
 from harness.errors import UserError
+from harness.maelstrom.command_line import command_at, node_names
+from harness.maelstrom.setting import Setting
 from nemesis.draws import choice, stream
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import SECOND, Cluster, Plan, SystemUsed, Workload, validate

@@ -13,12 +13,12 @@ from typing import Any
 import click
 import psutil
 
-from harness.backends.maelstrom.protocol.setting import MESSAGES_LOG
 from harness.commands.output import emit, print_styled, print_warnings
 from harness.commands.progress import Terminal
+from harness.maelstrom.setting import MESSAGES_LOG
+from harness.record.results import EXIT_CODES, Results, Verdict
+from harness.record.rows import RecordedRun
 from harness.runs.progress import Status
-from harness.runs.record.results import EXIT_CODES, Results, Verdict
-from harness.runs.record.rows import RecordedRun
 from nemesis.plan import Plan, members
 
 CHECKABLE_EARLY = ("echo", "unique-ids", "lin-kv")

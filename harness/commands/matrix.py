@@ -30,8 +30,8 @@ from harness.commands.options import (
     only_with,
 )
 from harness.commands.output import emit, emit_result
-from harness.runs.record import state_file
-from harness.runs.record.results import EXIT_INTERRUPTED
+from harness.record import state_file
+from harness.record.results import EXIT_INTERRUPTED
 
 if TYPE_CHECKING:
     from harness.commands.matrix_output import ProgressPrinter
@@ -255,12 +255,12 @@ def _gate(options: Options, names: list[str] | None, progress: ProgressPrinter |
 
 def _measure(options: Options, names: list[str] | None, progress: ProgressPrinter | None) -> MatrixResult:
     """Run the trials whose results are not yet in the state file."""
-    from harness.campaigns.workers.pool import local_executor
     from harness.devtools.kill_matrix import power
     from harness.paxos.mutation import matrix
     from harness.paxos.mutation.aim import PORTFOLIO
     from harness.paxos.mutation.summary import versions
     from harness.paxos.mutation.trial import short_code
+    from harness.workers.pool import local_executor
 
     state = options.state
     state_file.create(state)
@@ -315,7 +315,7 @@ def _report(result: MatrixResult, options: Options) -> int:
 
 def _names(ids: str | None, mutants: Path | None) -> list[str] | None:
     """The full names of the bugs to measure, or None for all built-in bugs."""
-    from harness.campaigns.workers.time_limit import loading
+    from harness.workers.time_limit import loading
     from paxos_impl.mutants.registry import load_file
 
     wanted = None

@@ -17,7 +17,7 @@ from harness.devtools.known_bugs.releases.benchmark import BUDGET_S, Benchmark, 
 from harness.devtools.known_bugs.releases.catalogue import Bug, Release, bugs_in_view, bugs_set_aside, read_releases
 from harness.devtools.known_bugs.releases.side import Side
 from harness.devtools.known_bugs.releases.tables import summary, totals
-from harness.runs.record import state_file
+from harness.record import state_file
 from harness.runs.system_plan import DEFAULT_STRATEGY
 
 NEWEST = "newest"

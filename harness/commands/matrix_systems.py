@@ -14,7 +14,7 @@ from harness.devtools.known_bugs.page import document
 from harness.devtools.known_bugs.rows import Row, read_rows
 from harness.devtools.known_bugs.state import State, forget, read_lines
 from harness.devtools.known_bugs.trial import installed_version
-from harness.runs.record import state_file
+from harness.record import state_file
 from reports.wording import count
 
 STATE = Path("docs/real-bugs.jsonl")

@@ -22,9 +22,9 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.ipc.syscalls import memfd_create
 from harness.backends.probe.abilities import abilities, why_no_virtual_time, why_not_linux
 from harness.backends.virtual.stacks.tools import TOOLS, Tool
+from harness.ipc.syscalls import memfd_create
 from paxos_impl.ipc.seq_queue import MAX_FRAME_BYTES, SeqQueue
 
 MIN_PYTHON = (3, 11)

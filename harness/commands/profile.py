@@ -26,7 +26,7 @@ from harness.errors import UserError
 
 if TYPE_CHECKING:
     from harness.profiling.session import Request
-    from harness.runs.record.profile import Profile
+    from harness.record.profile import Profile
 
 SHORTEST_HOLD_NS = 1_000_000_000
 RUN_OPTIONS = ("settings", "nodes", "mutant", "workload", "mix", "clients", "rate")
@@ -109,7 +109,7 @@ def command(stored: tuple[Path, ...], names: tuple[str, ...], store: Path, as_js
     from harness.commands.profile_output import print_page
     from harness.profiling.earlier import inherited_options
     from harness.profiling.session import make_page
-    from harness.runs.record.profile import read_profiles
+    from harness.record.profile import read_profiles
     from harness.systems.find import DEFAULT_SYSTEM
     from reports.wording import shown
 

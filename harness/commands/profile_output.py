@@ -9,8 +9,8 @@ import msgspec
 from harness.commands.output import emit_result, print_headline
 from harness.commands.wrapping import wrapped
 from harness.profiling.session import Page
-from harness.runs.record.profile import VERSION, Profile, verdict_of
-from harness.runs.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict
+from harness.record.profile import VERSION, Profile, verdict_of
+from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict
 from reports import profile_text
 from reports.profile_text import Figures
 from reports.wording import shown

@@ -22,7 +22,7 @@ from reports.wording import count
 
 if TYPE_CHECKING:
     from harness.campaigns.tally import CampaignState
-    from harness.failures.findings.finding import Finding
+    from harness.findings.finding import Finding
     from harness.runs.progress import Status
     from nemesis.plan import Plan
 

@@ -74,7 +74,7 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
     """
     from harness.api.reproducing import replay
     from harness.backends.virtual.inspection import Frozen
-    from harness.runs.record.store import find_run
+    from harness.record.store import find_run
 
     run = str(find_run(path)) if path.is_dir() else None
     try:

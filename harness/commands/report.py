@@ -9,7 +9,7 @@ from harness.commands.help import Command
 from harness.commands.options import PATH, json_option
 from harness.commands.output import emit_result, print_warnings
 from harness.errors import UserError
-from harness.runs.record.campaign_verdict import FINISHED
+from harness.record.campaign_verdict import FINISHED
 
 EXAMPLES = {
     "Write the report of the newest campaign again.": "torture report store/campaign/latest",
@@ -25,10 +25,10 @@ def command(run: Path, baseline: Path | None, as_json: bool) -> int:
 
     Given the JSON file of a kill matrix, such as docs/kill-matrix.json, it writes a page beside that file.
     """
+    from harness.record.campaign_database import is_campaign
+    from harness.record.results import read_results
+    from harness.record.store import find_run
     from harness.runs.checking import check_run, render
-    from harness.runs.record.campaign_database import is_campaign
-    from harness.runs.record.results import read_results
-    from harness.runs.record.store import find_run
     from harness.runs.stored_code import announce_code_of_run
 
     if run.is_file() and run.suffix == ".json":

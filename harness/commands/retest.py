@@ -20,7 +20,7 @@ from harness.commands.output import MAX_SENTENCE, emit_result, print_headline, p
 from harness.commands.progress import Terminal
 from harness.commands.replay import other_system_option
 from harness.errors import HarnessFault, UserError, is_users_mistake
-from harness.runs.record.results import EXIT_INTERRUPTED
+from harness.record.results import EXIT_INTERRUPTED
 from reports.wording import shown
 
 EXIT_SKIP = 125

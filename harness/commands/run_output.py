@@ -8,9 +8,9 @@ import click
 
 from harness.commands.output import MARKS, MAX_SENTENCE, print_headline, print_styled
 from harness.commands.wrapping import terminal_columns, wrapped
-from harness.runs.record.explanation import Explanation
-from harness.runs.record.log_warnings import LogWarnings
-from harness.runs.record.results import CheckResult, Results, Verdict
+from harness.record.explanation import Explanation
+from harness.record.log_warnings import LogWarnings
+from harness.record.results import CheckResult, Results, Verdict
 from reports import failure
 from reports.caveats import Caveats, ExcuseRow, caveats_of
 from reports.explanation import MORE, NOTE, explanation_lines

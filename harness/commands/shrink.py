@@ -28,8 +28,8 @@ from harness.commands.progress import Terminal
 from harness.commands.replay import other_system_option
 from harness.commands.wrapping import wrapped, wrapped_step
 from harness.failures.reproducing.plan_size import unit_of
-from harness.runs.record.explanation import Explanation, read_explanation
-from harness.runs.record.results import EXIT_INTERRUPTED
+from harness.record.explanation import Explanation, read_explanation
+from harness.record.results import EXIT_INTERRUPTED
 from reports.wording import count, shown
 
 if TYPE_CHECKING:
@@ -68,7 +68,7 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
     best plan so far, and the same command resumes from it.
     """
     from harness.api.reproducing import shrink
-    from harness.runs.record.store import find_run
+    from harness.record.store import find_run
 
     run = str(find_run(path)) if path.is_dir() else None
     with Terminal(quiet=as_json) as terminal:

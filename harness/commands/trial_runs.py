@@ -21,7 +21,7 @@ from harness.backends.probe.abilities import why_not_linux
 from harness.backends.probe.advice import COMMAND_INDENT, problem
 from harness.backends.python_command import ROOT, python
 from harness.commands.probes import Finding
-from harness.runs.record.results import EXIT_USAGE
+from harness.record.results import EXIT_USAGE
 
 TRIAL_S = 120.0
 STOP_S = 5.0

@@ -19,6 +19,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.devtools.markdown import markdown_table
+from harness.record.figures import Figures, WallFigures, pooled
 from harness.regression.decision import (
     LOST,
     MESSAGES,
@@ -30,7 +31,6 @@ from harness.regression.decision import (
     compare_wall,
 )
 from harness.regression.gate import SALTS, Progress, measure_all
-from harness.runs.record.figures import Figures, WallFigures, pooled
 from nemesis.draws import Draw, below, choice
 from nemesis.plan import Plan
 

@@ -20,12 +20,12 @@ from msgspec.structs import replace
 
 from harness.devtools.revisions import WORKING_TREE, Answer, Revision, ask, checked_out
 from harness.errors import HarnessFault, UserError
+from harness.record import state_file
+from harness.record.figures import WallFigures
+from harness.record.results import Results, read_results
 from harness.regression.decision import compare_virtual, compare_wall
 from harness.regression.gate import PLANS, SALTS, Baseline, read_baseline, read_plans
 from harness.regression.result import Broken, Comparison, GateResult
-from harness.runs.record import state_file
-from harness.runs.record.figures import WallFigures
-from harness.runs.record.results import Results, read_results
 from nemesis.plan import SECOND, Disk, Plan, Workload, encode_plan
 from nemesis.strategies.torture import TIMING
 

@@ -20,12 +20,12 @@ from typing import Any
 import msgspec
 import numpy as np
 
-from harness.backends.ipc.children import die_with_parent
 from harness.backends.probe.abilities import require_linux
 from harness.errors import HarnessFault
+from harness.ipc.children import die_with_parent
 from harness.paxos.backends.processes.agent_process import make_agent_process
 from harness.paxos.backends.processes.panel import PANEL_BYTES
-from harness.runs.record.rows import CLIENT_SERIAL_BITS, AgentEvent, read_rows
+from harness.record.rows import CLIENT_SERIAL_BITS, AgentEvent, read_rows
 from nemesis.plan import Cluster, Costs, Limits, Plan
 from paxos_impl.ipc.frames import encode_frames
 from paxos_impl.ipc.seq_queue import SeqQueue

@@ -14,9 +14,9 @@ from typing import Any
 import msgspec
 
 from harness.errors import HarnessFault, UserError
+from harness.record.own_commit import git_environment
 from harness.regression import checkout
 from harness.regression.repository import Repository
-from harness.runs.record.own_commit import git_environment
 
 WORKING_TREE = "."
 PROBE = "import harness, pathlib; print(pathlib.Path(harness.__file__).resolve().parent.parent)"

@@ -1,1 +1,1 @@
-"""What happens to a failure: it is grouped into a finding, reproduced and shrunk, explained, and bundled."""
+"""What happens to a failure: it is reproduced and shrunk, explained, and bundled."""

@@ -14,7 +14,6 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from harness.campaigns.workers.interrupt import INTERRUPTS
 from harness.cli import error_message, exit_code_for
 from harness.commands import run, simulate
 from harness.commands.display import DISPLAY
@@ -24,8 +23,9 @@ from harness.make_torture.outcome import ERROR, FAILED, Outcome, outcome_of_camp
 from harness.make_torture.parts import Part, configured_parts
 from harness.make_torture.progress import PartProgress
 from harness.make_torture.screen import COLUMNS, brief, result_screen
-from harness.runs.record.results import EXIT_INTERRUPTED
+from harness.record.results import EXIT_INTERRUPTED
 from harness.runs.result import RunResult
+from harness.workers.interrupt import INTERRUPTS
 
 if TYPE_CHECKING:
     from harness.campaigns.tally import CampaignResult

@@ -8,14 +8,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from harness.runs.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Verdict
-from harness.runs.record.store import LATEST
+from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Verdict
+from harness.record.store import LATEST
 from reports.wording import count
 
 if TYPE_CHECKING:
     from harness.campaigns.tally import CampaignResult
-    from harness.runs.record.explanation import Explanation
-    from harness.runs.record.results import Results
+    from harness.record.explanation import Explanation
+    from harness.record.results import Results
     from harness.runs.result import RunResult
 
 PASSED = EXIT_CODES[Verdict.PASS]
@@ -89,7 +89,7 @@ def outcome_of_run(title: str, run: RunResult) -> Outcome:
 
 def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
     from harness.checkers.anomalies.causes import without_faults
-    from harness.failures.findings.finding import NEW
+    from harness.findings.finding import NEW
 
     outcome = Outcome(
         title,

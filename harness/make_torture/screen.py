@@ -14,8 +14,8 @@ from harness.commands.output import MARKS, MAX_SENTENCE
 from harness.commands.wrapping import wrapped_to
 from harness.make_torture.fault_words import fault_noun
 from harness.make_torture.outcome import ERROR, FAILED, INCONCLUSIVE, PASSED, Outcome, worst_exit_code
-from harness.runs.record.outage_causes import LABELS
-from harness.runs.record.results import EXIT_INTERRUPTED, EXIT_USAGE
+from harness.record.outage_causes import LABELS
+from harness.record.results import EXIT_INTERRUPTED, EXIT_USAGE
 from reports.wording import count, printed, share, shown, span
 
 COLUMNS = 80

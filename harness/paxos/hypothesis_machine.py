@@ -16,7 +16,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 
 from harness.paxos.backends.simulated.process import SimulatedProcess
 from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 from nemesis.faults import KINDS
 from nemesis.plan import MILLISECOND, Plan, Workload
 from nemesis.port import LinkRule

@@ -4,8 +4,8 @@ from typing import cast
 
 from harness.paxos.backends.processes.backend import ProcessesBackend
 from harness.paxos.system import make_parts
-from harness.runs.record.availability import READS
-from harness.runs.record.rows import UNPLANNED
+from harness.record.availability import READS
+from harness.record.rows import UNPLANNED
 from harness.runs.run import Run
 from nemesis.plan import Plan
 from nemesis.port import Evidence

@@ -15,7 +15,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.campaigns.workers.time_limit import Hang, time_limit
 from harness.errors import NOT_THE_TESTED_CODE
 from harness.failures.reproducing.runner import HANG_S, Attempt, Begun, Best, Move, Moves, Runner, first_of_each_rule
 from harness.failures.reproducing.shrinking.moves import (
@@ -30,6 +29,7 @@ from harness.failures.reproducing.shrinking.moves import (
 )
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.step_shrinking import reduce_steps
+from harness.workers.time_limit import Hang, time_limit
 from nemesis.draws import Draw, below, between, choice, sample, stream
 from nemesis.faults import ALL_CLIENTS, Fault
 from nemesis.plan import MILLISECOND, Plan, members

@@ -6,10 +6,10 @@ import msgspec
 
 from harness.checkers.case import SEEN
 from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
+from harness.record.results import Results
+from harness.record.rows import UNPLANNED, FaultEvent
+from harness.record.store import add_faults, environment, write_environment, write_plan, write_rows
 from harness.runs.checking import check_run
-from harness.runs.record.results import Results
-from harness.runs.record.rows import UNPLANNED, FaultEvent
-from harness.runs.record.store import add_faults, environment, write_environment, write_plan, write_rows
 from nemesis.plan import Plan
 
 

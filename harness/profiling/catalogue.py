@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from harness.errors import UserError
-from harness.runs.record.profile import Cell
+from harness.record.profile import Cell
 from nemesis.durations import parse_duration
 from nemesis.faults import KINDS, Parameter
 from nemesis.plan import MILLISECOND

@@ -11,12 +11,12 @@ from harness.checkers.recorded.fault_results import facts_of
 from harness.plugins.registry import plugin_for
 from harness.profiling.plans import WARM_UP_NS
 from harness.profiling.service import Due
+from harness.record.profile import Outcome
+from harness.record.results import Results, Verdict
+from harness.record.rows import RecordedRun
+from harness.record.service_level import attempts_in
+from harness.record.unstarted import unstarted_times_ns
 from harness.runs.execute import execute
-from harness.runs.record.profile import Outcome
-from harness.runs.record.results import Results, Verdict
-from harness.runs.record.rows import RecordedRun
-from harness.runs.record.service_level import attempts_in
-from harness.runs.record.unstarted import unstarted_times_ns
 from nemesis.plan import Plan
 
 

@@ -4,7 +4,7 @@ import re
 from collections.abc import Collection
 from typing import Any
 
-from harness.runs.record.profile import Profile
+from harness.record.profile import Profile
 
 DEFAULT_WORKLOAD = "default"
 """Stands in a setup for the workload that the system gets if nobody chooses one."""

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from harness.backends.registry import find_backend
 from harness.plugins.registry import plugin_for
 from harness.profiling.catalogue import ALL, ALL_AND_KILL, ANY_NODE, FAULTS, FOLLOWER, LEADER
-from harness.runs.record.profile import HEALTHY, Cell
+from harness.record.profile import HEALTHY, Cell
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import SECOND, Plan, validate
 

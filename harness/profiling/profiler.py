@@ -13,18 +13,18 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.api.listener import Listener, Work
-from harness.campaigns.workers.interrupt import deferred_interrupts
-from harness.campaigns.workers.pool import Pool, WorkerDied, local_executor
 from harness.errors import HarnessFault, UserError
-from harness.masking import concealed_arguments
 from harness.profiling.catalogue import ALL, ANY_NODE, ONE_NODE
 from harness.profiling.cell_run import Job, Observed, run_cell
 from harness.profiling.earlier import DEFAULT_WORKLOAD
 from harness.profiling.plans import cell_plan, why_unavailable
 from harness.profiling.service import service_of
+from harness.record.profile import HEALTHY, Cell, CellRun, Profile, Service, Setup
+from harness.redaction.masking import concealed_arguments
 from harness.runs.checking import move_run, render
-from harness.runs.record.profile import HEALTHY, Cell, CellRun, Profile, Service, Setup
 from harness.systems.resolve import named_system
+from harness.workers.interrupt import deferred_interrupts
+from harness.workers.pool import Pool, WorkerDied, local_executor
 from nemesis.plan import DEFAULT_MIX, SECOND, Plan, encode_plan
 from reports.profile_text import cell_name, strength_text
 from reports.wording import joined, share, span

@@ -5,7 +5,7 @@ from itertools import pairwise
 from statistics import median_high
 from typing import NamedTuple
 
-from harness.runs.record.profile import Service
+from harness.record.profile import Service
 
 PROMPT_PER_LATE = 19
 """Service is normal while there are this many prompt operations for each other one: 95 %."""

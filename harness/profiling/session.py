@@ -9,14 +9,14 @@ from msgspec.structs import replace
 
 from harness.api.listener import Listener
 from harness.api.running import default_jobs
-from harness.campaigns.workers.interrupt import deferred_interrupts, interruptible
 from harness.errors import UserError
 from harness.failures.reproducing.runner import runner_for
 from harness.profiling.profiler import Profiler
 from harness.profiling.subjects import make_subjects
+from harness.record.profile import HEALTHY, Cell, Profile, write_profiles
+from harness.record.store import new_run_directory
 from harness.runs.checking import index_store
-from harness.runs.record.profile import HEALTHY, Cell, Profile, write_profiles
-from harness.runs.record.store import new_run_directory
+from harness.workers.interrupt import deferred_interrupts, interruptible
 
 
 class Request(NamedTuple):

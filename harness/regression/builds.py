@@ -13,14 +13,14 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
-from harness.campaigns.workers.pool import LocalExecutor, Pool
 from harness.errors import UserError
 from harness.own_files import file_of
+from harness.record.own_commit import git_environment
 from harness.regression.checkout import check_out
 from harness.regression.confined_build import INSTALL_ADVICE, TRUST_VARIABLE, confined, discarded_code
 from harness.regression.repository import Commit, Repository
-from harness.runs.record.own_commit import git_environment
 from harness.temporary import TemporaryDirectory
+from harness.workers.pool import LocalExecutor, Pool
 from nemesis.plan import SystemUsed
 
 BUILD_LIMIT_S = 2 * 3600

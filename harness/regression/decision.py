@@ -18,10 +18,10 @@ from typing import Any
 
 import msgspec
 
+from harness.record.availability import MIN_THRESHOLD_NS
+from harness.record.figures import Figures, WallFigures
 from harness.regression.result import Comparison, Decision, Finding
 from harness.regression.units import Unit, change_between, percent, written
-from harness.runs.record.availability import MIN_THRESHOLD_NS
-from harness.runs.record.figures import Figures, WallFigures
 from reports.statistics import (
     PAIRS_AT_LEAST,
     RatioInterval,

@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterable, Sequence
 
 from msgspec.structs import replace
 
+from harness.record.figures import Figures
 from harness.regression.decision import compare_virtual, with_noise_marked
 from harness.regression.result import Comparison, Finding, is_accepted
 from harness.regression.samples import Scenario
-from harness.runs.record.figures import Figures
 
 AddPairs = Callable[[Scenario, Sequence[int]], bool]
 """(scenario, seeds): adds the samples of base and head to the scenario. Returns whether all could be measured."""

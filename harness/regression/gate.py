@@ -17,18 +17,18 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.campaigns.tasks import LITTLE_MEMORY
-from harness.campaigns.workers.pool import WORKER_BYTES, Pool, WorkerDied, local_executor
 from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.plugins.registry import plugin_for
+from harness.record.figures import Figures, pooled
+from harness.record.store import new_run_directory, write_plan
 from harness.regression.decision import compare_virtual
 from harness.regression.measure import Measured, measure
 from harness.regression.result import Broken, GateResult
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan, without_defaults
-from harness.runs.record.figures import Figures, pooled
-from harness.runs.record.store import new_run_directory, write_plan
 from harness.runs.system_plan import PlanOptions
+from harness.workers.pool import WORKER_BYTES, Pool, WorkerDied, local_executor
 from nemesis.plan import Plan, Plant
 from nemesis.strategies import generate
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from harness.errors import UserError
-from harness.runs.record.own_commit import git_environment
+from harness.record.own_commit import git_environment
 
 _FIXED_SETTINGS = (
     # These would run the user's programs, or write to the repository.

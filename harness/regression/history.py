@@ -8,11 +8,11 @@ from pathlib import Path
 
 import msgspec
 
+from harness.record import state_file
 from harness.regression.decision import MUST_DETECT
 from harness.regression.repository import Commit
 from harness.regression.result import Broken, Finding, GateResult
 from harness.regression.units import Unit
-from harness.runs.record import state_file
 
 FILE = "history.jsonl"
 

@@ -3,7 +3,7 @@
 * *Recovery*: for each fault, the longest time without a success between its start and the first success after its end.
   If nothing succeeds after a fault, it counts as never recovered. Faults that last for the whole run are left out.
 * *Latency*: measured from an operation's scheduled start, for successful operations scheduled before the final heal.
-* *Due operations* and *outages*: as in every report (``harness/runs/record/service_level.py``).
+* *Due operations* and *outages*: as in every report (``harness/record/service_level.py``).
 """
 
 import tempfile
@@ -18,12 +18,12 @@ from msgspec.structs import replace
 from harness.errors import HarnessFault
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.plugins.registry import plugin_for
+from harness.record.figures import Figures
+from harness.record.results import Verdict
+from harness.record.rows import FaultEvent, Operation, RecordedRun
+from harness.record.service_level import attempts_in, service_level
+from harness.record.unstarted import count_unstarted
 from harness.runs.execute import execute
-from harness.runs.record.figures import Figures
-from harness.runs.record.results import Verdict
-from harness.runs.record.rows import FaultEvent, Operation, RecordedRun
-from harness.runs.record.service_level import attempts_in, service_level
-from harness.runs.record.unstarted import count_unstarted
 from nemesis.plan import Plan
 
 HANG_S = 60.0

@@ -14,14 +14,14 @@ from harness.backends.contract import BackendError, BlackBoxBackend, HasDisks
 from harness.backends.output import FIRST_BYTES
 from harness.backends.startup import SetUp
 from harness.checkers.blackbox import not_formed
+from harness.clients.finale import FINALE_IS_OVER
 from harness.consistency_levels import WEAK, level_of
 from harness.errors import UserError
-from harness.runs.clients.finale import FINALE_IS_OVER
+from harness.record.rows import NOT_TESTED
+from harness.record.unstarted import NOTE as UNSTARTED
 from harness.runs.early_end import have_diverged
 from harness.runs.forming import Forming
 from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack, successful_operations
-from harness.runs.record.rows import NOT_TESTED
-from harness.runs.record.unstarted import NOTE as UNSTARTED
 from harness.runs.run import Run
 from harness.runs.scheduling import check_targets, unavailable_kinds
 from harness.runs.start_order import ServiceHost, StartOrder

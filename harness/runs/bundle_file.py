@@ -32,8 +32,8 @@ import msgspec
 
 from harness.errors import UserError
 from harness.files import cache_directory
-from harness.masking import PLACEHOLDER, stand_in
 from harness.own_files import is_own_file
+from harness.redaction.masking import PLACEHOLDER, stand_in
 from harness.systems.containers.images.cache import obtain
 
 SUFFIX = ".bundle.zip"

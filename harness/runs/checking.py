@@ -12,9 +12,7 @@ from msgspec.structs import replace
 from harness.backends.registry import recorded_backend
 from harness.checkers.verdict import assemble, files_in
 from harness.errors import UserError
-from harness.runs import early_end
-from harness.runs.disturbances import blames_full_disk
-from harness.runs.record.results import (
+from harness.record.results import (
     EXIT_CODES,
     EXIT_INTERRUPTED,
     RANK,
@@ -24,8 +22,10 @@ from harness.runs.record.results import (
     read_results,
     write_results,
 )
-from harness.runs.record.rows import RecordedRun
-from harness.runs.record.store import read_environment
+from harness.record.rows import RecordedRun
+from harness.record.store import read_environment
+from harness.runs import early_end
+from harness.runs.disturbances import blames_full_disk
 from nemesis.plan import load_plan
 
 PICTURES_VARIABLE = "TORTURE_PICTURES"

@@ -12,9 +12,9 @@ from pathlib import Path
 from harness.checkers.blackbox import assertions, consistency, crashes, log_agreement, stalled_majority
 from harness.checkers.case import Case
 from harness.checkers.registry import guarded
-from harness.runs.record.log_lines import Logs
-from harness.runs.record.results import CheckResult, Violation
-from harness.runs.record.rows import RecordedRun
+from harness.record.log_lines import Logs
+from harness.record.results import CheckResult, Violation
+from harness.record.rows import RecordedRun
 from nemesis.plan import Plan
 
 NOTE = "ended_early"

@@ -13,11 +13,11 @@ from pathlib import Path
 import msgspec
 
 from harness.errors import Disturbed, UserError
+from harness.record.results import Results
 from harness.runs import run
 from harness.runs.checking import check_run, index_store, render
 from harness.runs.disturbances import blames_full_disk
 from harness.runs.progress import Progress
-from harness.runs.record.results import Results
 from harness.runs.watchdog import Aborted, deadline_after
 from nemesis.plan import Plan
 

@@ -6,8 +6,8 @@ times before the start of the load.
 
 from harness.backends.contract import BlackBoxBackend
 from harness.backends.startup import SetUp
+from harness.record.store import write_plan
 from harness.runs.fault_phase import deliver_events
-from harness.runs.record.store import write_plan
 from harness.runs.run import Run
 from harness.systems.hooks import has_hook
 from nemesis.plan import MILLISECOND, SECOND

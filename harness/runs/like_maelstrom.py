@@ -16,8 +16,6 @@ from typing import Any
 
 import msgspec
 
-from harness.backends.maelstrom.protocol.messages import BAD_LINES
-from harness.backends.maelstrom.protocol.setting import read_setting
 from harness.checkers.blackbox.facts import note, notes
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
@@ -31,8 +29,10 @@ from harness.checkers.transactions.check import check_level
 from harness.checkers.transactions.dependencies import dependencies
 from harness.checkers.transactions.levels import READ_UNCOMMITTED
 from harness.checkers.transactions.uncommitted import violation
-from harness.runs.record.results import Results, Verdict
-from harness.runs.record.rows import RecordedRun
+from harness.maelstrom.messages import BAD_LINES
+from harness.maelstrom.setting import read_setting
+from harness.record.results import Results, Verdict
+from harness.record.rows import RecordedRun
 from harness.systems.resolve import system_used
 from nemesis.plan import load_plan
 

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import msgspec
 
-from harness.runs.record.results import Results
-from harness.runs.record.rows import FaultEvent, RecordedRun
+from harness.record.results import Results
+from harness.record.rows import FaultEvent, RecordedRun
 
 MISTAKES_SHOWN = 10
 

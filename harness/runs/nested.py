@@ -18,9 +18,9 @@ from harness.backends.virtual.messages import BOOT_NS, Descriptor, Setup
 from harness.backends.virtual.nodes import inherited_environment
 from harness.backends.virtual.tracer_handle import Tracer
 from harness.plugins.registry import plugin_for
-from harness.runs.record import assertions
-from harness.runs.record.rows import RowWriter
-from harness.runs.record.store import write_plan
+from harness.record import assertions
+from harness.record.rows import RowWriter
+from harness.record.store import write_plan
 from harness.runs.run import Run
 from harness.systems.programs import search_path
 from harness.systems.resolve import system_used

@@ -22,7 +22,7 @@ from harness.backends.restored_files import as_restored
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.errors import UserError
 from harness.own_files import file_of, is_own_file
-from harness.runs.record.store import read_environment
+from harness.record.store import read_environment
 from harness.systems.find import located
 from harness.systems.hooks import has_hook
 from harness.systems.incarnation import client_command, commands_of, make_cluster

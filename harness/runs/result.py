@@ -6,9 +6,9 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from harness.runs.record.explanation import Explanation, find_explanation
-from harness.runs.record.results import Results, Verdict, Violation, read_results
-from harness.runs.record.rows import RecordedRun, client_name
+from harness.record.explanation import Explanation, find_explanation
+from harness.record.results import Results, Verdict, Violation, read_results
+from harness.record.rows import RecordedRun, client_name
 from nemesis.plan import Plan, load_plan, members
 
 if TYPE_CHECKING:

@@ -29,17 +29,17 @@ from harness.backends.memory import memory_directory
 from harness.backends.probe.abilities import require_linux
 from harness.backends.registry import find_backend
 from harness.errors import Disturbed, HarnessFault, UserError, writing_to
-from harness.masking import Mask
 from harness.plugins.registry import plugin_for
+from harness.record.outage_causes import HOST_STALLS
+from harness.record.rows import FaultEvent, RowWriter
+from harness.record.scrubbing import scrub_run
+from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
+from harness.redaction.masking import Mask
 from harness.runs import early_end
 from harness.runs.disturbances import NO_SPACE, Disturbances, blames_full_disk
 from harness.runs.fault_phase import FaultPhase
 from harness.runs.opened_files import with_opened_files
 from harness.runs.progress import Progress, ServedDuringFaults, Status
-from harness.runs.record.outage_causes import HOST_STALLS
-from harness.runs.record.rows import FaultEvent, RowWriter
-from harness.runs.record.scrubbing import scrub_run
-from harness.runs.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
 from harness.runs.run_secrets import secrets_of_run
 from harness.runs.scheduling import check_supported, scheduler_for
 from harness.runs.stall_detector import StallDetector

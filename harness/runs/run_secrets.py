@@ -4,10 +4,10 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from harness.errors import UserError
-from harness.masking import shell_secrets
+from harness.record.scrubbing import secrets_in_record
+from harness.record.store import read_environment
+from harness.redaction.masking import shell_secrets
 from harness.runs.opened_files import opened_in
-from harness.runs.record.scrubbing import secrets_in_record
-from harness.runs.record.store import read_environment
 from harness.systems.secret_values import secrets_of
 from nemesis.plan import Plan
 

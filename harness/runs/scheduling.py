@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from harness.backends.contract import Backend, BlackBoxBackend
 from harness.errors import UserError
-from harness.runs.record.search_files import SITES, write_json
+from harness.record.search_files import SITES, write_json
 from harness.systems.declared import quorums_of
 from harness.systems.hooks import has_hook, images_of, undoing_actions
 from harness.systems.incarnation import commands_of, process_names

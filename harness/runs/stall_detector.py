@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Self
 
-from harness.runs.record.outage_causes import MIN_STALL_NS
+from harness.record.outage_causes import MIN_STALL_NS
 
 TICK_NS = 20_000_000
 MIN_LATENESS_NS = 50_000_000

@@ -12,7 +12,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
-from harness.masking import SHELL_VARIABLE, looks_secret
+from harness.redaction.masking import SHELL_VARIABLE, looks_secret
 from harness.runs.opened_files import is_users_file, opened_in
 from harness.systems.resolve import named_system
 from harness.systems.secret_values import secrets_of, variables_used

@@ -25,7 +25,7 @@ from typing import Any
 import msgspec
 
 from harness.errors import UserError
-from harness.masking import concealed_arguments, reveal
+from harness.redaction.masking import concealed_arguments, reveal
 from harness.systems.declared import invalid_declarations
 from harness.systems.member_checks import invalid_class, invalid_members
 from harness.systems.pickling import unpickled

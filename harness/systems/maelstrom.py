@@ -9,8 +9,8 @@ import socket
 from contextlib import suppress
 from typing import Any
 
-from harness.backends.maelstrom.protocol.services import MISSING, PRECONDITION
-from harness.backends.maelstrom.protocol.setting import read_setting
+from harness.maelstrom.services import MISSING, PRECONDITION
+from harness.maelstrom.setting import read_setting
 from harness.systems.system import Cluster, Node, Refused, System
 
 ENVELOPE = {"type", "in_reply_to", "msg_id"}

@@ -16,8 +16,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.backends.ipc.syscalls import memfd_create
 from harness.errors import UserError
+from harness.ipc.syscalls import memfd_create
 
 OUTPUT_BYTES_MAX = 16 << 20
 CHUNK_BYTES = 1 << 20

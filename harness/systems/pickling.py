@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 from harness.errors import UserError
-from harness.masking import concealed_arguments, reveal
+from harness.redaction.masking import concealed_arguments, reveal
 from harness.systems.secret_pickle import dumps_without_secrets, loads_with_secrets
 from harness.systems.system import System
 from nemesis.plan import SystemUsed

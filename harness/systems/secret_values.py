@@ -1,6 +1,6 @@
 """The secrets of a plan's system: in the variables that it uses, and in the files of its project.
 
-``harness/masking.py`` has the rule for variables, and ``harness/secret_files.py`` that for files.
+``harness/redaction/masking.py`` has the rule for variables, and ``harness/redaction/secret_files.py`` that for files.
 """
 
 import base64
@@ -12,7 +12,10 @@ from contextvars import ContextVar
 from functools import lru_cache
 from pathlib import Path
 
-from harness.credentials import (
+from harness.errors import UserError
+from harness.files import is_shared_directory
+from harness.plugins.registry import plugin_for
+from harness.redaction.credentials import (
     PRIVATE_KEY,
     can_be_secret,
     credentials_in,
@@ -21,11 +24,8 @@ from harness.credentials import (
     private_keys_in,
     unused_name,
 )
-from harness.errors import UserError
-from harness.files import is_shared_directory
-from harness.masking import PLACEHOLDER, SHELL_VARIABLE, looks_secret, secrets_of_program, shell_secrets
-from harness.plugins.registry import plugin_for
-from harness.secret_files import likely_secret_files, secrets_in_files, secrets_in_texts
+from harness.redaction.masking import PLACEHOLDER, SHELL_VARIABLE, looks_secret, secrets_of_program, shell_secrets
+from harness.redaction.secret_files import likely_secret_files, secrets_in_files, secrets_in_texts
 from harness.systems.containers.compose.env_file import read_env_file
 from harness.systems.containers.compose.variables import Usage, usage_of, variables_of
 from harness.systems.find import folder_of, load

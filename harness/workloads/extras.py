@@ -1,7 +1,7 @@
 """What the default load adds to its registers if the client has the methods: deletes, open watches and a held lease.
 
 ``register@+delete,+watch`` names a workload with extras. Deletes act on the registers. The others are *side loads*:
-each has its own key, clients and model (``harness/runs/clients/side_loads.py``).
+each has its own key, clients and model (``harness/clients/side_loads.py``).
 """
 
 from typing import NamedTuple

@@ -4,7 +4,7 @@ An acceptor may forget a commitment that it has not sent yet, but from then on i
 these times to tell a harmless loss from a violation.
 """
 
-from harness.runs.record.rows import AgentEvent
+from harness.record.rows import AgentEvent
 from reports.model import RunModel
 from reports.paxos.explain import Commitment
 

@@ -10,8 +10,8 @@ from heapq import merge
 from operator import attrgetter
 from typing import NamedTuple
 
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import AgentEvent
+from harness.record.results import Violation
+from harness.record.rows import AgentEvent
 from reports.model import ProtocolEvent, RunModel
 from reports.paxos.commitments import SentAt, first_sent
 from reports.paxos.explain import FAULT, PLAN_STEP, VERDICT, Letters, Reader, Remark

@@ -11,7 +11,7 @@ The rules (Lamport, "Paxos Made Simple", 2001, sections 2.2 and 2.5)
 * replicas execute the slots in order with equal results, and each command once (state machine replication).
 
 This module only explains. The verdict comes from the checkers, which see the whole run.
-An *agent* is a node. ``EVENT_KINDS`` in ``harness.runs.record.rows`` describes the fields of each kind of step.
+An *agent* is a node. ``EVENT_KINDS`` in ``harness.record.rows`` describes the fields of each kind of step.
 """
 
 from collections.abc import Collection
@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.runs.record.rows import Ballot, Command
+from harness.record.rows import Ballot, Command
 from reports.model import ProtocolEvent
 from reports.wording import ballot_name, command_text, shown, value_text
 

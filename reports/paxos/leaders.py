@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 from reports.model import RunModel, takes_down
 from reports.paxos.agreement import GUTTER, WIDTH
 from reports.wording import ballot_name

@@ -1,7 +1,7 @@
 """Select the few steps of a Paxos trace that matter for one violation, for ``counterexample``.
 
 A *step* is one event in the trace of an *agent* (a Paxos node). ``RunModel.protocol`` has all steps in time order, and
-``EVENT_KINDS`` in ``harness.runs.record.rows`` describes their kinds. If the violation is about slots of the log, use
+``EVENT_KINDS`` in ``harness.record.rows`` describes their kinds. If the violation is about slots of the log, use
 ``steps_about_slots``. Otherwise use ``steps_before``.
 """
 
@@ -10,7 +10,7 @@ from operator import attrgetter
 
 import msgspec
 
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 from reports.model import ProtocolEvent, RunModel, run_time
 from reports.paxos.explain import EXPLAINED
 

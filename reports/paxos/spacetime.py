@@ -13,8 +13,8 @@ from dataclasses import replace
 from itertools import islice
 from typing import NamedTuple, TypeVar
 
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import Ballot
+from harness.record.results import Violation
+from harness.record.rows import Ballot
 from reports.model import ProtocolEvent, RunModel
 from reports.paxos.commitments import SentAt
 from reports.paxos.counterexample import counterexample

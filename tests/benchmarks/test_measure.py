@@ -14,7 +14,7 @@ from benchmarks.measure import Load, Machine, Outcome, Report, Table, median_out
 from benchmarks.peers.built_in import BuiltInPaxos, outcome_of
 from benchmarks.real import CONTESTS
 from benchmarks.show import page
-from harness.runs.record.rows import FaultEvent, Operation
+from harness.record.rows import FaultEvent, Operation
 from nemesis.plan import validate
 
 

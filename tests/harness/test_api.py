@@ -16,7 +16,7 @@ from harness.api.listener import Listener
 from harness.api.options import normalized
 from harness.api.planning import task_maker
 from harness.backends.registry import BACKENDS
-from harness.devtools.documents.pages import DOCS
+from harness.documents.pages import DOCS
 from harness.examples import my_store
 from harness.systems.resolve import system_of
 from nemesis.plan import SECOND, decode_plan, encode_plan

@@ -204,7 +204,7 @@ def test_every_option_has_a_help_text() -> None:
 def test_usage_error_exits_with_2_and_suggests_a_fix(
     call: Call, monkeypatch: pytest.MonkeyPatch, args: list[str], told: str
 ) -> None:
-    monkeypatch.setattr("harness.campaigns.workers.dask_cluster.CONNECT_S", 0.2)
+    monkeypatch.setattr("harness.workers.dask_cluster.CONNECT_S", 0.2)
     ended = call(*args)
     assert ended.code == 2
     assert told in ended.err
@@ -968,7 +968,7 @@ def test_matrix_reports_a_nondeterministic_bug(call: Call, tmp_path: Path) -> No
 def test_users_file_that_hangs_on_import_is_a_user_error(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("harness.campaigns.workers.time_limit.LOAD_S", 0.2)
+    monkeypatch.setattr("harness.workers.time_limit.LOAD_S", 0.2)
     (tmp_path / "bugs.py").write_text("while True: pass\n")
     ended = call("simulate", "--mutant", "bugs.py:MINE")
     assert ended.code == 2 and "could not be loaded within 0.2 s" in ended.err

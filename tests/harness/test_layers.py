@@ -19,50 +19,48 @@ from harness.backends.probe.abilities import why_no_boxes
 ROOT = Path(harness.__file__).parents[1]
 LAYERS = (
     {"harness.__main__", "harness.pytest_fixture", "harness._compat"},
-    {"harness.devtools.documents", "harness.make_torture"},
+    {"harness.make_torture", "harness.documents"},
     {"harness.cli"},
     {"harness.commands"},
     {"harness.devtools"},
     {"harness.paxos"},
-    {"harness.regression.bisecting", "harness.profiling"},
+    {"harness.regression", "harness.profiling"},
     {"harness.api"},
-    {"harness.regression", "harness.failures.bundles"},
     {"harness.campaigns"},
-    {"harness.failures.explaining"},
-    {"harness.failures.reproducing"},
-    {"harness.campaigns.workers"},
-    {"harness.runs"},
+    {"harness.failures"},
+    {"harness.runs", "harness.workers"},
     {"reports"},
     {"harness.backends"},
-    {"harness.runs.clients"},
-    {"harness.checkers.histories"},
-    {"harness.checkers"},
-    {"harness.failures.findings"},
-    {"harness.runs.record"},
-    {"harness.examples"},
+    {"harness.clients", "harness.checkers"},
+    {"harness.findings"},
+    {"harness.record", "harness.examples"},
     {"harness.systems"},
-    {"harness.workloads"},
-    {"harness.backends.maelstrom.protocol"},
-    {"harness.backends.lines"},
-    {"harness.own_files", "harness.systems.containers.images", "harness.systems.containers.compose", "harness.masking"},
-    {"harness.secret_files", "harness.secret_spellings"},
-    {"harness.credentials"},
+    {"harness.workloads", "harness.maelstrom"},
+    {"harness.redaction", "harness.own_files"},
     {"harness.abridging", "harness.errors", "harness.consistency_levels", "harness.files", "harness.temporary"},
-    {"nemesis", "paxos_impl"},
-    {"harness.backends.ipc", "paxos_impl.ipc", "paxos_impl.defaults"},
-    {"harness.plugins", "harness.failures", "harness.systems.containers"},  # the last two only hold other packages
+    {"nemesis"},
+    {"paxos_impl"},
+    {"harness.plugins", "harness.ipc"},
 )
 """From the top down. Packages in one layer do not import each other."""
 LAYER_OF = {package: layer for layer, packages in enumerate(LAYERS) for package in packages}
 PAXOS = ("harness.paxos", "paxos_impl")
+SHARED_BY_PAXOS = ("paxos_impl.ipc", "paxos_impl.defaults")
+"""Every backend uses these queues and timeouts."""
 VIRTUAL = "harness.backends.virtual"
-OWN_MODULES = "the modules that are not listed"
+OWN_MODULES = "the parts that are not listed"
 INNER_LAYERS = {
     "harness.backends": (
         {"boxes", "virtual", "maelstrom"},
         {OWN_MODULES},
         {"disk_model", "isolation"},
+        {"lines"},
     ),
+    "harness.checkers": ({"histories"}, {OWN_MODULES}),
+    "harness.failures": ({"bundles", "explaining"}, {"reproducing"}),
+    "harness.regression": ({"bisecting"}, {OWN_MODULES}),
+    "harness.systems": ({OWN_MODULES}, {"containers"}),
+    "paxos_impl": ({OWN_MODULES}, {"ipc", "defaults"}),
     VIRTUAL: (
         {OWN_MODULES},
         {"stacks", "tracer"},
@@ -119,10 +117,13 @@ IMPORT_OR_SKIPPED = re.compile(
 
 @functools.cache
 def package_of(module: str) -> str:
-    """The innermost package that has a layer: ``harness.runs.record.rows`` is in ``harness.runs.record``."""
+    """The package that has the module's layer: ``harness.record.rows`` is in ``harness.record``."""
     names = module.split(".")
-    enclosing = (".".join(names[:length]) for length in range(len(names), 0, -1))
-    return next((package for package in enclosing if package in LAYER_OF), module)
+    return ".".join(names[:2]) if names[0] == "harness" else names[0]
+
+
+def is_paxos(module: str) -> bool:
+    return package_of(module) in PAXOS and not module.startswith(SHARED_BY_PAXOS)
 
 
 @functools.cache
@@ -187,6 +188,16 @@ def test_every_package_has_its_layer() -> None:
     assert {package_of(module) for module in imports()} <= set(LAYER_OF), "add the new package to LAYERS"
 
 
+def test_architecture_page_has_the_same_layers() -> None:
+    page = (ROOT / "docs/internals/architecture.md").read_text(encoding="utf-8")
+    section = page.partition("## Layers")[2].partition("\n## ")[0]
+    first_cells = re.findall(r"^\| (`[^|]*)", section, re.MULTILINE)
+    documented = [set(re.findall(r"`(\S+)/`", cell)) for cell in first_cells]
+    paths = [{package.replace(".", "/") for package in layer} for layer in LAYERS]
+    folders = [{path for path in layer if (ROOT / path / "__init__.py").exists()} for layer in paths]
+    assert documented == [layer for layer in folders if layer]
+
+
 def test_no_module_is_imported_by_its_old_path() -> None:
     assert [edge for edge in edges() if edge[1] not in imports()] == []
 
@@ -216,11 +227,11 @@ def test_no_part_of_a_package_imports_a_part_above_it(package: str) -> None:
     layer_of = {part: layer for layer, parts in enumerate(INNER_LAYERS[package]) for part in parts}
     part_of = {}
     for module, path in sources().items():
-        has_own_layer = package_of(module) != package_of(package)
-        if module.startswith(f"{package}.") and not module.startswith(PROBE) and not has_own_layer:
+        if module.startswith(f"{package}.") and not module.startswith(PROBE):
             name = module.removeprefix(f"{package}.").partition(".")[0]
             is_subpackage = path.parent != ROOT.joinpath(*package.split("."))
-            assert name in layer_of or not is_subpackage, f"add {name} to INNER_LAYERS"
+            needs_layer = is_subpackage and package_of(package) == "harness.backends"
+            assert name in layer_of or not needs_layer, f"add {name} to INNER_LAYERS"
             part_of[module] = name if name in layer_of else OWN_MODULES
     upwards = [
         (module, imported)
@@ -263,8 +274,8 @@ def test_the_cycle_of_kernel_types_does_not_grow() -> None:
 
 
 def test_generic_code_does_not_import_the_built_in_paxos() -> None:
-    allowed = (*PAXOS, "harness.commands", "harness.devtools", "harness.devtools.documents", "harness._compat")
-    found = [edge for edge in edges() if package_of(edge[1]) in PAXOS and package_of(edge[0]) not in allowed]
+    allowed = (*PAXOS, "harness.commands", "harness.devtools", "harness.documents", "harness._compat")
+    found = [edge for edge in edges() if is_paxos(edge[1]) and package_of(edge[0]) not in allowed]
     about_state_machines = ("harness.workloads.specified.machines", "harness.examples.job_queue")
     found = [edge for edge in found if edge[0] not in about_state_machines]
     assert found == [("harness.systems.paxos_server", "paxos_impl")], "only that system's client uses the public API"
@@ -279,7 +290,14 @@ def test_importing_the_plugin_registry_imports_no_plugin() -> None:
 
 def test_generic_code_never_branches_on_the_system_under_test() -> None:
     question = re.compile(r"\.built_in\b|\.system is (not )?None|if (not )?\S*plan\.system[: ]|[\"']harness\.paxos")
-    exempt = (*PAXOS, "nemesis.plan_data", "harness.systems.resolve", "harness.devtools", "harness._compat")
+    exempt = (
+        *PAXOS,
+        "nemesis.plan_data",
+        "harness.systems.resolve",
+        "harness.devtools",
+        "harness.documents",
+        "harness._compat",
+    )
     found = [
         f"{module}: {line.strip()}"
         for module, path in sources().items()
@@ -305,6 +323,6 @@ def test_running_a_users_system_loads_nothing_of_the_built_in_paxos(tmp_path: Pa
     assert done.returncode == 0, done.stdout
     printed = done.stderr + "".join(path.read_text() for path in (tmp_path / "latest" / "logs").glob("*.log"))
     loaded = {line.rpartition("|")[2].strip() for line in printed.splitlines() if "import time:" in line}
-    assert {"reports.page", "harness.backends.boxes.switch", "harness.runs.clients.final_reads"} <= loaded
+    assert {"reports.page", "harness.backends.boxes.switch", "harness.clients.final_reads"} <= loaded
     loaded.discard("paxos_impl")  # the parent of the queues and the defaults
-    assert [module for module in loaded if package_of(module) in PAXOS] == []
+    assert [module for module in loaded if is_paxos(module)] == []

@@ -9,7 +9,7 @@
 import re
 from dataclasses import dataclass
 
-from tests.harness.devtools.documents.examples import edit
+from tests.harness.documents.examples import edit
 from tests.journeys.installation import ROOT
 
 BLOCK = re.compile(

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from harness.campaigns.memory import CampaignMemory, learned_in
-from harness.runs.record.search_files import SITES, write_json
+from harness.record.search_files import SITES, write_json
 from nemesis.draws import stream
 from nemesis.faults import Fault
 from nemesis.plan import SECOND

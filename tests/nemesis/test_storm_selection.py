@@ -7,8 +7,8 @@ import pytest
 
 from harness.campaigns.blame import Blame
 from harness.campaigns.memory import CampaignMemory
-from harness.failures.findings.signature import Step
-from harness.runs.record.search_files import SITES, read_sites, write_json
+from harness.findings.signature import Step
+from harness.record.search_files import SITES, read_sites, write_json
 from nemesis.draws import stream
 from nemesis.reproducer import Symptom
 from nemesis.storm.effects import never_seen

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.runs.record.rows import EVENT_KINDS
+from harness.record.rows import EVENT_KINDS
 from nemesis.triggers import WATCHABLE, Trigger, TriggerError, Triggers, parse_trigger
 
 

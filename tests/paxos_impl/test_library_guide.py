@@ -13,7 +13,7 @@ import pytest
 
 from benchmarks.peers import free_ports
 from harness.backends.probe.abilities import why_no_virtual_time
-from tests.harness.devtools.documents.examples import BLOCK, pattern
+from tests.harness.documents.examples import BLOCK, pattern
 
 GUIDE = (Path(__file__).parents[2] / "docs/guides/library.md").read_text(encoding="utf-8")
 *PYTHON_BLOCKS, TORTURE_BLOCK = re.findall(r"^```console\n(.*?)^```$", GUIDE, re.DOTALL | re.MULTILINE)

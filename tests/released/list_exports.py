@@ -49,7 +49,7 @@ def parameters(function) -> str:
 
 def exported() -> list[str]:
     """``module:name`` of everything in the API reference."""
-    records = import_module("harness.devtools.documents.api").RECORDS
+    records = import_module("harness.documents.api").RECORDS
     paths = [f"harness:{name}" for name in harness.__all__]
     return paths + [
         f"{record.__module__}:{record.__name__}" for record in records if record.__name__ not in harness.__all__

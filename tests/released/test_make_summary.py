@@ -10,7 +10,7 @@ import pytest
 
 from harness.commands.make_summary import summary_lines, worst_exit_code
 from harness.paxos.simulated_run import write_simulated_run
-from harness.runs.record.results import Results
+from harness.record.results import Results
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan
 

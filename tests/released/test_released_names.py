@@ -23,7 +23,7 @@ import pytest
 from harness import cli
 from harness._compat.old_modules import MODULES
 from harness._compat.old_names import NAMES, PLANTED_BUGS
-from harness.devtools.documents.rules import document
+from harness.documents.rules import document
 from tests.released.list_exports import public_members
 
 
@@ -177,7 +177,7 @@ def test_old_names_work_in_a_fresh_interpreter() -> None:
     for command in (
         ["-m", "harness.time_limit"],
         ["-c", "import reports.gate"],
-        ["-c", "import runpy; assert runpy.run_module('harness.documents')['main']"],
+        ["-c", "import runpy; assert runpy.run_module('harness.devtools.documents')['main']"],
         ["-c", "import harness, sys; assert not {'harness._compat.runs', 'importlib.abc'} & set(sys.modules)"],
         ["-c", "import nemesis.strategies.aimed"],
     ):

@@ -1,6 +1,6 @@
 """The functions of ``harness/_compat/replaced.py`` keep their behaviour under their released names."""
 
-from harness.runs.record.results import FaultResult
+from harness.record.results import FaultResult
 from harness.workloads.catalogue import WORKLOADS
 from harness.workloads.workload import missing_methods
 from reports.lanes import MAX_LANES, fault_lanes

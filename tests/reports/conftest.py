@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.runs.record.results import (
+from harness.record.results import (
     EXIT_CODES,
     EXIT_INTERRUPTED,
     SCHEMA_VERSION,
@@ -28,7 +28,7 @@ from harness.runs.record.results import (
     Violation,
     write_results,
 )
-from harness.runs.record.rows import AgentEvent, Command, FaultEvent, Operation, RowWriter
+from harness.record.rows import AgentEvent, Command, FaultEvent, Operation, RowWriter
 
 STARTED_NS = 5_000_000_000_000
 FIRST_CLIENT = 1000 << 32

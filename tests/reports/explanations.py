@@ -1,6 +1,6 @@
 """Explanations with every kind of event, for clusters of any size."""
 
-from harness.runs.record.explanation import Event, Explanation, Frame, Source
+from harness.record.explanation import Event, Explanation, Frame, Source
 
 MS = 1_000_000
 MARKUP = "<img src=x onerror=alert(1)></pre></details>"

@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from harness.commands import events
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 from reports.lanes import event_lanes, node_lanes
 from reports.loading import load
 from reports.log_view import MAX_LINES, log_view

@@ -2,8 +2,8 @@
 
 import pytest
 
-from harness.runs.record.explanation import Event, write_explanation
-from harness.runs.record.results import read_results
+from harness.record.explanation import Event, write_explanation
+from harness.record.results import read_results
 from reports.explanation import INEXACT
 from reports.explanation_drawing import Drawing
 from reports.failure import verdict_sentence

@@ -9,9 +9,9 @@ import pytest
 
 from harness.checkers.anomalies.causes import without_faults
 from harness.commands.run_output import print_verdict
-from harness.failures.findings.finding import Finding
+from harness.findings.finding import Finding
 from harness.pytest_fixture import failure
-from harness.runs.record.results import RERUNS, Reruns, ShrinkFacts
+from harness.record.results import RERUNS, Reruns, ShrinkFacts
 from nemesis.reproducer import Symptom
 from reports.campaign import write_campaign_page
 from reports.failure import next_command, summarize_failure

@@ -10,7 +10,7 @@ from xml.etree import ElementTree as ET
 import msgspec
 import pytest
 
-from harness.runs.record.results import Verdict, read_results, write_results
+from harness.record.results import Verdict, read_results, write_results
 from reports.junit import junit_xml
 from reports.loading import load
 from reports.schema import TARGET, results_schema

@@ -9,8 +9,8 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from harness.runs.record.results import Verdict
-from harness.runs.record.rows import Operation, RowWriter
+from harness.record.results import Verdict
+from harness.record.rows import Operation, RowWriter
 from nemesis.faults import KINDS
 from reports.loading import load
 from reports.model import device

@@ -3,7 +3,7 @@
 from dataclasses import replace
 from pathlib import Path
 
-from harness.runs.record.rows import FaultEvent, RowWriter
+from harness.record.rows import FaultEvent, RowWriter
 from reports.loading import load
 from reports.nodes import moments
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from harness.runs.record.rows import FaultEvent, RowWriter
+from harness.record.rows import FaultEvent, RowWriter
 from reports import timeline
 from reports.lanes import Bar, Lane, shaded
 from reports.loading import load

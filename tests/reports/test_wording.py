@@ -7,7 +7,7 @@ import unicodedata
 import pytest
 from hypothesis import given
 
-from harness.runs.record.rows import Command
+from harness.record.rows import Command
 from reports.wording import ascii_shown, count, joined, share, shown, span, value_text
 from tests.any_text import any_text
 

@@ -13,7 +13,7 @@ import signal
 from contextlib import suppress
 from pathlib import Path
 
-from harness.runs.record import assertions
+from harness.record import assertions
 
 
 class AssertionFiles:

@@ -52,10 +52,10 @@ from harness.backends.probe.abilities import abilities, require_boxes, why_no_vi
 from harness.backends.probe.advice import on_one_line
 from harness.backends.real_time import NO_MEMORY, NO_OPERATOR, Member, RealTimeBackend, Step
 from harness.backends.restored_files import RESTORATION
+from harness.clients.context import call_in_context
+from harness.clients.processes import replace_node, run_load, run_probe
 from harness.errors import HarnessFault, UserError
-from harness.runs.clients.context import call_in_context
-from harness.runs.clients.processes import replace_node, run_load, run_probe
-from harness.runs.record import assertions
+from harness.record import assertions
 from harness.systems.container import containers, hostnames
 from harness.systems.containers.images.signals import signal_name
 from harness.systems.find import folder_of

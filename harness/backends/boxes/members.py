@@ -20,8 +20,8 @@ from harness.backends.isolation.image_root import ASSERTIONS
 from harness.backends.isolation.private_files import boot_id
 from harness.backends.real_time import Member
 from harness.errors import UserError
-from harness.runs.record import assertions
-from harness.runs.record.log_lines import last_lines
+from harness.record import assertions
+from harness.record.log_lines import last_lines
 from harness.systems.container import Container
 from harness.systems.incarnation import Incarnation, Process, incarnation, source_name
 from harness.systems.system import Cluster, Node, System

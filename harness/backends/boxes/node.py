@@ -22,13 +22,13 @@ from harness.backends.boxes import messages
 from harness.backends.boxes.messages import Notice, Program, Setup, Start
 from harness.backends.boxes.sync_calls import forward_syncs, sync_disk
 from harness.backends.exits import CRASHES, shell_code
-from harness.backends.ipc.children import Children
 from harness.backends.isolation import namespaces
 from harness.backends.isolation.image_root import ASSERTIONS, enter_image, mount_volumes
 from harness.backends.isolation.namespaces import Mount, Space
 from harness.backends.isolation.private_files import make_private
 from harness.backends.launcher_protocol import receive_request
-from harness.runs.record import assertions
+from harness.ipc.children import Children
+from harness.record import assertions
 from harness.systems.containers.images.layers import resolve_in
 
 CANNOT_RUN = 127

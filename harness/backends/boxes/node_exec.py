@@ -11,10 +11,10 @@ from harness.backends.boxes.messages import Setup, Start
 from harness.backends.boxes.node import CANNOT_RUN, execute_program
 from harness.backends.boxes.sync_calls import forward_syncs, kill_behind_filter
 from harness.backends.exits import shell_code
-from harness.backends.ipc.syscalls import pidfd_open
 from harness.backends.isolation import namespaces
 from harness.backends.isolation.namespaces import Space
-from harness.runs.record import assertions
+from harness.ipc.syscalls import pidfd_open
+from harness.record import assertions
 from harness.systems.containers.images.accounts import find_account
 from harness.systems.containers.images.layers import resolve_in
 from harness.systems.node_exec import Channels

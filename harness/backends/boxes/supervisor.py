@@ -34,8 +34,6 @@ from harness.backends.boxes.messages import Notice, Program, Request, RestartPro
 from harness.backends.boxes.node import close_all_but, mount_processes, run_node
 from harness.backends.boxes.node_exec import run_in_node
 from harness.backends.host_names import hosts_lines
-from harness.backends.ipc.children import Children, print_to
-from harness.backends.ipc.syscalls import pidfd_open
 from harness.backends.isolation import namespaces, network
 from harness.backends.isolation.confinement import ClientFiles, confine
 from harness.backends.isolation.namespaces import Mount, Space
@@ -46,9 +44,11 @@ from harness.backends.launcher_protocol import LauncherHandle, receive_request, 
 from harness.backends.output import NodeOutput, open_streams
 from harness.backends.restoring_mounts import restore_files
 from harness.errors import HarnessFault
-from harness.masking import Mask, secrets_of_program
-from harness.runs.record import assertions
-from harness.secret_files import secrets_in_texts
+from harness.ipc.children import Children, print_to
+from harness.ipc.syscalls import pidfd_open
+from harness.record import assertions
+from harness.redaction.masking import Mask, secrets_of_program
+from harness.redaction.secret_files import secrets_in_texts
 from harness.systems import node_exec
 from nemesis.sites import SIGHTINGS_PER_MESSAGE, SiteWatcher
 from paxos_impl.ipc.seq_queue import SeqQueue

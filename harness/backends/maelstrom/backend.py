@@ -20,17 +20,17 @@ import psutil
 
 from harness.backends.client_processes import ClientProcesses, Helper
 from harness.backends.contract import BackendError, BlackBoxBackend, Note
-from harness.backends.ipc.children import wait_or_kill
 from harness.backends.link_proxy import ProxyConnection
 from harness.backends.maelstrom import notices
 from harness.backends.maelstrom.host import Setup, init_body
 from harness.backends.maelstrom.program import last_output
-from harness.backends.maelstrom.protocol.messages import BAD_LINES, HOST, line_of
-from harness.backends.maelstrom.protocol.setting import read_setting
 from harness.backends.maelstrom.silence import IdleDetector, why_silent
 from harness.backends.python_command import python
 from harness.backends.real_time import Member, RealTimeBackend
 from harness.backends.restored_files import RESTORATION
+from harness.ipc.children import wait_or_kill
+from harness.maelstrom.messages import BAD_LINES, HOST, line_of
+from harness.maelstrom.setting import read_setting
 from harness.systems.maelstrom import CLIENTS
 from harness.systems.resolve import system_of
 from harness.systems.system import Cluster, Node, System, functions_of

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from harness.backends.maelstrom.event_loop import EventLoop
-from harness.backends.maelstrom.protocol.messages import encode, read_head
+from harness.maelstrom.messages import encode, read_head
 
 
 class Client:

@@ -29,8 +29,6 @@ from typing import Any
 
 import msgspec
 
-from harness.backends.ipc.children import print_to
-from harness.backends.ipc.syscalls import pidfd_open
 from harness.backends.isolation.namespaces import (
     Space,
     die_with_parent,
@@ -45,14 +43,16 @@ from harness.backends.maelstrom.event_loop import EventLoop
 from harness.backends.maelstrom.latency import HostDelay, Latencies
 from harness.backends.maelstrom.message_log import MessageLog, MessageTrace
 from harness.backends.maelstrom.program import FINAL_READS, PeerMessage, Program
-from harness.backends.maelstrom.protocol import messages
-from harness.backends.maelstrom.protocol.messages import HOST, SERVICES, Envelope, encode, read_envelope, read_head
-from harness.backends.maelstrom.protocol.services import Services
-from harness.backends.maelstrom.protocol.setting import MESSAGES_LOG, read_setting
-from harness.backends.maelstrom.protocol.topology import neighbours
 from harness.backends.restored_files import Restoration
 from harness.backends.restoring_mounts import restore_files
-from harness.runs.clients.processes import run_load
+from harness.clients.processes import run_load
+from harness.ipc.children import print_to
+from harness.ipc.syscalls import pidfd_open
+from harness.maelstrom import messages
+from harness.maelstrom.messages import HOST, SERVICES, Envelope, encode, read_envelope, read_head
+from harness.maelstrom.services import Services
+from harness.maelstrom.setting import MESSAGES_LOG, read_setting
+from harness.maelstrom.topology import neighbours
 from harness.systems.maelstrom import ENVELOPE
 from harness.systems.resolve import system_used
 from harness.systems.system import Cluster

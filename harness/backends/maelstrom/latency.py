@@ -4,7 +4,7 @@ import math
 from bisect import bisect_left
 from itertools import accumulate
 
-from harness.backends.maelstrom.protocol.setting import Setting
+from harness.maelstrom.setting import Setting
 from nemesis.draws import Draw, stream
 
 DELAY_STEP_NS = 100_000

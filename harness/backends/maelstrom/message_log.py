@@ -5,8 +5,8 @@ from pathlib import Path
 import msgspec
 
 from harness.backends.maelstrom.program import PeerMessage
-from harness.backends.maelstrom.protocol.messages import Envelope, line_of
-from harness.runs.record.rows import AgentEvent, RowWriter
+from harness.maelstrom.messages import Envelope, line_of
+from harness.record.rows import AgentEvent, RowWriter
 
 MESSAGES_KEPT = 200_000
 ROWS_AT_ONCE = 1000

@@ -16,10 +16,10 @@ from pathlib import Path
 import msgspec
 
 from harness.backends.exits import EXIT_OUTPUT_LINES
-from harness.backends.ipc.syscalls import pidfd_open
 from harness.backends.isolation.namespaces import die_with_parent
 from harness.backends.output import NodeOutput
-from harness.runs.record.log_lines import last_lines
+from harness.ipc.syscalls import pidfd_open
+from harness.record.log_lines import last_lines
 
 FAR_BEHIND = 1000
 """With a longer backlog, lines are written without waiting for the program to read the previous one."""

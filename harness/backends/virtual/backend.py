@@ -43,7 +43,7 @@ from harness.backends.virtual.tracer_handle import Tracer, remote_simulation
 from harness.checkers.blackbox.crashes import LOOP_NOTE
 from harness.errors import UserError
 from harness.own_files import file_of
-from harness.runs.record import assertions
+from harness.record import assertions
 from harness.systems.container import containers, hostnames
 from harness.systems.find import located
 from harness.systems.incarnation import make_cluster, source_name

@@ -10,7 +10,7 @@ import psutil
 
 from harness.backends.virtual.stacks.process import host_pids
 from harness.backends.virtual.stacks.stack import Stacks
-from harness.runs.record.observations import Watch
+from harness.record.observations import Watch
 
 
 class Inspection(NamedTuple):

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from harness.backends.lines.java.probes import ProbedClass
 from harness.backends.restored_files import Restoration
-from harness.runs.record.observations import Watch
+from harness.record.observations import Watch
 from harness.systems.containers.images.root import Root
 from nemesis.plan_data import Virtual
 

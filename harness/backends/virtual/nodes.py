@@ -21,8 +21,8 @@ from harness.backends.virtual.kernel.limits import limit_message
 from harness.backends.virtual.messages import FOLDERS, DiskSetting, Ended, Program
 from harness.backends.virtual.tracer_handle import USE_BOXES
 from harness.checkers.blackbox.runtime_errors import reason
-from harness.runs.record import assertions
-from harness.runs.record.log_lines import last_lines
+from harness.record import assertions
+from harness.record.log_lines import last_lines
 from harness.systems.container import Container
 from harness.systems.containers.images.signals import signal_name
 from harness.systems.incarnation import Incarnation, Process, incarnation, source_name

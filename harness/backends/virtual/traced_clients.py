@@ -16,8 +16,8 @@ from harness.backends.client_processes import ClientProcesses, Helper
 from harness.backends.virtual.messages import Descriptor, Ended
 from harness.backends.virtual.nodes import FOR_CLIENTS, inherited_environment, padded_path
 from harness.backends.virtual.tracer.client_starter import RUN_DIRECTORY
-from harness.runs.clients.context import call_in_context
-from harness.runs.clients.processes import replace_node, run_load, run_probe
+from harness.clients.context import call_in_context
+from harness.clients.processes import replace_node, run_load, run_probe
 from harness.systems.system import Cluster, Node, System, defines_leader, replaces_nodes
 from nemesis.damage import replacement_evidence
 from nemesis.plan import SECOND, Plan, Virtual, encode_plan

@@ -21,7 +21,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from harness.backends.contract import BackendError, LimitReached, RunDisturbed
-from harness.backends.ipc.syscalls import pidfd_send_signal
 from harness.backends.python_command import ROOT
 from harness.backends.restored_files import RESTORATION
 from harness.backends.virtual.kernel import x86_64
@@ -42,6 +41,7 @@ from harness.backends.virtual.messages import (
     receive_descriptor,
 )
 from harness.errors import Disturbed
+from harness.ipc.syscalls import pidfd_send_signal
 
 if TYPE_CHECKING:
     from harness.backends.virtual.remote import RemoteSimulation

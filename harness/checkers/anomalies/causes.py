@@ -13,8 +13,8 @@ from harness.checkers.linearizability.specified.diagnosis.mistake import (
     Kind,
 )
 from harness.checkers.recording import InjectedFault, Op, Recording, listed, seconds
-from harness.runs.record.results import Reruns
-from harness.runs.record.rows import UNPLANNED
+from harness.record.results import Reruns
+from harness.record.rows import UNPLANNED
 from nemesis.describe import human_ns
 from nemesis.faults import Fault, aftermath_ns
 from nemesis.narrative import noun

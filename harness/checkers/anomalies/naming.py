@@ -26,7 +26,7 @@ from harness.checkers.linearizability.history import show_value
 from harness.checkers.linearizability.result import DIAGNOSIS
 from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
 from harness.checkers.recording import InjectedFault, Op, Recording, event_of, seconds, shortened
-from harness.runs.record.results import RERUNS, CheckResult, Reruns, Verdict, Violation
+from harness.record.results import RERUNS, CheckResult, Reruns, Verdict, Violation
 from nemesis.verification import PASSED
 
 LOST = "Lost write"

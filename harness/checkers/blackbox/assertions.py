@@ -20,10 +20,10 @@ import msgspec
 from harness.checkers.blackbox.disk_faults import DISK_ERROR, fatal_io_error, io_errors
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import Recording, listed, shortened
-from harness.runs.record.assertions import FOLDER, KEY, PARTS_MAX, Assertion, parse, recorded_lines, truncated
-from harness.runs.record.excuses import Excuse, notable
-from harness.runs.record.log_lines import LogLine
-from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.record.assertions import FOLDER, KEY, PARTS_MAX, Assertion, parse, recorded_lines, truncated
+from harness.record.excuses import Excuse, notable
+from harness.record.log_lines import LogLine
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
 
 NAME = "assertions"
 ABOUT = "The program's own Antithesis-style assertions hold."

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from harness.checkers.blackbox.transfer_sums import Amounts, Transfer, minus, plus
 from harness.checkers.calls import Call
-from harness.runs.record.rows import NO_NODE
+from harness.record.rows import NO_NODE
 
 BALANCES_PER_PROOF = 4
 BALANCES_AT_UNKNOWN_NODES = 8

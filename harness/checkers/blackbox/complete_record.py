@@ -4,8 +4,8 @@ from collections import Counter
 
 from harness.checkers.case import Case
 from harness.checkers.coverage import all_of
-from harness.runs.record.excuses import Excuse
-from harness.runs.record.results import CheckResult, Verdict
+from harness.record.excuses import Excuse
+from harness.record.results import CheckResult, Verdict
 
 NAME = "record"
 ABOUT = "The record is complete: no file is damaged, and invocations match completions."

@@ -15,7 +15,7 @@ from harness.checkers.linearizability.outcome import ABOUT, NAME
 from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.recorded.linearizable import check_history
 from harness.consistency_levels import WEAK
-from harness.runs.record.results import CheckResult, Verdict
+from harness.record.results import CheckResult, Verdict
 from harness.systems.resolve import located_name
 
 

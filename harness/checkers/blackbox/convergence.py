@@ -16,7 +16,7 @@ from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.model import shown
 from harness.checkers.recording import Recording, seconds
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 from harness.workloads.answers import comparable
 
 Round = dict[tuple[str, str], dict[int, Call]]

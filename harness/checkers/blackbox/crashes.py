@@ -38,12 +38,12 @@ from harness.checkers.blackbox.last_words import ROUNDING_NS, last_words
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.recording import Exit, Recording, seconds
-from harness.failures.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
-from harness.failures.findings.masking import masked
-from harness.failures.findings.symptoms import LAST_ERROR
-from harness.runs.record.excuses import Excuse, notable
-from harness.runs.record.log_lines import LogLine
-from harness.runs.record.results import CheckResult, Violation
+from harness.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
+from harness.findings.masking import masked
+from harness.findings.symptoms import LAST_ERROR
+from harness.record.excuses import Excuse, notable
+from harness.record.log_lines import LogLine
+from harness.record.results import CheckResult, Violation
 
 NAME = "crashes"
 ABOUT = "No node panics, fails an assertion, exits on its own or fails to restart, unless its disk was made to fail."

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from harness.checkers.blackbox.facts import IO_ERRORS, LOSES_DATA, hits, node_of, notes, restarts
 from harness.checkers.case import Case
-from harness.runs.record.rows import FaultEvent, joint_evidence
+from harness.record.rows import FaultEvent, joint_evidence
 from nemesis.evidence import NOT_LANDED
 from nemesis.faults.disks import AFFECTED_CALLS, DISK_ERRORS
 

@@ -1,4 +1,4 @@
-"""Decide whether a node's exit or panic is excused, by the rules ``exit/*`` of ``harness/runs/record/excuses.py``.
+"""Decide whether a node's exit or panic is excused, by the rules ``exit/*`` of ``harness/record/excuses.py``.
 
 A process is named NODE or NODE.PROCESS. All times are on the record's clock.
 """
@@ -24,8 +24,8 @@ from harness.checkers.blackbox.facts import (
 from harness.checkers.blackbox.last_words import last_words
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.runs.record.periods import merged
-from harness.runs.record.rows import FaultEvent
+from harness.record.periods import merged
+from harness.record.rows import FaultEvent
 from harness.systems.declared import NOTE
 from nemesis.faults import KINDS
 from nemesis.verification import PASSED

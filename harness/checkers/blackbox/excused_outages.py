@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from harness.checkers.blackbox.facts import declared, notes, verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording, seconds
-from harness.runs.record.excuses import Excuse
-from harness.runs.record.rows import FaultEvent
+from harness.record.excuses import Excuse
+from harness.record.rows import FaultEvent
 from nemesis.halted_nodes import NEEDS_RESTART
 from nemesis.verification import PASSED, TIMED_OUT
 

@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 import msgspec
 
 from harness.checkers.case import Case
-from harness.runs.record.periods import Period
-from harness.runs.record.rows import FaultEvent
+from harness.record.periods import Period
+from harness.record.rows import FaultEvent
 from harness.systems.declared import NOTE, Declared
 from harness.workloads.answers import is_unreadable
 from nemesis.children import HIT

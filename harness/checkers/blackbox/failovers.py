@@ -14,8 +14,8 @@ from harness.checkers.blackbox.facts import declared, final_fault, note, notes, 
 from harness.checkers.blackbox.write_stalls import partial_outages
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
-from harness.runs.record.results import CheckResult, Coverage, Verdict
-from harness.runs.record.rows import NO_NODE, UNPLANNED, FaultEvent
+from harness.record.results import CheckResult, Coverage, Verdict
+from harness.record.rows import NO_NODE, UNPLANNED, FaultEvent
 from nemesis.elections import winner_events
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY

@@ -7,7 +7,7 @@ from bisect import bisect_left, bisect_right
 from operator import attrgetter
 
 from harness.checkers.case import Case
-from harness.runs.record.log_lines import COLOUR, LogLine
+from harness.record.log_lines import COLOUR, LogLine
 
 _RECENT_NS = 1_000_000_000
 ROUNDING_NS = 1_000_000

@@ -14,10 +14,10 @@ from harness.checkers.blackbox.facts import declared, node_of, note, notes, remo
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording, listed, seconds
-from harness.failures.findings.masking import masked
-from harness.runs.record.excuses import Excuse, notable
-from harness.runs.record.majority import without_majority
-from harness.runs.record.periods import Period, merged, split
+from harness.findings.masking import masked
+from harness.record.excuses import Excuse, notable
+from harness.record.majority import without_majority
+from harness.record.periods import Period, merged, split
 from nemesis.faults import KINDS, fault_params
 from nemesis.plan import SECOND
 

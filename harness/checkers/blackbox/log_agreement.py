@@ -24,9 +24,9 @@ from harness.checkers.blackbox.facts import declared
 from harness.checkers.blackbox.state_digests import MAX_VALUE_LENGTH, compare_digests
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.recording import Recording, listed, seconds, shortened
-from harness.runs.record.excuses import Excuse
-from harness.runs.record.log_lines import LogLine, Logs
-from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.record.excuses import Excuse
+from harness.record.log_lines import LogLine, Logs
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.declared import groups
 
 NAME = "agreement"

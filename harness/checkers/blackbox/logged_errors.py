@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from harness.abridging import abridged
 from harness.checkers.blackbox.facts import shutdown_ns
 from harness.checkers.case import Case
-from harness.failures.findings.error_lines import HINT, LoggedError, error_at
-from harness.runs.record.log_lines import LogFile, LogLine
-from harness.runs.record.log_warnings import LogWarning, LogWarnings
+from harness.findings.error_lines import HINT, LoggedError, error_at
+from harness.record.log_lines import LogFile, LogLine
+from harness.record.log_warnings import LogWarning, LogWarnings
 
 LONGEST_EXAMPLE = 400
 

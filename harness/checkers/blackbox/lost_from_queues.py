@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 from harness.checkers.calls import Call
 from harness.checkers.case import Case, conclude
-from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
 
 
 def check(case: Case, since_ns: int, name: str, about: str) -> CheckResult:

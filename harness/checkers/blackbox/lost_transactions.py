@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from harness.checkers.calls import Call
 from harness.checkers.linearizability.history import freeze
-from harness.runs.record.results import Coverage, Violation
+from harness.record.results import Coverage, Violation
 
 
 class _Step(NamedTuple):

@@ -19,7 +19,7 @@ from harness.checkers.case import Case
 from harness.checkers.linearizability.history import freeze
 from harness.checkers.linearizability.models.bank import balances
 from harness.checkers.recording import Recording
-from harness.runs.record.results import Coverage, Violation
+from harness.record.results import Coverage, Violation
 
 UNIT = "acknowledged transfers"
 STANDSTILL = 20

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from harness.checkers.calls import Call
-from harness.runs.record.results import Coverage, Violation
+from harness.record.results import Coverage, Violation
 from harness.workloads.version_replies import CAS, DELETE, READ, WRITE
 
 CHANGES = frozenset({WRITE, CAS, DELETE})

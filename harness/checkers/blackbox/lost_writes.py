@@ -40,8 +40,8 @@ from harness.checkers.coverage import derive_verdict
 from harness.checkers.linearizability.models.fields import number
 from harness.consistency_levels import EVENTUAL, SEQUENTIAL, SESSION
 from harness.own_files import is_own_file
-from harness.runs.record.availability import READS
-from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.record.availability import READS
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
 
 NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from harness.checkers.blackbox.facts import node_of, notes
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 from nemesis.plan import SECOND
 
 NOTE = "not_formed"

@@ -11,7 +11,7 @@ from itertools import pairwise
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.recording import seconds
-from harness.runs.record.rows import TIMED_OUT
+from harness.record.rows import TIMED_OUT
 
 ADVICE = "lower --rate or --clients, or raise operation_timeout_s in the system file"
 LAST_SUCCESSES = 3

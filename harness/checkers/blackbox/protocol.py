@@ -12,12 +12,12 @@ import re
 from collections import Counter
 from collections.abc import Iterable
 
-from harness.backends.maelstrom.protocol.messages import BAD_LINES
 from harness.checkers.blackbox.facts import notes
 from harness.checkers.calls import Call
 from harness.checkers.case import Case, conclude
-from harness.runs.record.log_lines import last_lines
-from harness.runs.record.results import CheckResult, Coverage, Violation
+from harness.maelstrom.messages import BAD_LINES
+from harness.record.log_lines import last_lines
+from harness.record.results import CheckResult, Coverage, Violation
 
 NAME = "protocol"
 ABOUT = "Nodes follow the Maelstrom protocol."

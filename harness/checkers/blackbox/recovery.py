@@ -45,9 +45,9 @@ from harness.checkers.blackbox.refusing_nodes import excuse_for_refusal
 from harness.checkers.blackbox.stuck_operations import stuck_operations
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import listed, seconds
-from harness.runs.record.excuses import Excuse, in_one_run
-from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
-from harness.runs.record.rows import NO_NODE
+from harness.record.excuses import Excuse, in_one_run
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.record.rows import NO_NODE
 from nemesis.deadline import STARVED
 from nemesis.verification import DEAD_CONNECTIONS, FAILED
 

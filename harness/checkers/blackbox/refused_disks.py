@@ -11,7 +11,7 @@ from typing import NamedTuple
 from harness.checkers.blackbox.disk_faults import damages
 from harness.checkers.blackbox.facts import node_of, notes, restarts
 from harness.checkers.case import Case
-from harness.runs.record.rows import FaultEvent
+from harness.record.rows import FaultEvent
 from nemesis.damage import minority_of
 from nemesis.faults.power import OUT_OF_ORDER
 

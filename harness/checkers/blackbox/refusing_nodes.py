@@ -1,6 +1,6 @@
 """Compares a node that refuses the final reads with its peers: does it refuse as a healthy follower does?
 
-Where that is certainly not so, a verification fails (``harness/runs/clients/service.py``). The doubtful cases are warnings.
+Where that is certainly not so, a verification fails (``harness/clients/service.py``). The doubtful cases are warnings.
 """
 
 from collections.abc import Collection
@@ -8,9 +8,9 @@ from collections.abc import Collection
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.recording import listed
-from harness.failures.findings.masking import masked
-from harness.runs.record.excuses import Excuse, notable
-from harness.runs.record.rows import TIMED_OUT
+from harness.findings.masking import masked
+from harness.record.excuses import Excuse, notable
+from harness.record.rows import TIMED_OUT
 
 
 def excuse_for_refusal(case: Case, node: str, answering: Collection[str]) -> Excuse:

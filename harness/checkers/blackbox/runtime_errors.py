@@ -7,9 +7,9 @@ from weakref import WeakSet
 
 from msgspec.structs import replace
 
-from harness.failures.findings import python_tracebacks
-from harness.runs.record.log_lines import LogFile, LogLine
-from harness.runs.record.log_warnings import JAVA_BUGS
+from harness.findings import python_tracebacks
+from harness.record.log_lines import LogFile, LogLine
+from harness.record.log_warnings import JAVA_BUGS
 
 PANIC = "panic"
 ASSERTION = "assertion"

@@ -12,8 +12,8 @@ from harness.checkers.blackbox.facts import declared, note, notes
 from harness.checkers.blackbox.refused_disks import refusals
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.runs.record.results import CheckResult, Coverage, Verdict
-from harness.runs.record.rows import TIMED_OUT
+from harness.record.results import CheckResult, Coverage, Verdict
+from harness.record.rows import TIMED_OUT
 from nemesis.dates import CERTIFICATE_DATE, certificate_advice
 
 NAME = "set-up"

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.linearizability.outcome import NAME as MODEL_CHECK
-from harness.runs.record.results import CheckResult, Coverage, Verdict
+from harness.record.results import CheckResult, Coverage, Verdict
 from harness.workloads.specified.values import error_of
 
 UNIT = "acknowledged changes"

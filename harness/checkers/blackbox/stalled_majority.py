@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Op, Recording, seconds
-from harness.runs.record.availability import kind_of
-from harness.runs.record.results import CheckResult, Verdict, Violation
+from harness.record.availability import kind_of
+from harness.record.results import CheckResult, Verdict, Violation
 from nemesis.plan import SECOND
 
 RULE = "recovery/majority-stalled"

@@ -17,10 +17,10 @@ from harness.checkers.blackbox.damaged_disks import lasting_damage
 from harness.checkers.blackbox.facts import notes, verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import listed, shortened
-from harness.failures.findings.masking import masked
-from harness.runs.record.excuses import Excuse, notable
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import FaultEvent
+from harness.findings.masking import masked
+from harness.record.excuses import Excuse, notable
+from harness.record.results import Violation
+from harness.record.rows import FaultEvent
 from nemesis.verification import DEAD_CONNECTIONS
 
 MAX_VALUE_LENGTH = 100

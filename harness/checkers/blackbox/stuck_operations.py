@@ -10,9 +10,9 @@ from collections.abc import Iterable
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.recording import listed, seconds
-from harness.runs.record.availability import kind_of
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import NO_NODE, FaultEvent
+from harness.record.availability import kind_of
+from harness.record.results import Violation
+from harness.record.rows import NO_NODE, FaultEvent
 from harness.workloads.version_replies import DELETE, WATCH, WRITE, parse_batch
 from harness.workloads.watch import STREAM_KEY
 from nemesis.verification import DEAD_CONNECTIONS, STREAM

@@ -13,8 +13,8 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.checker import Checker, Inconclusive
 from harness.checkers.recording import Recording
 from harness.errors import UserError
-from harness.masking import Mask
-from harness.runs.record.results import CheckResult, Verdict, Violation
+from harness.record.results import CheckResult, Verdict, Violation
+from harness.redaction.masking import Mask
 from harness.systems.declared import checker_name
 from harness.systems.resolve import system_of
 from harness.systems.secret_values import secrets_of

@@ -8,8 +8,8 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from harness.checkers.recording import InjectedFault, Op, Recording
-from harness.runs.record.availability import kind_of
-from harness.runs.record.rows import UNPLANNED
+from harness.record.availability import kind_of
+from harness.record.rows import UNPLANNED
 
 OUTAGES = ("kill", "power", "pause", "partition", "terminate")
 STALL_NS = 200_000_000

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.history import UNKNOWN, Op, show, show_value
 from harness.checkers.linearizability.models.invariant import RuleViolation
-from harness.runs.record.rows import client_name
+from harness.record.rows import client_name
 
 
 class _Add(NamedTuple):

@@ -37,7 +37,7 @@ from harness.checkers.linearizability.own.adapter import Adapter, adapted
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.shrink import shrink_result
 from harness.consistency_levels import LEVELS, WEAK
-from harness.runs.record.results import CheckResult
+from harness.record.results import CheckResult
 
 _WITHOUT_INITIAL_VALUE = (
     "owned-lock",

@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 
 FIRST_CHANGE = 2
 """An empty store has revision 1."""

@@ -17,7 +17,7 @@ from harness.checkers.histories.json_records import json_values, parse_records
 from harness.checkers.histories.source import HistorySource
 from harness.checkers.histories.task import ReadTask
 from harness.checkers.histories.text_file import Part
-from harness.runs.record.results import CheckResult, Verdict, Violation
+from harness.record.results import CheckResult, Verdict, Violation
 
 WATCH_FILE = re.compile(r"(?:^|/)client-\d+/watch\.json$")
 CHECKED_REQUESTS = ("txn", "range", "leaseRevoke")

@@ -15,7 +15,7 @@ from harness.checkers.histories.etcd_records import (
     step_options,
     value_or_hash,
 )
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 
 NO_END = "\0"
 """As the end of a range, it includes all keys from the start."""

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from harness.checkers.histories.etcd_changes import Change, Changes, violation
 from harness.checkers.histories.etcd_records import Record, value_or_hash
 from harness.checkers.histories.etcd_revisions import state_mistake
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 
 
 class WatchEvent(NamedTuple):

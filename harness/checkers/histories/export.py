@@ -13,7 +13,7 @@ from harness.checkers.histories.native import NativeEvent
 from harness.checkers.model import LOCAL_READ
 from harness.errors import UserError
 from harness.plugins.registry import plugin_for
-from harness.runs.record.rows import NO_NODE, Operation, RecordedRun
+from harness.record.rows import NO_NODE, Operation, RecordedRun
 from nemesis.plan import load_plan
 
 Metadata = dict[str, Any]

@@ -20,7 +20,7 @@ from harness.checkers.linearizability.models import Model
 from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.model import KNOWN
 from harness.checkers.recorded.linearizable import histories_of
-from harness.runs.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Operation
+from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Operation
 
 PAXOS_MODEL = "multi-paxos"
 """The model name of a history of the built-in Paxos, whose operations belong to several models."""

@@ -37,7 +37,7 @@ from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS
 from harness.errors import UserError
 from harness.own_files import is_own_file
-from harness.runs.record.results import RANK, CheckResult, Verdict
+from harness.record.results import RANK, CheckResult, Verdict
 
 
 def check_file(

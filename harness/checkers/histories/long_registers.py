@@ -20,7 +20,7 @@ from harness.checkers.linearizability.models import Register
 from harness.checkers.linearizability.outcome import to_check_result
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.zones import NEVER, ambiguous, check_columns
-from harness.runs.record.results import CheckResult, Coverage
+from harness.record.results import CheckResult, Coverage
 
 
 class IllegalKey(NamedTuple):

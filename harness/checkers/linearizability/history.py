@@ -19,7 +19,7 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.runs.record.rows import client_name
+from harness.record.rows import client_name
 from harness.workloads.specified.calls import is_call, show_call, show_result
 
 NEVER: Final = 1 << 62

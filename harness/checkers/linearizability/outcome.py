@@ -11,7 +11,7 @@ from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
 from harness.checkers.linearizability.models import Model
 from harness.checkers.linearizability.result import Result
 from harness.consistency_levels import WEAK
-from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.workloads.specified.calls import is_call
 
 NAME = "linearizability"

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, freeze
-from harness.runs.record.rows import Operation
+from harness.record.rows import Operation
 
 WITHOUT_RESULT = frozenset({"write", "append", "add", "enqueue", "delete"})
 """Functions whose result is not checked."""

@@ -1,1 +1,1 @@
-"""Finds the cause of each part of an outage (``harness/runs/record/outage_causes.py``)."""
+"""Finds the cause of each part of an outage (``harness/record/outage_causes.py``)."""

@@ -14,11 +14,11 @@ from typing import Protocol
 
 from harness.checkers.case import Case
 from harness.plugins.registry import plugin_for
-from harness.runs.record.availability import MIN_THRESHOLD_NS
-from harness.runs.record.fault_reach import NodeEvent, Obstacle, slowdowns
-from harness.runs.record.majority import ConditionsOverTime
-from harness.runs.record.outage_causes import AVOIDABLE, HOST_STALLS, Cause
-from harness.runs.record.periods import Period, merged
+from harness.record.availability import MIN_THRESHOLD_NS
+from harness.record.fault_reach import NodeEvent, Obstacle, slowdowns
+from harness.record.majority import ConditionsOverTime
+from harness.record.outage_causes import AVOIDABLE, HOST_STALLS, Cause
+from harness.record.periods import Period, merged
 
 ORDINARY_WAIT_NS = 20_000_000
 """Even a healthy request takes time to reach the leader, to be committed and to be answered.

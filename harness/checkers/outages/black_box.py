@@ -11,11 +11,11 @@ from harness.checkers.blackbox.facts import notes, restarts
 from harness.checkers.blackbox.failovers import logged_leaders
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.runs.record.fault_reach import Obstacle
-from harness.runs.record.majority import ConditionsOverTime
-from harness.runs.record.outage_causes import Cause
-from harness.runs.record.periods import Period
-from harness.runs.record.rows import NO_CONNECTION, NO_NODE
+from harness.record.fault_reach import Obstacle
+from harness.record.majority import ConditionsOverTime
+from harness.record.outage_causes import Cause
+from harness.record.periods import Period
+from harness.record.rows import NO_CONNECTION, NO_NODE
 
 POLL_LAG_NS = 1_000_000_000
 """A new leader may be named this long after it has begun to serve."""

@@ -1,4 +1,4 @@
-"""Availability: how well clients were served (``harness/runs/record/service_level.py``).
+"""Availability: how well clients were served (``harness/record/service_level.py``).
 
 It never fails a run. But if most operations fail although no fault was injected, the other checks have seen little, and
 the run is INCONCLUSIVE.
@@ -16,13 +16,13 @@ from harness.checkers.case import Case
 from harness.checkers.coverage import all_of
 from harness.checkers.outages.attribution import attribute
 from harness.plugins.registry import plugin_for
-from harness.runs.record.availability import Availability
-from harness.runs.record.fault_reach import NodeEvent
-from harness.runs.record.majority import RELEVANT_EVENTS, without_majority
-from harness.runs.record.outage_causes import LABELS, ranked
-from harness.runs.record.results import CheckResult, Coverage, Verdict
-from harness.runs.record.service_level import ServiceLevel, attempts_in, service_level
-from harness.runs.record.unstarted import count_unstarted
+from harness.record.availability import Availability
+from harness.record.fault_reach import NodeEvent
+from harness.record.majority import RELEVANT_EVENTS, without_majority
+from harness.record.outage_causes import LABELS, ranked
+from harness.record.results import CheckResult, Coverage, Verdict
+from harness.record.service_level import ServiceLevel, attempts_in, service_level
+from harness.record.unstarted import count_unstarted
 from nemesis.faults.verify import VERIFY
 
 NAME = "availability"

@@ -21,9 +21,9 @@ from harness.checkers.recorded.fault_results import Facts, facts_of
 from harness.checkers.recorded.missed_targets import MissedTargets, is_generated
 from harness.checkers.recording import Recording
 from harness.plugins.registry import plugin_for
-from harness.runs.record.excuses import Excuse, in_one_run
-from harness.runs.record.results import CheckResult, Coverage, FaultResult, Verdict
-from harness.runs.record.rows import UNPLANNED
+from harness.record.excuses import Excuse, in_one_run
+from harness.record.results import CheckResult, Coverage, FaultResult, Verdict
+from harness.record.rows import UNPLANNED
 from nemesis.aliases import uses_aliases
 from nemesis.calls import SKIPPED_CALLS
 from nemesis.faults import KINDS, Fault, ignores_target

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from harness.checkers.case import Case
 from harness.checkers.recorded.missed_targets import MissedTargets
-from harness.runs.record.results import FaultResult
-from harness.runs.record.rows import FaultEvent, joint_evidence
+from harness.record.results import FaultResult
+from harness.record.rows import FaultEvent, joint_evidence
 from nemesis.describe import describe
 from nemesis.evidence import MISSED, NOT_LANDED, took_effect
 from nemesis.faults import KINDS, Fault

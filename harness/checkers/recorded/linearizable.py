@@ -38,8 +38,8 @@ from harness.checkers.recorded.guarded import Guarded
 from harness.checkers.recording import Recording
 from harness.errors import UserError
 from harness.own_files import is_own_file
-from harness.runs.record.excuses import Excuse, in_one_run
-from harness.runs.record.results import RANK, CheckResult, Coverage, Verdict
+from harness.record.excuses import Excuse, in_one_run
+from harness.record.results import RANK, CheckResult, Coverage, Verdict
 from harness.workloads.guarded import GUARDED, group_of
 from harness.workloads.multi_op import ModelOperation, as_operation
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from harness.checkers.blackbox.facts import declared, notes
 from harness.checkers.case import Case
 from harness.plugins.registry import plugin_for
-from harness.runs.record.results import FaultResult
+from harness.record.results import FaultResult
 from nemesis.aliases import uses_aliases
 from nemesis.elections import winner_events
 from nemesis.evidence import LEADER

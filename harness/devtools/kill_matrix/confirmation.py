@@ -24,7 +24,7 @@ from harness.failures.reproducing.shrinking.shrinker import ShrinkResult, shrink
 from harness.paxos.mutation.trial import Trial, first_violation, is_equivalent, plan_for
 from harness.paxos.runners import free, lockstep, simulated
 from harness.paxos.strategies.message_orders import NAME as MESSAGE_ORDERS
-from harness.runs.record import state_file
+from harness.record import state_file
 from nemesis.plan import SECOND, Plan, Plant
 from paxos_impl.mutants.registry import find, plant
 

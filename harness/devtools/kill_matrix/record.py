@@ -7,7 +7,7 @@ import msgspec
 from harness.errors import UserError
 from harness.paxos.mutation.summary import MatrixResult, MatrixRow
 from harness.paxos.mutation.trial import short_code
-from harness.runs.record.own_commit import own_version
+from harness.record.own_commit import own_version
 
 
 class Recorded(msgspec.Struct, frozen=True):

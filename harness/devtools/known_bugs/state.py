@@ -10,7 +10,7 @@ from pathlib import Path
 import msgspec
 
 from harness.devtools.known_bugs.rows import Row
-from harness.runs.record import state_file
+from harness.record import state_file
 
 NOT_MEASURED = "not measured"
 

@@ -26,9 +26,9 @@ from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.shrinking.shrinker import BUDGET as VIRTUAL_BUDGET
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
+from harness.record.own_commit import own_version
+from harness.record.results import Results, Violation, read_results, times_ns
 from harness.runs.execute import execute
-from harness.runs.record.own_commit import own_version
-from harness.runs.record.results import Results, Violation, read_results, times_ns
 from harness.runs.system_plan import DEFAULT_STRATEGY, plan_for
 from harness.systems.find import load, must_have_packages, named
 from nemesis.faults.verify import count_faults

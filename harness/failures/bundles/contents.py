@@ -5,12 +5,11 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
-from harness.credentials import credentials_in, is_plain_word, unused_name
 from harness.errors import UserError
 from harness.failures.bundles.references import absolute
-from harness.masking import PLACEHOLDER, Mask, stand_in
-from harness.runs.bundle_file import ENTRIES_MAX
-from harness.secret_files import (
+from harness.redaction.credentials import credentials_in, is_plain_word, unused_name
+from harness.redaction.masking import PLACEHOLDER, Mask, stand_in
+from harness.redaction.secret_files import (
     CONFIGURATION_SUFFIXES,
     READ_BYTES,
     certain_secrets_in,
@@ -19,6 +18,7 @@ from harness.secret_files import (
     is_secret_file,
     start_of,
 )
+from harness.runs.bundle_file import ENTRIES_MAX
 from harness.systems.containers.compose.variables import Usage
 
 FILE_BYTES_MAX = 256 << 20

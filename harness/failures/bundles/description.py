@@ -5,9 +5,9 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from harness.record.explanation import Explanation
+from harness.record.results import Results
 from harness.runs.bundle_file import Manifest
-from harness.runs.record.explanation import Explanation
-from harness.runs.record.results import Results
 from harness.systems.requirements import version_output
 from harness.systems.resolve import named_system, system_title
 from harness.systems.system import System

@@ -7,7 +7,7 @@ import msgspec
 
 from harness.errors import UserError
 from harness.failures.bundles.hiding import hide
-from harness.runs.record.rows import Operation, read_rows
+from harness.record.rows import Operation, read_rows
 
 LOAD_NS = 500_000_000
 LOG_BYTES = 4096

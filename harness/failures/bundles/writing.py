@@ -13,7 +13,6 @@ from msgspec.structs import replace
 
 from harness.backends.registry import recorded_backend
 from harness.backends.virtual.fingerprint import file_hashes
-from harness.credentials import private_keys_in
 from harness.errors import UserError, writing_to
 from harness.failures.bundles.contents import HAS_SECRET, MAY_HOLD_SECRETS, Contents
 from harness.failures.bundles.description import describe, installed_version
@@ -28,14 +27,15 @@ from harness.failures.bundles.references import (
 )
 from harness.failures.bundles.trial import Sender, Trial
 from harness.files import is_shared_directory
-from harness.masking import PLACEHOLDER, Mask, looks_secret
 from harness.plugins.registry import plugin_for
+from harness.record.explanation import FILE as EXPLANATION
+from harness.record.explanation import Explanation, find_explanation
+from harness.record.results import SHRUNK_PLAN, read_results
+from harness.record.store import read_environment
+from harness.redaction.credentials import private_keys_in
+from harness.redaction.masking import PLACEHOLDER, Mask, looks_secret
 from harness.runs.bundle_file import FILES, MANIFEST, PLANS, VERSION, Manifest
 from harness.runs.opened_files import opened_in
-from harness.runs.record.explanation import FILE as EXPLANATION
-from harness.runs.record.explanation import Explanation, find_explanation
-from harness.runs.record.results import SHRUNK_PLAN, read_results
-from harness.runs.record.store import read_environment
 from harness.runs.run_secrets import secrets_of_run
 from harness.runs.variables import HIDDEN, VARIABLES
 from harness.systems.containers.compose.variables import BUNDLED_VALUES, Usage

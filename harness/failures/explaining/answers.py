@@ -9,7 +9,7 @@ from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.phrasing import is_late
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.traffic import arrival_ns
-from harness.runs.record.observations import Message
+from harness.record.observations import Message
 from nemesis.plan import SECOND
 from reports.wording import span
 

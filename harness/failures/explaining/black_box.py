@@ -42,9 +42,9 @@ from harness.failures.explaining.walk import walk
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.replay import changed_programs
-from harness.runs.record.explanation import Explanation
-from harness.runs.record.observations import DISK_AT_START, read_observations
-from harness.runs.record.store import read_environment
+from harness.record.explanation import Explanation
+from harness.record.observations import DISK_AT_START, read_observations
+from harness.record.store import read_environment
 from harness.systems.resolve import named_system
 from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan

@@ -12,8 +12,8 @@ from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.exchanges import Exchange, exchanges_of, has_lookalike, has_word, words_of
 from harness.failures.explaining.file_history import is_completed_sync
 from harness.failures.explaining.scene import Scene
-from harness.runs.record.explanation import Event
-from harness.runs.record.observations import FileCall, FileUndone, Lifecycle
+from harness.record.explanation import Event
+from harness.record.observations import FileCall, FileUndone, Lifecycle
 from harness.workloads.specified.calls import operation_name
 from nemesis.plan import SECOND
 

@@ -4,9 +4,9 @@ from collections.abc import Hashable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from harness.runs.record.explanation import Event
-from harness.runs.record.log_lines import LogLine
-from harness.runs.record.observations import Observation
+from harness.record.explanation import Event
+from harness.record.log_lines import LogLine
+from harness.record.observations import Observation
 
 # A weight says how directly the failure depends on an event. Each step away from the violation multiplies it by one of
 # these, so it only falls.

@@ -14,7 +14,7 @@ from harness.checkers.recording import seconds
 from harness.failures.explaining.clues import DIRECT, Clues
 from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.scene import Scene
-from harness.runs.record.observations import Message
+from harness.record.observations import Message
 
 MAX_MESSAGES = 20_000
 """Only the last messages before the failure are decoded."""

@@ -10,7 +10,7 @@ from harness.failures.explaining.payloads import Payload, numbers_in
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.traffic import IDLE_NS
-from harness.runs.record.observations import FileCall, Lifecycle
+from harness.record.observations import FileCall, Lifecycle
 from nemesis.plan import MILLISECOND
 
 LAST_OPERATIONS = 6

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from harness.runs.record.rows import FaultEvent
+from harness.record.rows import FaultEvent
 from nemesis.faults.verify import VERIFY
 
 

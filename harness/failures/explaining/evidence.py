@@ -6,8 +6,7 @@ from collections.abc import Iterable
 
 from harness.failures.explaining.decoding.formats import is_printable
 from harness.failures.explaining.decoding.http import HttpReader, NotHttp, reader_for
-from harness.masking import Mask
-from harness.runs.record.observations import (
+from harness.record.observations import (
     Arrival,
     CopyChange,
     FailedCall,
@@ -21,6 +20,7 @@ from harness.runs.record.observations import (
     SyncEnd,
     Waits,
 )
+from harness.redaction.masking import Mask
 
 MAX_RECENT = 200_000
 """Only this many of the last messages and file calls are kept, besides those that concern a followed value."""

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from harness.checkers.recording import Op
 from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.scene import Scene
-from harness.runs.record.observations import Message
+from harness.record.observations import Message
 from harness.workloads.specified.calls import operation_name
 from harness.workloads.specified.values import atoms
 

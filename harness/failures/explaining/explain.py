@@ -6,9 +6,9 @@ from pathlib import Path
 
 import msgspec
 
-from harness.masking import Mask
 from harness.plugins.registry import plugin_for
-from harness.runs.record.explanation import Explanation, write_explanation
+from harness.record.explanation import Explanation, write_explanation
+from harness.redaction.masking import Mask
 from harness.runs.run_secrets import secrets_of_run
 from nemesis.plan import Plan
 from nemesis.reproducer import Symptom

@@ -10,8 +10,8 @@ from harness.failures.explaining.fault_traits import traits_of
 from harness.failures.explaining.faults import Suspect
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.subject import Subject
-from harness.runs.record.explanation import Event
-from harness.runs.record.rows import RecordedRun
+from harness.record.explanation import Event
+from harness.record.rows import RecordedRun
 from nemesis.describe import parameters_in_words
 from nemesis.faults import Fault
 from nemesis.faults.interleave import INTERLEAVE, places_held

@@ -10,8 +10,8 @@ from harness.failures.explaining.file_history import is_damage
 from harness.failures.explaining.holdups import LONG_NS
 from harness.failures.explaining.phrasing import is_late
 from harness.failures.explaining.subject import Subject
-from harness.runs.record.explanation import Event
-from harness.runs.record.observations import (
+from harness.record.explanation import Event
+from harness.record.observations import (
     CopyChange,
     FailedCall,
     FileCall,

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from harness.failures.explaining.evidence import Evidence
-from harness.runs.record.observations import FailedCall, FileCall, FileCorrupted, FileUndone
+from harness.record.observations import FailedCall, FileCall, FileCorrupted, FileUndone
 from nemesis.plan import MILLISECOND
 
 Step = FileCall | FileUndone | FileCorrupted | FailedCall

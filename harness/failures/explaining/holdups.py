@@ -7,8 +7,8 @@ from harness.checkers.recording import Op, seconds
 from harness.failures.explaining.clues import DIRECT, LIKELY, POSSIBLE, Clues, State
 from harness.failures.explaining.file_history import is_completed_sync
 from harness.failures.explaining.scene import Scene
-from harness.runs.record.log_lines import LogLine
-from harness.runs.record.observations import FileCall
+from harness.record.log_lines import LogLine
+from harness.record.observations import FileCall
 from nemesis.plan import SECOND
 from reports.wording import span
 

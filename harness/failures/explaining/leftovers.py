@@ -6,8 +6,8 @@ from typing import NamedTuple
 from harness.checkers.recording import seconds
 from harness.failures.explaining.clues import DIRECT, Clues
 from harness.failures.explaining.scene import Scene
-from harness.runs.record.explanation import Event
-from harness.runs.record.observations import FileCall, Lifecycle
+from harness.record.explanation import Event
+from harness.record.observations import FileCall, Lifecycle
 from reports.wording import count
 
 

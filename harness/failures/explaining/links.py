@@ -7,8 +7,8 @@ from harness.checkers.recording import listed, seconds
 from harness.failures.explaining.clues import DIRECT, LIKELY, POSSIBLE, STRONG, Clues, State
 from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.scene import Scene
-from harness.runs.record.explanation import Event
-from harness.runs.record.observations import Message
+from harness.record.explanation import Event
+from harness.record.observations import Message
 from nemesis.plan import SECOND
 from reports.wording import span
 

@@ -10,8 +10,8 @@ from harness.failures.explaining.clues import LIKELY, POSSIBLE, STRONG, WEAK
 from harness.failures.explaining.decoding.kinds import shape
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.subject import Subject
-from harness.failures.findings.error_lines import error_at
-from harness.runs.record.log_lines import LogLine
+from harness.findings.error_lines import error_at
+from harness.record.log_lines import LogLine
 from nemesis.plan import SECOND
 
 SHAPE_CHARACTERS = 80

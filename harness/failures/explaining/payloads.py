@@ -11,8 +11,8 @@ from harness.failures.explaining.decoding.framing import decode
 from harness.failures.explaining.decoding.kinds import kind_of_bytes, kind_of_values, kinds_of_records, leaves, shape
 from harness.failures.explaining.decoding.rendering import escaped, render, without_padding
 from harness.failures.explaining.evidence import CLIENTS, Evidence
-from harness.masking import PLACEHOLDER
-from harness.runs.record.observations import FileCall, Message
+from harness.record.observations import FileCall, Message
+from harness.redaction.masking import PLACEHOLDER
 
 QUOTED_CHARACTERS = 180
 QUOTED_BYTES = 48

@@ -8,9 +8,9 @@ from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.file_history import FileHistory
 from harness.failures.explaining.payloads import Payloads
 from harness.failures.explaining.quoting import log_text
-from harness.runs.record.explanation import Event
-from harness.runs.record.log_lines import LogLine
-from harness.runs.record.observations import FailedCall, FileCall, FileCorrupted, FileUndone, Message
+from harness.record.explanation import Event
+from harness.record.log_lines import LogLine
+from harness.record.observations import FailedCall, FileCall, FileCorrupted, FileUndone, Message
 from nemesis.plan import MILLISECOND
 from reports.wording import count
 

@@ -7,8 +7,8 @@ from harness.failures.explaining.phrasing import as_answered
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.subject import Subject
-from harness.runs.record.explanation import Event, Lane
-from harness.runs.record.log_lines import LogLine
+from harness.record.explanation import Event, Lane
+from harness.record.log_lines import LogLine
 
 
 def add_proof(subject: Subject, clues: Clues) -> None:

@@ -7,7 +7,7 @@ from harness.checkers.recording import seconds
 from harness.failures.explaining.clues import DIRECT, Clues
 from harness.failures.explaining.file_history import FileHistory
 from harness.failures.explaining.scene import Scene
-from harness.runs.record.observations import Copy, FileCall, FileUndone
+from harness.record.observations import Copy, FileCall, FileUndone
 
 
 class _Replacement(NamedTuple):

@@ -12,18 +12,18 @@ from msgspec.structs import replace
 from harness.backends.virtual.inspection import Frozen, Inspection, inspecting
 from harness.backends.virtual.kernel.call_log import are_equal_until, count_equal_calls
 from harness.backends.virtual.stacks.stack import Stacks
-from harness.campaigns.workers.deadline import seconds_left
 from harness.checkers.case import Case
 from harness.checkers.recording import Op, Recording
 from harness.errors import HarnessFault, UserError
 from harness.failures.explaining.subject import Subject
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.shrinking.excerpt import start_ns
+from harness.record.observations import Watch
+from harness.record.results import Verdict
+from harness.record.rows import UNPLANNED, RecordedRun
+from harness.record.store import read_environment
 from harness.runs.execute import execute
-from harness.runs.record.observations import Watch
-from harness.runs.record.results import Verdict
-from harness.runs.record.rows import UNPLANNED, RecordedRun
-from harness.runs.record.store import read_environment
+from harness.workers.deadline import seconds_left
 from nemesis.plan import MILLISECOND, SECOND, Plan, PlanError, validate
 
 MAX_REPLAYS = 5

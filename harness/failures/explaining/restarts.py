@@ -9,8 +9,8 @@ from harness.failures.explaining.logs import kind_of_line
 from harness.failures.explaining.payloads import numbers_in
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.scene import Scene
-from harness.runs.record.log_lines import LogLine
-from harness.runs.record.observations import FileCall, Lifecycle
+from harness.record.log_lines import LogLine
+from harness.record.observations import FileCall, Lifecycle
 from nemesis.plan import MILLISECOND, SECOND
 from reports.wording import count
 

@@ -8,9 +8,9 @@ from harness.failures.explaining.logs import Logs
 from harness.failures.explaining.payloads import Payloads
 from harness.failures.explaining.subject import Subject
 from harness.failures.explaining.traffic import Traffic
-from harness.runs.record.explanation import Event
-from harness.runs.record.log_lines import LogLine
-from harness.runs.record.observations import FailedCall, FileCall, FileCorrupted, FileUndone, Lifecycle, Message
+from harness.record.explanation import Event
+from harness.record.log_lines import LogLine
+from harness.record.observations import FailedCall, FileCall, FileCorrupted, FileUndone, Lifecycle, Message
 
 
 class Scene:

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from harness.checkers.recording import listed, seconds
 from harness.failures.explaining.clues import CERTAIN, DIRECT, LIKELY, STRONG, Clue
 from harness.failures.explaining.file_history import is_completed_sync
-from harness.runs.record.explanation import Event
-from harness.runs.record.log_lines import LogLine
-from harness.runs.record.observations import FileCall, Lifecycle, Message, Observation
+from harness.record.explanation import Event
+from harness.record.log_lines import LogLine
+from harness.record.observations import FileCall, Lifecycle, Message, Observation
 from nemesis.plan import MILLISECOND
 
 SHOWN_WEIGHT = 0.5

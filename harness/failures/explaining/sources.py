@@ -6,9 +6,9 @@ from contextlib import suppress
 from pathlib import Path, PurePosixPath
 
 from harness.backends.virtual.stacks.stack import Call, Stack, own_frames
-from harness.masking import Mask
 from harness.own_files import file_of
-from harness.runs.record.explanation import Event, Source
+from harness.record.explanation import Event, Source
+from harness.redaction.masking import Mask
 from harness.systems.find import located
 from harness.systems.resolve import system_used
 from harness.systems.secret_values import secrets_of

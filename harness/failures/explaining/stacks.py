@@ -16,8 +16,8 @@ from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.payloads import Payloads
 from harness.failures.explaining.replayer import MAX_REPLAYS, Replayer
 from harness.failures.explaining.subject import Subject
-from harness.runs.record.observations import Message
-from harness.runs.record.store import read_environment
+from harness.record.observations import Message
+from harness.record.store import read_environment
 
 MAX_STOPS = 16
 """For lines other than those of an outage. A tool takes about a tenth of a second for each."""

@@ -10,9 +10,9 @@ from harness.failures.explaining.logs import kind_of_line
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.subject import Subject
-from harness.runs.record.explanation import Event
-from harness.runs.record.log_lines import LogLine
-from harness.runs.record.observations import Connection, PendingCall, Waits
+from harness.record.explanation import Event
+from harness.record.log_lines import LogLine
+from harness.record.observations import Connection, PendingCall, Waits
 from nemesis.plan import SECOND
 from reports.wording import count, span
 

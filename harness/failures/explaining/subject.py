@@ -14,10 +14,10 @@ from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
 from harness.checkers.recording import Op, Recording
 from harness.failures.explaining.differences import Difference, differences_in
 from harness.failures.explaining.digests import Digests, digests_until
-from harness.failures.findings.symptoms import CRASH, OUTAGE, failures_in, is_similar
-from harness.runs.record.observations import Moment, Watch
-from harness.runs.record.results import Results, Violation, leading_violation, read_results
-from harness.runs.record.rows import RecordedRun
+from harness.findings.symptoms import CRASH, OUTAGE, failures_in, is_similar
+from harness.record.observations import Moment, Watch
+from harness.record.results import Results, Violation, leading_violation, read_results
+from harness.record.rows import RecordedRun
 from harness.workloads.specified.calls import is_call
 from nemesis.plan import MILLISECOND, SECOND, Plan, load_plan
 from nemesis.reproducer import Symptom

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from harness.checkers.recording import InjectedFault, Op
 from harness.failures.explaining.evidence import CLIENTS, Evidence
-from harness.runs.record.observations import Message
+from harness.record.observations import Message
 from nemesis.plan import MILLISECOND
 
 AT_ONCE_NS = 150_000

@@ -12,9 +12,9 @@ from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.phrasing import is_late, operation_event
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.traffic import arrival_ns
-from harness.runs.record.explanation import Event
-from harness.runs.record.log_lines import LogLine
-from harness.runs.record.observations import Copy, CopyChange, FileCall, Message
+from harness.record.explanation import Event
+from harness.record.log_lines import LogLine
+from harness.record.observations import Copy, CopyChange, FileCall, Message
 
 DISTINCTIVE_LENGTH = 5
 _STATES = {

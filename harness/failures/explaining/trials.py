@@ -17,8 +17,8 @@ from harness.failures.explaining.replayer import Replayer
 from harness.failures.explaining.selection import SHOWN_WEIGHT
 from harness.failures.explaining.subject import Subject
 from harness.failures.reproducing.shrinking.excerpt import start_ns
-from harness.runs.record.results import RERUNS, SHRUNK_RUN, Reruns
-from harness.runs.record.rows import UNPLANNED
+from harness.record.results import RERUNS, SHRUNK_RUN, Reruns
+from harness.record.rows import UNPLANNED
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import SECOND, Plan
 

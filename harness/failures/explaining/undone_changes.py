@@ -11,7 +11,7 @@ from harness.failures.explaining.clues import DIRECT, STRONG, Clues
 from harness.failures.explaining.phrasing import operation_event
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.subject import Subject
-from harness.runs.record.observations import FileCall, FileUndone
+from harness.record.observations import FileCall, FileUndone
 
 DELETES = ("delete", "vdelete")
 

@@ -11,8 +11,8 @@ from harness.failures.explaining.clues import DIRECT, LIKELY, Clues
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.stuck import LATER_FACTOR, LONG_NS, add_long_calls
 from harness.failures.explaining.subject import Subject
-from harness.runs.record.explanation import Event, Frame
-from harness.runs.record.observations import PendingCall, Waits
+from harness.record.explanation import Event, Frame
+from harness.record.observations import PendingCall, Waits
 from reports.wording import count, span
 
 MAX_GROUPS = 4

@@ -32,8 +32,8 @@ from harness.failures.explaining.phrasing import is_late
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.traffic import IDLE_NS, arrival_ns
-from harness.runs.record.log_lines import LogLine
-from harness.runs.record.observations import FailedCall, FileCall, FileCorrupted, FileUndone, Lifecycle, Message
+from harness.record.log_lines import LogLine
+from harness.record.observations import FailedCall, FileCall, FileCorrupted, FileUndone, Lifecycle, Message
 from nemesis.plan import SECOND
 
 LEAST_WEIGHT = 0.3

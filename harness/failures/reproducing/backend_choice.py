@@ -4,8 +4,8 @@ from pathlib import Path
 
 from harness.backends.registry import backends_for, find_backend, recorded_backend
 from harness.errors import UserError
-from harness.runs.record.results import SHRUNK_RUN
-from harness.runs.record.store import read_environment
+from harness.record.results import SHRUNK_RUN
+from harness.record.store import read_environment
 from nemesis.plan import Plan
 
 REAL_TIME = "free"

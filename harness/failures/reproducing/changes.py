@@ -15,8 +15,8 @@ from harness.backends.isolation.network import node_address
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.errors import UserError
 from harness.failures.reproducing.failing_build import RecordedBuild, build_of
-from harness.masking import Mask
 from harness.plugins.registry import plugin_for
+from harness.redaction.masking import Mask
 from harness.runs.variables import HIDDEN, is_own_code, names_used_by
 from harness.systems.incarnation import commands_of, make_cluster
 from harness.systems.resolve import named_system, system_of

@@ -7,14 +7,14 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.campaigns.workers.transfer import code_hash
 from harness.errors import UserError
 from harness.plugins.registry import plugin_for
+from harness.record.results import SHRUNK_PLAN, read_results
+from harness.record.store import read_environment
 from harness.runs.opened_files import opened_in
 from harness.runs.plan_file import plan_path
-from harness.runs.record.results import SHRUNK_PLAN, read_results
-from harness.runs.record.store import read_environment
 from harness.runs.variables import VARIABLES, variables_of_run
+from harness.workers.transfer import code_hash
 from nemesis.plan import Plan
 from nemesis.reproducer import FailingBuild
 

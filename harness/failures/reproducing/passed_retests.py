@@ -15,7 +15,7 @@ from harness.backends.virtual.fingerprint import file_hashes
 from harness.failures.reproducing.failing_build import build_of
 from harness.failures.reproducing.retest import PlanRetest
 from harness.files import write_atomically
-from harness.runs.record.results import Verdict
+from harness.record.results import Verdict
 from harness.systems.resolve import named_system
 from nemesis.plan import Plan
 

@@ -14,19 +14,19 @@ from msgspec.structs import replace
 from harness.backends.registry import BACKENDS
 from harness.checkers.recorded import evidence
 from harness.errors import Disturbed, UserError
-from harness.failures.findings.symptoms import Failure, failures_in
 from harness.failures.reproducing.ongoing import reporting
 from harness.failures.reproducing.pinning.guard import pinned_attempt
 from harness.failures.reproducing.pinning.pins import Pins
 from harness.failures.reproducing.runner import HANG_S, Attempt, Begun, Tactics, Wanted, first_of_each_rule
 from harness.failures.reproducing.shrinking.anchors import Trail
 from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
+from harness.findings.symptoms import Failure, failures_in
+from harness.record.results import Results, Verdict, Violation, times_ns
+from harness.record.rows import FaultEvent, RecordedRun
 from harness.runs.checking import move_run
 from harness.runs.disturbances import blames_full_disk
 from harness.runs.execute import execute
 from harness.runs.opened_files import opened_in
-from harness.runs.record.results import Results, Verdict, Violation, times_ns
-from harness.runs.record.rows import FaultEvent, RecordedRun
 from harness.temporary import TemporaryDirectory
 from harness.workloads.specified.workload import SPECIFICATION_ATTRIBUTE
 from nemesis.faults.interleave import INTERLEAVE, places_held

@@ -18,8 +18,8 @@ from harness.failures.reproducing.backend_choice import search_backend
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt, runner_for
 from harness.failures.reproducing.runner import Runner as BackendRunner
-from harness.runs.record.results import Verdict, Violation, read_results
-from harness.runs.record.store import environment, load_plan_or_run, read_environment
+from harness.record.results import Verdict, Violation, read_results
+from harness.record.store import environment, load_plan_or_run, read_environment
 from nemesis.plan import Plan
 
 REPLAY = "replay"

@@ -15,10 +15,10 @@ from msgspec.structs import replace
 from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Runner
+from harness.record.results import RERUNS, Reruns, Results, Verdict, read_results
+from harness.record.rows import RecordedRun
+from harness.record.search_files import write_json
 from harness.runs.checking import check_run
-from harness.runs.record.results import RERUNS, Reruns, Results, Verdict, read_results
-from harness.runs.record.rows import RecordedRun
-from harness.runs.record.search_files import write_json
 from nemesis.plan import Plan, PlanError, load_plan
 from nemesis.port import UNPLANNED
 from reports.wording import count

@@ -10,8 +10,6 @@ from math import ceil
 import msgspec
 from msgspec.structs import replace
 
-from harness.failures.findings.signature import Signature
-from harness.failures.findings.symptoms import Failure, are_wrong_data, is_similar, title
 from harness.failures.reproducing import odds
 from harness.failures.reproducing.causes import suspected_cause
 from harness.failures.reproducing.changes import Changes, Tested
@@ -19,7 +17,9 @@ from harness.failures.reproducing.odds import HIGHEST_CHANCE, LEAST_REACHED, Run
 from harness.failures.reproducing.packing import Pack, can_pack, pack_of
 from harness.failures.reproducing.runner import Attempt, Tactics, discard_record
 from harness.failures.reproducing.trials import Trials, missed_faults
-from harness.runs.record.results import EXIT_CODES, Verdict, worst
+from harness.findings.signature import Signature
+from harness.findings.symptoms import Failure, are_wrong_data, is_similar, title
+from harness.record.results import EXIT_CODES, Verdict, worst
 from nemesis.plan import Plan
 from nemesis.reproducer import Reproducer, Symptom
 from nemesis.triggers import FAULT, event_of

@@ -15,12 +15,12 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.backends.registry import BACKENDS
-from harness.failures.findings.signature import Signature
-from harness.failures.findings.symptoms import Failure, is_same, is_similar
+from harness.findings.signature import Signature
+from harness.findings.symptoms import Failure, is_same, is_similar
 from harness.plugins.registry import plugin_deployed_as
-from harness.runs.record.excuses import Excuse
-from harness.runs.record.log_warnings import LogWarnings
-from harness.runs.record.results import Results, Verdict, Violation
+from harness.record.excuses import Excuse
+from harness.record.log_warnings import LogWarnings
+from harness.record.results import Results, Verdict, Violation
 from nemesis.plan import Plan
 from nemesis.reproducer import SourceLine, Symptom
 

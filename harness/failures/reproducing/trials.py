@@ -9,14 +9,14 @@ from typing import Self, TypeVar
 
 from msgspec.structs import replace
 
-from harness.campaigns.workers.dask_cluster import DaskExecutor
-from harness.campaigns.workers.own_process import call_in_own_process
-from harness.campaigns.workers.pool import Pool, WorkerDied, local_executor
-from harness.campaigns.workers.transfer import archived, code_hash, extracted, must_have_code
 from harness.errors import Disturbed, UserError
 from harness.failures.reproducing.runner import Attempt, Runner, Tactics
-from harness.runs.record.results import Verdict
+from harness.record.results import Verdict
 from harness.temporary import TemporaryDirectory
+from harness.workers.dask_cluster import DaskExecutor
+from harness.workers.own_process import call_in_own_process
+from harness.workers.pool import Pool, WorkerDied, local_executor
+from harness.workers.transfer import archived, code_hash, extracted, must_have_code
 from nemesis.faults import KINDS, Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan

@@ -17,8 +17,8 @@ import msgspec
 from harness.checkers.agreed_log import Chosen, Learner, brief
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
-from harness.runs.record.results import CheckResult, Violation
-from harness.runs.record.rows import AgentEvent
+from harness.record.results import CheckResult, Violation
+from harness.record.rows import AgentEvent
 
 if TYPE_CHECKING:
     import numpy as np

@@ -21,8 +21,8 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.paxos.checkers.memory_damage import DamagePeriods
 from harness.paxos.oracles.events import recovered_commit
-from harness.runs.record.results import CheckResult, Violation
-from harness.runs.record.rows import AgentEvent
+from harness.record.results import CheckResult, Violation
+from harness.record.rows import AgentEvent
 
 NAME = "applied-order"
 ABOUT = "Every incarnation applies the chosen values slot by slot, with the same outcomes and states as all others."

@@ -20,8 +20,8 @@ from collections.abc import Iterator
 from harness.checkers.case import MAX_VIOLATIONS, Case
 from harness.checkers.coverage import all_of
 from harness.paxos.checkers.violations import problems_as_violations
-from harness.runs.record.results import CheckResult, Verdict
-from harness.runs.record.rows import Ballot
+from harness.record.results import CheckResult, Verdict
+from harness.record.rows import Ballot
 
 NAME = "record"
 ABOUT = "The record is complete: files are undamaged, operations pair up, and no learner's log has gaps."

@@ -25,8 +25,8 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.paxos.checkers.last_members import electorate_of
 from harness.paxos.checkers.positions import final_positions
-from harness.runs.record.excuses import Excuse
-from harness.runs.record.results import CheckResult, Verdict, Violation
+from harness.record.excuses import Excuse
+from harness.record.results import CheckResult, Verdict, Violation
 
 NAME = "crashes"
 ABOUT = "No node exits on its own, unless a planned fault broke its disk."

@@ -21,8 +21,8 @@ from harness.paxos.checkers.crashes import excused, failed_disks, lost_majority
 from harness.paxos.checkers.last_members import electorate_of
 from harness.paxos.checkers.positions import final_positions
 from harness.paxos.checkers.violations import about_call
-from harness.runs.record.results import CheckResult, Violation
-from harness.runs.record.rows import AgentEvent
+from harness.record.results import CheckResult, Violation
+from harness.record.rows import AgentEvent
 from nemesis.plan import changes_members
 
 NAME = "durability"

@@ -19,8 +19,8 @@ from harness.checkers.recorded import linearizable
 from harness.paxos.checkers.registry import SIMULATED
 from harness.paxos.checkers.violations import problems_as_violations
 from harness.paxos.oracles.oracle import handlers_of
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun
+from harness.record.results import Violation
+from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun
 from nemesis.plan import Plan
 
 CHECKS = SIMULATED

@@ -20,7 +20,7 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.model import KNOWN
 from harness.paxos.checkers.violations import about_entry
-from harness.runs.record.results import CheckResult, Violation
+from harness.record.results import CheckResult, Violation
 
 NAME = "exactly-once"
 ABOUT = "Each command is executed at most once, and skipped as a duplicate only if its session has reached it."

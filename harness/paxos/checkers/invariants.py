@@ -18,8 +18,8 @@ import msgspec
 from harness.checkers.case import MAX_VIOLATIONS, SEEN, Case
 from harness.checkers.coverage import all_of
 from harness.paxos.oracles.all_oracles import OnlineOracles
-from harness.runs.record.results import CheckResult, Verdict, Violation
-from harness.runs.record.rows import AgentEvent
+from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.rows import AgentEvent
 from nemesis.plan import changes_members
 
 NAME = "invariants"

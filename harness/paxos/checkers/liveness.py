@@ -44,9 +44,9 @@ from harness.paxos.checkers.crashes import (
 )
 from harness.paxos.checkers.log_growth import uncompacted_logs
 from harness.paxos.checkers.positions import final_positions
-from harness.runs.record.availability import READS
-from harness.runs.record.results import CheckResult, Coverage, Verdict, Violation
-from harness.runs.record.rows import TIMED_OUT, Operation, client_name
+from harness.record.availability import READS
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.record.rows import TIMED_OUT, Operation, client_name
 from paxos_impl.client import OUTDATED
 from reports.wording import count
 

@@ -18,7 +18,7 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.model import shown
 from harness.paxos.checkers.violations import about_call
-from harness.runs.record.results import CheckResult, Violation
+from harness.record.results import CheckResult, Violation
 
 NAME = "local-reads"
 ABOUT = (

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from harness.checkers.case import Case
 from harness.paxos.checkers.crashes import hit_by, without_memory
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 
 SLOTS_IN_FLIGHT = 100
 """Slots that may be applied while a snapshot is written to disk."""

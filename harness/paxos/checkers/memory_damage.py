@@ -19,7 +19,7 @@ from harness.checkers.agreed_log import Entry, Learner
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.model import KNOWN, KeyValueModel, Outcome, difference
-from harness.runs.record.rows import AgentEvent
+from harness.record.rows import AgentEvent
 
 REPAIRS = frozenset({"state_damaged", "installed"})
 """The events that replace a damaged state."""

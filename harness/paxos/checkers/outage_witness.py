@@ -12,12 +12,12 @@ from dataclasses import dataclass, field
 from operator import attrgetter, itemgetter
 
 from harness.checkers.case import Case
-from harness.runs.record.conditions import Conditions
-from harness.runs.record.fault_reach import CLIENTS, NodeEvent, Obstacle, exits_ns
-from harness.runs.record.majority import ConditionsOverTime
-from harness.runs.record.outage_causes import Cause
-from harness.runs.record.periods import Period
-from harness.runs.record.rows import AgentEvent, Ballot
+from harness.record.conditions import Conditions
+from harness.record.fault_reach import CLIENTS, NodeEvent, Obstacle, exits_ns
+from harness.record.majority import ConditionsOverTime
+from harness.record.outage_causes import Cause
+from harness.record.periods import Period
+from harness.record.rows import AgentEvent, Ballot
 from nemesis.faults import KINDS
 
 RESEND_INTERVALS = 2

@@ -2,7 +2,7 @@
 
 from harness.checkers.case import Case
 from harness.paxos.oracles.events import recovered_commit
-from harness.runs.record.rows import AgentEvent
+from harness.record.rows import AgentEvent
 
 
 def final_positions(case: Case) -> dict[str, int]:

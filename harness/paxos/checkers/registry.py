@@ -24,7 +24,7 @@ from harness.paxos.checkers import (
     validity,
     witness,
 )
-from harness.runs.record.results import CheckResult
+from harness.record.results import CheckResult
 
 MODULES = (
     completeness,

@@ -18,7 +18,7 @@ from harness.checkers.agreed_log import Entry
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.paxos.checkers.violations import about_entry
-from harness.runs.record.results import CheckResult, Violation
+from harness.record.results import CheckResult, Violation
 from paxos_impl.decrees import DECREES
 
 NAME = "sessions"

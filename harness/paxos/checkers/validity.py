@@ -14,8 +14,8 @@ from harness.checkers.calls import Call
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.model import KNOWN, shown
-from harness.runs.record.results import CheckResult, Violation
-from harness.runs.record.rows import Command
+from harness.record.results import CheckResult, Violation
+from harness.record.rows import Command
 
 NAME = "validity"
 ABOUT = "Only commands that a client requested are chosen, unaltered, and not before they were requested."

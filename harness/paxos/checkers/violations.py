@@ -5,7 +5,7 @@ from typing import Any
 from harness.checkers.agreed_log import Entry
 from harness.checkers.calls import Call
 from harness.checkers.case import Case, rule_of_problem
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 
 
 def about_call(rule: str, sentence: str, call: Call, slot: int | None = None, **more: Any) -> Violation:

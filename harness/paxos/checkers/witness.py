@@ -25,7 +25,7 @@ from harness.checkers.coverage import all_of
 from harness.checkers.model import KNOWN, difference
 from harness.paxos.checkers.memory_damage import explains
 from harness.paxos.checkers.violations import about_call
-from harness.runs.record.results import CheckResult, Violation
+from harness.record.results import CheckResult, Violation
 
 NAME = "witness"
 ABOUT = "Replaying the agreed log gives the results that clients got, and its order respects real time."

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from harness.runs.record.rows import CLIENT_SERIAL_BITS, MALFORMED_SERIAL
+from harness.record.rows import CLIENT_SERIAL_BITS, MALFORMED_SERIAL
 from nemesis.draws import Draw, choice
 from paxos_impl.decrees import DECREES
 from paxos_impl.kv import MAX_LIST, MAX_TEXT_BYTES

@@ -20,8 +20,8 @@ from typing import Any
 
 from harness.paxos.clients.malformed import malformed_request
 from harness.paxos.workload import Intent, MixedWorkload
-from harness.runs.record.rows import NO_NODE, Operation
-from harness.runs.record.unstarted import Unstarted
+from harness.record.rows import NO_NODE, Operation
+from harness.record.unstarted import Unstarted
 from nemesis.draws import Draw, sample
 from nemesis.plan import Workload
 from paxos_impl.client import LOCAL_READ, ClientConfig, ClientSession, Finished

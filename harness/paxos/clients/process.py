@@ -22,7 +22,7 @@ from harness.paxos.clients.open_loop import OpenLoop
 from harness.paxos.clients.operator import Operators
 from harness.paxos.system import make_client_config, make_parts
 from harness.paxos.workload import MixedWorkload
-from harness.runs.record.rows import Operation, RowWriter
+from harness.record.rows import Operation, RowWriter
 from nemesis.draws import stream
 from nemesis.plan import Plan, Workload
 from nemesis.port import MemberChange

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from harness.paxos.explaining.branches import Branch
 from harness.paxos.explaining.journal import Action, Journal, Turn
 from harness.paxos.explaining.phrases import action_text, branch_text, struct_text
-from harness.runs.record.explanation import Event, Lane
+from harness.record.explanation import Event, Lane
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS
 from reports.wording import instant
 

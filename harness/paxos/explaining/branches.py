@@ -9,7 +9,7 @@ from types import FrameType
 from typing import Any
 
 from harness.paxos.explaining.source import frame_at, is_tested, statements
-from harness.runs.record.explanation import Frame
+from harness.record.explanation import Frame
 
 MAX_BRANCHES = 20_000
 MAX_VALUE_CHARACTERS = 40

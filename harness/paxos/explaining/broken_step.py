@@ -5,7 +5,7 @@ from harness.paxos.explaining.branches import Branch
 from harness.paxos.explaining.journal import Action, Journal, Turn
 from harness.paxos.explaining.phrases import action_text, occasion, struct_text
 from harness.paxos.explaining.source import keyword_line, line_text, own, place
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 from paxos_impl.log import Checkpoint, PromiseRecord, RoundRecord, VoteRecord
 from paxos_impl.messages import Accepted, LocalValue, Prepare, Promise, Reply, Vote
 

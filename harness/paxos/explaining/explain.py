@@ -6,8 +6,6 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.campaigns.workers.deadline import seconds_left
-from harness.campaigns.workers.time_limit import Hang, time_limit
 from harness.errors import UserError
 from harness.failures.explaining.explain import MAX_LINES
 from harness.failures.reproducing.runner import HANG_S
@@ -26,9 +24,11 @@ from harness.paxos.explaining.recorded_steps import (
 )
 from harness.paxos.explaining.replayed import Replayed, is_stall, replay_failure
 from harness.paxos.explaining.source import excerpts, with_file_names
-from harness.runs.record.explanation import Event, Explanation
-from harness.runs.record.results import Violation, leading_violation, read_results
-from harness.runs.record.store import read_environment
+from harness.record.explanation import Event, Explanation
+from harness.record.results import Violation, leading_violation, read_results
+from harness.record.store import read_environment
+from harness.workers.deadline import seconds_left
+from harness.workers.time_limit import Hang, time_limit
 from nemesis.plan import Plan
 from nemesis.reproducer import Symptom
 from reports.loading import load

@@ -8,7 +8,7 @@ from typing import Any, Literal
 from harness.paxos.explaining.branches import Branch, Path
 from harness.paxos.explaining.source import Stack
 from harness.paxos.explaining.waits import Wait
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS
 
 MAX_ENTRIES = 200_000

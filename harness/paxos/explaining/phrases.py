@@ -8,7 +8,7 @@ import msgspec
 from harness.paxos.explaining.branches import Branch
 from harness.paxos.explaining.journal import Action, Journal, Turn
 from harness.paxos.explaining.source import MAX_STATEMENT
-from harness.runs.record.rows import AgentEvent, client_name
+from harness.record.rows import AgentEvent, client_name
 from paxos_impl.messages import NO_BALLOT, OK, Command
 from reports.wording import ballot_name, command_text, count, joined, shown, span, value_text
 

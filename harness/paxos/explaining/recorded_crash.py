@@ -1,10 +1,10 @@
 """Where an agent on a real process crashed, from the traceback in its log."""
 
-from harness.failures.findings.python_tracebacks import last_raised
+from harness.findings.python_tracebacks import last_raised
 from harness.paxos.explaining.account import Account
 from harness.paxos.explaining.source import frame_in, place
-from harness.runs.record.explanation import Event
-from harness.runs.record.results import Violation
+from harness.record.explanation import Event
+from harness.record.results import Violation
 from reports.model import RunModel, run_time
 
 

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from harness.paxos.explaining.account import Account
 from harness.paxos.explaining.phrases import STAGES, step_text, stopped_at, wait_sentences
 from harness.paxos.explaining.recorded_steps import traced_at
-from harness.runs.record.explanation import Event
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import client_name
+from harness.record.explanation import Event
+from harness.record.results import Violation
+from harness.record.rows import client_name
 from reports.model import ProtocolEvent, RunModel, run_time
 from reports.wording import ballot_name, count, instant, joined
 

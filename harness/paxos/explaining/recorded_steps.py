@@ -4,8 +4,8 @@ from collections.abc import Callable, Set
 
 from harness.paxos.explaining.account import Account
 from harness.paxos.explaining.source import Stack, place, trace_calls
-from harness.runs.record.explanation import Event
-from harness.runs.record.results import Violation
+from harness.record.explanation import Event
+from harness.record.results import Violation
 from reports.model import ProtocolEvent, RunModel, run_time
 from reports.paxos.counterexample import Counterexample, counterexample
 from reports.paxos.explain import FAULT, PLAN_STEP, VERDICT

@@ -20,8 +20,8 @@ from harness.paxos.explaining.journal import Action, ActionKind, Journal, Turn, 
 from harness.paxos.explaining.source import stack_at, stack_of
 from harness.paxos.explaining.waits import waits_of
 from harness.paxos.system import AgentSpec
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import AgentEvent
+from harness.record.results import Violation
+from harness.record.rows import AgentEvent
 from nemesis.plan import Plan
 from paxos_impl.config import Config
 from paxos_impl.context import Trace

@@ -9,8 +9,8 @@ from harness.paxos.explaining.broken_step import explain_step
 from harness.paxos.explaining.journal import Journal
 from harness.paxos.explaining.replay import follow, observe
 from harness.paxos.explaining.stall import Stall, explain_stall
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import Operation
+from harness.record.results import Violation
+from harness.record.rows import Operation
 from nemesis.plan import Plan
 
 _STALL_RULES = (

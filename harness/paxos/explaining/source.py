@@ -15,7 +15,7 @@ from msgspec.structs import replace
 import harness
 import paxos_impl
 from harness.failures.explaining.sources import AROUND_LINES, MAX_LINE_CHARACTERS, MAX_SOURCES
-from harness.runs.record.explanation import Event, Frame, Source
+from harness.record.explanation import Event, Frame, Source
 from paxos_impl.mutants.registry import MutantError, files_of
 from reports.wording import shown
 

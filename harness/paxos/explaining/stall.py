@@ -9,7 +9,7 @@ from harness.paxos.explaining.journal import Action, Journal, Turn
 from harness.paxos.explaining.phrases import STAGES, branch_text, occasion, stopped_at, struct_text, wait_sentences
 from harness.paxos.explaining.source import location, own, place
 from harness.paxos.explaining.waits import Wait
-from harness.runs.record.rows import client_name
+from harness.record.rows import client_name
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, LocalRead, LocalValue, Reply, Request
 from reports.wording import count, joined
 

@@ -17,6 +17,7 @@ from harness.paxos.gate import scenarios
 from harness.paxos.gate.figures import figures_from
 from harness.paxos.gate.revision import CannotRun, Revision, add_counters, add_meters
 from harness.paxos.meters.requests import Check, Checked, Failed
+from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.bisecting.bisection import Target
 from harness.regression.bisecting.journal import Trial
 from harness.regression.bisecting.metrics import Metric, find_metric
@@ -26,7 +27,6 @@ from harness.regression.builds import BuildFailed, PrivateTree
 from harness.regression.gate import PLANS
 from harness.regression.repository import Commit, Repository
 from harness.runs.plan_file import without_defaults
-from harness.runs.record.own_commit import PACKAGE_ROOT
 from nemesis.plan import Plan, decode_plan
 from nemesis.reproducer import Reproducer, Symptom
 

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from harness.paxos.gate.revision import CannotRun, Revision, run_torture
 from harness.paxos.gate.session import Session, Violated
 from harness.paxos.meters.requests import Check, Checked, CheckFiles, CheckLibrary, CheckServer, Failed
+from harness.record.store import new_run_directory
 from harness.regression.result import Broken
-from harness.runs.record.store import new_run_directory
 
 LIMIT_S = 600
 

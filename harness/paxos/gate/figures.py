@@ -3,9 +3,9 @@
 from msgspec.structs import replace
 
 from harness.paxos.meters.requests import Observed
+from harness.record.figures import Figures
+from harness.record.unstarted import count_unstarted
 from harness.regression.measure import figures_of
-from harness.runs.record.figures import Figures
-from harness.runs.record.unstarted import count_unstarted
 from nemesis.plan import Plan
 
 

@@ -35,6 +35,7 @@ from harness.paxos.gate.search import Search
 from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Moment, Session, Violated
 from harness.paxos.gate.sources import Scope
 from harness.paxos.meters.requests import Check, Failed, MeasureLibrary
+from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.base import NO_HISTORY
 from harness.regression.change import Change, find_change
 from harness.regression.checkout import check_out
@@ -44,7 +45,6 @@ from harness.regression.preconditions import without_base
 from harness.regression.repository import Repository
 from harness.regression.result import Broken, Comparison, GateResult
 from harness.regression.seeds import seed_of
-from harness.runs.record.own_commit import PACKAGE_ROOT
 from harness.temporary import TemporaryDirectory, remove_leftovers
 from reports.wording import count, joined
 

@@ -7,9 +7,9 @@ from msgspec.structs import replace
 from harness.paxos.gate.figures import figures_from
 from harness.paxos.gate.session import Session
 from harness.paxos.meters.requests import Check, Checked, Failed
+from harness.record.figures import Figures, pooled
 from harness.regression.driver import PlanPair, RecoveryRounds
 from harness.regression.gate import BASELINE, PLANS, SALT_SEED_STEP, hash_of_plans, read_baseline
-from harness.runs.record.figures import Figures, pooled
 from nemesis.plan import decode_plan
 from reports.wording import count
 

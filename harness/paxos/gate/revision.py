@@ -22,9 +22,9 @@ from harness.errors import UserError
 from harness.paxos.gate.sources import PACKAGES, matters
 from harness.paxos.meters.hits import HITS_VARIABLE
 from harness.paxos.meters.requests import COSTS_VARIABLE, Request
+from harness.record.own_commit import PACKAGE_ROOT, git_environment
 from harness.regression.changed_lines import Line, with_probes
 from harness.regression.work_counters import with_counters
-from harness.runs.record.own_commit import PACKAGE_ROOT, git_environment
 
 METERS = "harness.paxos.meters"
 _METERS_FOLDER = Path(*METERS.split("."))

@@ -4,15 +4,17 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.change import Change
 from harness.regression.changed_lines import Line, affected_lines, is_confined_to_functions, same_code
 from harness.regression.repository import Repository
-from harness.runs.record.own_commit import PACKAGE_ROOT
 
 PACKAGES = ("harness", "nemesis", "paxos_impl", "reports")
 SYSTEM = "paxos_impl/"
 """The code that agents and clients run. The search aims at its changed lines."""
-SURROUNDINGS = ("harness/paxos/", "harness/backends/ipc/", "nemesis/", "harness/plugins/paxos.toml", "constraints.txt")
+IPC = ("harness/ipc/", "harness/backends/ipc/")
+"""The second is the path in version 0.4, whose commits can be judged too."""
+SURROUNDINGS = ("harness/paxos/", *IPC, "nemesis/", "harness/plugins/paxos.toml", "constraints.txt")
 """What configures, hosts and checks the system."""
 UNUSED = ("paxos_impl/mutants/", "harness/paxos/mutation/")
 LIBRARY = (

@@ -5,7 +5,7 @@ from itertools import pairwise
 from statistics import fmean, median
 
 from harness.paxos.meters.requests import GAP, LOST, MEAN, MEDIAN, RECOVERY, Sample
-from harness.paxos.meters.rows import Operation
+from harness.record.rows import Operation
 from nemesis.plan import Plan
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from harness.paxos.meters import requests
 from harness.paxos.meters.latency import client_costs
 from harness.paxos.meters.requests import Checked, Failed, Sample
-from harness.paxos.meters.rows import RecordedRun
+from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
 from nemesis.plan import Plan, encode_plan
 

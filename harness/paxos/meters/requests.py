@@ -2,7 +2,7 @@
 
 import msgspec
 
-from harness.paxos.meters.rows import FaultEvent, Operation
+from harness.record.rows import FaultEvent, Operation
 
 COSTS_VARIABLE = "TORTURE_GATE_COSTS"
 """Names the directory in which real agents leave their costs."""

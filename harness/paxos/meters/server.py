@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from harness.paxos.meters import hits, requests
 from harness.paxos.meters.latency import client_costs, wait_after_faults
 from harness.paxos.meters.requests import Checked, CheckServer, Failed, MeasureServer, Sample
-from harness.paxos.meters.rows import RecordedRun
+from harness.record.rows import RecordedRun
 from nemesis.plan import decode_plan
 
 SYSTEM = "paxos_server"

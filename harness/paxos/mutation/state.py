@@ -13,7 +13,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.paxos.mutation.trial import Task, Trial, joined, short_code
-from harness.runs.record import state_file
+from harness.record import state_file
 from paxos_impl.mutants.registry import find, hash_of
 
 Progress = Callable[[Trial, int, int], None]

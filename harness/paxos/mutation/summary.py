@@ -13,7 +13,7 @@ import msgspec
 
 from harness.paxos.mutation.override_calls import MethodCalls, sentence, total
 from harness.paxos.mutation.trial import Trial, is_equivalent
-from harness.runs.record.results import EXIT_INTERRUPTED
+from harness.record.results import EXIT_INTERRUPTED
 from paxos_impl.mutants.registry import find
 
 

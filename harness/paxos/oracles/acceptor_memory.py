@@ -25,7 +25,7 @@ from typing import Any
 from harness.paxos.oracles.events import ToldPromise, recovered_commit
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show, show_promise
 from harness.paxos.oracles.votes import Votes
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 END = 1 << 62
 """Higher than every slot."""

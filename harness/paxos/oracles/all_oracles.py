@@ -53,7 +53,7 @@ from harness.paxos.oracles.retransmissions import Retransmissions
 from harness.paxos.oracles.returned_votes import ReturnedVotes
 from harness.paxos.oracles.situations import Situations
 from harness.paxos.oracles.votes import Votes
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 
 
 class OnlineOracles:

@@ -22,7 +22,7 @@ import msgspec
 
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 from paxos_impl.decrees import MEMBER
 
 Key = tuple[int, int]

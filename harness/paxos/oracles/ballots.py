@@ -21,7 +21,7 @@ from typing import Any
 
 from harness.checkers.agreed_log import brief
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 
 class Ballots(BaseOracle):

@@ -19,7 +19,7 @@ from typing import Any
 import msgspec
 
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 UNREACHABLE_TIMEOUTS = 10
 """A learner counts as unreachable once the leader has not listed it as heard from for this many election timeouts."""

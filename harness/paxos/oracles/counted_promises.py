@@ -19,7 +19,7 @@ from typing import Any
 
 from harness.paxos.oracles.acceptor_memory import END
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 
 @dataclass

@@ -22,7 +22,7 @@ from typing import Any
 from harness.checkers.agreed_log import brief
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 from reports.wording import count
 
 

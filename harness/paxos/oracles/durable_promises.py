@@ -20,7 +20,7 @@ from typing import Any
 
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show, show_promise
 from harness.paxos.oracles.promises import Promises
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 ABOVE_ALL: Ballot = (1 << 62, 0)
 """Higher than every ballot that will be recovered."""

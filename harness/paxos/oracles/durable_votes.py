@@ -23,7 +23,7 @@ from typing import Any
 from harness.paxos.oracles.events import recovered_votes
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Tally, Votes
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 _FIRST_BALLOT: Ballot = (0, 0)
 """Lower ballots, such as ``NO_BALLOT``, are placeholders."""

@@ -30,7 +30,7 @@ from typing import Any
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 from reports.wording import count
 
 IDLE_TIMEOUTS = 10

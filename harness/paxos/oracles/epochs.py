@@ -21,7 +21,7 @@ from typing import Any
 
 from harness.paxos.oracles.events import skipped_commands
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 
 class Epochs(BaseOracle):

@@ -1,12 +1,12 @@
 """Reads the ``extra`` field of those events in which it has a structure.
 
 All events have the same fields, and what ``extra`` holds depends on the kind (``EVENT_KINDS`` in
-``harness/runs/record/rows.py``). It is plain data, because it is stored. A tuple comes back from a file as a list.
+``harness/record/rows.py``). It is plain data, because it is stored. A tuple comes back from a file as a list.
 """
 
 from typing import Any, NamedTuple
 
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 
 class ToldPromise(NamedTuple):

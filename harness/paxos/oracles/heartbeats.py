@@ -31,7 +31,7 @@ from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.leaderships import Snapshots
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 DEAF_TIMEOUTS = 2
 """Election timeouts that a leader may go without a quorum: one, plus a margin for messages in flight."""

@@ -24,7 +24,7 @@ from harness.paxos.oracles.acceptor_memory import AcceptorMemory
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 
 class Snapshots:

@@ -16,7 +16,7 @@ from typing import Any
 
 from harness.paxos.oracles.electorate import Electorate
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 ROUNDING_NS = 1000
 """Allows for the rounding of drifting clocks."""

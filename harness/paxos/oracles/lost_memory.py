@@ -17,7 +17,7 @@ and ``AcceptorMemory`` report that.
 from typing import Any
 
 from harness.paxos.oracles.oracle import BaseOracle, Handler, Sink, show
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 
 class LostMemory(BaseOracle):

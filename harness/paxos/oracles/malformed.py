@@ -12,7 +12,7 @@ import reprlib
 from typing import Any
 
 from harness.paxos.oracles.oracle import BaseOracle
-from harness.runs.record.rows import MALFORMED_SERIAL
+from harness.record.rows import MALFORMED_SERIAL
 
 
 class Malformed(BaseOracle):

@@ -30,7 +30,7 @@ from harness.paxos.oracles.elections import Elections
 from harness.paxos.oracles.electorate import parse_change
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 from paxos_impl.decrees import CHANGE
 
 LAG_TIMEOUTS = 4

@@ -30,7 +30,7 @@ from harness.paxos.oracles.events import recovered_commit, skipped_commands
 from harness.paxos.oracles.lost_memory import LostMemory
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 from paxos_impl.decrees import CHANGE, MEMBER
 
 Decreed = Callable[[int, int, int, Any, bool, bool], None]

@@ -18,7 +18,7 @@ from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.oracle import BaseOracle, Sink
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 
 class OpenSlots(BaseOracle):

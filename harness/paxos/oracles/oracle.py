@@ -15,8 +15,8 @@ from functools import cache
 from typing import Any, Protocol
 
 from harness.checkers.agreed_log import brief
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import Ballot
+from harness.record.results import Violation
+from harness.record.rows import Ballot
 
 Handler = Callable[[int, int, int, Ballot, int, Any, Any], None]
 """(agent, incarnation, time_ns, ballot, slot, value, extra)"""

@@ -21,7 +21,7 @@ from harness.paxos.oracles.ballots import Ballots
 from harness.paxos.oracles.electorate import Electorate
 from harness.paxos.oracles.lost_memory import LostMemory
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show, show_promise
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 from reports.wording import count
 
 

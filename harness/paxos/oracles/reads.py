@@ -21,7 +21,7 @@ from harness.paxos.oracles.answers import Answers, Key
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.memberships import Memberships
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 
 class _Arrival(NamedTuple):

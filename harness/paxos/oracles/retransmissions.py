@@ -22,7 +22,7 @@ import msgspec
 from harness.paxos.oracles.counted_votes import CountedVotes
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 RESEND_INTERVALS = 3
 """An Accept is repeated within this many intervals: two, plus one for messages in flight.

@@ -26,7 +26,7 @@ from harness.paxos.oracles.events import recovered_votes
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
 from harness.paxos.oracles.votes import Votes
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 
 class ReturnedVotes(BaseOracle):

@@ -10,7 +10,7 @@ from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.durable_votes import DurableVotes
 from harness.paxos.oracles.events import ToldPromise, recovered_votes
 from harness.paxos.oracles.oracle import NO_BALLOT, handlers_of
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 SITUATIONS = {
     "phase 1 lost": "a candidate does not become leader, and tries again",

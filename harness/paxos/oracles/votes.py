@@ -27,7 +27,7 @@ from harness.checkers.agreed_log import brief
 from harness.paxos.oracles.events import recovered_commit, recovered_votes
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
-from harness.runs.record.rows import Ballot
+from harness.record.rows import Ballot
 
 
 @dataclass(slots=True, eq=False)

@@ -10,6 +10,8 @@ import msgspec
 
 from harness.api.listener import Listener
 from harness.errors import UserError
+from harness.record.results import EXIT_INTERRUPTED
+from harness.record.store import ensure_writable
 from harness.regression.bisecting.finding import FindingQuestion
 from harness.regression.bisecting.graph import GOOD, Graph, read_graph
 from harness.regression.bisecting.journal import FILE, Journal, NotShown, Subject
@@ -17,8 +19,6 @@ from harness.regression.bisecting.metrics import Metric
 from harness.regression.bisecting.search import Conclusion, Search, Untestable
 from harness.regression.bisecting.slowdown import SlowdownQuestion
 from harness.regression.repository import Commit, Repository
-from harness.runs.record.results import EXIT_INTERRUPTED
-from harness.runs.record.store import ensure_writable
 from nemesis.reproducer import Reproducer
 from reports.wording import count, shown
 

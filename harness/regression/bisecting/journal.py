@@ -7,10 +7,10 @@ from typing import Protocol
 
 import msgspec
 
+from harness.record import state_file
 from harness.regression.bisecting.graph import Graph
 from harness.regression.bisecting.search import Untestable
 from harness.regression.repository import Commit
-from harness.runs.record import state_file
 from nemesis.reproducer import Symptom
 
 FILE = "runs.jsonl"

@@ -4,10 +4,10 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from harness.errors import UserError
+from harness.record.figures import Figures
 from harness.regression.decision import VIRTUAL
 from harness.regression.samples import Cost
 from harness.regression.units import Unit
-from harness.runs.record.figures import Figures
 from reports.wording import joined
 
 

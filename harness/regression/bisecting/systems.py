@@ -11,11 +11,11 @@ from msgspec.structs import replace
 
 from harness.api.listener import Listener
 from harness.api.retest_subject import subject_of
-from harness.campaigns.workers.pool import WorkerDied
 from harness.errors import HarnessFault, UserError, is_users_mistake
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.failures.reproducing.runner import Attempt, discard_record, runner_for
 from harness.failures.reproducing.trials import missed_faults
+from harness.record.results import Verdict
 from harness.regression.bisecting.bisection import Target
 from harness.regression.bisecting.journal import Trial
 from harness.regression.bisecting.metrics import Metric, find_metric
@@ -26,10 +26,10 @@ from harness.regression.repository import Commit, Repository
 from harness.regression.system import costs
 from harness.regression.system.recovery import measure_plan
 from harness.runs.current_system import current_system
-from harness.runs.record.results import Verdict
 from harness.runs.system_plan import PlanOptions
 from harness.systems.find import named
 from harness.temporary import TemporaryDirectory
+from harness.workers.pool import WorkerDied
 from nemesis.plan import SECOND, Plan, SystemUsed
 from nemesis.reproducer import Reproducer, Symptom
 

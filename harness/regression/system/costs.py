@@ -14,15 +14,15 @@ from harness.backends.lines.coverage import Coverage, read_coverage
 from harness.backends.virtual.kernel.call_log import count_calls
 from harness.errors import HarnessFault
 from harness.failures.reproducing.backend_choice import deterministic_backend
+from harness.record.results import Verdict
+from harness.record.rows import RecordedRun
+from harness.record.scrubbing import WIRE
 from harness.regression.provenance import Provenance, checking
 from harness.regression.samples import Cost
 from harness.regression.system.evidence import keep_run
 from harness.runs.execute import execute
 from harness.runs.opened_files import opened_in
 from harness.runs.plan_file import complete_plan
-from harness.runs.record.results import Verdict
-from harness.runs.record.rows import RecordedRun
-from harness.runs.record.scrubbing import WIRE
 from harness.runs.system_plan import PlanOptions
 from harness.temporary import TemporaryDirectory
 

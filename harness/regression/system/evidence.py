@@ -6,8 +6,8 @@ from pathlib import Path
 
 from harness.errors import HarnessFault, UserError
 from harness.failures.explaining.explain import explain_run
+from harness.record.store import new_run_directory
 from harness.runs.checking import check_run, render
-from harness.runs.record.store import new_run_directory
 from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 

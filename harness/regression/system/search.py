@@ -10,11 +10,13 @@ from msgspec.structs import replace
 
 from harness.backends.lines.coverage import Coverage, read_coverage
 from harness.backends.virtual.code_sites import known_coverage
-from harness.failures.findings.signature import Signature
-from harness.failures.findings.symptoms import Failure
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.failures.reproducing.causes import suspected_cause
 from harness.failures.reproducing.runner import Attempt, runner_for
+from harness.findings.signature import Signature
+from harness.findings.symptoms import Failure
+from harness.record.results import Verdict
+from harness.record.search_files import read_sites
 from harness.regression.builds import BuildWorkers
 from harness.regression.changed_lines import Line
 from harness.regression.driver import MAX_STRETCH
@@ -22,8 +24,6 @@ from harness.regression.provenance import Provenance
 from harness.regression.result import Broken, Reach
 from harness.regression.system.changed_functions import Aimed, all_but, executed_lines
 from harness.regression.system.evidence import keep_run
-from harness.runs.record.results import Verdict
-from harness.runs.record.search_files import read_sites
 from harness.runs.scheduling import known_sites
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.temporary import TemporaryDirectory

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from harness.backends.lines.coverage import Coverage
 from harness.errors import HarnessFault, UserError
-from harness.failures.findings.signature import Signature
+from harness.findings.signature import Signature
 from harness.regression.builds import BuildWorkers
 from harness.regression.driver import PlanPair, RecoveryRounds, confirm_costs, cost_comparisons
 from harness.regression.gate import Measurement, broken_runs

@@ -13,13 +13,13 @@ from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.linearizability.specified.invariants import KeyHistory, first_broken
 from harness.errors import UserError
+from harness.record.rows import RecordedRun
+from harness.record.store import link_latest, new_run_directory
 from harness.runs.preflight import comparison, failed_calls
 from harness.runs.preflight.causes import likely_cause
 from harness.runs.preflight.client import client_places, unmarked_methods
 from harness.runs.preflight.comparison import Step
 from harness.runs.preflight.other_process import check_in_other_process
-from harness.runs.record.rows import RecordedRun
-from harness.runs.record.store import link_latest, new_run_directory
 from harness.runs.run import record_run
 from harness.systems.resolve import system_of, system_used
 from harness.workloads.catalogue import find_workload, with_options

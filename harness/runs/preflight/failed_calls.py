@@ -9,9 +9,9 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from harness.checkers.calls import Call
-from harness.runs.clients.follower_errors import declines, is_starting
+from harness.clients.follower_errors import declines, is_starting
+from harness.record.rows import NO_CONNECTION, TIMED_OUT
 from harness.runs.preflight.comparison import Step
-from harness.runs.record.rows import NO_CONNECTION, TIMED_OUT
 from harness.workloads.answers import is_unreadable
 from harness.workloads.specified.calls import operation_name
 from harness.workloads.specified.description import Operation

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 from harness.backends import output
 from harness.backends.output import NodeOutput, OutputLog
-from harness.runs.record.log_lines import Logs, last_lines
+from harness.record.log_lines import Logs, last_lines
 
 
 def opened(path: Path, **log_events: str) -> tuple[int, NodeOutput]:

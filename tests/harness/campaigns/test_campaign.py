@@ -18,14 +18,14 @@ import pytest
 from harness.campaigns.campaign import run_campaign
 from harness.campaigns.tally import CampaignState
 from harness.campaigns.tasks import RunRow, Task, run_batch, seeds
-from harness.campaigns.workers.transfer import code_hash
 from harness.errors import HarnessFault, UserError
 from harness.paxos.backends.simulated import simulation
 from harness.paxos.backends.simulated.network import SimulatedNetwork
 from harness.paxos.oracles.situations import SITUATIONS
 from harness.paxos.runners import first_difference
-from harness.runs.record.results import Verdict, read_results
-from harness.runs.record.store import read_environment
+from harness.record.results import Verdict, read_results
+from harness.record.store import read_environment
+from harness.workers.transfer import code_hash
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan, Plant, Workload, load_plan
 from nemesis.strategies.frame import Frame

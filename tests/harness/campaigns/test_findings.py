@@ -13,15 +13,15 @@ from harness.campaigns.shrink_budget import ShrinkBudget
 from harness.campaigns.shrink_job import ShrinkJob, run_shrink_job
 from harness.campaigns.tasks import Task
 from harness.campaigns.triage import Triage
-from harness.campaigns.workers.pool import local_executor
 from harness.commands.campaign_output import campaign_summary
-from harness.failures.findings.grouping import Grouping, Member
-from harness.failures.findings.known import Known, read_known
-from harness.failures.findings.signature import Signature, Step
-from harness.failures.findings.symptoms import Failure
 from harness.failures.reproducing.retest import Retest, chance_of_passing
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.failures.reproducing.trials import Trials
+from harness.findings.grouping import Grouping, Member
+from harness.findings.known import Known, read_known
+from harness.findings.signature import Signature, Step
+from harness.findings.symptoms import Failure
+from harness.workers.pool import local_executor
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan, Workload, load_plan
 from nemesis.reproducer import Reproducer

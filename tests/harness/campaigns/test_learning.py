@@ -10,7 +10,7 @@ import harness
 from harness.backends.probe.abilities import abilities, why_no_virtual_time
 from harness.campaigns.memory import CampaignMemory, remembering
 from harness.errors import UserError
-from harness.runs.record.search_files import read_search, read_sites
+from harness.record.search_files import read_search, read_sites
 from nemesis.faults import Fault
 from nemesis.narrative import narrative
 

@@ -8,7 +8,7 @@ import pytest
 from harness.backends.lines.coverage import Coverage, ProgramCoverage, pack_outline
 from harness.backends.lines.table import Function, Line, Outline
 from harness.campaigns.memory import LIMIT_EVERY_RUNS, MAX_REPEATED_CAUSES, CampaignMemory
-from harness.runs.record.search_files import MAX_STEPS, read_search
+from harness.record.search_files import MAX_STEPS, read_search
 from nemesis.storm import forgetting
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import OTHER, STEADY, EpisodeRecord, Hits, Memory

@@ -23,8 +23,8 @@ from harness.campaigns.store import CampaignStore
 from harness.campaigns.tasks import Task
 from harness.campaigns.views import write_all_reports
 from harness.errors import Disturbed, UserError
-from harness.runs.record.campaign_database import CampaignDatabase, is_campaign, is_running
-from harness.runs.record.results import Verdict
+from harness.record.campaign_database import CampaignDatabase, is_campaign, is_running
+from harness.record.results import Verdict
 from nemesis.plan import load_plan
 from tests.harness.failures.reproducing.bug_model import BugModel, plan_of
 

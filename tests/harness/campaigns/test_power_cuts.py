@@ -13,10 +13,10 @@ import pytest
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.campaigns.earlier import load_earlier
 from harness.files import is_on_network
+from harness.record.campaign_database import DATABASE, CampaignDatabase, read_document
+from harness.record.results import Verdict
 from harness.runs.execute import execute
 from harness.runs.plan_file import read_plan
-from harness.runs.record.campaign_database import DATABASE, CampaignDatabase, read_document
-from harness.runs.record.results import Verdict
 from harness.runs.system_plan import PlanOptions
 from tests.harness.campaigns.test_nights import FAILING, HARMLESS, Built, night, states
 from tests.harness.failures.reproducing.bug_model import BugModel

@@ -1,7 +1,7 @@
 """The row of a run that ended without a record."""
 
 from harness.campaigns.tasks import Task, undecided_row
-from harness.runs.record.results import Verdict
+from harness.record.results import Verdict
 from nemesis.plan import Plan
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from harness.checkers.case import Case
 from harness.paxos.oracles.all_oracles import OnlineOracles
-from harness.runs.record.rows import AgentEvent, Command, FaultEvent, Operation, RecordedRun, RowWriter
+from harness.record.rows import AgentEvent, Command, FaultEvent, Operation, RecordedRun, RowWriter
 from nemesis.faults import Fault
 from nemesis.plan import Cluster, Plan
 

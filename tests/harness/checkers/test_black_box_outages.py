@@ -2,9 +2,9 @@
 
 from harness.checkers.case import Case
 from harness.checkers.recorded.availability import service_level_of
-from harness.runs.record.outage_causes import HOST_STALLS
-from harness.runs.record.rows import NO_CONNECTION, UNPLANNED, FaultEvent, Operation, RecordedRun
-from harness.runs.record.store import write_rows
+from harness.record.outage_causes import HOST_STALLS
+from harness.record.rows import NO_CONNECTION, UNPLANNED, FaultEvent, Operation, RecordedRun
+from harness.record.store import write_rows
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Cluster, Plan, SystemUsed
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from harness.checkers.calls import pair
-from harness.runs.record.rows import Command, Operation
+from harness.record.rows import Command, Operation
 from paxos_impl import messages
 from tests.harness.checkers.conftest import RunBuilder
 

@@ -4,7 +4,7 @@ import pytest
 
 from harness.checkers.histories.files import check_file
 from harness.checkers.recording import Recording
-from harness.runs.record.rows import FaultEvent
+from harness.record.rows import FaultEvent
 from reports.loading import load
 from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
 

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from harness.campaigns.tally import CampaignState
 from harness.campaigns.tasks import Task, undecided_row
 from harness.commands.run_output import print_verdict, summary
-from harness.runs.record.results import Verdict
+from harness.record.results import Verdict
 from nemesis.plan import Plan
 from reports.caveats import caveats_of
 from reports.render import render_run

@@ -8,8 +8,8 @@ import pytest
 
 from harness.checkers import registry
 from harness.checkers.case import Case
-from harness.runs.record.results import CheckResult, Verdict
-from harness.runs.record.rows import AgentEvent, Command, FaultEvent, Operation, RecordedRun
+from harness.record.results import CheckResult, Verdict
+from harness.record.rows import AgentEvent, Command, FaultEvent, Operation, RecordedRun
 
 
 def results_of(case: Case) -> dict[str, CheckResult]:

@@ -9,8 +9,8 @@ import msgspec
 import pytest
 
 from harness.checkers import verdict
-from harness.runs.record.results import Verdict, read_results, write_results
-from harness.runs.record.rows import FaultEvent, Operation, RowWriter
+from harness.record.results import Verdict, read_results, write_results
+from harness.record.rows import FaultEvent, Operation, RowWriter
 from nemesis.faults import Fault
 from nemesis.plan import Plan
 

@@ -12,8 +12,7 @@ from msgspec.structs import replace
 from harness.backends.client_processes import ClientProcesses, Helper
 from harness.backends.entry import BackendEntry
 from harness.checkers.verdict import assemble
-from harness.runs.black_box import BlackBoxProcedure
-from harness.runs.clients import (
+from harness.clients import (
     arrivals,
     black_box,
     courier,
@@ -25,8 +24,9 @@ from harness.runs.clients import (
     survey,
     verifier,
 )
-from harness.runs.clients.external import NotConnected
-from harness.runs.record.rows import RowWriter
+from harness.clients.external import NotConnected
+from harness.record.rows import RowWriter
+from harness.runs.black_box import BlackBoxProcedure
 from harness.runs.run import Run
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.system import Cluster, Node, Refused, System

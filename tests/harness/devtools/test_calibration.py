@@ -7,8 +7,8 @@ from random import Random
 import pytest
 
 from harness.devtools.calibration import Rate, calibrate_virtual, calibrate_wall, table
+from harness.record.figures import WallFigures
 from harness.regression.gate import SALTS
-from harness.runs.record.figures import WallFigures
 from tests.harness.regression.test_gate import kills
 
 

@@ -13,10 +13,10 @@ import pytest
 from harness.devtools.compare import compare_recorded, compare_revisions, recorded, repeated_runs, wall_plan
 from harness.devtools.revisions import Answer, Revision
 from harness.errors import HarnessFault, UserError
+from harness.record.figures import Figures, WallFigures
+from harness.record.results import SCHEMA_VERSION, CheckResult, Results, Verdict, Violation, write_results
 from harness.regression.decision import P99, RECOVERY
 from harness.regression.gate import Baseline, write_baseline, write_plans
-from harness.runs.record.figures import Figures, WallFigures
-from harness.runs.record.results import SCHEMA_VERSION, CheckResult, Results, Verdict, Violation, write_results
 from nemesis.plan import SECOND, decode_plan, encode_plan
 from tests.harness.regression.test_gate import kills
 

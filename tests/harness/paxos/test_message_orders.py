@@ -17,7 +17,7 @@ from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
 from harness.paxos.mutation.trial import Task, first_violation, plan_for, run_trial
 from harness.paxos.planning import plant_of
 from harness.paxos.simulated_run import write_simulated_run
-from harness.runs.record.results import Verdict, Violation
+from harness.record.results import Verdict, Violation
 from nemesis.plan import Cluster, Limits, Plan, PlanError, Timing, Workload, decode_plan, encode_plan, validate
 from nemesis.step_words import describe_step
 from nemesis.steps import Step

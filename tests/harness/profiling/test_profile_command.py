@@ -12,12 +12,12 @@ import pytest
 import harness
 from harness import cli
 from harness.backends.probe.abilities import why_no_virtual_time
+from harness.clients.schedule import WAITING_PER_CLIENT
 from harness.profiling.catalogue import selected_cells
 from harness.profiling.profiler import Profiler
-from harness.runs.clients.schedule import WAITING_PER_CLIENT
-from harness.runs.record.profile import HEALTHY, QUEUED_PER_CLIENT, Cell
-from harness.runs.record.results import read_results
-from harness.runs.record.rows import RecordedRun
+from harness.record.profile import HEALTHY, QUEUED_PER_CLIENT, Cell
+from harness.record.results import read_results
+from harness.record.rows import RecordedRun
 
 needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason=why_no_virtual_time() or "")
 SHORT = "--jobs 1 --hold 2s --timeout 500ms"

@@ -2,8 +2,8 @@
 
 import subprocess
 
+from harness.record.own_commit import git_environment
 from harness.regression.repository import Repository
-from harness.runs.record.own_commit import git_environment
 
 IDENTITY = ("-c", "user.name=Test", "-c", "user.email=test@example.invalid", "-c", "commit.gpgsign=false")
 

@@ -8,9 +8,9 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
+from harness.record.figures import Figures, WallFigures
 from harness.regression.decision import LOST, MESSAGES, NEVER, OUTAGES, P99, RECOVERY, compare_virtual, compare_wall
 from harness.regression.result import Broken, Comparison, Finding, GateResult
-from harness.runs.record.figures import Figures, WallFigures
 
 MS = 1_000_000
 Change = Callable[[Figures], Figures]

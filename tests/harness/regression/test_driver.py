@@ -2,10 +2,10 @@
 
 import pytest
 
+from harness.record.figures import Figures
 from harness.regression.decision import RECOVERY
 from harness.regression.driver import RecoveryRounds, confirm_costs, cost_comparisons
 from harness.regression.samples import Cost, Scenario
-from harness.runs.record.figures import Figures
 
 SYNCS = Cost("syncs", "", 0.05)
 ROUNDS = (range(12), range(18), range(24))

@@ -157,7 +157,7 @@ def test_violation_exits_with_1_and_its_run_is_saved(stored: tuple[Path, Path], 
 
 
 def test_hanging_run_saves_only_its_plan(plans: list[Plan], tmp_path: Path) -> None:
-    from harness.runs.record.figures import NOTHING
+    from harness.record.figures import NOTHING
 
     hung = Measurement(((Measured(NOTHING, "harness/hang", "it did not end"),),))
     (broken,) = broken_runs(plans, hung, tmp_path)

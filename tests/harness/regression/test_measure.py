@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
+from harness.record.figures import NOTHING, Figures, pooled
+from harness.record.rows import FaultEvent
 from harness.regression.measure import episodes, measure, recoveries
-from harness.runs.record.figures import NOTHING, Figures, pooled
-from harness.runs.record.rows import FaultEvent
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan, Plant, Workload
 from paxos_impl.mutants.registry import find, hash_of

@@ -12,8 +12,8 @@ import pytest
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.cli import main
 from harness.examples import my_store
+from harness.record.figures import Figures
 from harness.regression.measure import Measured
-from harness.runs.record.figures import Figures
 from harness.systems.resolve import system_of
 from nemesis.plan import SECOND, Plan
 

@@ -9,11 +9,11 @@ from xml.etree import ElementTree as ET
 import pytest
 from PIL import Image
 
+from harness.record.figures import Figures
 from harness.regression.decision import compare_virtual, compare_wall
 from harness.regression.plot import compare_png
 from harness.regression.result import Broken, GateResult
 from harness.regression.text import junit_xml, lines, markdown
-from harness.runs.record.figures import Figures
 from tests.harness.regression.test_decision import plan_figures, runs, with_more
 
 EVIL = "<b>|`x`\x1b[31m\n# h"

@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from harness.backends.probe.abilities import why_no_boxes, why_no_virtual_time
+from harness.record.results import Verdict
+from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
-from harness.runs.record.results import Verdict
-from harness.runs.record.rows import RecordedRun
 from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND

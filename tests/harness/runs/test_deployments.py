@@ -10,9 +10,9 @@ from msgspec.structs import replace
 from harness.backends.boxes import backend as world
 from harness.backends.probe.abilities import Abilities, why_no_boxes, why_no_virtual_time
 from harness.errors import UserError
+from harness.record.results import Verdict
+from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
-from harness.runs.record.results import Verdict
-from harness.runs.record.rows import RecordedRun
 from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan

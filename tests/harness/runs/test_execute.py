@@ -16,10 +16,10 @@ import pytest
 from harness.backends.contract import BackendError, CannotRun
 from harness.backends.registry import BACKENDS, BackendEntry
 from harness.errors import UserError
+from harness.record.rows import RecordedRun
 from harness.runs import watchdog
 from harness.runs.checking import check_run
 from harness.runs.execute import Execution, execute
-from harness.runs.record.rows import RecordedRun
 from harness.systems.find import named
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Plan, Workload

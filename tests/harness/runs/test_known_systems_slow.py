@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from harness.backends.probe.abilities import abilities
+from harness.record.results import Results, Verdict
 from harness.runs.checking import check_run
-from harness.runs.record.results import Results, Verdict
 from harness.runs.run import record_run
 from harness.systems.find import named
 from nemesis.faults import Fault

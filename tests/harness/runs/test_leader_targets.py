@@ -5,10 +5,10 @@ import json
 import pytest
 
 from harness.checkers.case import Case
+from harness.record.results import Verdict
+from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
-from harness.runs.record.results import Verdict
-from harness.runs.record.rows import RecordedRun
 from harness.runs.system_plan import PlanOptions
 from nemesis.plan import encode_plan
 from tests.harness.runs.test_children import BOXES, VIRTUAL, needs_virtual_time

@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from harness.backends.contract import CannotRun
-from harness.failures.findings.symptoms import CRASH, is_similar
 from harness.failures.reproducing.recorded_runner import RecordedRunner
+from harness.findings.symptoms import CRASH, is_similar
 from harness.runs.checking import check_run
 from nemesis.reproducer import Symptom
 from tests.harness.runs.habits import BACKENDS, plan_with, results_of, violations

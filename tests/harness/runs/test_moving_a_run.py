@@ -5,9 +5,9 @@ import shutil
 import pytest
 from msgspec.structs import replace
 
+from harness.record.results import read_results, write_results
+from harness.record.store import write_environment, write_plan
 from harness.runs import checking
-from harness.runs.record.results import read_results, write_results
-from harness.runs.record.store import write_environment, write_plan
 from tests.harness.checkers.blackbox.recordings import Run
 
 

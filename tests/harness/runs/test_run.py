@@ -16,10 +16,10 @@ import pytest
 
 from harness.backends.real_time import RealTimeBackend
 from harness.errors import UserError
+from harness.record.results import Results, Verdict
+from harness.record.rows import FaultEvent, RecordedRun
 from harness.runs.checking import check_run
 from harness.runs.progress import Status
-from harness.runs.record.results import Results, Verdict
-from harness.runs.record.rows import FaultEvent, RecordedRun
 from harness.runs.run import RunOutcome, ServedDuringFaults, record_run, with_time_to_settle
 from nemesis.faults import Fault
 from nemesis.plan import Cluster, Disk, Plan, PlanError, Timing, Workload, encode_plan, load_plan

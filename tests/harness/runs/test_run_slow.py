@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from harness.record.results import Results, Verdict
+from harness.record.rows import RecordedRun
 from harness.runs.checking import check_run
-from harness.runs.record.results import Results, Verdict
-from harness.runs.record.rows import RecordedRun
 from harness.runs.run import record_run
 from nemesis.faults import Fault
 from nemesis.plan import Cluster, Disk, Limits, Plan, Plant, Timing, Workload

@@ -8,9 +8,9 @@ import msgspec
 
 from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.simulated_run import write_simulated_run
+from harness.record.results import Verdict
+from harness.record.rows import RecordedRun
 from harness.runs.checking import check_run
-from harness.runs.record.results import Verdict
-from harness.runs.record.rows import RecordedRun
 from nemesis.plan import Plan, Plant, Workload
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame

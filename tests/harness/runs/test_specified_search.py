@@ -11,11 +11,11 @@ from harness.backends.boxes.backend import unsupported
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.campaigns.advice import Gaps, advice
 from harness.examples import tickets
+from harness.record.availability import reads_in
+from harness.record.results import CheckResult, Results
+from harness.record.rows import RecordedRun
+from harness.record.search_files import SITES
 from harness.runs.execute import execute
-from harness.runs.record.availability import reads_in
-from harness.runs.record.results import CheckResult, Results
-from harness.runs.record.rows import RecordedRun
-from harness.runs.record.search_files import SITES
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.workloads.specified.description import describe
 from harness.workloads.specified.keys import IN_FLIGHT_MAX, RACING_PAIR

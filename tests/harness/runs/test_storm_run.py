@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.errors import UserError
 from harness.examples import my_store
+from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
-from harness.runs.record.rows import RecordedRun
 from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.faults.clients import READ_BACK
 from nemesis.plan import SECOND, Fault

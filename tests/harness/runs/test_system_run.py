@@ -9,8 +9,8 @@ from harness.backends.boxes import backend as served
 from harness.backends.probe.abilities import why_no_boxes
 from harness.backends.startup import SetUp
 from harness.errors import UserError
+from harness.record.results import Results, Verdict
 from harness.runs.checking import check_run
-from harness.runs.record.results import Results, Verdict
 from harness.runs.run import record_run
 from harness.systems.find import named
 from nemesis.faults import Fault

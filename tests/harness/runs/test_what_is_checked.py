@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from harness.checkers.histories.export import export_run
 from harness.checkers.histories.files import check_file
 from harness.errors import UserError
+from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
-from harness.runs.record.rows import RecordedRun
 from harness.systems.find import load, named
 from nemesis.plan import MILLISECOND
 from tests.harness.runs.habits import BACKENDS, plan_with, results_of, violations

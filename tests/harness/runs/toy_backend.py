@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.backends.contract import Note
-from harness.runs.record.rows import Operation, RowWriter
+from harness.record.rows import Operation, RowWriter
 from harness.systems.resolve import system_of
 from harness.systems.system import Cluster, Node
 from nemesis.faults import KINDS

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from harness.backends.probe.abilities import why_no_boxes
+from harness.record.results import Results, Verdict
 from harness.runs.execute import execute
-from harness.runs.record.results import Results, Verdict
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.find import load, named
 from harness.systems.programs import find_program

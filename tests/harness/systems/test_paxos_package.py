@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness.runs.record.results import Verdict
+from harness.record.results import Verdict
 from tests.harness.checkers.blackbox.recordings import Run
 
 

@@ -16,10 +16,10 @@ from typing import Any
 
 import pytest
 
+from harness.clients.black_box import BlackBoxClients
+from harness.clients.final_reads import FinalReads
 from harness.errors import UserError
-from harness.runs.clients.black_box import BlackBoxClients
-from harness.runs.clients.final_reads import FinalReads
-from harness.runs.record.rows import Operation
+from harness.record.rows import Operation
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.catalogue import choose_workload, find_workload, with_options
 from nemesis.plan import SECOND, Plan, Timing, Workload

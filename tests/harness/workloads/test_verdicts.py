@@ -11,7 +11,7 @@ import pytest
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.recorded import history_of
-from harness.runs.record.rows import Operation
+from harness.record.rows import Operation
 from harness.workloads.catalogue import WORKLOADS
 from harness.workloads.workload import Request, Workload, ask
 from tests.harness.workloads.memory_system import MemorySystem

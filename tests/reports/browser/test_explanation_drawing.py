@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness.runs.record.explanation import write_explanation
+from harness.record.explanation import write_explanation
 from reports.loading import load
 from reports.page import report_html
 from reports.templating import write_page

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import AgentEvent, Ballot, Command
+from harness.record.results import Violation
+from harness.record.rows import AgentEvent, Ballot, Command
 from reports.loading import load
 from reports.model import ProtocolEvent, RunModel, run_time
 from reports.operations import operation_diagram, operation_text

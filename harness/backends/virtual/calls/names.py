@@ -20,7 +20,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.backends.disk_model.inodes import Inode
-from harness.backends.ipc.syscalls import memfd_create
 from harness.backends.virtual.calls import host_facts
 from harness.backends.virtual.calls.opened_files import note_open
 from harness.backends.virtual.calls.paths import AT_CWD, resolved_path, split_resolved, tracer_path
@@ -31,7 +30,8 @@ from harness.backends.virtual.kernel.devices import PRIVATE
 from harness.backends.virtual.kernel.tracee import RESTART, Thread, Waiting, signed
 from harness.backends.virtual.kernel.waiting import RETRY_NS, SIGNALLED, sleep_until
 from harness.backends.virtual.messages import FOLDERS
-from harness.runs.record import assertions
+from harness.ipc.syscalls import memfd_create
+from harness.record import assertions
 
 _ASSERTIONS = bytes(FOLDERS / assertions.FOLDER)
 _EXCHANGE = 2

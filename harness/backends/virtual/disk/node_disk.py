@@ -24,7 +24,6 @@ from harness.backends.disk_model.data_log import Coverage
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.unsynced import END_OF_FILE, SECTOR_BYTES
 from harness.backends.disk_model.volume import Volume
-from harness.backends.ipc.syscalls import RWF_APPEND, RWF_DSYNC, RWF_SYNC
 from harness.backends.virtual.disk.interfaces import FileObserverInterface
 from harness.backends.virtual.disk.mappings import Mappings
 from harness.backends.virtual.disk.mirror import Mirror
@@ -34,7 +33,8 @@ from harness.backends.virtual.kernel.descriptors import Description, Result
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.tracee import Spans, Thread, Waiting
 from harness.backends.virtual.kernel.waiting import end_short_sleeps
-from harness.runs.record.file_operations import MAX_OPERATIONS, FileOperation
+from harness.ipc.syscalls import RWF_APPEND, RWF_DSYNC, RWF_SYNC
+from harness.record.file_operations import MAX_OPERATIONS, FileOperation
 from nemesis.draws import stream
 from nemesis.faults.power import OUT_OF_ORDER
 from nemesis.port import Evidence

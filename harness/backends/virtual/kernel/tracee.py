@@ -18,12 +18,12 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from harness.backends.ipc.syscalls import pidfd_open
 from harness.backends.virtual.kernel import seccomp, x86_64
 from harness.backends.virtual.kernel.identity import Identity
 from harness.backends.virtual.kernel.injected_code import NO_SHORTCUTS, SHORTCUTS
 from harness.backends.virtual.kernel.seccomp import CONTINUE, RESPONSE, SEND, libc
 from harness.backends.virtual.kernel.x86_64 import ARGUMENTS, CALL_NUMBER, INSTRUCTION, RESULT
+from harness.ipc.syscalls import pidfd_open
 
 if TYPE_CHECKING:
     from harness.backends.virtual.kernel.descriptors import Description

@@ -24,8 +24,8 @@ from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.network.severing import Severing
 from harness.backends.virtual.network.socket_options import Key, Options
 from harness.backends.virtual.network.withholding import Withholding
-from harness.masking import Mask
-from harness.runs.record.scrubbing import WIRE
+from harness.record.scrubbing import WIRE
+from harness.redaction.masking import Mask
 from nemesis.links import UNTOUCHED, Links
 from nemesis.plan_data import Virtual
 

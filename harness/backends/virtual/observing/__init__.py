@@ -2,7 +2,7 @@
 
 A search has no observer: ``Machine.observer`` is None then.
 
-    log.py       numbers and stores the observations (``harness/runs/record/observations.py``)
+    log.py       numbers and stores the observations (``harness/record/observations.py``)
     observer.py  one machine's messages, starts and failed calls
     files.py     its file operations, and what a power cut undoes
     copies.py    the copies of the followed values on its disk

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.observing.values import Hit, ValueFinder
-from harness.runs.record.observations import Copy
+from harness.record.observations import Copy
 
 CHUNK_BYTES = 1 << 22
 MAX_COPIES = 500

@@ -13,8 +13,7 @@ from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.observing.copies import Copies, read_file
 from harness.backends.virtual.observing.log import ObservationLog, values_of
 from harness.backends.virtual.observing.values import Hit, value_words
-from harness.masking import CONTEXT_BYTES
-from harness.runs.record.observations import (
+from harness.record.observations import (
     MAX_CONTENT_BYTES,
     CopyChange,
     FileCall,
@@ -23,7 +22,8 @@ from harness.runs.record.observations import (
     Operation,
     SyncEnd,
 )
-from harness.secret_files import SECRET_BYTES_MAX
+from harness.redaction.masking import CONTEXT_BYTES
+from harness.redaction.secret_files import SECRET_BYTES_MAX
 from nemesis.port import Evidence
 
 MAX_COMPARED_WRITES = 200

@@ -9,7 +9,7 @@ from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.observing.previews import Previews
 from harness.backends.virtual.observing.stops import Stops
 from harness.backends.virtual.observing.values import Hit, ValueFinder
-from harness.runs.record.observations import Observation, ObservationWriter, Secrets, Watch
+from harness.record.observations import Observation, ObservationWriter, Secrets, Watch
 
 PREVIEW_BYTES = 256
 BEFORE_VALUE_BYTES = 160

@@ -19,8 +19,8 @@ from harness.backends.virtual.observing.files import FileObserver
 from harness.backends.virtual.observing.log import ObservationLog, values_of
 from harness.backends.virtual.observing.pending import waits_of
 from harness.backends.virtual.observing.values import value_words
-from harness.masking import CONTEXT_BYTES
-from harness.runs.record.observations import DISK_AT_START, MAX_CONTENT_BYTES, Arrival, FailedCall, Lifecycle, Message
+from harness.record.observations import DISK_AT_START, MAX_CONTENT_BYTES, Arrival, FailedCall, Lifecycle, Message
+from harness.redaction.masking import CONTEXT_BYTES
 
 _DISK_ERRORS = (-errno.EIO, -errno.ENOSPC)
 _WRITES = frozenset({"write", "writev", "pwrite64", "pwritev", "pwritev2"})

@@ -10,7 +10,7 @@ from harness.backends.virtual.kernel.tracee import Thread, signed
 from harness.backends.virtual.kernel.x86_64 import NAMES
 from harness.backends.virtual.network.tcp import TcpSocket
 from harness.backends.virtual.network.tcp_segments import CLOSED, CONNECTING, LISTENING, OPEN
-from harness.runs.record.observations import Connection, PendingCall, Waits
+from harness.record.observations import Connection, PendingCall, Waits
 
 _TAKE_DESCRIPTOR = frozenset(
     "read readv recvfrom recvmsg write writev pwrite64 sendto sendmsg connect fsync fdatasync flock".split()  # noqa: SIM905

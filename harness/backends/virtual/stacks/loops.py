@@ -7,7 +7,7 @@ from harness.backends.virtual.kernel.x86_64 import INSTRUCTION, STACK
 from harness.backends.virtual.messages import LoopingThread, Stop
 from harness.backends.virtual.runtimes.record import printable
 from harness.backends.virtual.stacks.stack import Stacks, own_frames
-from harness.runs.record.explanation import Frame
+from harness.record.explanation import Frame
 
 MAX_FRAMES = 2
 MAX_KNOWN = 1000

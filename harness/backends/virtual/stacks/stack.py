@@ -5,7 +5,7 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from harness.backends.lines.own_code import STORAGE
-from harness.runs.record.explanation import Frame
+from harness.record.explanation import Frame
 
 MAX_DEPTH = 64
 

@@ -17,8 +17,8 @@ from harness.backends.virtual.messages import FOLDERS
 from harness.backends.virtual.network.links import InetSocket
 from harness.backends.virtual.network.tcp import TcpSocket
 from harness.backends.virtual.observing.previews import Previews
-from harness.masking import CONTEXT_BYTES
-from harness.secret_files import start_of
+from harness.redaction.masking import CONTEXT_BYTES
+from harness.redaction.secret_files import start_of
 
 PREVIEW_BYTES = 80
 MASKED_BYTES = 16_384

@@ -21,12 +21,12 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NoReturn
 
-from harness.backends.ipc.syscalls import close_range, memfd_create
 from harness.backends.virtual.kernel.clock import ClockPages
 from harness.backends.virtual.runtimes import cpython
 from harness.backends.virtual.tracer.instructions import Instructions
 from harness.backends.virtual.tracer.node_exec import submit
 from harness.backends.virtual.tracer.tracee_setup import become_tracee
+from harness.ipc.syscalls import close_range, memfd_create
 from harness.systems import node_exec
 from paxos_impl.ipc.seq_queue import SeqQueue
 

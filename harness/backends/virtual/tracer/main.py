@@ -23,7 +23,6 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, NoReturn
 
-from harness.backends.ipc.syscalls import pidfd_open
 from harness.backends.isolation.namespaces import die_with_parent, set_process_name, unshare_all
 from harness.backends.virtual.messages import (
     Binary,
@@ -42,10 +41,11 @@ from harness.backends.virtual.runtimes.cpython import socket_module_patches
 from harness.backends.virtual.tracer.client_starter import ClientStarter
 from harness.backends.virtual.tracer.simulation import Simulation
 from harness.errors import Disturbed
+from harness.ipc.syscalls import pidfd_open
 
 PRELOADED = (
     "harness.backends.virtual.remote",
-    "harness.runs.clients.processes",
+    "harness.clients.processes",
     "http.client",
     "json",
     "encodings.idna",

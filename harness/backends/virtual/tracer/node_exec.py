@@ -20,7 +20,7 @@ from harness.backends.virtual.messages import Program
 from harness.backends.virtual.tracer.programs import fork_program, give_identity
 from harness.backends.virtual.tracer.sandbox import Box
 from harness.backends.virtual.tracer.tracee_setup import CANNOT_RUN
-from harness.runs.record import assertions
+from harness.record import assertions
 from harness.systems.containers.images.accounts import find_account
 from harness.systems.node_exec import Channels, ExecRequest
 

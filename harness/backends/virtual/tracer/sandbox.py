@@ -18,7 +18,7 @@ from harness.backends.restored_files import Restoration
 from harness.backends.restoring_mounts import restore_files
 from harness.backends.virtual.calls import host_facts
 from harness.backends.virtual.messages import CLOCK, FOLDERS, SCRATCH
-from harness.runs.record import assertions
+from harness.record import assertions
 from harness.systems.containers.images.layers import resolve_in
 from harness.systems.containers.images.root import Root
 

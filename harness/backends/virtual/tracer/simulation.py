@@ -60,10 +60,10 @@ from harness.backends.virtual.tracer.programs import fork_program, give_identity
 from harness.backends.virtual.tracer.supervisor import Supervisor, processor_s
 from harness.backends.virtual.tracer.watchdog import Looping
 from harness.errors import Disturbed
-from harness.masking import Mask, secrets_of_program
-from harness.runs.record import assertions
-from harness.runs.record.file_operations import write_file_operations
-from harness.secret_files import secrets_in_texts
+from harness.record import assertions
+from harness.record.file_operations import write_file_operations
+from harness.redaction.masking import Mask, secrets_of_program
+from harness.redaction.secret_files import secrets_in_texts
 from nemesis.children import Child
 from nemesis.faults.messages import CLIENTS
 from nemesis.port import Evidence, Parameter

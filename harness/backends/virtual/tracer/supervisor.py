@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from harness.backends.ipc.syscalls import pidfd_open
 from harness.backends.virtual.calls import HANDLERS
 from harness.backends.virtual.calls.children import notify_parent_and_children
 from harness.backends.virtual.calls.descriptor_lookup import describe
@@ -43,6 +42,7 @@ from harness.backends.virtual.tracer.call_printer import CallPrinter
 from harness.backends.virtual.tracer.instructions import Instructions
 from harness.backends.virtual.tracer.thread_runner import ThreadRunner
 from harness.backends.virtual.tracer.watchdog import Watchdog
+from harness.ipc.syscalls import pidfd_open
 
 STOPPING = (signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
 

@@ -17,8 +17,8 @@ from harness.devtools.known_bugs.state import Score, read_lines
 from harness.devtools.known_bugs.trial import OutOfTime, check_deadline
 from harness.errors import UserError
 from harness.failures.reproducing.retest import PlanRetest
-from harness.runs.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict
-from harness.runs.record.state_file import append
+from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict
+from harness.record.state_file import append
 
 BUDGET_S = 600
 

@@ -17,7 +17,7 @@ import msgspec
 
 from harness.campaigns.ledger import Ledger
 from harness.campaigns.tasks import RunRow, Task
-from harness.runs.record import state_file
+from harness.record import state_file
 
 JOURNAL = "runs.jsonl"
 

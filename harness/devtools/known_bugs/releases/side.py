@@ -12,17 +12,17 @@ from typing import Self
 
 import msgspec
 
-from harness.backends.ipc.children import die_with_parent
 from harness.devtools.known_bugs.releases import recorder
 from harness.devtools.known_bugs.releases.catalogue import Release
 from harness.devtools.known_bugs.releases.install import install, search_path
 from harness.devtools.known_bugs.rows import SEEDS_PER_TRIAL
 from harness.errors import UserError
 from harness.failures.reproducing.retest import PlanRetest, RetestResult
+from harness.ipc.children import die_with_parent
+from harness.record.own_commit import PACKAGE_ROOT, git_environment, own_version
+from harness.record.results import EXIT_INTERRUPTED, Verdict
 from harness.regression.checkout import check_out
 from harness.regression.repository import Repository
-from harness.runs.record.own_commit import PACKAGE_ROOT, git_environment, own_version
-from harness.runs.record.results import EXIT_INTERRUPTED, Verdict
 
 CACHE = Path("build/releases")
 STORE = Path("store/releases")
@@ -129,7 +129,7 @@ def code_hash(tree: Path) -> str:
     sources = [*tree.glob("harness/**/*.py"), *tree.glob("nemesis/**/*.py")]
     digest = hashlib.sha256()
     for source in sorted(sources):
-        if not source.is_relative_to(tree / "harness/devtools"):
+        if not source.relative_to(tree).as_posix().startswith(("harness/devtools/", "harness/documents/")):
             digest.update(source.read_bytes())
     return digest.hexdigest()[:12]
 

@@ -14,8 +14,8 @@ from pathlib import Path
 from harness.devtools.known_bugs.releases.catalogue import Bug, bugs_in_view, read_releases
 from harness.devtools.known_bugs.releases.scoring import bugs_shown
 from harness.devtools.known_bugs.releases.side import STORE, Side
-from harness.runs.record.own_commit import PACKAGE_ROOT
-from harness.runs.record.results import read_results
+from harness.record.own_commit import PACKAGE_ROOT
+from harness.record.results import read_results
 
 
 def run_written_plan(bug: Bug, release_id: str) -> Path:

@@ -18,8 +18,8 @@ from harness.errors import BuildChanged, Disturbed
 from harness.failures.reproducing.pinning.hook_files import reading_pinned_files
 from harness.failures.reproducing.pinning.pins import PinList, Pins, changed_ns, stamp_of
 from harness.failures.reproducing.runner import Attempt, discard_record
+from harness.record.results import Verdict
 from harness.runs.opened_files import SOUGHT
-from harness.runs.record.results import Verdict
 
 TRIES = 5
 PATIENCE_S = 15.0

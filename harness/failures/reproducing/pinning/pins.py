@@ -21,8 +21,8 @@ from harness.backends.restored_files import Original, link_target, links_and_tar
 from harness.backends.restoring_mounts import copy_with_owner
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.files import write_atomically
-from harness.runs.record.campaign_database import DATABASE
-from harness.runs.record.store import LATEST
+from harness.record.campaign_database import DATABASE
+from harness.record.store import LATEST
 
 MAX_BYTES = 4 << 30
 FREE_SPACE_SHARE = 0.1

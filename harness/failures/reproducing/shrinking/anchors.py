@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.failures.reproducing.runner import Anchor
-from harness.runs.record.file_operations import read_file_operations
-from harness.runs.record.log_lines import Logs
+from harness.record.file_operations import read_file_operations
+from harness.record.log_lines import Logs
 from nemesis.disk_risks import risk_of
 from nemesis.plan import MILLISECOND
 from nemesis.sites import FILE, SITE_BYTES_MAX, file_site, log_site

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from harness.failures.findings.symptoms import is_damage
 from harness.failures.reproducing.shrinking import rewrites
 from harness.failures.reproducing.shrinking.excerpt import WARM_UP_NS, FailedRun, start_ns
+from harness.findings.symptoms import is_damage
 from nemesis.aliases import LEADER
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan

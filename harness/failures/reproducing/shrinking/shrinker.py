@@ -18,10 +18,7 @@ from typing import TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from harness.campaigns.workers.deadline import OutOfTime
 from harness.errors import HarnessFault, UserError
-from harness.failures.findings.signature import Signature
-from harness.failures.findings.symptoms import is_damage, is_same
 from harness.failures.reproducing.backend_choice import search_backend
 from harness.failures.reproducing.causes import SHORT_PLAN
 from harness.failures.reproducing.failing_build import build_of
@@ -37,9 +34,12 @@ from harness.failures.reproducing.shrinking.rate_comparison import LOOKS, Outcom
 from harness.failures.reproducing.shrinking.scripting.reducer import NO_SCRIPT
 from harness.failures.reproducing.shrinking.scripting.steps import Steps, steps_of
 from harness.failures.reproducing.trials import Trials, missed_faults
-from harness.runs.record.results import Verdict
+from harness.findings.signature import Signature
+from harness.findings.symptoms import is_damage, is_same
+from harness.record.results import Verdict
 from harness.systems.resolve import system_used
 from harness.temporary import TemporaryDirectory
+from harness.workers.deadline import OutOfTime
 from nemesis.describe import describe
 from nemesis.faults.verify import VERIFY, count_faults
 from nemesis.narrative import narrative

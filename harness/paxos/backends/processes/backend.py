@@ -25,9 +25,9 @@ import psutil
 from harness.backends.contract import Backend, BackendError, Note, WatchedEvent
 from harness.backends.entry import ONLY_FOR_SYSTEMS
 from harness.backends.exits import check_not_killed
-from harness.backends.ipc.syscalls import memfd_create
 from harness.backends.link_proxy import ProxyConnection
 from harness.backends.real_time import NO_MEMORY, RealTimeBackend, Step
+from harness.ipc.syscalls import memfd_create
 from harness.paxos.backends.processes.agent_monitor import EXIT_MEANINGS, EXIT_RECORD
 from harness.paxos.backends.processes.agent_process import client_log, log_path, panel_of
 from harness.paxos.backends.processes.launcher import Launcher

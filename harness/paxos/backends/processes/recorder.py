@@ -7,8 +7,8 @@ import time
 from pathlib import Path
 from typing import Any
 
-from harness.runs.record.outage_causes import MIN_STALL_NS
-from harness.runs.record.rows import DECIDED_KINDS, AgentEvent, RowWriter
+from harness.record.outage_causes import MIN_STALL_NS
+from harness.record.rows import DECIDED_KINDS, AgentEvent, RowWriter
 from paxos_impl.messages import Ballot, Value
 
 TRACE_ROWS_MAX = 2_000_000

@@ -53,7 +53,7 @@ from harness.paxos.backends.simulated.processor import Processor
 from harness.paxos.backends.simulated.seen_messages import SeenMessages
 from harness.paxos.backends.simulated.sized_network import SizedNetwork
 from harness.paxos.system import AgentSpec, agent_specs, make_config, make_parts
-from harness.runs.record.rows import AgentEvent
+from harness.record.rows import AgentEvent
 from nemesis.plan import Plan
 from paxos_impl.config import Config
 from paxos_impl.context import Trace

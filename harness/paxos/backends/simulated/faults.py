@@ -8,7 +8,7 @@ from harness.paxos.backends.simulated.cluster import SimulatedCluster
 from harness.paxos.backends.simulated.process import Died, SimulatedProcess
 from harness.paxos.backends.simulated.processor import USUAL_STEP_NS
 from harness.paxos.backends.simulated.stutters import Stutters
-from harness.runs.record.rows import FaultEvent
+from harness.record.rows import FaultEvent
 from nemesis.faults import Parameter, fault_params, steps_as
 from nemesis.faults.disks import DiskSteps
 from nemesis.faults.steps import Slowdown

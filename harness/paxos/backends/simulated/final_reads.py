@@ -12,8 +12,8 @@ from harness.checkers.model import shown
 from harness.paxos.backends.simulated.cluster import SimulatedCluster
 from harness.paxos.backends.simulated.exits import end_by_exception
 from harness.paxos.backends.simulated.process import SimulatedProcess
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import Operation
+from harness.record.results import Violation
+from harness.record.rows import Operation
 from paxos_impl.messages import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, LocalRead, LocalValue
 
 MAX_KEYS = 8

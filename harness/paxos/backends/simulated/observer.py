@@ -17,8 +17,8 @@ from harness.paxos.checkers import end_of_run
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.paxos.oracles.oracle import Handler, ignore, in_turn
 from harness.paxos.system import agent_specs, agents_playing
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import AgentEvent, FaultEvent, Operation
+from harness.record.results import Violation
+from harness.record.rows import AgentEvent, FaultEvent, Operation
 from nemesis.plan import CLOCK_DRIFT, Plan, changes_members
 from paxos_impl.log import LogCorrupted
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, AnyMessage

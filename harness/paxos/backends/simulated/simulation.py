@@ -23,8 +23,8 @@ from harness.paxos.backends.simulated.orders.cluster import OrderedCluster
 from harness.paxos.backends.simulated.orders.player import StepPlayer
 from harness.paxos.backends.simulated.processor import KB
 from harness.paxos.checkers import end_of_run
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import UNPLANNED, FaultEvent
+from harness.record.results import Violation
+from harness.record.rows import UNPLANNED, FaultEvent
 from nemesis.plan import SECOND, Plan
 
 COLLECT_AFTER = 500_000

@@ -9,7 +9,8 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from harness.credentials import (
+from harness.errors import UserError
+from harness.redaction.credentials import (
     Credential,
     can_be_secret,
     credentials_in,
@@ -18,7 +19,6 @@ from harness.credentials import (
     normalized,
     unused_name,
 )
-from harness.errors import UserError
 from harness.systems.containers.compose.interpolation import escaped, references
 
 PREFIX = "COMPOSE_"

@@ -8,7 +8,7 @@ import pytest
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.backends.virtual.messages import BOOT_NS, Program, Setup
 from harness.backends.virtual.tracer_handle import Tracer, remote_simulation
-from harness.runs.record.log_lines import last_lines
+from harness.record.log_lines import last_lines
 from nemesis.plan import Virtual
 
 PROBES = Path(__file__).with_name("probes.py")

@@ -13,8 +13,8 @@ import harness
 from harness.backends.contract import CannotRun
 from harness.backends.virtual.inspection import Frozen, Inspection, inspecting
 from harness.errors import UserError
+from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
-from harness.runs.record.rows import RecordedRun
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.find import BUNDLED
 from nemesis.faults import Fault
@@ -23,7 +23,7 @@ from tests.harness.runs.habits import plan_with
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 STORE = Path(harness.__file__).parent / "examples" / "my_store.py"
-MAELSTROM_NODE = Path(__file__).parents[1] / "maelstrom" / "protocol" / "nodes" / "node.py"
+MAELSTROM_NODE = Path(__file__).parents[2] / "maelstrom" / "nodes" / "node.py"
 SYSTEM = """
 import sys
 from harness import System

@@ -10,9 +10,9 @@ import msgspec
 
 from harness.checkers.case import Case
 from harness.checkers.verdict import assemble
-from harness.runs.record.results import CheckResult, Results, Violation, write_results
-from harness.runs.record.rows import FaultEvent, Operation, RecordedRun
-from harness.runs.record.store import write_plan, write_rows
+from harness.record.results import CheckResult, Results, Violation, write_results
+from harness.record.rows import FaultEvent, Operation, RecordedRun
+from harness.record.store import write_plan, write_rows
 from harness.systems.declared import NOTE, declared_by
 from harness.systems.find import load
 from nemesis.plan import Cluster, Fault, Plan, SystemUsed

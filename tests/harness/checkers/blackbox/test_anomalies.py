@@ -5,7 +5,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.runs.record.results import RERUNS, Reruns, Verdict, Violation
+from harness.record.results import RERUNS, Reruns, Verdict, Violation
 from tests.harness.checkers.blackbox.recordings import NODES, Run
 
 

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.runs.record.assertions import PARTS_MAX, SHARED, VARIABLE, environment, part
-from harness.runs.record.results import Verdict
+from harness.record.assertions import PARTS_MAX, SHARED, VARIABLE, environment, part
+from harness.record.results import Verdict
 from tests.harness.checkers.blackbox.recordings import Run
 
 

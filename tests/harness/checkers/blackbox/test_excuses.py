@@ -5,8 +5,8 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from harness.runs.record.excuses import RULES, Excuse, added_up
-from harness.runs.record.results import Verdict
+from harness.record.excuses import RULES, Excuse, added_up
+from harness.record.results import Verdict
 from nemesis.damage import replacement_evidence
 from nemesis.deadline import STARVED
 from nemesis.plan import Timing

@@ -8,8 +8,8 @@ import pytest
 
 from harness.checkers.blackbox import failovers
 from harness.commands.run_output import print_verdict
-from harness.runs.record.results import CheckResult, Verdict
-from harness.runs.record.rows import FaultEvent
+from harness.record.results import CheckResult, Verdict
+from harness.record.rows import FaultEvent
 from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
 
 

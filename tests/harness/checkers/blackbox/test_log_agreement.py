@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from harness.runs.clients import digests
-from harness.runs.record.results import Verdict
+from harness.clients import digests
+from harness.record.results import Verdict
 from harness.systems.system import Cluster, Node, System
 from tests.harness.checkers.blackbox.recordings import NODES, Run
 

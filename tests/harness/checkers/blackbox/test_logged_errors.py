@@ -5,9 +5,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.commands.run_output import print_verdict
-from harness.failures.findings.error_lines import HINT, error_at
-from harness.runs.record.log_warnings import MAX_WARNINGS, LogWarning, LogWarnings
-from harness.runs.record.results import read_results
+from harness.findings.error_lines import HINT, error_at
+from harness.record.log_warnings import MAX_WARNINGS, LogWarning, LogWarnings
+from harness.record.results import read_results
 from reports.render import render_run
 from tests.any_text import any_text
 from tests.harness.checkers.blackbox.recordings import Run

@@ -7,7 +7,7 @@ from typing import Any
 from harness.checkers.blackbox.lost_from_queues import check
 from harness.checkers.blackbox.lost_writes import ABOUT, NAME
 from harness.checkers.calls import Call
-from harness.runs.record.results import CheckResult, Verdict
+from harness.record.results import CheckResult, Verdict
 
 END_NS = 100
 

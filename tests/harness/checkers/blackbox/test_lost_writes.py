@@ -8,8 +8,8 @@ import pytest
 
 from harness.checkers.blackbox import lost_writes
 from harness.checkers.calls import Call
-from harness.runs.record.results import CheckResult, Verdict
-from harness.runs.record.rows import FaultEvent
+from harness.record.results import CheckResult, Verdict
+from harness.record.rows import FaultEvent
 from nemesis.plan import Plan
 from tests.harness.checkers.blackbox.recordings import Run
 

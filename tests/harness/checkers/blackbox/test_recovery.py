@@ -8,8 +8,8 @@ import pytest
 
 from harness.checkers.blackbox import recovery
 from harness.checkers.calls import Call
-from harness.runs.record.results import Verdict
-from harness.runs.record.rows import FaultEvent
+from harness.record.results import Verdict
+from harness.record.rows import FaultEvent
 from nemesis.deadline import STARVED
 
 

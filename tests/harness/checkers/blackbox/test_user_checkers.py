@@ -5,7 +5,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.runs.record.results import Verdict
+from harness.record.results import Verdict
 from harness.systems.find import SystemMistake
 from tests.harness.checkers.blackbox.recordings import Run
 

@@ -10,7 +10,7 @@ import pytest
 
 from harness.checkers.histories.files import check_file
 from harness.checkers.histories.reader import read_history
-from harness.runs.record.results import Verdict
+from harness.record.results import Verdict
 
 Report = list[dict[str, Any]]
 

@@ -13,8 +13,8 @@ from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.recorded import history_of
 from harness.paxos.workload import MIXES
+from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS
 from harness.runs.execute import execute
-from harness.runs.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS
 from harness.workloads.catalogue import WORKLOADS
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, Fault, Plan, Workload
 from tests.harness.workloads.test_verdicts import CHECKED, run

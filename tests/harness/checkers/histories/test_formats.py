@@ -17,8 +17,8 @@ from harness.checkers.histories.interpretation import parse_init
 from harness.checkers.histories.reader import read_history, sniff
 from harness.checkers.linearizability.choice import ANY, guess_model, make_model
 from harness.checkers.linearizability.history import UNKNOWN, Op, show
-from harness.runs.record.results import Verdict
-from harness.runs.record.rows import Operation
+from harness.record.results import Verdict
+from harness.record.rows import Operation
 
 EDN = """\
 ; a register of five values

@@ -17,7 +17,7 @@ from harness import cli
 from harness.checkers.histories import limits
 from harness.checkers.histories.files import check_file
 from harness.cli import main
-from harness.runs.record.results import Verdict
+from harness.record.results import Verdict
 from nemesis.nesting import MAX_DEPTH, Nesting
 from nemesis.plan import MAX_FAULTS, MAX_PROBLEMS, PlanError, decode_plan
 

@@ -12,7 +12,7 @@ import pytest
 
 from harness.checkers.histories import files
 from harness.checkers.histories.long_registers import IllegalKey, check_registers
-from harness.runs.record.results import CheckResult, Verdict
+from harness.record.results import CheckResult, Verdict
 
 Row = dict[str, Any]
 

@@ -12,7 +12,7 @@ import harness
 from harness.checkers.histories.export import edn_value, write_native
 from harness.checkers.linearizability.models import Illegal, Model
 from harness.errors import UserError
-from harness.runs.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Operation
+from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Operation
 
 HEADER = """\
 import collections, copy, dataclasses, random

@@ -9,7 +9,7 @@ import pytest
 from harness.checkers.histories.events import FormatError
 from harness.checkers.histories.files import check_file
 from harness.checkers.histories.reader import read_history
-from harness.runs.record.results import Verdict
+from harness.record.results import Verdict
 
 NOTATIONS = {
     "answers called ret, beside start and end": """\

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from harness.checkers.histories.files import check_file
-from harness.runs.record.results import Verdict
+from harness.record.results import Verdict
 
 Record = dict[str, Any]
 

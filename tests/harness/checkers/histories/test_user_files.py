@@ -17,7 +17,7 @@ from harness.checkers.histories.reader import read_history
 from harness.checkers.histories.times import to_ns
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.models import Register
-from harness.runs.record.results import Verdict
+from harness.record.results import Verdict
 
 EDN = """\
 {:type :invoke, :f :write, :value 1, :process 0, :time 1, :index 0}

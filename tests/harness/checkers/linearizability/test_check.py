@@ -24,7 +24,7 @@ from harness.checkers.linearizability.models import (
 from harness.checkers.linearizability.outcome import to_check_result
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.shrink import shrink, shrink_result
-from harness.runs.record.results import Verdict
+from harness.record.results import Verdict
 
 
 def op(f: str, asked: Any, result: Any, call: int, ret: int = NEVER, key: Any = "k", process: int = 0) -> Op:

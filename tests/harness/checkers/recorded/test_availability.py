@@ -6,7 +6,7 @@ import pytest
 
 from harness.checkers.case import Case
 from harness.checkers.recorded.availability import check
-from harness.runs.record.rows import UNPLANNED, FaultEvent, Operation, RecordedRun, RowWriter
+from harness.record.rows import UNPLANNED, FaultEvent, Operation, RecordedRun, RowWriter
 from nemesis.faults import Fault
 from nemesis.plan import Cluster, Plan, SystemUsed
 

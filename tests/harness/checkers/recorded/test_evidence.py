@@ -10,8 +10,8 @@ import pytest
 from harness.checkers.recorded import evidence
 from harness.checkers.recorded.fault_results import fault_results
 from harness.paxos.simulated_run import write_simulated_run
-from harness.runs.record.results import CheckResult, Verdict
-from harness.runs.record.rows import FaultEvent
+from harness.record.results import CheckResult, Verdict
+from harness.record.rows import FaultEvent
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan
 

@@ -6,12 +6,12 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.devtools.documents.planted_bugs import origin
 from harness.devtools.kill_matrix.document import document
 from harness.devtools.kill_matrix.record import Recorded, read_recorded, write_recorded
+from harness.documents.planted_bugs import origin
 from harness.paxos.mutation.summary import summarise
 from harness.paxos.mutation.trial import Task, run_trial, short_code
-from harness.runs.record.own_commit import own_version
+from harness.record.own_commit import own_version
 from tests.harness.trials import row, trial
 
 

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 from harness.devtools.known_bugs.releases.signs import etcd
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import FaultEvent
+from harness.record.results import Violation
+from harness.record.rows import FaultEvent
 from nemesis.plan import SECOND
 
 BEGUN = ' 1.000000 {"msg":"starting defragment"}\n'

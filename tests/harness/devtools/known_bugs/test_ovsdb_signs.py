@@ -3,7 +3,7 @@
 import pytest
 
 from harness.devtools.known_bugs.releases.signs.ovsdb import join_stays_in_progress, joiner_leads
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 
 STUCK = Violation("recovery/operation-stuck", "no read has succeeded at n3", 0, agents=("n3",))
 WAITS = "adding a790 (a790 at tcp:10.77.0.3:6643) to cluster 1412 failed (in progress)"

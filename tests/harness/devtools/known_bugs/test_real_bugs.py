@@ -17,8 +17,8 @@ from harness.devtools.known_bugs.rows import Row, read_rows
 from harness.devtools.known_bugs.state import Smallest, State, Trial, forget, read_lines
 from harness.devtools.known_bugs.trial import OutOfTime, found
 from harness.errors import UserError
-from harness.runs.record.results import CheckResult, Verdict, Violation
-from harness.runs.record.state_file import append
+from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.state_file import append
 from harness.systems.find import load, named
 from harness.systems.system import offers
 from harness.workloads.catalogue import find_workload

@@ -17,8 +17,8 @@ from harness.devtools.known_bugs.releases.install import install
 from harness.devtools.known_bugs.releases.recorder import EndedRun, failed_run, used_s
 from harness.devtools.known_bugs.releases.side import Side
 from harness.errors import UserError
-from harness.runs.record.own_commit import PACKAGE_ROOT
-from harness.runs.record.results import read_results
+from harness.record.own_commit import PACKAGE_ROOT
+from harness.record.results import read_results
 
 RELEASE = Release("store", "1.0", "pypi", "store", programs=("store/server",))
 FORGETFUL = """

@@ -13,9 +13,9 @@ from harness.devtools.known_bugs.releases.signs import find_sign
 from harness.devtools.known_bugs.releases.tables import sections, totals
 from harness.devtools.known_bugs.state import BugResult, Score
 from harness.failures.reproducing.retest import PlanRetest
-from harness.runs.record.own_commit import PACKAGE_ROOT
-from harness.runs.record.results import CheckResult, Verdict, Violation
-from harness.runs.record.rows import FaultEvent
+from harness.record.own_commit import PACKAGE_ROOT
+from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.rows import FaultEvent
 from harness.systems.find import load, named
 
 LOST = "durability/lost-write"

@@ -5,9 +5,9 @@ from types import SimpleNamespace
 import pytest
 
 from harness.devtools.known_bugs.releases.signs import nats, pysyncobj, redis
-from harness.runs.record.file_operations import FileOperation, write_file_operations
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import FaultEvent
+from harness.record.file_operations import FileOperation, write_file_operations
+from harness.record.results import Violation
+from harness.record.rows import FaultEvent
 
 SECOND = 1_000_000_000
 SEEN_NS = 50 * SECOND

@@ -14,10 +14,10 @@ from harness.backends.probe.abilities import why_no_virtual_time
 from harness.errors import UserError
 from harness.failures.bundles.image_archive import image_archive
 from harness.failures.bundles.publishing import STARTS
+from harness.record.explanation import write_explanation
 from harness.runs.bundle_file import unpack_bundle
 from harness.runs.execute import execute
 from harness.runs.plan_file import read_plan
-from harness.runs.record.explanation import write_explanation
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.runs.variables import HIDDEN, variables_of_run
 from harness.systems.containers.images.cache import obtain

@@ -23,8 +23,8 @@ from harness.failures.explaining.decoding.kinds import kind_of_values
 from harness.failures.explaining.decoding.rendering import render
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.payloads import Payloads
-from harness.masking import Mask
-from harness.runs.record.observations import Message, Secrets
+from harness.record.observations import Message, Secrets
+from harness.redaction.masking import Mask
 from tests.any_text import any_text
 
 SECRET = "k9/Zx7é-Qw3pL0vB2nM"

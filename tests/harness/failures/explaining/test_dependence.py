@@ -23,11 +23,11 @@ from harness.failures.explaining.subject import Subject
 from harness.failures.explaining.trail import follow_values
 from harness.failures.explaining.undone_changes import add_undone_change
 from harness.failures.explaining.walk import walk
-from harness.runs.record.explanation import Event
-from harness.runs.record.log_lines import LogLine
-from harness.runs.record.observations import Copy, CopyChange, FileCall, FileUndone, Lifecycle, Message
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import FaultEvent
+from harness.record.explanation import Event
+from harness.record.log_lines import LogLine
+from harness.record.observations import Copy, CopyChange, FileCall, FileUndone, Lifecycle, Message
+from harness.record.results import Violation
+from harness.record.rows import FaultEvent
 
 MS = 1_000_000
 NODES = ("n1", "n2", "n3")

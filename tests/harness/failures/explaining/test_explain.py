@@ -9,7 +9,7 @@ import pytest
 
 import harness
 from harness.errors import UserError
-from harness.runs.record.explanation import read_explanation
+from harness.record.explanation import read_explanation
 from reports.explanation import explanation_text
 
 MIRROR = Path(__file__).with_name("mirror.py")

@@ -15,9 +15,9 @@ from msgspec.structs import replace
 import harness
 from harness.backends.probe.abilities import why_no_boxes, why_no_virtual_time
 from harness.errors import UserError
+from harness.record.explanation import write_explanation
 from harness.runs.execute import execute
 from harness.runs.plan_file import read_plan
-from harness.runs.record.explanation import write_explanation
 from harness.runs.system_plan import PlanOptions
 from tests.reports.explanations import lost_write
 

@@ -15,8 +15,8 @@ import pytest
 import harness
 from harness.backends.virtual.stacks import tools
 from harness.failures.explaining import replayer
-from harness.runs.record.observations import Watch
-from harness.runs.record.store import read_environment
+from harness.record.observations import Watch
+from harness.record.store import read_environment
 from nemesis.plan import load_plan
 from reports.explanation import explanation_text
 from tests.harness.systems.containers.images.building import docker_archive, entry, tar

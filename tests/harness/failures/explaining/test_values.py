@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.observing.copies import Copies
 from harness.backends.virtual.observing.values import ValueFinder
-from harness.runs.record.observations import Copy
+from harness.record.observations import Copy
 
 VALUE = "v0417"
 

@@ -18,14 +18,14 @@ from harness import HarnessFault, Interrupted, shrink
 from harness.campaigns.campaign import run_campaign
 from harness.campaigns.tally import CampaignResult
 from harness.campaigns.tasks import Task
-from harness.campaigns.workers.own_process import call_in_own_process
-from harness.campaigns.workers.pool import WorkerDied, local_executor
 from harness.examples import my_store
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt, Begun
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
-from harness.runs.record.results import Verdict, Violation
+from harness.record.results import Verdict, Violation
 from harness.runs.system_plan import PlanOptions, base_plan
+from harness.workers.own_process import call_in_own_process
+from harness.workers.pool import WorkerDied, local_executor
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Plan, decode_plan, encode_plan, load_plan
 

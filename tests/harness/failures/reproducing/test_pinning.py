@@ -20,8 +20,8 @@ from harness.failures.reproducing.pinning.pins import Pins
 from harness.failures.reproducing.pinning.start import on_one_build
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt
+from harness.record.results import Verdict
 from harness.runs.opened_files import SOUGHT, opened_files
-from harness.runs.record.results import Verdict
 from nemesis.plan import load_plan
 from tests.harness.failures.reproducing.bug_model import BugModel, plan_of
 

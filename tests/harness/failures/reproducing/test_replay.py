@@ -21,9 +21,9 @@ from harness.failures.reproducing.replay import (
 )
 from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.simulated_run import write_simulated_run
+from harness.record.results import Verdict
+from harness.record.store import write_environment, write_plan
 from harness.runs.checking import check_run
-from harness.runs.record.results import Verdict
-from harness.runs.record.store import write_environment, write_plan
 from harness.runs.run import record_run
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Disk, Plan, Plant, Timing, Workload, encode_plan

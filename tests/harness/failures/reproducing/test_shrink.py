@@ -9,13 +9,13 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.campaigns.workers.time_limit import Hang
 from harness.errors import UserError
 from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.shrinking.output import regression_test, write_shrunk
 from harness.failures.reproducing.shrinking.shrinker import ShrinkResult, shrink
 from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation, simulate
 from harness.paxos.shrinking import SimulatorTactics, _trigger_candidates
+from harness.workers.time_limit import Hang
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Cluster, Plan, Plant, Workload, load_plan
 from paxos_impl.mutants.registry import find, hash_of

@@ -7,14 +7,14 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from harness.campaigns.workers.deadline import OutOfTime, deadline
-from harness.failures.findings.symptoms import Failure
 from harness.failures.reproducing.ongoing import ongoing_runs, reporting
 from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.shrinking import clock, shrinker
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
+from harness.findings.symptoms import Failure
+from harness.record.results import Verdict
 from harness.runs.progress import Status
-from harness.runs.record.results import Verdict
+from harness.workers.deadline import OutOfTime, deadline
 from nemesis.plan import SECOND
 from tests.harness.failures.reproducing.bug_model import LOST, BugModel, plan_of
 

@@ -9,7 +9,7 @@ import pytest
 
 from harness.paxos.checkers import durability
 from harness.paxos.checkers.completeness import check
-from harness.runs.record.results import Verdict
+from harness.record.results import Verdict
 from tests.harness.checkers.conftest import RunBuilder
 
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from harness.paxos.checkers import crashes, liveness
-from harness.runs.record.results import Verdict
-from harness.runs.record.rows import FaultEvent
+from harness.record.results import Verdict
+from harness.record.rows import FaultEvent
 
 
 def stop(builder: Any, type_: str, text: str = "why") -> None:

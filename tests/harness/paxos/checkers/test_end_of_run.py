@@ -8,8 +8,8 @@ import pytest
 
 from harness.paxos.checkers.end_of_run import Ledger, case_of, check_end_of_run
 from harness.paxos.checkers.log_growth import LARGE_STATE_BYTES
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import Command, FaultEvent, Operation
+from harness.record.results import Violation
+from harness.record.rows import Command, FaultEvent, Operation
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Limits, Plan
 from paxos_impl.learning.snapshots import LARGE_BYTES

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.paxos.checkers import local_reads
-from harness.runs.record.results import Verdict
+from harness.record.results import Verdict
 
 
 def look(builder: Any, process: int, value: Any, version: int) -> None:

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from harness.checkers.recorded import linearizable
 from harness.paxos.checkers.memory_damage import excused_calls
-from harness.runs.record.rows import FaultEvent
+from harness.record.rows import FaultEvent
 
 
 @pytest.mark.parametrize("log_grows", [True, False])

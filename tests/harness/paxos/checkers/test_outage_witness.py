@@ -5,8 +5,8 @@ import pytest
 from harness.checkers.case import Case
 from harness.checkers.recorded.availability import service_level_of
 from harness.paxos.backends.simulated.simulation import simulate
-from harness.runs.record.rows import AgentEvent, RecordedRun
-from harness.runs.record.store import write_rows
+from harness.record.rows import AgentEvent, RecordedRun
+from harness.record.store import write_rows
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, Timing, Workload
 

@@ -14,7 +14,7 @@ from harness.paxos.explaining import explain_paxos
 from harness.paxos.explaining.replay import observe
 from harness.paxos.planning import plant_of
 from harness.paxos.simulated_run import write_simulated_run
-from harness.runs.record.store import write_plan
+from harness.record.store import write_plan
 from nemesis.plan import MILLISECOND, Plan, Workload
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame

@@ -10,7 +10,7 @@ from harness.paxos.gate import arms
 from harness.paxos.meters import orders, plans
 from harness.paxos.meters.journal import first_contradiction
 from harness.paxos.meters.requests import CheckOrders
-from harness.runs.record.own_commit import PACKAGE_ROOT
+from harness.record.own_commit import PACKAGE_ROOT
 from paxos_impl import NotExecuted, OutcomeUnknown
 
 LIST_IMPORTS = """

@@ -15,8 +15,8 @@ from harness.paxos.gate.judge import Options, judge
 from harness.paxos.gate.revision import Revision
 from harness.paxos.meters import files_contract, requests
 from harness.paxos.meters.requests import CheckLibrary
+from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.build_server import TARGET_VARIABLES
-from harness.runs.record.own_commit import PACKAGE_ROOT
 from nemesis.plan import decode_plan
 from paxos_impl.process.files import DirectoryFiles
 from tests.harness.regression.repositories import commit, git, new_repository
@@ -24,6 +24,7 @@ from tests.harness.regression.repositories import commit, git, new_repository
 IN_VERSION_0_3 = {
     "harness.paxos.backends.simulated.disk",
     "harness.paxos.backends.simulated.simulation",
+    "harness.record.rows",
     "harness.runs.execute",
     "nemesis.plan",
     "nemesis.strategies",

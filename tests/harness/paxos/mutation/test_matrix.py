@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from harness.campaigns.workers.pool import local_executor
 from harness.devtools.kill_matrix.gate import gate
 from harness.devtools.kill_matrix.record import Recorded
 from harness.errors import UserError
@@ -25,8 +24,9 @@ from harness.paxos.mutation.trial import (
     short_code,
     violation_without_bug,
 )
-from harness.runs.record.results import Violation
-from harness.runs.record.state_file import append
+from harness.record.results import Violation
+from harness.record.state_file import append
+from harness.workers.pool import local_executor
 from paxos_impl.mutants.registry import pinned_sources
 from paxos_impl.parts import CORRECT
 from tests.harness.trials import row, trial
@@ -220,7 +220,7 @@ class Eager(Executor):
 
 def test_interrupt_keeps_finished_worker_results(own: Own, monkeypatch: pytest.MonkeyPatch) -> None:
     stopped: list[Executor] = []
-    monkeypatch.setattr("harness.campaigns.workers.pool.stop_workers", stopped.append)
+    monkeypatch.setattr("harness.workers.pool.stop_workers", stopped.append)
 
     def interrupt_once(done: Trial, number: int, total: int) -> None:
         if number == 2 and not stopped:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.runs.record.rows import Command
+from harness.record.rows import Command
 from tests.harness.checkers.conftest import Trace, X
 
 KEY = (X[0].client, X[0].seq)

@@ -8,7 +8,7 @@ import pytest
 
 from harness.paxos.oracles.epochs import Epochs
 from harness.paxos.oracles.oracle import Sink
-from harness.runs.record.rows import Command
+from harness.record.rows import Command
 
 EPOCH = Command(2, 256, 0, "epoch", "")
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from harness.paxos.oracles.all_oracles import OnlineOracles
-from harness.runs.record.rows import Command
+from harness.record.rows import Command
 from tests.harness.checkers.conftest import Trace, X
 
 TIMEOUT_NS = 100

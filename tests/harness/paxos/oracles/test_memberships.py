@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.runs.record.rows import Command
+from harness.record.rows import Command
 from tests.harness.checkers.conftest import Trace, X
 
 DECREE = (Command(0, 7, 0, "member", "1", "7"),)

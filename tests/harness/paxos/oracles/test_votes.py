@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from harness.runs.record.rows import Command
+from harness.record.rows import Command
 from tests.harness.checkers.conftest import Trace, X, Y, Z
 
 

@@ -13,11 +13,11 @@ from harness import Refused, Specification, earlier, invariant, key, operation, 
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.checkers.calls import Call
 from harness.checkers.linearizability.history import NEVER
+from harness.clients.caller import describe_exception
 from harness.errors import UserError
 from harness.examples import hotel
-from harness.runs.clients.caller import describe_exception
+from harness.record.rows import RecordedRun
 from harness.runs.preflight.check import check_calls
-from harness.runs.record.rows import RecordedRun
 from harness.workloads.specified.description import describe
 from harness.workloads.specified.workload import workload_of
 

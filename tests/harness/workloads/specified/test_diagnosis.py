@@ -6,8 +6,8 @@ from harness import Specification, invariant, operation
 from harness.checkers.linearizability.history import UNKNOWN
 from harness.checkers.linearizability.specified import verdicts
 from harness.checkers.recording import Op
-from harness.failures.findings.grouping import Grouping, Member
-from harness.failures.findings.symptoms import WRONG_DATA, Failure
+from harness.findings.grouping import Grouping, Member
+from harness.findings.symptoms import WRONG_DATA, Failure
 from nemesis.reproducer import Symptom
 from tests.harness.workloads.specified import faulty
 from tests.harness.workloads.specified.simulated import check, history_of

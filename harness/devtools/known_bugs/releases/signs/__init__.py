@@ -8,7 +8,7 @@ from collections.abc import Callable
 from importlib import import_module
 from pathlib import Path
 
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 
 Sign = Callable[[Violation, Path], bool]
 

@@ -7,8 +7,8 @@ divergence, so it gives the same answer for the stale reads and lost writes that
 import re
 from pathlib import Path
 
-from harness.runs.record.results import Violation, read_results, times_ns
-from harness.runs.record.rows import RecordedRun
+from harness.record.results import Violation, read_results, times_ns
+from harness.record.rows import RecordedRun
 
 CRASHES = ("kill", "power", "terminate")
 STATES_DIFFER = "agreement/states-differ"

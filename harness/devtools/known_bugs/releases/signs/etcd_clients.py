@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from harness.runs.record.results import Violation
-from harness.runs.record.rows import RecordedRun
+from harness.record.results import Violation
+from harness.record.rows import RecordedRun
 
 
 def repeats_own_events(violation: Violation, run: Path) -> bool:

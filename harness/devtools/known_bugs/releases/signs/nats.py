@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.devtools.known_bugs.trial import seen_ns
-from harness.runs.record.file_operations import read_file_operations
-from harness.runs.record.results import Violation, read_results, times_ns
-from harness.runs.record.rows import RecordedRun
+from harness.record.file_operations import read_file_operations
+from harness.record.results import Violation, read_results, times_ns
+from harness.record.rows import RecordedRun
 
 _BLOCK = re.compile(r"/streams/[^/]+/msgs/\d+\.blk$")
 _WRITEBACK_NS = 30_000_000_000

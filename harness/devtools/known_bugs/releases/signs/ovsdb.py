@@ -4,7 +4,7 @@ import re
 from collections import defaultdict
 from pathlib import Path
 
-from harness.runs.record.results import Violation
+from harness.record.results import Violation
 
 _JOIN_OUTCOME = re.compile(r"adding (\w+) \(.*\) to cluster \w+ (.*)")
 _IN_PROGRESS = "failed (in progress)"

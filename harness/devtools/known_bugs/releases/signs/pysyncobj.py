@@ -4,9 +4,9 @@ import re
 from pathlib import Path
 
 from harness.devtools.known_bugs.trial import seen_ns
-from harness.runs.record.log_lines import LogLine, Logs
-from harness.runs.record.results import Violation, read_results
-from harness.runs.record.rows import RecordedRun
+from harness.record.log_lines import LogLine, Logs
+from harness.record.results import Violation, read_results
+from harness.record.rows import RecordedRun
 
 _ELECTED = r"^became leader in term (\d+)"
 _DOES_NOT_FIT = "mmap slice assignment is wrong size"

@@ -3,9 +3,9 @@
 from pathlib import Path
 
 from harness.devtools.known_bugs.trial import seen_ns
-from harness.runs.record.file_operations import read_file_operations
-from harness.runs.record.results import Violation, read_results
-from harness.runs.record.rows import RecordedRun
+from harness.record.file_operations import read_file_operations
+from harness.record.results import Violation, read_results
+from harness.record.rows import RecordedRun
 
 
 def manifest_rename_undone(violation: Violation, run: Path) -> bool:

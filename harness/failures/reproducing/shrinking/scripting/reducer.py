@@ -16,7 +16,6 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from harness.failures.findings.symptoms import OUTAGE
 from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.shrinking import rewrites
 from harness.failures.reproducing.shrinking.moves import with_fault
@@ -24,6 +23,7 @@ from harness.failures.reproducing.shrinking.scripting import guesses
 from harness.failures.reproducing.shrinking.scripting.draft import Aim, Draft, Overlaps
 from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall
 from harness.failures.reproducing.shrinking.state import ShrinkState
+from harness.findings.symptoms import OUTAGE
 from harness.workloads.specified.values import atoms
 from nemesis.faults import KINDS
 from nemesis.plan import Plan

@@ -10,7 +10,7 @@ from harness.failures.reproducing.shrinking.excerpt import FailedRun, is_through
 from harness.failures.reproducing.shrinking.scripting.guesses import workload_and_transcript
 from harness.failures.reproducing.shrinking.scripting.shared_ids import sharing_ids
 from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall, Transcript
-from harness.runs.record.rows import TIMED_OUT
+from harness.record.rows import TIMED_OUT
 from harness.workloads.specified.calls import show_call, show_result
 from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.narrative import noun, place_in_words, processes_of, silences_connections, what_happened

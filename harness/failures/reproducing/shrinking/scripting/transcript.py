@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any
 
 from harness.failures.reproducing.runner import Attempt
-from harness.runs.record.results import Violation, read_results
-from harness.runs.record.rows import NO_CONNECTION, Operation, RecordedRun
+from harness.record.results import Violation, read_results
+from harness.record.rows import NO_CONNECTION, Operation, RecordedRun
 from harness.workloads.specified.calls import is_call, operation_name
 from harness.workloads.specified.values import error_of
 

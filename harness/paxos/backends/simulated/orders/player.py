@@ -8,7 +8,7 @@ from harness.paxos.backends.simulated.orders.cluster import OrderedCluster
 from harness.paxos.backends.simulated.orders.exchange import Exchange
 from harness.paxos.backends.simulated.process import SimulatedProcess
 from harness.paxos.system import agents_playing
-from harness.runs.record.rows import UNPLANNED, FaultEvent
+from harness.record.rows import UNPLANNED, FaultEvent
 from nemesis.port import MemberChange
 from nemesis.step_words import describe_step
 from nemesis.steps import CLIENTS, DISK_DAMAGES, LEADER, POWER_CUTS, STEP_NOTE, Step

@@ -21,11 +21,11 @@ import pytest
 
 from harness.backends import memory as memory_directories
 from harness.backends.python_command import ROOT
-from harness.campaigns.workers import own_process
 from harness.errors import HarnessFault
 from harness.paxos.backends.lockstep.simulation import LockstepProcess, LockstepSimulation, run_in_lockstep
 from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
 from harness.paxos.runners import LockstepRunner
+from harness.workers import own_process
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Disk, Plan, Plant, Workload, encode_plan
 from nemesis.strategies import generate

@@ -8,7 +8,7 @@ from harness.paxos.backends.processes.ledger import SyncLedger
 from harness.paxos.backends.processes.observed_disk import ObservedDisk
 from harness.paxos.backends.processes.panel import PANEL_BYTES, Panel, Word
 from harness.paxos.backends.processes.recorder import AgentRecorder
-from harness.runs.record.rows import RecordedRun
+from harness.record.rows import RecordedRun
 from nemesis.plan import SECOND
 
 

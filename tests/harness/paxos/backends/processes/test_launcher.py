@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.ipc.syscalls import memfd_create
 from harness.backends.python_command import ROOT
 from harness.errors import Disturbed, UserError
+from harness.ipc.syscalls import memfd_create
 from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 from harness.paxos.backends.processes.launcher import Launcher
 from harness.paxos.backends.processes.messages import Setup

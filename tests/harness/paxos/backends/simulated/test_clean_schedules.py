@@ -20,7 +20,7 @@ from typing import Any
 import pytest
 
 from harness.campaigns.tasks import Task, run_batch
-from harness.campaigns.workers.pool import local_executor
+from harness.workers.pool import local_executor
 from nemesis.plan import MILLISECOND, Workload
 from nemesis.strategies.frame import Frame
 

@@ -5,7 +5,7 @@ from itertools import pairwise
 from msgspec.structs import replace
 
 import harness
-from harness.runs.record.rows import RecordedRun
+from harness.record.rows import RecordedRun
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Disk, Fault, Limits, Plan, Workload
 
 ONE_NODE = Plan(

@@ -10,9 +10,9 @@ import pytest
 from harness.checkers.registry import judge
 from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
-from harness.runs.record.results import Verdict
-from harness.runs.record.rows import RecordedRun
-from harness.runs.record.store import write_rows
+from harness.record.results import Verdict
+from harness.record.rows import RecordedRun
+from harness.record.store import write_rows
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Limits, Plan, Workload
 

@@ -1,0 +1,1 @@
+"""The clients of a run: they generate the load, and record each operation."""

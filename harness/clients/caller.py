@@ -1,0 +1,103 @@
+"""Calls the user's client object, and turns what it returns or raises into an outcome.
+
+``Refused`` and a failure to connect are ``fail``. Any other exception is ``info``: the operation may have happened, or
+may happen later.
+"""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from decimal import Decimal
+from typing import Any
+
+from harness.clients.client import NOT_IN_LOAD, Client, Outcome
+from harness.clients.follower_errors import FollowerErrors
+from harness.record.rows import NO_CONNECTION as NO_CONNECTION
+from harness.redaction.masking import cut
+from harness.systems.awaiting import awaited
+from harness.systems.system import Cluster, Node, Refused, System
+from harness.workloads.answers import UnreadableAnswer
+from harness.workloads.specified.workload import SpecifiedWorkload
+from harness.workloads.workload import Request, Workload, ask
+
+
+class Caller:
+    """Shared by all client threads. It connects a client on first use, and sets its ``declined`` after an error."""
+
+    def __init__(
+        self,
+        system: System,
+        cluster: Cluster,
+        nodes: Sequence[Node],
+        workload: Workload,
+        side_loads: Mapping[str, Workload] | None = None,
+    ) -> None:
+        self.system = system
+        self.cluster = cluster
+        self.nodes = nodes
+        self.workload = workload
+        self._side_loads = side_loads or {}
+        self._follower_errors = FollowerErrors()
+
+    def call(self, client: Client, request: Request) -> Outcome:
+        """Anything that the user's code raises is an outcome, even ``SystemExit``."""
+        node = self.nodes[client.node_index % len(self.nodes)]
+        workload = self._side_loads.get(str(request.key), self.workload)
+        raised = None
+        try:
+            if client.connection is None:
+                client.connection = awaited(self.system.connect(node, self.cluster))
+            if isinstance(workload, SpecifiedWorkload):
+                return Outcome("ok", answer=_specified_answer(workload, client.connection, request))
+            answer = recordable(awaited(ask(client.connection, request)))
+            return Outcome("ok", answer=workload.convert(request, answer))
+        except UnreadableAnswer as error:
+            client.declined = False
+            return Outcome("info", describe_exception(error))
+        except BaseException as error:
+            raised = error
+            client.declined = self._follower_errors.recognizes(error)
+            if client.connection is None:
+                return Outcome("fail", f"{NO_CONNECTION}: {describe_exception(error)}")
+            return Outcome("fail" if isinstance(error, Refused) else "info", describe_exception(error))
+        finally:
+            if client.index != NOT_IN_LOAD and client.connection is not None and workload is self.workload:
+                self._follower_errors.learn(node.number, request.f, raised)
+            raised = None  # a cycle through its traceback would keep the sockets of a failed connect() open
+
+
+def _specified_answer(workload: SpecifiedWorkload, connection: Any, request: Request) -> Any:
+    """An error that the operation expects is an answer too."""
+    try:
+        returned = awaited(workload.invoke(connection, request))
+    except Exception as error:
+        answer = workload.answer_of_error(request, error)
+        if answer is None:
+            raise
+        return answer
+    return workload.answer_of(request, returned)
+
+
+def describe_exception(error: BaseException) -> str:
+    first, _, rest = f"{type(error).__name__}: {error}".partition("\n")
+    if first.rstrip().endswith(":"):  # the reason follows, as in the errors of gRPC
+        first = " ".join([first.rstrip(), *rest.split()])
+    return cut(first.rstrip(": "), 200)
+
+
+def recordable(answer: Any) -> Any:
+    """Convert an answer to a form that the record can hold. Bytes become text."""
+    if isinstance(answer, bytes):
+        return answer.decode("utf-8", "replace")
+    if answer is None or isinstance(answer, (str, bool, int, float)):
+        return answer
+    if isinstance(answer, dict):
+        return {recordable(key): recordable(value) for key, value in answer.items()}
+    if isinstance(answer, (list, tuple, set, frozenset)):
+        return [recordable(one) for one in answer]
+    return str(answer) if isinstance(answer, Decimal) else repr(answer)
+
+
+def close(connection: Any) -> None:
+    """Close a client if it has a ``close`` method. Errors are ignored."""
+    with suppress(Exception):
+        awaited(connection.close())

@@ -1,0 +1,255 @@
+"""The processes on the clients' machine: the *load* runs the workload, and the *probe* polls readiness and leadership.
+
+Both send a report (a map) when something has changed. ``line`` is the queue to the harness, whose side is in
+``backends/client_processes.py``.
+"""
+
+import queue
+import threading
+import time
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from harness.clients.black_box import CHECK_S, BlackBoxClients
+from harness.clients.caller import close, describe_exception
+from harness.clients.context import open_system
+from harness.clients.final_reads import FinalReads
+from harness.clients.finale import FINALE_IS_OVER, Finale
+from harness.clients.operator_hooks import Actions, Restarts
+from harness.clients.pollers import POLL_S, LeaderPoller, ReadinessPoller, SetupCall
+from harness.clients.script import Script
+from harness.clients.side_loads import start_side_loads
+from harness.clients.size_trials import SizeTrials
+from harness.clients.streams import start_streams
+from harness.clients.survey import start_survey
+from harness.clients.verifier import Verifier
+from harness.record.rows import Operation, RowWriter
+from harness.record.unstarted import NOTE as UNSTARTED
+from harness.systems.awaiting import awaited
+from harness.systems.hooks import CLIENT_IS_WRONG, client_nodes, has_hook
+from harness.systems.state import StateWatcher
+from harness.systems.system import Cluster, Node, System, defines_leader, functions_of
+from harness.workloads.catalogue import find_workload
+from nemesis.draws import stream
+from paxos_impl.ipc.seq_queue import SeqQueue
+
+REPORT_NS = 100_000_000
+IDLE_S = 5.0
+"""The interval between reports when nothing changes. If sending one fails, the harness has exited."""
+_encode = msgspec.msgpack.Encoder().encode
+
+
+def run_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, directory: str) -> None:
+    """The main function of the load process. It runs until the command ``finish``, or until the harness is gone."""
+    load = _Load(plan_text, cluster, workload, directory)
+    command_number = 0
+    reported: dict[str, Any] = {}
+    while True:
+        with suppress(queue.Empty):
+            command, command_number = msgspec.msgpack.decode(line.get(timeout=CHECK_S))
+            if command == "finish":
+                break
+            load.execute(command)
+        load.poll()
+        report = {"order": command_number, **load.report()}
+        if report != reported:
+            line.put(_encode(report | load.unstarted()))
+            reported = report
+    load.close()
+
+
+class _Load:
+    def __init__(self, plan_text: bytes, cluster: Cluster, workload: str, directory: str) -> None:
+        plan, system, self._programs = open_system(plan_text)
+        self._cluster = cluster
+        self._writer = RowWriter(Path(directory) / "history" / "clients.rows")
+        self._unwritten: list[Operation] = []
+        generator = find_workload(workload)(stream(f"{plan.seed}/workload"), "v", plan.workload.clients)
+        self._clients = BlackBoxClients(plan, system, cluster, generator, self._unwritten.append)
+        self._actions = Actions(system, cluster)
+        self._verifier = Verifier(self._clients)
+        self._restarts = Restarts(system, cluster)
+        self._finale = Finale(self._clients)
+        self._size_trials = SizeTrials(self._clients)
+        self._final_reads: FinalReads | None = None
+        self._script = Script(self._clients) if plan.calls else None
+
+    def execute(self, command: str) -> None:
+        match command.split():
+            case ["start"] if self._script is not None:
+                self._script.start()
+            case ["start"]:
+                self._clients.start()
+                start_survey(self._clients)
+                self._verifier.streams = start_streams(self._clients)
+                start_side_loads(self._clients, self._verifier.streams)
+            case ["mark"]:
+                self._clients.mark()
+            case ["finale"]:
+                self._finale.begin()
+            case ["stop"]:
+                self._clients.stop()
+            case ["verify", order]:
+                self._verifier.begin(order)
+            case ["end_verify"]:
+                self._verifier.end()
+            case ["read_back", *only_probed_keys]:
+                self._read_back(self._verifier.keys if only_probed_keys else None)
+            case words:
+                self._execute_fault_command(words)
+
+    def _read_back(self, keys: set[Any] | None) -> None:
+        if self._final_reads is not None:
+            self._final_reads.cancel()
+        scripted = None if self._script is None else self._script.final_reads()
+        self._final_reads = FinalReads(self._clients, keys, scripted)
+
+    def _execute_fault_command(self, words: list[str]) -> None:
+        match words:
+            case ["pause", node]:
+                self._clients.pause(int(node))
+            case ["resume", node]:
+                self._clients.resume(int(node))
+            case ["surge", key, node, clients, rate, reads, together, *size]:
+                load = (int(clients), float(rate), float(reads), float(together))
+                self._clients.surge(key, int(node), *load, value_bytes=int(size[0]) if size else 0)
+            case ["try_size", key, node, size]:
+                self._size_trials.begin(key, int(node), int(size))
+            case ["end_surge", key]:
+                self._clients.end_surge(key)
+            case ["act", key, action, node]:
+                self._actions.begin(key, action, self._cluster.nodes[int(node)])
+            case ["restarted", node]:
+                self._restarts.begin(node)
+            case _:
+                raise ValueError(f"unknown command for the clients: {words}")
+
+    def poll(self) -> None:
+        self._clients.poll()
+        self._verifier.poll()
+        if self._script is not None:
+            self._script.poll()
+        count = len(self._unwritten)  # a client may append meanwhile, so only what was written is removed
+        if count:
+            _write(self._writer, self._unwritten[:count])
+            del self._unwritten[:count]
+
+    def report(self) -> dict[str, Any]:
+        reads: dict[str, Any] = {}
+        if self._final_reads is not None:
+            reads = {"read_back": self._final_reads.states(), "whole": self._final_reads.is_complete()}
+        return {
+            **self._clients.progress(),
+            **(self._script.report() if self._script else {}),
+            **reads,
+            **self._size_trials.report(),
+            **({FINALE_IS_OVER: True} if self._finale.is_over else {}),
+            "actions": dict(self._actions.outcomes),
+            "verification": self._verifier.report,
+            "remarks": [*self._restarts.remarks(), *(self._programs.remarks() if self._programs else ())],
+        }
+
+    def unstarted(self) -> dict[str, Any]:
+        """It travels with every report but triggers none, so that stored plans keep their schedule in virtual time."""
+        unstarted = self._clients.unstarted
+        return {UNSTARTED: unstarted.evidence()} if unstarted.bursts else {}
+
+    def close(self) -> None:
+        _write(self._writer, self._unwritten)
+        self._writer.close()
+
+
+def _write(writer: RowWriter, rows: list[Operation]) -> None:
+    try:
+        writer.write(rows)
+    except OverflowError:
+        writer.write(
+            [msgspec.structs.replace(row, value=_storable(row.value), seen=_storable(row.seen)) for row in rows]
+        )
+
+
+def _storable(value: Any) -> Any:
+    """The record holds integers of up to 64 bits.
+
+    Larger ones become decimal strings, which the models read as numbers.
+    """
+    if isinstance(value, dict):
+        return {_storable(key): _storable(item) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return [_storable(item) for item in value]
+    if isinstance(value, int) and not -(2**63) <= value < 2**64:
+        return str(value)
+    return value
+
+
+def run_probe(line: SeqQueue, plan_text: bytes, cluster: Cluster) -> None:
+    """Report which nodes are ready, which functions a client supports and which node is leader.
+
+    This goes on until the harness exits.
+    """
+    _, system, programs = open_system(plan_text)
+    polled = client_nodes(system, cluster)
+    stored = _run_setup(line, system, cluster) if has_hook(system, "setup") else b""
+    pollers = {node.name: ReadinessPoller(system, node, cluster) for node in polled}
+    changed = threading.Event()
+    leader = LeaderPoller(system, cluster, changed, line) if defines_leader(system) else None
+    offered: tuple[str, ...] = ()
+    while True:
+        changed.clear()
+        states = {name: poller.state() for name, poller in pollers.items()}
+        if programs and programs.broken:
+            states = dict.fromkeys(states, f"{CLIENT_IS_WRONG}: {programs.broken}")
+        elif set(states.values()) == {"refuses"}:
+            states = {name: f"every node refuses its clients, with {poller.error}" for name, poller in pollers.items()}
+        if not offered:
+            offered = _offered(system, cluster, [name for name, state in states.items() if state == "ready"])
+        leaders = leader.names if leader else []
+        report = {"nodes": states, "offered": offered, "leader": next(iter(leaders), None), "leaders": leaders}
+        try:
+            line.put(_encode(report | {"state": stored}))
+        except EOFError:
+            return
+        serves = bool(offered) and set(states.values()) <= {"ready", "refuses"}
+        for poller in pollers.values():
+            poller.stopped |= serves
+        changed.wait(IDLE_S if serves else POLL_S)
+
+
+def _run_setup(line: SeqQueue, system: System, cluster: Cluster) -> bytes:
+    """Call ``setup``, reporting its progress as the state of all nodes. Returns the attributes that it has stored."""
+    names = [node.name for node in client_nodes(system, cluster)]
+    watcher = StateWatcher(system)
+    call = SetupCall(system, cluster)
+    while not call.done.wait(POLL_S):
+        line.put(_encode({"nodes": dict.fromkeys(names, call.state()), "offered": (), "leader": None, "leaders": []}))
+    return watcher.changes()
+
+
+def replace_node(line: SeqQueue, plan_text: bytes, cluster: Cluster, node: Node, within_s: float) -> None:
+    """Call the system's ``replace`` hook until it succeeds or the time is up. Sends "" or the last error."""
+    _, system, _ = open_system(plan_text)
+    until_s = time.monotonic() + within_s
+    while True:
+        try:
+            awaited(system.replace(node, cluster))  # type: ignore[func-returns-value]
+            line.put(_encode(""))
+            return
+        except Exception as error:
+            if time.monotonic() > until_s:
+                line.put(_encode(describe_exception(error)))
+                return
+            time.sleep(POLL_S)
+
+
+def _offered(system: System, cluster: Cluster, ready: list[str]) -> tuple[str, ...]:
+    """Connect to one of the ready nodes, and return the operations that its client has."""
+    for node in cluster.nodes:
+        if node.name in ready:
+            with suppress(Exception):
+                client = awaited(system.connect(node, cluster))
+                close(client)
+                return functions_of(client)
+    return ()

@@ -1,0 +1,122 @@
+"""Generates the signatures and descriptions in ``docs/reference/api.md`` from the code."""
+
+import inspect
+from collections.abc import Callable, Iterator
+from functools import cached_property
+from typing import Any
+
+import harness
+from harness.api.options import Options
+from harness.campaigns.tally import CampaignResult
+from harness.checkers.recording import InjectedFault, Op, Recording
+from harness.devtools.markdown import markdown_table
+from harness.documents.docstrings import field_descriptions
+from harness.failures.bundles.writing import Bundle
+from harness.failures.reproducing.replay import ReplayResult
+from harness.failures.reproducing.retest import PlanRetest, RetestResult
+from harness.failures.reproducing.shrinking.shrinker import ShrinkResult
+from harness.findings.finding import Finding
+from harness.record.explanation import Explanation
+from harness.record.log_lines import LogLine
+from harness.runs.result import RunResult
+from harness.systems.containers.compose.variables import Variables
+from harness.systems.image import Image
+from harness.systems.service import Service
+from harness.systems.system import Node, System
+
+CLASSES = {
+    "System": "How your nodes start and how clients talk to them. See [your system](your-system.md).",
+    "Image": "A container image, with the options that `docker run` would get.",
+    "Service": "The name, address and start order of a node, or a job that runs once. See [Compose](compose.md).",
+    "Variables": "`Variables(__file__)`: values from the shell and `.env`, which [plans do not store](trust.md).",
+    "Between": "`Between(lowest, highest, default=None)`: a setting whose number [varies between runs](coverage.md).",
+    "OneOf": "`OneOf(*values)`: a setting whose choice varies between runs.",
+    "Refused": "Raise it in a client if the operation certainly had no effect.",
+    "Specification": "What one correct copy of your service does. See [specifications](specifications.md).",
+    "operation": "Marks a method of a specification that clients call.",
+    "invariant": "Marks a method of a specification that checks its state, or the history of a key.",
+    "key": "The source of an argument that names an independent object.",
+    "unique": "The source of an argument that no other call uses.",
+    "earlier": "The source of an argument that comes from an earlier call.",
+    "ANY": "Matches every value in a result.",
+    "Workload": "What clients do, and the model that checks it. See [workloads](workloads.md).",
+    "Checker": "Your own check of a run. Its method `check(run)` gets a `Recording`, described below.",
+    "Inconclusive": "Raise it in a checker if the run contains nothing to check.",
+    "Plan": "Everything that a run does, as data. See [plans](plans.md).",
+    "Fault": "One fault of a plan, with the fields of a plan file.",
+    "UserError": "Raised for a wrong argument, a bad file or a system that does not start. "
+    "A bad plan raises `ValueError`.",
+    "HarnessFault": "Raised if the harness itself fails before there is a verdict.",
+    "Interrupted": "A `KeyboardInterrupt`, raised after Ctrl-C, SIGTERM or a hangup, or when the listener cannot write. "
+    " Its `result` is what was done and saved by then.",
+}
+FUNCTIONS = ("run", "simulate", "replay", "explain", "shrink", "retest", "add_known", "check", "bundle")
+RECORDS = (
+    Node,
+    Image,
+    Service,
+    Variables,
+    Bundle,
+    RunResult,
+    CampaignResult,
+    ReplayResult,
+    Explanation,
+    ShrinkResult,
+    Finding,
+    RetestResult,
+    PlanRetest,
+    Recording,
+    Op,
+    InjectedFault,
+    LogLine,
+)
+
+
+def reference() -> str:
+    assert {*CLASSES, *FUNCTIONS} == set(harness.__all__), "describe every public name"
+    parts = [
+        *(_function(name, getattr(harness, name)) for name in FUNCTIONS),
+        "## Options\n\nThe `**options` of `run` and `simulate`.",
+        markdown_table(("option", "meaning"), _members(Options)),
+        "## Classes",
+        markdown_table(("name", "purpose"), ((f"`{name}`", about) for name, about in CLASSES.items())),
+        "## System",
+        "Derive your class from `System`. It needs `command` or `image`, and `connect` or `client_command`.",
+        markdown_table(("attribute", "default", "meaning"), _attributes(System)),
+        markdown_table(("method", "meaning"), _methods(System)),
+        *(f"## {kind.__name__}\n\n{markdown_table(('member', 'meaning'), _members(kind))}" for kind in RECORDS),
+    ]
+    return "\n\n".join(part.strip() for part in parts) + "\n"
+
+
+def _function(name: str, function: Callable[..., Any]) -> str:
+    text = (inspect.getdoc(inspect.unwrap(function)) or "").replace("``", "`")
+    return f"## {name}\n\n`{name}{_signature(function)}`\n\n{text}"
+
+
+def _signature(function: Callable[..., Any]) -> str:
+    parameters = inspect.signature(function).parameters.values()
+    shown = [param.replace(annotation=param.empty) for param in parameters if param.name not in ("self", "listener")]
+    return str(inspect.Signature(shown))
+
+
+def _members(kind: type) -> Iterator[tuple[str, str]]:
+    for name, about in field_descriptions(kind).items():
+        yield f"`{name}`", about
+    yield from _methods(kind)
+
+
+def _attributes(kind: type) -> Iterator[tuple[str, str, str]]:
+    for name, about in field_descriptions(kind).items():
+        default = getattr(kind, name, None)
+        yield f"`{name}`", f"`{default!r}`" if default or isinstance(default, int | float) else "none", about
+
+
+def _methods(kind: type) -> Iterator[tuple[str, str]]:
+    for name, member in vars(kind).items():
+        if name.startswith("_") or not member.__doc__:
+            continue
+        if isinstance(member, property | cached_property):
+            yield f"`{name}`", member.__doc__
+        elif inspect.isfunction(member):
+            yield f"`{name}{_signature(member)}`", member.__doc__

@@ -1,0 +1,149 @@
+"""The generated tables of the manual: plan fields, faults, targets, trigger events, checks and more.
+
+In a hand-written page, ``fill`` replaces the text between ``<!-- table: NAME -->`` and ``<!-- end of table -->``.
+"""
+
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any
+
+import msgspec
+
+from harness.checkers.histories.registry import FORMATS
+from harness.checkers.linearizability.models import MODELS
+from harness.checkers.recorded import evidence
+from harness.checkers.registry import BLACK_BOX_CHECKS
+from harness.commands.list import parameters
+from harness.devtools.markdown import markdown_table
+from harness.documents import api
+from harness.documents.commands import EXIT_CODES
+from harness.documents.docstrings import field_descriptions
+from harness.paxos.checkers.registry import CHECKERS
+from harness.record.excuses import RULES, Rule
+from harness.workloads.catalogue import WORKLOADS
+from nemesis.calls import Call
+from nemesis.faults import KINDS, TARGETS
+from nemesis.faults.fault import Fault
+from nemesis.plan import Costs, Plan
+from nemesis.steps import Step
+from nemesis.triggers import WATCHABLE
+
+_MARKERS = re.compile(r"(?P<begin><!-- table: (?P<name>[a-z ]+) -->\n).*?(?P<end><!-- end of table -->)", re.DOTALL)
+Row = Sequence[str]
+
+
+def fill(text: str) -> str:
+    """The page with its tables regenerated. Raises KeyError for an unknown table."""
+    return _MARKERS.sub(lambda match: match["begin"] + TABLES[match["name"]]() + match["end"], text)
+
+
+def events() -> str:
+    return markdown_table(("event", "happens when"), ((f"`{name}`", about) for name, about in WATCHABLE.items()))
+
+
+def faults() -> str:
+    rows = (
+        (f"`{kind.name}`", kind.device, kind.about, ", ".join(f"`{name}`" for name in kind.params) or "none")
+        for kind in KINDS.values()
+    )
+    return markdown_table(("kind", "affects", "what it does", "parameters"), rows)
+
+
+def fault_parameters() -> str:
+    rows = (
+        (f"`{param.name}`", ", ".join(param.kinds), param.about, param.default, param.allowed) for param in parameters()
+    )
+    return markdown_table(("parameter", "fault kinds", "meaning", "default", "allowed"), rows)
+
+
+def excuses() -> str:
+    rows = ((f"`{name}`", rule.what, rule.only_if, _best_verdict(rule)) for name, rule in RULES.items())
+    return markdown_table(("excuse", "for", "only if", "at best"), rows)
+
+
+def _best_verdict(rule: Rule) -> str:
+    if rule.is_inconclusive:
+        return "INCONCLUSIVE"
+    return "PASS with a warning" if rule.is_warning else "PASS"
+
+
+def targets() -> str:
+    return markdown_table(("target", "selects"), ((f"`{name}`", about) for name, about in TARGETS.items()))
+
+
+def checks(listed: Iterable[tuple[str, str, Any]] = CHECKERS) -> str:
+    rows = [(name, about) for name, about, _ in listed]
+    return markdown_table(("check", "description"), [*rows, (evidence.NAME, evidence.ABOUT)])
+
+
+def fields() -> str:
+    """Every field of a plan, with nested ones as ``part.field``."""
+    return markdown_table(("field", "default", "meaning"), _fields(Plan, ""))
+
+
+def _fields(record: type[msgspec.Struct], prefix: str) -> Iterator[Row]:
+    about = field_descriptions(record)
+    parts: list[tuple[str, type[msgspec.Struct]]] = []
+    for field in msgspec.structs.fields(record):
+        if field.name == "faults":
+            parts.append((field.name, Fault))
+            yield "`faults`", "none", "The list of faults. Their fields are listed below as `faults.kind` and so on."
+            continue
+        if field.required:
+            yield f"`{prefix}{field.name}`", "required", about.get(field.name, "")
+            continue
+        default = field.default if field.default is not msgspec.NODEFAULT else field.default_factory()
+        if isinstance(default, msgspec.Struct):
+            parts.append((field.name, type(default)))
+            continue
+        if field.name == "costs":
+            parts.append((field.name, Costs))
+        if field.name == "steps":
+            parts.append((field.name, Step))
+        if field.name == "calls":
+            parts.append((field.name, Call))
+        yield f"`{prefix}{field.name}`", _value(default), about.get(field.name, "")
+    for name, part in parts:
+        yield from _fields(part, f"{name}.")
+
+
+def _value(value: Any) -> str:
+    if isinstance(value, int) and not isinstance(value, bool):
+        return f"{value:,}"
+    text = msgspec.json.encode(value).decode()
+    return "none" if text in ('""', "null") else f"`{text}`"
+
+
+def formats() -> str:
+    rows = ((f"`{name}`", format_.about) for name, format_ in FORMATS.items())
+    return markdown_table(("`--format`", "description"), rows)
+
+
+def workloads() -> str:
+    rows = []
+    for name, workload in WORKLOADS.items():
+        needs = ", ".join(f"`{method}`" for method in workload.needs)
+        model = workload.model and f"`{workload.model}`"
+        rows.append((f"`{name}`", needs, model, workload.about))
+    return markdown_table(("`--workload`", "needs", "model", "what the clients do"), rows)
+
+
+def models() -> str:
+    return markdown_table(("model", "operations"), ((f"`{name}`", model.about) for name, model in MODELS.items()))
+
+
+TABLES: dict[str, Callable[[], str]] = {
+    "exit codes": lambda: EXIT_CODES,
+    "events": events,
+    "faults": faults,
+    "parameters": fault_parameters,
+    "targets": targets,
+    "checks": checks,
+    "excuses": excuses,
+    "black box checks": lambda: checks(BLACK_BOX_CHECKS),
+    "api": api.reference,
+    "fields": fields,
+    "formats": formats,
+    "models": models,
+    "workloads": workloads,
+}

@@ -1,0 +1,174 @@
+"""The signature of a finding, and the rule that decides whether a failure belongs to it.
+
+A signature is a symptom and a *cause*: the kinds of fault in the shrunk plan, with their sites. Causes are compared by
+their effects, because a partition, a delay and a drop can all take a node away.
+
+A failure belongs to a finding if it has the symptom, and the faults before it had every effect of the cause. If many
+bugs could have that symptom, those faults must also offer no other explanation: a stale read after a clock jump is not
+attributed to a finding that needs no clock jump, until shrinking has removed the jump.
+"""
+
+import re
+from collections.abc import Iterable
+
+import msgspec
+
+from harness.findings.symptoms import is_same, is_similar, is_specific
+from nemesis.faults import Fault
+from nemesis.faults.interleave import named_places
+from nemesis.faults.verify import VERIFY
+from nemesis.phases import split_anchor
+from nemesis.reproducer import Symptom
+from nemesis.sites import FILE, LINE, PREFIXES
+from nemesis.triggers import event_of
+
+DISRUPTION = "disruption"
+PAUSE = "pause"
+RESTART = "restart"
+POWER_LOSS = "power loss"
+DISK_ERROR = "disk error"
+WRONG_CLOCK = "wrong clock"
+_EFFECTS = {
+    "power": {POWER_LOSS, RESTART, DISRUPTION},
+    **{kind: {RESTART, DISRUPTION} for kind in ("kill", "terminate")},
+    **{kind: {kind, RESTART, DISRUPTION} for kind in ("upgrade", "wipe", "corrupt")},
+    **{kind: {PAUSE, DISRUPTION} for kind in ("pause", "stall", "interleave", "stutter", "slow_sync")},
+    **{kind: {DISK_ERROR} for kind in ("sync_error", "io_error", "disk_full")},
+    **{kind: {WRONG_CLOCK} for kind in ("clock_jump", "clock_drift")},
+    **{kind: {kind} for kind in ("members", "rot")},
+}
+"""Fault kind -> what it does to a node. Any other kind is only a disruption."""
+_DEVICES = {DISK_ERROR, WRONG_CLOCK}
+_TIMING = {DISRUPTION, PAUSE}
+_LOAD = (VERIFY, "surge")
+
+
+class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """One fault of a cause."""
+
+    fault: str
+    action: str = ""
+    site: str = ""
+
+
+Cause = tuple[Step, ...]
+
+
+def cause_of(faults: Iterable[Fault]) -> Cause:
+    steps = []
+    for fault in faults:
+        if fault.kind not in _LOAD:
+            event = event_of(fault.trigger)
+            places = named_places(fault.params)
+            if len(places) == 1:
+                (event,) = places
+            site = event if event.startswith(PREFIXES) else ""
+            steps.append(Step(fault.kind, str(fault.params.get("name", "")), site))
+    return tuple(dict.fromkeys(steps))
+
+
+class Signature(msgspec.Struct, frozen=True):
+    symptoms: tuple[Symptom, ...]
+    cause: Cause
+    has_wildcards: bool = False
+    """Whether a ``*`` in its messages stands for any text, as in the file of known findings."""
+
+    def has_symptom(self, symptom: Symptom) -> bool:
+        """An unusual cause identifies a bug well enough to accept any anomaly of the same kind."""
+        compare = is_similar if _unusual(_effects(self.cause)) else is_same
+        return any(compare(own, symptom, wildcards=self.has_wildcards) for own in self.symptoms)
+
+    def explains(self, symptom: Symptom, before: Cause) -> bool:
+        """Whether a failure belongs to this finding. ``before``: the faults that may have caused it."""
+        needed = _traits(self.cause, symptom)
+        present = _traits(before, symptom)
+        has_no_other_cause = is_specific(symptom) or present - needed <= _TIMING
+        return self.has_symptom(symptom) and needed <= present and has_no_other_cause
+
+    def may_explain(self, symptom: Symptom, before: Cause) -> bool:
+        """Whether the failure could turn out to belong to this finding once it is shrunk."""
+        needed = _effects(self.cause)
+        essential = _unusual(needed) or needed - _TIMING
+        return self.has_symptom(symptom) and essential <= _effects(before)
+
+    def allows(self, fault: Fault) -> bool:
+        """Whether the fault does nothing that this finding's cause lacks, apart from disturbing the timing."""
+        return _effects(cause_of([fault])) <= _effects(self.cause) | _TIMING
+
+    def allows_site(self, fault: Fault) -> bool:
+        """Whether the fault waits for no site that would set a failure apart from this finding."""
+        return bool(_unusual(_effects(self.cause))) or _crash_sites(cause_of([fault])) <= _crash_sites(self.cause)
+
+    def differs_from(self, other: "Signature", *, are_reliable: bool) -> bool:
+        """Whether the causes of two shrunk plans point to two bugs, although their symptom is the same.
+
+        ``are_reliable``: both plans fail often. A plan that rarely fails owes more to luck than to its exact faults.
+        """
+        own_effects = _effects(self.cause)
+        other_effects = _effects(other.cause)
+        own_unusual = _unusual(own_effects)
+        other_unusual = _unusual(other_effects)
+        if own_effects & _DEVICES != other_effects & _DEVICES:
+            return True
+        if own_unusual and other_unusual:
+            return own_unusual.isdisjoint(other_unusual)
+        if not are_reliable:
+            return False
+        return own_effects - _TIMING != other_effects - _TIMING or _are_far_apart(self.cause, other.cause)
+
+
+def _traits(cause: Cause, symptom: Symptom) -> set[str]:
+    """What is compared of a cause. Pauses and sites count only if nothing else identifies the bug."""
+    effects = _effects(cause)
+    if is_specific(symptom) or _unusual(effects):
+        return effects - {PAUSE}
+    return effects | _crash_sites(cause)
+
+
+def _effects(cause: Cause) -> set[str]:
+    effects = set()
+    for step in cause:
+        if step.action:
+            effects.add(f"action {step.action}")
+        elif step.fault not in _LOAD:
+            effects |= _EFFECTS.get(step.fault, {DISRUPTION})
+    return effects
+
+
+def _unusual(effects: set[str]) -> set[str]:
+    """The effects that few episodes have, such as a disk error, a wrong clock or an operator action."""
+    return effects - _TIMING - {RESTART, POWER_LOSS}
+
+
+def _crash_sites(cause: Cause) -> set[str]:
+    """Where nodes crash or stall. A line counts as its file, because an edit moves it."""
+    sites = set()
+    for step in cause:
+        if step.site.startswith(LINE):
+            sites.add(re.sub(r":\d+$", "", step.site))
+        elif step.site and RESTART in _EFFECTS.get(step.fault, ()):
+            sites.add(split_anchor(step.site)[0])
+    return sites
+
+
+def _are_far_apart(one: Cause, other: Cause) -> bool:
+    """Whether both causes strike in different source files, or at different data files."""
+    for places_of in (_source_files, _data_files):
+        own_places = places_of(one)
+        other_places = places_of(other)
+        if own_places and other_places and own_places.isdisjoint(other_places):
+            return True
+    return False
+
+
+def _source_files(cause: Cause) -> set[str]:
+    return {site for site in _crash_sites(cause) if site.startswith(LINE)}
+
+
+def _data_files(cause: Cause) -> set[str]:
+    """The purposes of the files at the crash sites.
+
+    For example, it is "snap" for both `file:sync snap/*.tmp/meta` and `file:write snap.1`.
+    """
+    paths = (site.partition(" ")[2] for site in _crash_sites(cause) if site.startswith(FILE))
+    return {re.split(r"/\*|[. ]", path)[0] for path in paths if path != "*"}

@@ -1,0 +1,283 @@
+"""Extracts the symptoms of a failed run, and compares them.
+
+A *symptom* is the part of a violation that stays the same from run to run. From strict to loose, two symptoms can be
+equal, *the same* (``is_same``: their rules may differ), or *similar* (``is_similar``: their anomalies too).
+"""
+
+import fnmatch
+import itertools
+import operator
+import re
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
+from harness.findings.former_spelling import former_crash, former_message, without_random_names
+from harness.findings.masking import collapsed, masked
+from harness.record.log_lines import Logs
+from harness.record.results import Violation, times_ns
+from nemesis.plan import SECOND
+from nemesis.reproducer import Spelling, Symptom
+
+CRASH = "crash"
+OUTAGE = "outage"
+WRONG_DATA = "wrong data"
+DISAGREEMENT = "disagreement"
+_KIND_OF_FAMILY = {
+    "crash": CRASH,
+    "recovery": OUTAGE,
+    "durability": WRONG_DATA,
+    "linearizability": WRONG_DATA,
+    "consistency": WRONG_DATA,
+    "agreement": DISAGREEMENT,
+}
+LATE_EXIT = "recovery/node-ended"
+ENDLESS_LOOP = "crash/endless-loop"
+STALE_READ = "Stale read"
+TOGETHER_NS = SECOND
+SHARED_WORDS = 0.85
+"""Two lines differ only at their end if this share of their words comes before the first difference."""
+VERSION = 2
+"""See ``Symptom.version``."""
+LAST_ERROR = "last_error"
+"""In a crash's details: the line that looks most like an error, if the sentence quotes a more specific one."""
+
+_SHARED_MISTAKES = tuple(map(re.compile, (r"Lost (`\w+`|changes)", r"(`\w+`|Changes) applied twice", r"Stale `\w+`")))
+"""The titles of a specification's violations that usually come from a layer that all operations share."""
+_KEY_LIKE_NAME = re.compile(r"(?<![^\W_])(i(8|16|32|64)|x509)(?![^\W_])")
+_SHORT_HEX = re.compile(r"\b(?!db|fd)[a-f]{1,2}\b")
+_PRINTED = re.compile(r"(?:printed|printing|last line was) `(.*?)`(?= at \d|\. [A-Z]|\.?$)")
+"""The program's message in a violation's sentence, such as "n1 printed `log not found` at 3.2 s"."""
+_EXIT = re.compile(r"died of \w+|exited with code -?\d+")
+_ERROR_WORD = re.compile(r"(?i)error|fatal|panic|assert|exception")
+_COMMON_ERROR = re.compile(r"(?i)time.?out|timed out|deadline|connection|closed|unavailable|\bleader\b|EOF|pipe")
+"""Errors that clients see in any outage, whatever its cause."""
+
+
+class Failure(msgspec.Struct, frozen=True):
+    """A symptom as one run showed it. Times count from the start of the load."""
+
+    symptom: Symptom
+    sentence: str
+    time_ns: int = 0
+    """When it became detectable; 0 if unknown."""
+    since_ns: int = 0
+    """The time of its earliest evidence, such as the write that was lost.
+
+    The cause usually lies between the two times.
+    """
+    consequences: tuple[Symptom, ...] = ()
+    """Later anomalies of the same damage. In another run, one of them may come first."""
+
+
+def failures_in(violations: Sequence[Violation], directory: Path, started_ns: int) -> tuple[Failure, ...]:
+    """Return the first failure for each symptom, the earliest first. Consequences of an earlier one are left out.
+
+    An outage comes last. It is dated from its start, but it is certain only much later, and slow to reproduce.
+    """
+    has_crashed = any(one.rule.startswith("crash/") for one in violations)
+    has_ended = any(one.rule == LATE_EXIT for one in violations)
+    logs = Logs(directory) if has_crashed or has_ended else None
+    # After a crash, the report that the node has ended adds nothing.
+    relevant = [one for one in violations if not (has_crashed and one.rule == LATE_EXIT)]
+    distinct = _without_consequences([_failure(one, logs, started_ns) for one in relevant])
+    return tuple(sorted(distinct, key=lambda one: one.symptom.kind == OUTAGE))
+
+
+def _failure(violation: Violation, logs: Logs | None, started_ns: int) -> Failure:
+    spans_ns = [times_ns(operation, started_ns) for operation in violation.operations]
+    ends_ns = [end_ns for _, end_ns in spans_ns]
+    logged_ns = [event["time_ns"] for event in violation.events if event["kind"] == "log"]
+    known_ns = [time_ns for time_ns in (violation.time_ns, *ends_ns, *logged_ns) if time_ns] or [0]
+    return Failure(_symptom(violation, logs), violation.sentence, time_ns=max(known_ns), since_ns=min(known_ns))
+
+
+def _without_consequences(found: Sequence[Failure]) -> list[Failure]:
+    """Drop each failure that follows from an earlier one.
+
+    If it is wrong data, note it among that one's consequences.
+    """
+    distinct: list[Failure] = []
+    for failure in sorted(found, key=lambda one: _rank_ns(one, found)):
+        symptom = failure.symptom
+        origins = [place for place, earlier in enumerate(distinct) if _follows_from(earlier.symptom, symptom)]
+        if not origins:
+            distinct.append(failure)
+            continue
+        origin = distinct[origins[0]]
+        if are_wrong_data(origin.symptom, symptom) and symptom not in (origin.symptom, *origin.consequences):
+            time_ns = min(origin.time_ns, failure.time_ns)
+            distinct[origins[0]] = replace(origin, time_ns=time_ns, consequences=(*origin.consequences, symptom))
+    return distinct
+
+
+def _rank_ns(failure: Failure, failures: Sequence[Failure]) -> int:
+    """When the failure became detectable. A lost write first looks like a stale read, which is sorted after it."""
+    if failure.symptom.anomaly != STALE_READ:
+        return failure.time_ns
+    damage = (one for one in failures if is_damage(one.symptom))
+    just_after_damage_ns = [one.time_ns + 1 for one in damage if abs(one.since_ns - failure.since_ns) <= TOGETHER_NS]
+    return max(failure.time_ns, min(just_after_damage_ns, default=0))
+
+
+def is_consequence(violation: Violation, *, of: Violation) -> bool:
+    """Whether a violation probably only repeats another of the same run, or follows from it."""
+    origin = _symptom(of, None)
+    if origin.kind == CRASH and violation.rule == LATE_EXIT:
+        return True
+    return _follows_from(origin, _symptom(violation, None))
+
+
+def _follows_from(earlier: Symptom, later: Symptom) -> bool:
+    if later.kind == OUTAGE:
+        return earlier.kind in (CRASH, OUTAGE)
+    if is_damage(earlier) and are_wrong_data(earlier, later):
+        return True
+    return is_same(earlier, later)
+
+
+def is_damage(symptom: Symptom) -> bool:
+    """Whether the nodes' state is wrong, which goes on to cause all kinds of anomaly. A stale read damages nothing."""
+    return symptom.kind in (WRONG_DATA, DISAGREEMENT) and symptom.anomaly != STALE_READ
+
+
+def are_wrong_data(one: Symptom, other: Symptom) -> bool:
+    """Wrong data may show in the clients' results, or as a disagreement between the nodes."""
+    return {one.kind, other.kind} <= {WRONG_DATA, DISAGREEMENT}
+
+
+def is_similar(one: Symptom, other: Symptom, *, wildcards: bool = False) -> bool:
+    """Whether two runs failed in the same way.
+
+    One bug can lose a write in one run, and serve a stale read in the next. With ``wildcards``, a ``*`` in the message
+    of ``one`` stands for any text.
+    """
+    if one.kind != other.kind or (one.rule == ENDLESS_LOOP) != (other.rule == ENDLESS_LOOP):
+        return False
+    for own, others in _comparable_spellings(one, other):
+        same_place = own.place == others.place or not own.place or not others.place  # a trace may have been cut off
+        same_message = _comparable(own.message) == _comparable(others.message)
+        if same_place and (same_message or (wildcards and _fits(own.message, others.message))):
+            return True
+    return False
+
+
+def _comparable_spellings(one: Symptom, other: Symptom) -> list[tuple[Spelling, Spelling]]:
+    """A symptom that an older release or a user wrote is compared with both spellings of a new one."""
+    pairs = [(_spelling(one), _spelling(other))]
+    if one.version != other.version:
+        pairs.append((Spelling(masked(one.message), one.place), Spelling(masked(other.message), other.place)))
+        pairs.append((_former_spelling(one), _former_spelling(other)))
+    return pairs
+
+
+def _spelling(symptom: Symptom) -> Spelling:
+    return Spelling(symptom.message, symptom.place)
+
+
+def _former_spelling(symptom: Symptom) -> Spelling:
+    former = symptom.former or _spelling(symptom)
+    return replace(former, message=without_random_names(former.message))
+
+
+def _fits(pattern: str, message: str) -> bool:
+    only_stars = re.sub(r"[\[?]", r"[\g<0>]", pattern)
+    return fnmatch.fnmatchcase(message, only_stars)
+
+
+def _comparable(message: str) -> str:
+    """The message without what stored symptoms may have, and other runs of the same bug may lack.
+
+    A small hexadecimal number may have no digit; it is stored, because it may be a word. Earlier releases kept the
+    margin of an exception group, and the keys that look like technical names.
+    """
+    message = _KEY_LIKE_NAME.sub("*", message.removeprefix("| "))
+    return collapsed(_SHORT_HEX.sub("*", message)).removeprefix("* ")
+
+
+def is_same(one: Symptom, other: Symptom, *, wildcards: bool = False) -> bool:
+    return is_similar(one, other, wildcards=wildcards) and (one.kind == CRASH or one.anomaly == other.anomaly)
+
+
+def is_same_mistake(one: Symptom, other: Symptom) -> bool:
+    """Whether a service has lost, repeated or missed calls in both, whatever their operations.
+
+    One missing sync loses a booking in one run, and a cancellation in the next.
+    """
+    return any(title.fullmatch(one.anomaly) and title.fullmatch(other.anomaly) for title in _SHARED_MISTAKES)
+
+
+def is_specific(symptom: Symptom) -> bool:
+    """Whether the symptom points to one place in the program. Many different bugs can lose a write."""
+    has_own_rule = symptom.kind == symptom.rule  # it is in none of the broad families of ``_KIND_OF_FAMILY``
+    return bool(symptom.message) or (has_own_rule and not symptom.anomaly)
+
+
+def title(symptom: Symptom) -> str:
+    """Name the symptom, such as "Panic `log not found` in raft.NewRaft"."""
+    words = [symptom.anomaly or symptom.rule]
+    if symptom.message:
+        words.append(f"`{symptom.message}`")
+    if symptom.place:
+        is_frame = symptom.kind == CRASH and symptom.message
+        words.append(f"in {symptom.place}" if is_frame else f"({symptom.place})")
+    return " ".join(words)
+
+
+def _symptom(violation: Violation, logs: Logs | None) -> Symptom:
+    rule = violation.rule
+    kind = _KIND_OF_FAMILY.get(rule.partition("/")[0], rule)
+    if rule == ENDLESS_LOOP:
+        return Symptom(rule, kind, violation.anomaly, place=str(violation.details.get("function", "")))
+    if kind == CRASH or rule == LATE_EXIT:
+        return _crash(violation, logs)
+    if kind == WRONG_DATA and not violation.anomaly:
+        return Symptom(rule, kind, anomaly=rule)
+    message = str(violation.details.get("assertion", ""))
+    error = str(violation.details.get("error") or "")
+    place = _invariant(violation)
+    if kind == OUTAGE and error and not _COMMON_ERROR.search(error):
+        return _spelled(violation, kind, Spelling(masked(error), place), Spelling(former_message(error), place))
+    return Symptom(rule, kind, violation.anomaly, message, place)
+
+
+def _spelled(violation: Violation, kind: str, spelling: Spelling, former: Spelling) -> Symptom:
+    symptom = Symptom(violation.rule, kind, violation.anomaly, spelling.message, spelling.place, VERSION)
+    return symptom if former == spelling else replace(symptom, former=former)
+
+
+def _invariant(violation: Violation) -> str:
+    """The name of the broken invariant. Lines that differ only towards their end usually show one command with two
+    results, which has other causes than two commands in one place."""
+    name = str(violation.details.get("pattern", ""))
+    lines = [event["text"] for event in violation.events if event["kind"] == "log"]
+    if violation.rule != "agreement/two-values" or len(lines) != 2:
+        return name
+    key = re.escape(str(violation.details.get("key", "")))
+    # With the key 7, "applied 7 put x ok" has the value ["put", "x", "ok"].
+    values = [re.split(rf"(?<![\w:.]){key}\b", line, maxsplit=1)[-1].split() for line in lines]
+    matches = map(operator.eq, *values)
+    common_prefix_words = sum(itertools.takewhile(bool, matches))
+    return f"end of {name}" if common_prefix_words >= SHARED_WORDS * min(map(len, values)) else name
+
+
+def _crash(violation: Violation, logs: Logs | None) -> Symptom:
+    printed = _PRINTED.search(violation.sentence)
+    quote = str(violation.details.get(LAST_ERROR) or (printed[1] if printed else ""))
+    ended = _EXIT.search(violation.sentence)
+    silent = Spelling(place=ended[0] if ended else "")
+    if not quote:
+        return _spelled(violation, CRASH, silent, silent)
+    if len(quote) > QUOTED_CHARACTERS:  # stored symptoms were made from its start alone
+        quote = f"{quote[:QUOTED_CHARACTERS]}…"
+    output = CrashOutput.find(logs, violation.agents, quote, violation.time_ns) if logs else None
+    spelling = Spelling(output.message, output.place) if output else Spelling(masked(quote.removeprefix("panic: ")))
+    if silent.place.startswith("died") and not _ERROR_WORD.search(quote):
+        # The last line before a signal is usually unrelated to it, unless the program has called abort().
+        has_aborted = silent.place.endswith("SIGABRT") and output and output.has_last_words(violation.time_ns)
+        return _spelled(violation, CRASH, spelling if has_aborted else silent, silent)
+    former = former_crash(quote, None if violation.rule == LATE_EXIT else logs, violation.agents)
+    return _spelled(violation, CRASH, spelling, former)

@@ -1,0 +1,108 @@
+"""When the injected faults left no majority that could communicate, so that no consensus protocol could have served.
+
+A majority *can communicate* if more than half of the voters can vote and reach each other in both directions, directly
+or through other running nodes, and if requests can reach them and replies can reach the clients. With separate roles, a
+proposer must be among them, and a learner must hear them. A system file can declare other ``quorum_sizes``.
+
+Only what the harness did counts. A node that is slow, is starting up or has crashed by itself is the system's own doing.
+"""
+
+from bisect import bisect_right
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, pairwise
+
+from harness.record.conditions import Conditions, Quorum
+from harness.record.fault_reach import NodeEvent, Obstacle, obstacles
+from harness.record.periods import Period, merged
+from harness.record.rows import FaultEvent
+from harness.systems.declared import QUORUM_NOTE
+from nemesis.plan import Plan, members, playing
+
+
+class ConditionsOverTime:
+    """The ``Conditions`` at each time of the record's clock, up to ``end_ns``.
+
+    ``rows`` is the fault log, and ``events`` is what the nodes of the built-in Paxos recorded. ``hindrances`` are further
+    obstacles.
+    """
+
+    def __init__(
+        self,
+        plan: Plan,
+        rows: Sequence[FaultEvent],
+        events: Iterable[NodeEvent],
+        end_ns: int,
+        hindrances: Iterable[tuple[Period, Obstacle]] = (),
+    ) -> None:
+        names = [name for name, _ in members(plan.cluster)]
+        events = sorted(
+            (event for event in events if event.row.kind in RELEVANT_EVENTS), key=lambda event: event.row.time_ns
+        )
+        changes: dict[int, Counter[Obstacle]] = {}
+        for (begin_ns, until_ns), obstacle in chain(obstacles(plan, names, rows, events, end_ns), hindrances):
+            if begin_ns < until_ns:
+                changes.setdefault(begin_ns, Counter())[obstacle] += 1
+                changes.setdefault(until_ns, Counter())[obstacle] -= 1
+        quorums = _initial_quorums(plan, rows)
+        new_voters = dict(_membership_changes(names, events))
+        learners = frozenset(playing(plan.cluster, "learner"))
+        self._end_ns = end_ns
+        self._times_ns = sorted(time_ns for time_ns in {*changes, *new_voters} if time_ns < end_ns)
+        self._conditions = [Conditions(names, quorums, learners, frozenset())]
+        """Before the first of those times, and from each of them on."""
+        active: Counter[Obstacle] = Counter()
+        for time_ns in self._times_ns:
+            active += changes.get(time_ns, Counter())  # this drops the obstacles whose count falls to 0
+            if time_ns in new_voters:
+                quorums = [_majority_of(new_voters[time_ns])]
+            self._conditions.append(Conditions(names, quorums, learners, frozenset(active)))
+
+    def at(self, time_ns: int) -> Conditions:
+        return self._conditions[bisect_right(self._times_ns, time_ns)]
+
+    def during(self, period: Period) -> list[Conditions]:
+        """All that held in the period, including at its end."""
+        begin_ns, end_ns = period
+        return self._conditions[bisect_right(self._times_ns, begin_ns) : bisect_right(self._times_ns, end_ns) + 1]
+
+    def changes_ns(self, period: Period) -> list[int]:
+        begin_ns, end_ns = period
+        return self._times_ns[bisect_right(self._times_ns, begin_ns) : bisect_right(self._times_ns, end_ns)]
+
+    def without_majority(self) -> list[Period]:
+        periods = pairwise([*self._times_ns, self._end_ns])
+        return merged((begin_ns, end_ns) for begin_ns, end_ns in periods if not self.at(begin_ns).can_serve())
+
+
+def without_majority(
+    plan: Plan, rows: Sequence[FaultEvent], events: Iterable[NodeEvent], zero_ns: int, end_ns: int
+) -> list[Period]:
+    """The periods up to ``end_ns``, counted from ``zero_ns``. All arguments use the record's clock."""
+    periods = ConditionsOverTime(plan, rows, events, end_ns).without_majority()
+    return [(begin_ns - zero_ns, until_ns - zero_ns) for begin_ns, until_ns in periods]
+
+
+RELEVANT_EVENTS = frozenset({"members", "memory_lost", "rejoined", "stopped"})
+"""The kinds of a node's events that bear on the majority."""
+
+
+def _majority_of(voters: Sequence[str]) -> Quorum:
+    return Quorum(frozenset(voters), len(voters) // 2 + 1)
+
+
+def _initial_quorums(plan: Plan, rows: Sequence[FaultEvent]) -> list[Quorum]:
+    for row in rows:
+        if row.kind == QUORUM_NOTE:
+            return [Quorum(frozenset(nodes), size) for nodes, size in row.evidence["quorums"]]
+    proposers = frozenset(playing(plan.cluster, "proposer"))
+    return [_majority_of(playing(plan.cluster, "acceptor")), Quorum(proposers, 1)]
+
+
+def _membership_changes(names: Sequence[str], events: Sequence[NodeEvent]) -> Iterator[tuple[int, list[str]]]:
+    """(time, voters) whenever the first node learned of a newer membership."""
+    newest_slot = 0
+    for _, row in events:
+        if row.kind == "members" and row.slot > newest_slot:
+            newest_slot = row.slot
+            yield row.time_ns, [names[number] for number in row.extra]

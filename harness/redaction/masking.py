@@ -1,0 +1,302 @@
+"""Decides which values of variables are secrets, and replaces secrets with ``${secret:NAME}``.
+
+``secret_files.py`` has the rule for files. See docs/reference/trust.md.
+"""
+
+import operator
+import os
+import re
+import shlex
+import sys
+import zlib
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache
+from itertools import compress, count
+from typing import Any, NamedTuple
+
+from harness.abridging import ENDING_CHARACTERS, last_words
+from harness.errors import UserError
+from harness.redaction.credentials import (
+    can_be_secret,
+    credentials_in,
+    is_plain_word,
+    is_secret_name,
+    looks_random,
+    names_setting,
+)
+from harness.redaction.secret_spellings import FRAGMENT_BYTES, Spelling, spellings_of
+
+PLACEHOLDER = re.compile(r"\$\{secret:([^{}]+)\}")
+SHELL_VARIABLE = re.compile(r"\w*PATH|HOME|USER|HOSTNAME|(OLD)?PWD|LANG|LC_\w+|TERM|TZ|PYTEST_\w+|GIT_CONFIG_KEY_\d+|_")
+LONG_FRAGMENT_BYTES = 12
+"""A fragment of this length is masked even if it looks like ordinary text."""
+CONTEXT_BYTES = 64
+"""So much on each side of an excerpt is enough to recognize a secret that the excerpt divides."""
+_DISTINCT_BYTES_MIN = 5
+"""A window with fewer different bytes, such as padding, identifies no secret."""
+_PLACEHOLDERS = re.compile(PLACEHOLDER.pattern.encode())
+_WORD_GOES_ON = re.compile(rb"[\w-]")
+_UNLIKE_TEXT = re.compile(rb"[a-z][A-Z]|[A-Z]{2}[a-z]|[A-Za-z]\d|\d[A-Za-z]|[^\s -~]")
+_LAST_WORD = re.compile(r"""(?<=[\s"',])[^\s"',]{1,100}\Z""")
+
+
+def looks_secret(name: str, value: str, *, used: bool) -> bool:
+    """``used``: whether the system refers to the variable. The shell's other variables need more evidence."""
+    if not can_be_secret(value) or SHELL_VARIABLE.fullmatch(name):
+        return False
+    if is_secret_name(name):
+        return used or not is_plain_word(value)
+    if credentials_in(value):
+        return True
+    return used and looks_random(value) and not names_setting(name)
+
+
+def stand_in(name: str) -> str:
+    """A made-up value for a secret. It passes the usual rules for passwords, and needs no quoting."""
+    return f"StandIn7{zlib.crc32(os.fsencode(name)):08x}"
+
+
+def cut(text: str, length: int) -> str:
+    """Shorten an error that is not masked yet to its start and its end. No word is divided, as it may be a secret."""
+    if len(text) <= length + ENDING_CHARACTERS:
+        return text
+    start = _LAST_WORD.sub("", text[:length]).rstrip()
+    return f"{start} … {last_words(text, ENDING_CHARACTERS)}".rstrip()
+
+
+def shell_secrets(used: Collection[str] = ()) -> dict[str, str]:
+    """The secrets in this process's environment, as value -> name. ``used``: the names that the system refers to."""
+    # If several variables have the same value, the last name wins, so sort the used ones to the end.
+    variables = sorted(os.environ.items(), key=lambda item: (item[0] in used, item[0]))
+    return {value: name for name, value in variables if looks_secret(name, value, used=name in used)}
+
+
+def secrets_of_program(command: Sequence[str], environment: Mapping[str, str]) -> dict[str, str]:
+    """The secrets that a program is started with, as value -> name. Ordinary words do not count."""
+    secrets = {value: name for name, value in environment.items() if looks_secret(name, value, used=False)}
+    line = shlex.join(word for word in command if "\n" not in word)  # a word with several lines is a script
+    for start, end, name in credentials_in(line):
+        if not is_plain_word(line[start:end]):
+            secrets.setdefault(line[start:end], name)
+    return secrets
+
+
+def placeholder_for(name: str) -> bytes:
+    return os.fsencode(f"${{secret:{name}}}")
+
+
+class _Span(NamedTuple):
+    start: int
+    end: int
+    placeholder: bytes
+
+
+class _Index(NamedTuple):
+    """The spellings of one secret, their windows, and the spellings that have no window."""
+
+    spellings: list[bytes]
+    windows: dict[int, tuple[Spelling, int]]
+    without_window: list[bytes]
+
+
+class Mask:
+    """Replaces secrets, given as value -> name. It is false if there are none.
+
+    It also replaces their encoded forms and their fragments, unless ``reveal`` must be able to undo it.
+    To find fragments, it looks up each *window* of a text, which is eight consecutive bytes, among those of the secrets.
+    """
+
+    def __init__(self, secrets: Mapping[str, str], *, reversible: bool = False) -> None:
+        self.longest_bytes = 0
+        self._is_reversible = reversible
+        self._values: set[str] = set()
+        self._placeholders: dict[bytes, bytes] = {}
+        self._windows: dict[int, tuple[Spelling, int]] = {}
+        """A window -> a spelling that has it, and at which offset."""
+        self._without_window: list[bytes] = []
+        self.add(secrets)
+
+    def add(self, secrets: Mapping[str, str]) -> None:
+        """A secret that it has already keeps its name."""
+        for value, name in secrets.items():
+            if value in self._values:
+                continue
+            self._values.add(value)
+            literal = [os.fsencode(value)]
+            index = _Index(literal, {}, literal) if self._is_reversible else _index_of(value)
+            self._windows.update(index.windows)
+            self._without_window += index.without_window
+            for spelling in index.spellings:
+                self._placeholders.setdefault(spelling, placeholder_for(name))
+                self.longest_bytes = max(self.longest_bytes, len(spelling))
+
+    def __bool__(self) -> bool:
+        return bool(self._placeholders)
+
+    def may_occur_in(self, data: bytes) -> bool:
+        if any(secret in data for secret in self._without_window):
+            return True
+        known = self._windows.keys()
+        return bool(known) and not all(known.isdisjoint(windows) for _, windows in _windows_in(data))
+
+    def data(self, data: bytes) -> bytes:
+        return self.excerpt(data, 0, len(data))
+
+    def excerpt(self, data: bytes, start: int, end: int) -> bytes:
+        """``data[start:end]``, masked. However little of a secret it has, that is masked too."""
+        skipped = max(0, start - CONTEXT_BYTES)
+        context = data[skipped : end + CONTEXT_BYTES]
+        if not self.may_occur_in(context):  # much faster than the rest
+            return data[start:end]
+        spans = [*self._whole_spans(context), *self._fragment_spans(context)]
+        return _replaced(context, spans, start - skipped, end - skipped)
+
+    def whole_secrets(self, data: bytes) -> bytes:
+        """Like ``data``, but it leaves fragments."""
+        return _replaced(data, self._whole_spans(data), 0, len(data))
+
+    def text(self, text: str) -> str:
+        return self.data(text.encode(errors="surrogatepass")).decode(errors="surrogatepass")
+
+    def nested(self, value: Any) -> Any:
+        """Mask the strings in nested lists and dicts. Keys stay as they are."""
+        if isinstance(value, dict):
+            return {key: self.nested(item) for key, item in value.items()}
+        if isinstance(value, list | tuple):
+            return [self.nested(item) for item in value]
+        return self.text(value) if isinstance(value, str) else value
+
+    def _whole_spans(self, data: bytes) -> Iterator[_Span]:
+        present = sorted((secret for secret in self._placeholders if secret in data), key=len, reverse=True)
+        if present:
+            for match in re.finditer(b"|".join(map(_pattern_for, present)), data):
+                yield _Span(*match.span(), self._placeholders[match[0]])
+
+    def _fragment_spans(self, data: bytes) -> Iterator[_Span]:
+        hits: list[tuple[int, int]] = []
+        for first, windows in _windows_in(data):
+            positioned = zip(count(first, FRAGMENT_BYTES), windows)
+            hits += compress(positioned, map(self._windows.__contains__, windows))
+        covered = 0
+        for position, window in sorted(hits):
+            if position + FRAGMENT_BYTES <= covered:
+                continue
+            spelling, offset = self._windows[window]
+            before = _common_bytes(spelling.data[:offset][::-1], data[max(0, position - offset) : position][::-1])
+            after = _common_bytes(spelling.data[offset:], data[position : position + len(spelling.data)])
+            start, end = position - before, position + after
+            if _gives_away(spelling, offset - before, data, start, end):
+                covered = end
+                yield _Span(*_trimmed(data, start, end), self._placeholders[spelling.data])
+
+
+@lru_cache(maxsize=512)
+def _index_of(value: str) -> _Index:
+    spellings = spellings_of(value)
+    windows: dict[int, tuple[Spelling, int]] = {}
+    without_window = []
+    for spelling in spellings:
+        data = spelling.data
+        last = len(data) - FRAGMENT_BYTES
+        # A key has dozens of long spellings. Every eighth window still finds any 15 bytes of one.
+        step = 1 if spelling.is_literal or len(data) <= CONTEXT_BYTES else FRAGMENT_BYTES
+        offsets = [*range(0, last, step), last] if last >= 0 else []
+        offsets = [at for at in offsets if len(set(data[at : at + FRAGMENT_BYTES])) >= _DISTINCT_BYTES_MIN]
+        if not offsets:
+            without_window.append(data)
+        for offset in offsets:
+            window = int.from_bytes(data[offset : offset + FRAGMENT_BYTES], sys.byteorder)
+            windows.setdefault(window, (spelling, offset))
+    return _Index([spelling.data for spelling in spellings], windows, without_window)
+
+
+def _windows_in(data: bytes) -> Iterator[tuple[int, memoryview]]:
+    """For each of the first eight offsets: the offset, and the windows that follow each other from there, as numbers."""
+    view = memoryview(data)
+    for first in range(min(FRAGMENT_BYTES, len(data) - FRAGMENT_BYTES + 1)):
+        end = len(data) - (len(data) - first) % FRAGMENT_BYTES
+        yield first, view[first:end].cast("Q")
+
+
+def _common_bytes(one: bytes, other: bytes) -> int:
+    """The length of their common prefix."""
+    return next(compress(count(), map(operator.ne, one, other)), min(len(one), len(other)))
+
+
+def _gives_away(spelling: Spelling, offset: int, data: bytes, start: int, end: int) -> bool:
+    """Whether ``data[start:end]``, which equals the spelling from ``offset`` on, is unlikely to do so by chance."""
+    fragment = data[start:end]
+    secret_bytes = len(fragment) / spelling.stretch
+    if not spelling.is_all_secret or secret_bytes < FRAGMENT_BYTES:
+        return False
+    if len(fragment) == len(spelling.data):  # whole secrets have their own rule
+        return False
+    if secret_bytes >= LONG_FRAGMENT_BYTES or spelling.stretch > 1 or _UNLIKE_TEXT.search(fragment):
+        return True
+    if fragment.isalpha() or fragment.isdigit():
+        return False
+    if offset == 0:
+        return not _WORD_GOES_ON.match(data, end)
+    is_end = offset + len(fragment) == len(spelling.data)
+    return is_end and not (start and _WORD_GOES_ON.match(data, start - 1))
+
+
+def _trimmed(data: bytes, start: int, end: int) -> tuple[int, int]:
+    """Keep the line breaks around a fragment."""
+    fragment = data[start:end]
+    return end - len(fragment.lstrip(b"\r\n")), start + len(fragment.rstrip(b"\r\n"))
+
+
+def _replaced(data: bytes, spans: Iterable[_Span], start: int, end: int) -> bytes:
+    """``data[start:end]`` with placeholders for the spans. Those that it has stay, so masking twice does no harm."""
+    existing = [_Span(*match.span(), b"") for match in _PLACEHOLDERS.finditer(data)]
+    pieces: list[bytes] = []
+    copied = start
+    kept_until = 0
+    for span in sorted([*existing, *spans], key=lambda span: (span.start, -span.end)):
+        if not span.placeholder:
+            kept_until = span.end
+        elif span.end > max(copied, kept_until) and span.start < end:
+            first, after = _whole_characters(data, span.start, span.end)
+            if span.start >= copied or not pieces:
+                pieces += [data[copied:first], span.placeholder]
+            copied = after
+    return b"".join(pieces) + data[copied:end]
+
+
+def _whole_characters(data: bytes, start: int, end: int) -> tuple[int, int]:
+    """Widen a span that divides a character of UTF-8."""
+    inside_character = range(0x80, 0xC0)
+    first, after = start, end
+    while first > max(0, start - 3) and data[first] in inside_character:
+        first -= 1
+    while after < min(len(data), end + 3) and data[after] in inside_character:
+        after += 1
+    return first, after
+
+
+def _pattern_for(secret: bytes) -> bytes:
+    if secret.isdigit():
+        return rb"(?<![\w.])%b(?!\w)" % secret
+    if secret.isalpha() and is_plain_word(secret.decode()):  # it may be a part of other words by chance
+        return rb"\b%b\b" % secret
+    return re.escape(secret)
+
+
+def concealed_arguments(arguments: Sequence[str]) -> tuple[str, ...]:
+    """Arguments for a plan to store. The shell may have expanded a secret in them, as in ``--password=$PASSWORD``."""
+    values = {word for argument in arguments for word in re.split(r"[\s=]", argument)}
+    used = [name for name, value in os.environ.items() if value in values and is_secret_name(name)]
+    return tuple(map(Mask(shell_secrets(used), reversible=True).text, arguments))
+
+
+def reveal(text: str, variables: Mapping[str, str] = os.environ) -> str:
+    """Replace the placeholders in a stored text with today's values. Raises UserError."""
+
+    def value_of(placeholder: re.Match[str]) -> str:
+        name = placeholder[1]
+        if name not in variables:
+            raise UserError(f"the plan needs the variable {name}, whose value was not stored; set it in your shell")
+        return variables[name]
+
+    return PLACEHOLDER.sub(value_of, text)

@@ -1,0 +1,15 @@
+"""The schedule accounts for every operation that was due."""
+
+from contextlib import nullcontext
+
+from harness.clients.schedule import Schedule
+from harness.record.unstarted import count_unstarted
+
+
+def test_due_operations_are_claimed_or_counted_as_unstarted_but_none_is_due_while_suspended():
+    schedule = Schedule(interval_ns=10, clients=1, draw=lambda: 0.5, lock=nullcontext())
+    schedule.restart(0)
+    claimed = [schedule.claim(0), schedule.claim(500)]
+    schedule.suspend(995)
+    schedule.claim(5000)
+    assert len(claimed) + count_unstarted(schedule.unstarted.notes(0), None) == 100

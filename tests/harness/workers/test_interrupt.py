@@ -1,0 +1,47 @@
+"""An interrupt is never lost, and workers are left able to be ended."""
+
+from __future__ import annotations
+
+import signal
+import subprocess
+import sys
+
+import pytest
+
+from harness.workers.interrupt import interruptible
+from harness.workers.pool import local_executor
+
+DURING_A_FORK = """
+import os, signal
+from harness.workers.pool import local_executor
+
+os.register_at_fork(after_in_parent=lambda: os.kill(os.getpid(), signal.SIGINT))
+try:
+    with local_executor(1) as executor:
+        executor.submit(int)
+except KeyboardInterrupt:
+    print("heard")
+"""
+
+
+def test_interrupt_during_a_fork_is_deferred_until_after_it() -> None:
+    run = subprocess.run([sys.executable, "-c", DURING_A_FORK], capture_output=True, text=True, timeout=60, check=False)
+    assert (run.stdout, run.stderr) == ("heard\n", "")
+
+
+def test_workers_have_no_blocked_signals() -> None:
+    with local_executor(1) as executor:
+        assert executor.submit(signal.pthread_sigmask, signal.SIG_BLOCK, ()).result() == set()
+
+
+def test_a_signal_that_arrives_twice_interrupts_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.workers.interrupt.DUPLICATE_S", 600.0)
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with interruptible():
+            with pytest.raises(KeyboardInterrupt):
+                signal.raise_signal(signal.SIGINT)
+            signal.raise_signal(signal.SIGINT)
+        assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
+    finally:
+        signal.signal(signal.SIGINT, before)
