@@ -201,8 +201,17 @@ def measure_loads() -> list[Load]:
         loads.append(_measure_load(node, "large reads", _reads(1500)))
     with _start_node(SNAPSHOT_SLOTS) as node:
         node.request(node.writes(MANY_KEYS, MANY_BYTES, MANY_KEYS))
-        loads.append(_measure_load(node, "snapshots", node.writes(4 * SNAPSHOT_SLOTS, SMALL_BYTES), in_flight=1))
+        loads.append(_measure_snapshots(node))
     return loads
+
+
+def _measure_snapshots(node: _Node) -> Load:
+    """A node takes a snapshot in pieces, with pauses, so on a busy machine a short load may end before one does."""
+    for intervals in (4, 16, 64):
+        load = _measure_load(node, "snapshots", node.writes(intervals * SNAPSHOT_SLOTS, SMALL_BYTES), in_flight=1)
+        if load.state_kb:
+            return load
+    raise HarnessFault("the node took no snapshot, so their cost cannot be measured; try again on an idle machine")
 
 
 def fit(loads: Sequence[Load]) -> dict[str, int]:
