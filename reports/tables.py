@@ -245,7 +245,7 @@ def file_rows(model: RunModel) -> list[tuple[str, str, str]]:
             rows.append((name, _size(size) if size else "", purposes.get(name, "")))
     if not (model.directory / "report.html").exists():
         rows.append(("report.html", "", purposes["report.html"]))
-    return rows[:MAX_FILES]
+    return sorted(rows)[:MAX_FILES]
 
 
 def _size(number: int) -> str:

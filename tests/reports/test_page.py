@@ -181,7 +181,7 @@ def test_rendering_twice_writes_identical_files(make_run: MakeRun) -> None:
     ]
     rendered = render_run(run)
     assert [path.name for path in rendered] == names and rendered.warnings == []
-    first = {path.name: path.read_bytes() for path in render_run(run)}
+    first = {path.name: path.read_bytes() for path in rendered}
     assert first == {path.name: path.read_bytes() for path in render_run(run)}
     assert not list(run.glob("*.tmp"))
     html = first["report.html"].decode()
