@@ -63,6 +63,11 @@ def test_call_and_the_source_of_its_id_stay_together() -> None:
     assert whole_draft().with_calls([REFUND]).calls == (BOB, REFUND)
 
 
+def test_fault_belongs_to_the_calls_that_it_overlaps() -> None:
+    assert whole_draft().faults_during([REFUND]) == (0,)
+    assert whole_draft().faults_during([ANN, BUYERS]) == ()
+
+
 def test_one_client_makes_all_calls_unless_they_must_overlap() -> None:
     assert {call.client for call in whole_draft().plan.calls} == {1}
     ann, bob, refund, _ = replace(whole_draft(), overlaps=Overlaps.TOGETHER).plan.calls

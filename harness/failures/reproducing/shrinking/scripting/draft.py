@@ -100,6 +100,16 @@ class Draft:
                 gone.add(call.id)
         return changed(self, calls=tuple(call for call in self.calls if call.id not in gone))
 
+    def faults_during(self, calls: Iterable[RecordedCall]) -> tuple[int, ...]:
+        """The faults that were active while one of these calls was in flight."""
+        flights = [(call.start_ns, call.end_ns) for call in calls]
+
+        def overlaps_a_call(index: int) -> bool:
+            begin_ns, end_ns = self._span(index)
+            return any(begin_ns <= answered_ns and sent_ns <= end_ns for sent_ns, answered_ns in flights)
+
+        return tuple(index for index in self.faults if index not in self._placed_faults or overlaps_a_call(index))
+
     def fired_ns(self, index: int) -> int:
         return self.source.run.begun[index].time_ns - self.base.faults[index].after_ns
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import replace as changed
+from itertools import islice
 
 from msgspec.structs import replace
 
@@ -22,6 +23,7 @@ RECENT_CHANGES = 30
 MAX_TIDY_CALLS = 100
 """More calls keep their recorded times, since even gaps would make a long run."""
 OTHER_SEEDS = 2
+LOCAL_GUESSES = 3
 
 
 def scriptable_faults(run: FailedRun) -> tuple[int, ...]:
@@ -89,6 +91,13 @@ def first_drafts(whole: Draft) -> Iterator[Draft]:
         reseeded = replace(whole.base, seed=whole.base.seed + step)
         yield changed(struck, base=reseeded, overlaps=Overlaps.TOGETHER)
         yield changed(_as_recorded(whole), base=reseeded)
+
+
+def local_drafts(whole: Draft) -> Iterator[Draft]:
+    """For a run with many faults: the first drafts with only those that hit the changes which the violation cites."""
+    source = whole.source
+    changes = [call for call in source.proof if call.operation not in source.queries]
+    yield from islice(first_drafts(changed(whole, faults=whole.faults_during(changes))), LOCAL_GUESSES)
 
 
 def related_keys(source: Source) -> set[str]:

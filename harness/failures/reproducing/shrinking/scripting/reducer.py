@@ -9,7 +9,7 @@
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace as changed
 from itertools import islice
 from typing import TypeVar
@@ -29,7 +29,7 @@ from nemesis.faults import KINDS
 from nemesis.plan import Plan
 
 FEW_FAULTS = 8
-"""With more faults, a script is tried only after the faults have been shrunk as far as possible."""
+"""With more faults, only those that hit the cited calls are tried in a script, until the faults have been shrunk."""
 EARLY_GUESSES = 11
 ROUNDS = 3
 MAX_REMOVALS = 60
@@ -55,9 +55,13 @@ class CallReducer:
     def reduce_early(self) -> bool:
         """A quick try, which saves shrinking the faults under a load. Returns whether the best plan now has a script."""
         has_few_faults = len(guesses.scriptable_faults(self._state.best_run())) <= FEW_FAULTS
-        return has_few_faults and self.reduce(most_guesses=EARLY_GUESSES)
+        if has_few_faults:
+            return self.reduce(guess=lambda whole: islice(guesses.first_drafts(whole), EARLY_GUESSES))
+        return self.reduce(guess=guesses.local_drafts)
 
-    def reduce(self, *, most_guesses: int | None = None, may_fail_rarely: bool = False) -> bool:
+    def reduce(
+        self, *, guess: Callable[[Draft], Iterable[Draft]] = guesses.first_drafts, may_fail_rarely: bool = False
+    ) -> bool:
         """Returns whether the best plan now has a script. If not, ``best.remark`` says why.
 
         ``may_fail_rarely``: keep a script even if its variations pass, because the load does no better.
@@ -73,7 +77,7 @@ class CallReducer:
             best.remark = f"{NO_SCRIPT}: the plan did not fail again, so its calls could not be read"
             return False
         loaded = best.plan, replace(best.last, directory="")
-        drafts: Iterable[Draft] = islice(guesses.first_drafts(start), most_guesses)
+        drafts = guess(start)
         if best.plan.calls:  # a script that is shrunk again must not grow
             drafts = (draft for draft in drafts if len(draft.calls) <= len(loaded[0].calls))
         if not self._take_first(drafts):
