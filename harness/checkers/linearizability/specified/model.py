@@ -24,6 +24,8 @@ from harness.workloads.specified.values import error_of
 
 EFFORTS = ((3_000, 30_000), (100_000, 200_000))
 """In units of ``Runner.work``: how much one dead end may cost, and then how much the exhaustive search may."""
+CALLS_PER_REPAIR_EFFORT = 1000
+"""A repair may have to replay most of a key's calls, so a dead end may cost that much for each this many of them."""
 MAX_UNDECIDED_KEYS = 3
 """After this many, a key gets only the first effort."""
 MAX_FURTHER_VIOLATIONS = 6
@@ -133,8 +135,9 @@ class SpecifiedModel(Model):
         """None if the calls of this object are legal."""
         queries = set(self._queries)
         witness = Witness(runner, queries)
+        scale = max(1, len(runner.invocations) // CALLS_PER_REPAIR_EFFORT)
         for repair_work, proof_work in efforts:
-            if witness.search(repair_work):
+            if witness.search(scale * repair_work):
                 return self._confirm(key, runner, list(witness.order()), efforts)
             self._find_changes(runner, runner.invocations)
             if self._queries != queries:
@@ -145,7 +148,7 @@ class SpecifiedModel(Model):
             if decided.legal is False:
                 return self._illegal(key, runner, witness, decided.op)
         assert witness.dead_end is not None
-        return verdicts.too_large(runner, key, witness.dead_end, queries, sum(efforts[-1]))
+        return verdicts.too_large(runner, key, witness.dead_end, queries, scale * repair_work + proof_work)
 
     def _illegal(self, key: str | None, runner: Runner, witness: Witness, unexplained: Op | None) -> Result:
         """``unexplained``: the call at whose answer the last order ended. The witness may have given up before it."""

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple, Protocol
 
 from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.checkers.linearizability.specified.runner import Applied, Choices
-from harness.workloads.specified.values import atoms
+from harness.workloads.specified.values import atoms, error_of
 
 NEAR_STEPS = 16
 PENDING_SUSPECTS = 24
@@ -25,7 +25,7 @@ MENTIONS_PER_HINT = 6
 MAX_POSITIONS = 8
 """Of the positions near one anchor."""
 MAX_OTHER_CHOICES = 24
-MAX_ANCHORS = 4
+MAX_ANCHORS = 8
 
 
 class Step(NamedTuple):
@@ -105,8 +105,10 @@ class Repairs:
 
     @cached_property
     def _mentions(self) -> dict[str, list[Invocation]]:
+        """A change that was turned down has most likely left no trace, and would crowd out those that have."""
         mentions = defaultdict(list)
-        for change in sorted([*self._changes, *self._pending], key=lambda one: one.call):
+        accepted = [change for change in self._changes if not error_of(change.result)]
+        for change in sorted([*accepted, *self._pending], key=lambda one: one.call):
             for text in _values_of(change):
                 mentions[text].append(change)
         return mentions
@@ -138,6 +140,18 @@ class Repairs:
         mentions = self._mentions.get(text, [])
         end = bisect_right(mentions, time, key=lambda one: one.call)
         return mentions[max(0, end - MENTIONS_PER_HINT) : end], end
+
+    def _overlapping_mentions(self, hints: list[str], time: int) -> list[Invocation]:
+        """Concurrent changes that mention different values of the mismatch. They are probably in the wrong order."""
+        mentions = [(text, one) for text in hints for one in self._latest_mentions(text, time)[0] if not one.is_pending]
+        return [
+            one
+            for text, one in mentions
+            if any(
+                other_text != text and other is not one and other.call <= one.ret and one.call <= other.ret
+                for other_text, other in mentions
+            )
+        ]
 
     def _related(self, dead_end: DeadEnd, time: int) -> set[str]:
         """The values of the mismatch, and those that go with them: a call may return the title of the id that it chose."""
@@ -180,6 +194,8 @@ class Repairs:
             vagueness = log2(1 + len(hints)) / 2 + min(log2(1 + total) / 2, 2)
             for rank, invocation in enumerate(reversed(mentions)):
                 suspect(invocation, vagueness + log2(1 + rank) / 2)
+        for invocation in self._overlapping_mentions(hints, time):
+            suspect(invocation, 0.0)
         for rank, position in enumerate(_used_positions(order, dead_end, called)):
             step = order[position]
             has_guessed = step.applied is not None and step.applied.candidates
