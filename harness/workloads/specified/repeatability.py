@@ -1,5 +1,6 @@
 """Finds out why a specification would give different results for the same calls."""
 
+import gc
 import inspect
 import os
 import random
@@ -53,12 +54,17 @@ class NoChance:
     def __enter__(self) -> None:
         self._outer_frame = sys._getframe(1)  # the test that calls the harness may be in the same file
         self._can_watch = sys.getprofile() is None  # a profiler that is written in C could not be put back
+        self._was_collecting = gc.isenabled()
+        # A collection runs other people's finalizers and callbacks on top of the user's frames, and some read the clock.
+        gc.disable()
         if self._can_watch:
             sys.setprofile(self._watch)
 
     def __exit__(self, *_: object) -> None:
         if self._can_watch:
             sys.setprofile(None)
+        if self._was_collecting:
+            gc.enable()
         if self._found:
             raise UserError(self._found)
 

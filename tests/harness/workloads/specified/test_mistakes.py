@@ -1,6 +1,8 @@
 """Mistakes that show when a specification runs alone. Each is a plain edit of the template."""
 
+import gc
 import re
+import time
 from pathlib import Path
 
 import pytest
@@ -84,6 +86,27 @@ def test_mistake_is_reported_with_its_line(edited, edits, place, advice):
 )
 def test_near_miss_is_accepted(edited, edits):
     assert check_alone(find_workload(edited(*edits)).description, {})
+
+
+@pytest.fixture
+def collections_that_read_the_clock():
+    """Hypothesis has such a callback."""
+
+    def read_clock(*_):
+        time.perf_counter()
+
+    thresholds = gc.get_threshold()
+    gc.set_threshold(20)
+    gc.callbacks.append(read_clock)
+    yield
+    gc.callbacks.remove(read_clock)
+    gc.set_threshold(*thresholds)
+
+
+def test_specification_is_not_blamed_for_the_garbage_collector(edited, collections_that_read_the_clock):
+    allocating = edited((BOOKED, "return bool([[] for _ in range(200)])"))
+    assert check_alone(find_workload(allocating).description, {})
+    assert gc.isenabled()
 
 
 @pytest.mark.parametrize("name", ["Queue", "Jobs", "Tickets", "Orders"])
