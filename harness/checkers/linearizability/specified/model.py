@@ -1,5 +1,6 @@
 """The model of a user's specification."""
 
+import math
 from collections import Counter
 from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
@@ -170,6 +171,7 @@ class SpecifiedModel(Model):
         self, key: str | None, runner: Runner, order: list[Step], efforts: Sequence[tuple[int, int]]
     ) -> Result | None:
         """Replay the order on one fresh instance, so that the verdict rests on no shortcut of the search."""
+        assert _keeps_real_time(runner, order), "the search has reordered calls that did not overlap, or left one out"
         if _is_legal(runner, order, self.description.new_instance()):
             return self._check_states(key, runner, order)
         if not self._queries:
@@ -212,6 +214,18 @@ class SpecifiedModel(Model):
 
 def _is_legal(runner: Runner, order: list[Step], instance: Any) -> bool:
     return all(runner.apply(instance, step.invocation, step.chosen).is_legal for step in order)
+
+
+def _keeps_real_time(runner: Runner, order: list[Step]) -> bool:
+    """Whether the order has every answered call once, and none after a call that began only after its answer."""
+    placed: set[Invocation] = set()
+    latest_start = -math.inf
+    for step in order:
+        if step.invocation in placed or step.invocation.ret < latest_start:
+            return False
+        placed.add(step.invocation)
+        latest_start = max(latest_start, step.invocation.call)
+    return all(one.is_pending or one in placed for one in runner.invocations)
 
 
 def _unrepeatable(description: Description) -> UserError:

@@ -3,10 +3,13 @@
 from dataclasses import replace
 from typing import Any
 
+from msgspec import structs
+
 from harness.examples.tickets import Concert
 from harness.failures.reproducing.runner import Attempt, Begun
 from harness.failures.reproducing.shrinking.excerpt import FailedRun
 from harness.failures.reproducing.shrinking.scripting.draft import Aim, Draft, Overlaps, Source
+from harness.failures.reproducing.shrinking.scripting.guesses import local_drafts
 from harness.failures.reproducing.shrinking.scripting.origins import find_origins
 from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall
 from harness.workloads.specified.description import describe
@@ -66,6 +69,18 @@ def test_call_and_the_source_of_its_id_stay_together() -> None:
 def test_fault_belongs_to_the_calls_that_it_overlaps() -> None:
     assert whole_draft().faults_during([REFUND]) == (0,)
     assert whole_draft().faults_during([ANN, BUYERS]) == ()
+
+
+def test_run_with_many_faults_is_first_tried_with_those_that_hit_a_cited_change() -> None:
+    draft = whole_draft()
+    run = draft.source.run
+    during_read = Begun(BUYERS.start_ns, ("n1",), "", end_ns=BUYERS.end_ns)
+    plan = structs.replace(run.plan, faults=(POWER_CUT, Fault("pause", "agent:n1", at_ns=BUYERS.start_ns)))
+    run = FailedRun(plan, structs.replace(run.attempt, begun={**run.begun, 1: during_read}))
+    source = replace(draft.source, run=run, proof=(REFUND, BUYERS))
+    guesses = list(local_drafts(Draft(source, plan, draft.calls, (0, 1))))
+    assert {guess.faults for guess in guesses} == {(0,)}
+    assert guesses[0].calls == (BOB, REFUND, BUYERS)
 
 
 def test_one_client_makes_all_calls_unless_they_must_overlap() -> None:

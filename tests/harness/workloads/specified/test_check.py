@@ -12,6 +12,7 @@ from harness import ANY, Specification, UserError, invariant, operation, unique
 from harness.checkers.linearizability.specified import model
 from harness.checkers.linearizability.specified.invocations import thaw
 from harness.checkers.linearizability.specified.matching import matches
+from harness.checkers.linearizability.specified.repairs import Step
 from harness.checkers.linearizability.specified.witness import Witness
 from harness.workloads.specified.values import plain, raised
 from tests.harness.workloads.specified.simulated import check, history_of, simulate
@@ -151,6 +152,34 @@ def test_check_that_grows_too_large_is_inconclusive_and_says_how_to_split_it(mon
     assert result.legal is None
     assert "key()" in result.sentence
     assert result.stats["suspect"] == "take"
+
+
+def test_long_history_may_spend_more_on_each_repair(monkeypatch):
+    """Three unanswered calls belong at the start of the order. Placing each of them replays all the other calls."""
+
+    class Peeking(Queue):
+        @operation
+        def first_three(self):
+            return self.items[:3]
+
+    monkeypatch.setattr(model, "EFFORTS", ((300, 1),))
+    unanswered = [(0, None, "put", {"item": item}, None) for item in "abc"]
+    puts = [(at, at, "put", {"item": f"v{at}"}, None) for at in range(1, 400)]
+    history = history_of(*unanswered, *puts, (500, 501, "first_three", {}, ["a", "b", "c"]))
+    assert check(Peeking, history).legal is None
+    monkeypatch.setattr(model, "CALLS_PER_REPAIR_EFFORT", 4)
+    assert check(Peeking, history).legal is True
+
+
+@pytest.mark.parametrize("found", [(1, 0, 2), (1, 2), (1, 2, 0)], ids=["swapped", "left out", "last"])
+def test_pass_does_not_rest_on_the_search_keeping_real_time(monkeypatch, found):
+    history = history_of(
+        (0, 1, "put", {"item": "a"}, None), (2, 3, "put", {"item": "b"}, None), (4, 5, "take", {}, "b")
+    )
+    monkeypatch.setattr(Witness, "search", lambda *_: True)
+    monkeypatch.setattr(Witness, "order", lambda witness: [Step(witness._runner.invocations[at]) for at in found])
+    with pytest.raises(AssertionError, match="reordered"):
+        check(Queue, history)
 
 
 def test_crash_of_the_specification_is_the_users_error():
