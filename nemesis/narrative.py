@@ -62,7 +62,7 @@ _NOUNS = {
     "duplicate": "duplication",
     "reorder": "reordering",
     "reset": "connection reset",
-    "client_reset": "lost reply",
+    "client_reset": "loss of replies",
     "hold": "held connection",
     "withhold": "blocked delivery",
     "sever": "broken connection",

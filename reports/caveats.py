@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple, Protocol
 
 from harness.record.excuses import MAX_INCIDENTS, RULES, Excuse, Incident
+from nemesis.narrative import noun
 from nemesis.steps import TIMED_RUNS
 from reports.wording import count
 
@@ -16,6 +17,13 @@ VARIANT_WORDS = {
     "corrupt/bit": "flipped bits",
     "corrupt/truncated": "truncated files",
     "corrupt/misdirected": "misdirected blocks",
+    "partition/isolate": "one node cut off",
+    "partition/halves": "two halves",
+    "partition/majority": "a minority cut off",
+    "partition/ring": "overlapping majorities",
+    "partition/bridge": "halves joined by one node",
+    "partition/one_way": "one direction cut",
+    "partition/holes": "random links cut",
 }
 LIMITS_OF_STEPS = (
     "steps ordered the messages, timeouts and crashes without a clock, so only safety was checked; "
@@ -95,13 +103,13 @@ def _example(excused: Excuse | Incident) -> str:
 
 
 def _untried_faults(names: Sequence[str]) -> str:
-    """Such as ``pause, wipe; power with torn writes``. The variants of a kind that was not tried go without saying."""
+    """Such as ``pause, full disk; power cut (torn writes)``. An untried kind's variants go without saying."""
     kinds = [name for name in names if "/" not in name]
     variants: dict[str, list[str]] = {}
     for name in names:
         kind, _, variant = name.partition("/")
         if variant and (kind not in kinds or kind == "power"):
             variants.setdefault(kind, []).append(VARIANT_WORDS.get(name, variant))
-    parts = [", ".join(kinds)] if kinds else []
-    parts += [f"{kind} ({', '.join(words)})" for kind, words in variants.items()]
+    parts = [", ".join(map(noun, kinds))] if kinds else []
+    parts += [f"{noun(kind)} ({', '.join(words)})" for kind, words in variants.items()]
     return "; ".join(parts)
