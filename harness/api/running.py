@@ -275,13 +275,9 @@ def _campaign(
     """Run a campaign and write its reports. ``campaign_options`` are passed on to ``run_campaign``."""
     check_positive(runs=runs, jobs=jobs)
     runner = runner_for(backend)
-    memory = start.memory
     first = make_task(seed).make_plan()
     system = named_system(first)
-    name = Path(system.name).name
-    if memory.search.name not in ("", name):
-        raise UserError(f"--continue: that campaign searched {memory.search.name}, not {name}")
-    memory.search.name = name
+    _bind_memory_to_system(start, Path(system.name).name)
     preflight_notes = _preflight(first, start.given, backend, store, listener)
     warn_of_limits(first, backend, listener)
     jobs = jobs or default_jobs(runner, cluster)
@@ -304,7 +300,7 @@ def _campaign(
             progress=progress,
             runner=runner,
             system=" ".join((system.name, *system.arguments)),
-            memory=memory,
+            memory=start.memory,
             known=_known_findings(start.known, listener),
             earlier=start.earlier,
             cluster=cluster,
@@ -314,16 +310,31 @@ def _campaign(
         )
         for note in preflight_notes:
             listener.warning(note)
-        try:
-            _write_reports(result, clock, store, listener)
-        except KeyboardInterrupt:
-            if result.interrupted:
-                raise
-            result.interrupted = True  # this skips the reports of the runs, but not the campaign's page
-            _write_reports(result, clock, store, listener)
+        _write_reports_despite_interrupt(result, clock, store, listener)
     if result.interrupted:
         raise Interrupted(result)
     return result
+
+
+def _bind_memory_to_system(start: Start, name: str) -> None:
+    """Record which system the campaign searches. Raises UserError if it continues the search of another one."""
+    search = start.memory.search
+    if search.name not in ("", name):
+        raise UserError(f"--continue: that campaign searched {search.name}, not {name}")
+    search.name = name
+
+
+def _write_reports_despite_interrupt(
+    result: CampaignResult, clock: CampaignClock, store: Path, listener: Listener
+) -> None:
+    """Write the reports. The campaign's first Ctrl-C skips those of the runs, but not its page; a second is raised."""
+    try:
+        _write_reports(result, clock, store, listener)
+    except KeyboardInterrupt:
+        if result.interrupted:
+            raise
+        result.interrupted = True
+        _write_reports(result, clock, store, listener)
 
 
 def _write_reports(result: CampaignResult, clock: CampaignClock, store: Path, listener: Listener) -> None:

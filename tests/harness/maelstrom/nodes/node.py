@@ -48,7 +48,11 @@ def gather(body):
     """Sets and counters: the answer comes from what this node knows."""
     kind = body["type"]
     if kind == "read":
-        return {"messages": elements()} if BROADCAST else {"value": total() if "--counts" in FLAGS else elements()}
+        if BROADCAST:
+            return {"messages": elements()}
+        if "--counts" in FLAGS:
+            return {"value": total()}
+        return {"value": elements()}
     if kind == "broadcast":
         own[body["message"]] = 0
     elif "delta" in body:
