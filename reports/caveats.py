@@ -59,9 +59,9 @@ class Caveats(NamedTuple):
     not_tried: str
     """Empty unless the verdict is PASS."""
     warnings: list[ExcuseRow]
-    """They belong directly below the verdict, and are not among ``excused``."""
+    """The excuses that are shown directly below the verdict. They are not in ``excused``."""
     routine: list[ExcuseRow]
-    """Nor are these."""
+    """The excuses that most runs need. They are not in ``excused`` either."""
     limits: str = ""
     """Replaces ``not_tried`` if all runs had steps instead of faults."""
 

@@ -87,7 +87,7 @@ def _between_nodes(case: Case, lanes: list[str]) -> Iterator[_Message]:
 
 
 def _labels(call: Call) -> tuple[str, str]:
-    """For the request and for its answer."""
+    """The labels of the request and of its answer."""
     if is_call(call.f):
         return show_call(call.f, call.value), show_result(call.result)
     value = "" if call.value is None else f" {shown(call.value)}"

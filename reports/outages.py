@@ -30,7 +30,7 @@ class Total(NamedTuple):
     cause: Cause
     time_ns: int
     share: float
-    """Of the time in outages."""
+    """This cause's share of the time in outages."""
 
 
 class Row(NamedTuple):
@@ -85,7 +85,7 @@ def _faults(model: RunModel, outage: Period) -> str:
 
 
 def _story(phases: list[Phase]) -> str:
-    """Each cause is named once, where it first occurs."""
+    """The causes of an outage with their times, in words. Each is named once, where it first occurs."""
     times_ns: Counter[Cause] = Counter()
     for phase in phases:
         times_ns[phase.cause] += phase.length_ns

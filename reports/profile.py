@@ -20,7 +20,7 @@ def write_profile_page(directory: Path, profiles: Sequence[Profile]) -> None:
     write_atomically(directory / PICTURE, picture)
 
     def link(profile: Profile, path: str) -> str:
-        """Empty if the file has been moved or deleted since the profile was stored."""
+        """The relative link to a file of the profile; empty if the file has since been moved or deleted."""
         target = Path(profile.directory, path)
         return os.path.relpath(target, directory) if target.is_file() else ""
 

@@ -168,7 +168,7 @@ class SetUp:
             raise UserError("\n  ".join([*lines, *self._size_advice()]))
 
     def _size_advice(self) -> list[str]:
-        """The seed may have chosen a size that the user has never tried."""
+        """A hint for a failed start if the seed chose an unusual cluster size, which the user may never have tried."""
         sizes = other_sizes(self.system)
         if not sizes or len(self.backend.cluster.nodes) not in sizes:
             return []

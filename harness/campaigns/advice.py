@@ -24,7 +24,7 @@ MIN_EPISODES = 5
 
 
 class Gaps(NamedTuple):
-    """What a system file lacks, although it could have it."""
+    """The optional hooks and settings that a system file lacks."""
 
     threshold: bool = False
     snapshot_action: bool = False
@@ -36,7 +36,7 @@ class Gaps(NamedTuple):
 
 
 def gaps_of(plan: Plan) -> Gaps:
-    """There are none in a system that the user has not written."""
+    """The gaps in the plan's system file. A bundled system has none, because the user has not written it."""
     if is_bundled(plan):
         return Gaps()
     try:

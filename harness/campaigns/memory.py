@@ -153,7 +153,7 @@ class CampaignMemory:
             self._avoid(cause)
 
     def blame(self, failures: Mapping[str, int]) -> None:
-        """Let runs leave features out. ``failures``: how many of this campaign's runs each seems to have ended."""
+        """Tell the search which features to avoid. ``failures``: how many runs each feature seems to have ended."""
         self.sites.hazards = dict(sorted(failures.items()))
 
     def repeated(self, seed: int, scenario: str) -> None:

@@ -84,7 +84,7 @@ class Repeats:
         return any(first.cost_s < SHORT * repeat.cost_s for repeat in self._waiting)
 
     def count_as_done(self, digest: str) -> None:
-        """Another replay has had this digest."""
+        """Count the waiting repeats with this digest as done, because another replay has already reproduced it."""
         for repeat in [repeat for repeat in self._waiting if repeat.digest == digest]:
             self._waiting.remove(repeat)
             self._state.reruns += 1

@@ -35,7 +35,7 @@ class LivePage:
         self._due_s = 0.0
         self._shown: CampaignResult | None = None
         self._headlines: object = None
-        """A copy of those of ``_shown``, whose findings change in place."""
+        """A copy of the headlines of ``_shown``, whose findings change in place."""
         self._runs_due_s = time.monotonic() + REFRESH_S
 
     def is_due(self, result: CampaignResult) -> bool:

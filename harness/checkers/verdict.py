@@ -119,7 +119,7 @@ def assemble(
 
 
 def files_in(directory: Path) -> dict[str, str]:
-    """Those of ``FILES`` that the run has."""
+    """The entries of ``FILES`` that exist in the run directory."""
     return {name: about for name, about in FILES.items() if (directory / name).exists()}
 
 

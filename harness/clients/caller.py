@@ -66,7 +66,7 @@ class Caller:
 
 
 def _specified_answer(workload: SpecifiedWorkload, connection: Any, request: Request) -> Any:
-    """An error that the operation expects is an answer too."""
+    """Make the call, and return its answer. An error that the operation expects counts as an answer."""
     try:
         returned = awaited(workload.invoke(connection, request))
     except Exception as error:

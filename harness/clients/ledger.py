@@ -47,7 +47,7 @@ class Ledger:
     ) -> None:
         self._workload = workload
         self._side_loads = side_loads or {}
-        """By key. Their operations are recorded but not counted: a node may serve a watch without a quorum."""
+        """The side loads by key. Their operations are recorded but not counted: a node may serve a watch without a quorum."""
         self._node_numbers = node_numbers
         self._record = record
         self._processes = 0

@@ -128,7 +128,7 @@ class Script:
         running.ended.set()
 
     def _connect(self, running: _Running) -> None:
-        """An error shows again in the call, which records it."""
+        """Connect the client if need be. An error is ignored here, because the call meets it again and records it."""
         clients, client = self._clients, running.client
         if client.connection is None:
             running.connecting_since_ns = time.monotonic_ns()

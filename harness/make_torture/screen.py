@@ -42,7 +42,7 @@ STATUSES = {
     EXIT_USAGE: Status("NOT DONE", "!", "yellow"),
     EXIT_INTERRUPTED: Status("INTERRUPTED", "-", "yellow"),
 }
-"""By exit code."""
+"""The status for each exit code."""
 
 
 class Line(NamedTuple):

@@ -253,7 +253,7 @@ def _workload_text(plan: Plan) -> str:
 
 
 def _prompt_ns(healthy: Service) -> int:
-    """A system whose healthy latency varies widely would never look normal by the median alone."""
+    """The longest latency that counts as prompt. The median alone would be too strict if healthy latencies vary widely."""
     return max(2 * (healthy.median_ns or 0), healthy.p99_ns or 0)
 
 

@@ -41,7 +41,7 @@ def _default_backend(plan: Plan, earlier: str) -> str:
 
 
 def _options_of_each(systems: Sequence[str], given: dict[str, Any]) -> list[dict[str, Any]]:
-    """Of several systems, each gets those of the settings that it has."""
+    """The options for each system. If there are several systems, each gets only the settings that it declares."""
     if len(systems) < 2 or "settings" not in given:
         return [given] * len(systems)
     settings = parse_settings(given["settings"])

@@ -77,7 +77,7 @@ class Conditions:
         return not self.obstacles.isdisjoint([Obstacle("slow link", one, other), Obstacle("slow link", other, one)])
 
     def _neighbours(self, node: str) -> list[str]:
-        """They include the node itself."""
+        """The working nodes that have links in both directions to this node, including the node itself."""
         return [
             other for other in self._working_reach if not self._is_cut(node, other) and not self._is_cut(other, node)
         ]

@@ -46,9 +46,9 @@ class Service(msgspec.Struct, frozen=True):
     due: Annotated[int, msgspec.Meta(ge=1)]
     """The operations that were due in the second half of the hold time, whether or not they started."""
     served: int
-    """Those of them that succeeded before the fault was healed."""
+    """The due operations that succeeded before the fault was healed."""
     prompt: int
-    """Those of them that succeeded within the profile's ``prompt_ns``."""
+    """The served operations that succeeded within the profile's ``prompt_ns``."""
     median_ns: int | None
     p99_ns: int | None
     """The latencies of the served operations; None if there are none."""
@@ -116,7 +116,7 @@ class Profile(msgspec.Struct, frozen=True):
 
 
 def verdict_of(profiles: Sequence[Profile]) -> Verdict:
-    """Poor service is a result, not a failure."""
+    """The worst verdict of all runs; at best INCONCLUSIVE if some are missing. Poor service is no failure."""
     verdicts = [VERDICTS[run.outcome] for profile in profiles for run in profile.runs]
     if any(len(profile.runs) < profile.planned_runs for profile in profiles):
         verdicts.append(Verdict.INCONCLUSIVE)

@@ -94,7 +94,7 @@ class BaseFinder:
         return self._before_last_code_change()
 
     def _before_last_code_change(self) -> Base:
-        """A commit to the documents must not hide the one before it."""
+        """The parent of the last commit that changed the code, so that a commit to the documents does not hide that one."""
         commit = self.head
         for _ in range(MAX_COMMITS_BACK):
             parent = self._parent(commit)

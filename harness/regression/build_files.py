@@ -34,13 +34,13 @@ def is_binary(file: Path) -> bool:
 
 
 def is_script(file: Path) -> bool:
-    """A shell script does not count, because it only starts the real program."""
+    """Whether the file is a script. A shell script does not count, because it only starts the real program."""
     start = _first_bytes(file)
     return file.name.endswith(SCRIPTS) or (start.startswith(b"#!") and not _SHELL_SCRIPT.match(start))
 
 
 def is_compiled_program(file: Path) -> bool:
-    """Libraries and interpreters do not count."""
+    """Whether the file is a binary, other than a shared library or an interpreter."""
     return is_binary(file) and ".so" not in file.suffixes and not _INTERPRETER.fullmatch(file.name)
 
 

@@ -113,7 +113,7 @@ class _Clone:
         }
 
     def _submodule_names(self) -> dict[str, str]:
-        """By path. A submodule keeps its name when it moves."""
+        """The name of each submodule, by path. A submodule keeps its name when it moves."""
         names = {}
         with suppress(UserError):  # there is no such file
             listing = self._git("config", "--blob=:.gitmodules", "-z", "--get-regexp", r"^submodule\..*\.path$")

@@ -1,4 +1,4 @@
-"""What stops a gate before it runs anything, because it could overlook a part of the change."""
+"""Checks that stop a gate before it runs anything, because it could overlook a part of the change."""
 
 import re
 from pathlib import Path

@@ -126,7 +126,10 @@ class Scenario(msgspec.Struct):
         return "worse" if self._effect_size(cost) * math.sqrt(pairs) > critical_t else "unknown"
 
     def _may_be_noise(self, cost: Cost) -> bool:
-        """Only the base shows what is noise. Outliers that the head alone has are part of the change."""
+        """Whether noise may explain the growth of this cost.
+
+        Noise is estimated from the base alone, because outliers that only the head has are part of the change.
+        """
         pairs = len(self.head)
         if pairs < USUAL_PAIRS:
             return False

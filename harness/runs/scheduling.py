@@ -56,7 +56,7 @@ def known_sites(memory: Memory | None, *, learns: bool = True) -> Iterator[None]
 
 
 def _copy(memory: Memory) -> Memory:
-    """Ten times as fast as ``deepcopy``."""
+    """A deep copy, made ten times as fast as by ``deepcopy``."""
     return msgspec.msgpack.decode(msgspec.msgpack.encode(memory), type=Memory)
 
 
@@ -181,7 +181,10 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
 
 
 def _forming_kinds(system: System, cluster: Cluster) -> tuple[str, ...]:
-    """A node whose first start is special, as with a flag that founds the cluster, must not crash before that is done."""
+    """The kinds of fault that may strike while the cluster first forms.
+
+    Crashes are left out if a node's first start is special, as with a flag that founds the cluster.
+    """
     if not system.test_first_boot or images_of(system):  # services start in an order of their own
         return ()
 

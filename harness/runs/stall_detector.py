@@ -28,7 +28,7 @@ class StallDetector:
         """(begin, end, node) on CLOCK_MONOTONIC. Without a node, the whole cluster was held up."""
         self._processes = processes
         self._waited_ns: dict[int, int] = {}
-        """By pid, as of the last tick."""
+        """The total wait of each process as of the last tick, by pid."""
         self._done = threading.Event()
         self._thread = threading.Thread(target=self._watch, name="stall detector", daemon=True)
 

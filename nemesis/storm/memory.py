@@ -157,7 +157,7 @@ class Memory(msgspec.Struct, omit_defaults=True):
     """The latest estimates of the operations per second that the system can serve. Empty unless it was swamped."""
     scenarios: dict[str, Tally] = {}
     effects: dict[str, Tally] = {}
-    """By an effect that the search tries to cause, such as a new leader, or a state transfer at one length."""
+    """The tally of each effect that the search tries to cause, such as a new leader, or a state transfer at one length."""
     runs_without: dict[str, int] = {}
     """A feature (``features.py``) -> the runs that have left it out to avoid a finding."""
 

@@ -18,7 +18,7 @@ COMPLETE = (Trait.SELF_CONTAINED, *INTRICATE)
 
 @dataclass(frozen=True, kw_only=True)
 class Scenario(Part[Build]):
-    """Its ``weight`` is its claim on the campaign's processor time."""
+    """One thing that the search can play. Its ``weight`` sets its share of the campaign's processor time."""
 
     name: str
     cost: int = USUAL_COST

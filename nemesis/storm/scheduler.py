@@ -130,7 +130,10 @@ class StormScheduler(LivePlan):
         self._plan_forming_faults()
 
     def _plan_forming_faults(self) -> None:
-        """Only once the system is known to start. Otherwise a mistake in its set-up would pass for a bug."""
+        """Add faults for the cluster's first start to the plan, once an earlier run has shown that the system starts.
+
+        Otherwise a mistake in its set-up would pass for a bug.
+        """
         if self._knowledge.known.episodes:
             dice = Dice(stream(f"{self.plan.seed}/storm/forming"), self._knowledge.failover_ns)
             kinds = self._kinds.keys() - ({"power"} if self.plan.durable_first_boot else set())
@@ -320,7 +323,7 @@ class StormScheduler(LivePlan):
                 break
 
     def _has_too_many_unanswered(self) -> bool:
-        """A later bug could no longer be proved, so the time is better spent on a new run."""
+        """Whether a key has so many unanswered changes that a later bug could not be proved, and the run should end."""
         return 0 < self._storm.max_unanswered <= self.totals().get(UNANSWERED, 0)
 
     def _warm_up(self) -> Steps:

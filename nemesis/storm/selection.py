@@ -60,7 +60,10 @@ def priority(scenario: Playable, scene: Scene, cost_scale: float) -> float:
 
 
 def _tries(scenario: Playable, scene: Scene) -> int:
-    """Those on a lone node count apart. It runs other code, and has no peer whose state could show a difference."""
+    """How often the scenario was tried, counting single-node runs and clusters separately.
+
+    A single node runs other code, and has no peer whose state could show a difference.
+    """
     alone = scene.knowledge.count(_TRIED_ALONE + scenario.name)
     return alone if Trait.ALONE in scene.traits else scene.knowledge.tally(scenario.name).tries - alone
 

@@ -27,7 +27,7 @@ class Identity(msgspec.Struct):
     cluster: str
     agent: str
     agents: list[str]
-    """Those with which the cluster was created."""
+    """The agents with which the cluster was created."""
     disk: str
     """A random name of this directory."""
     rejoined: bool

@@ -65,7 +65,7 @@ class Reads(Component):
         return self.follows_nothing(command)
 
     def follows_nothing(self, command: Command) -> bool:
-        """Its client has no command in progress, except perhaps a read that it has given up."""
+        """Whether the command's client has no command in progress, except perhaps a read that it has given up."""
         waiting = self.waiting.get(command.client)
         latest = self.requests.in_progress.get(command.client)
         return latest is None or (waiting is not None and waiting.command.seq == latest)

@@ -241,7 +241,7 @@ class Explainer:
         )
 
     def _start_of_wrong_call(self, violation: Violation) -> int:
-        """A diagnosis lists the wrong call first. Its other calls may be much older."""
+        """When the call with the wrong result began. A diagnosis lists it first; its other calls may be much older."""
         first = violation.operations[0]
         return self._run.operation(self._case.call_of[first["process"], first["seq"]]).start_ns
 

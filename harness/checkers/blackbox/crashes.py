@@ -89,7 +89,10 @@ def check(case: Case) -> CheckResult:
 
 
 def _counts(case: Case, ended: Exit) -> bool:
-    """Before the load, a node may give up because its peers are away. It is started again, and must then get ready."""
+    """Whether this exit must be checked.
+
+    Before the load, a node may give up because its peers are away. It is started again, and must then get ready.
+    """
     if ended.time_ns >= 0 and not case.notes(not_formed.NOTE):
         return True
     return ended.code in CRASH_CODES and any(fault.while_forming for fault in case.plan.faults)
@@ -191,7 +194,10 @@ def _reports(case: Case, run: Recording) -> tuple[list[Violation], list[tuple[St
 
 
 def _printed_ns(case: Case, run: Recording, line: LogLine) -> int:
-    """On the record's clock. A stamp that was rounded up must not put a panic after the exit that it caused."""
+    """When the line was printed, on the record's clock.
+
+    A timestamp that was rounded up past an exit is moved back to it, so that a panic never follows its own exit.
+    """
     exits_ns = (ended.time_ns for ended in run.exits if ended.node == line.source)
     just_before_ns = (exit_ns for exit_ns in exits_ns if 0 < line.time_ns - exit_ns <= ROUNDING_NS)
     return _on_record_clock(case, next(just_before_ns, line.time_ns))

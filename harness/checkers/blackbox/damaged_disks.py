@@ -83,7 +83,10 @@ def can_spare(case: Case, away: Collection[str]) -> bool:
 
 
 def _lacks_data(case: Case, node: str, faults: list[DiskFault], time_ns: int) -> bool:
-    """A replacement has its data once its digest matches, or once it has had the recovery time without a fault."""
+    """Whether the node has not yet regained its data after the latest of these faults.
+
+    A replacement has its data once its digest matches, or once it has had the recovery time without a fault.
+    """
     earlier = [fault for fault in faults if fault.begin_ns <= time_ns]
     if not earlier:
         return False

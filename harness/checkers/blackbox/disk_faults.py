@@ -1,4 +1,4 @@
-"""What the faults have done to the nodes' disks, and which process got an injected I/O error.
+"""Finds the effects of faults on the nodes' disks, and which process got an injected I/O error.
 
 Nothing here excuses wrong data. All times are on the record's clock.
 """

@@ -169,7 +169,11 @@ def was_cured_by_fault(case: Case, stop: Stop) -> bool:
 
 
 def _may_hinder_start(begin: FaultEvent, stop: Stop) -> bool:
-    """I/O errors have a rule of their own, and a fault that has taken only this node down is over for the process."""
+    """Whether this fault may have kept the process from starting.
+
+    I/O errors do not count, because they have their own rule. Nor does a fault that took this process down: the process
+    can only have started after it.
+    """
     if begin.kind in (*IO_ERRORS, "surge") or begin.time_ns >= stop.time_ns:
         return False
     return KINDS[begin.kind].leaves != "down" or not hits(begin, stop.process)

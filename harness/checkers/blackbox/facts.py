@@ -59,7 +59,10 @@ def verifications(case: Case) -> list[FaultEvent]:
 
 
 def removals(case: Case) -> Iterator[tuple[Period, frozenset[str]]]:
-    """The nodes that one verification lists as removed may have been so from the previous one until the next."""
+    """Yield (period, nodes) for each verification that lists removed nodes.
+
+    The exact times are unknown, so the period lasts from the previous verification until the next one.
+    """
     rows = [row for row in verifications(case) if "took_ns" in row.evidence]
     times_ns = [case.started_ns, *(row.time_ns for row in rows), case.ended_ns]
     for row, previous_ns, next_ns in zip(rows, times_ns, times_ns[2:], strict=False):

@@ -1,4 +1,4 @@
-"""What one process printed just before it stopped. Times count from the start of the load.
+"""Finds the lines that one process printed just before it stopped. Times count from the start of the load.
 
 A node can restart and fail again within a millisecond, so the time alone does not say which process printed a line.
 """

@@ -90,7 +90,7 @@ def check(case: Case) -> CheckResult | None:
 
 
 def _has_own_operations(case: Case) -> bool:
-    """With a user's workload and model, a name such as `add` or `transfer` may mean anything."""
+    """Whether the user's own model defines the operations, so that a name such as `add` may mean anything."""
     is_register = all(call.f in ("read", "write", "cas") for call in case.calls)
     return is_own_file(note(case, "workload").get("model", "")) and not is_register
 

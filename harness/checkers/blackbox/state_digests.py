@@ -62,13 +62,16 @@ def compare_digests(case: Case) -> DigestComparison:
 
 
 def _comparison_in(verification: FaultEvent) -> FaultEvent:
-    """A verification nests the evidence of the comparison."""
+    """The verification's row, with the nested evidence of its digest comparison moved to the top level."""
     cut_off = verification.evidence.get(DEAD_CONNECTIONS, ())
     return replace(verification, evidence=verification.evidence["digests"] | {DEAD_CONNECTIONS: cut_off})
 
 
 def _missing_digests(case: Case, rows: list[FaultEvent]) -> Iterator[Excuse]:
-    """A later digest makes up for a missing one. Without the last one, nothing shows that the node has caught up."""
+    """Yield an excuse for each failed call of ``digest()``.
+
+    A failure in the last comparison is notable, because nothing then shows that the node has caught up.
+    """
     for row in rows:
         for node, error in row.evidence["errors"].items():
             text = f"digest() failed on {node}: {error}"

@@ -19,7 +19,10 @@ STAGES = 2
 
 
 def doubts(case: Case) -> Iterator[str]:
-    """Only a written plan is in doubt. A generated one sets its own length, and tests more than this fault."""
+    """Yield a sentence for each fault that ended before its verification did.
+
+    This applies only to handwritten plans. A generated plan sets its own length, and tests more than this fault.
+    """
     if case.plan.strategy:
         return
     waiting = {index for index, fault in enumerate(case.plan.faults) if fault.until == VERIFIED}

@@ -188,7 +188,7 @@ def _roots(scene: Scene, notes: list[str]) -> Clues:
 
 
 def _reason_of_model(subject: Subject) -> list[str]:
-    """The headline says only that no order fits, unless the operations show a known anomaly."""
+    """The model's reason for rejecting a single operation, if the headline says only that no order fits."""
     violation = subject.violation
     if violation.rule != NO_ORDER or subject.mistake or len(subject.operations) > 1:
         return []
@@ -196,7 +196,7 @@ def _reason_of_model(subject: Subject) -> list[str]:
 
 
 def _settings_note(plan: Plan) -> list[str]:
-    """A bug may need a setting that the plan has drawn, such as frequent checkpoints."""
+    """A sentence with the plan's settings, because a bug may need one of them, such as frequent checkpoints."""
     settings = [f"{name}={value}" for name, value in named_system(plan).settings.items()]
     return [f"The system ran with {shortened(listed(settings))}."] if settings else []
 

@@ -59,7 +59,7 @@ def _name(op: Op) -> str:
 
 
 def _request_clue(scene: Scene, exchange: Exchange, weight: float, remark: str = "") -> Clue:
-    """An HTTP client may send the heading and the body separately."""
+    """The clue for a request. It quotes two parts, because an HTTP client may send the header and the body separately."""
     first = exchange.parts[0]
     if len(exchange.parts) == 1 or exchange.arrived_ns is None:
         return scene.clue(weight, first, remark)

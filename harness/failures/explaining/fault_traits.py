@@ -1,4 +1,4 @@
-"""What an explanation needs to know about each kind of fault."""
+"""The traits of each kind of fault that matter to an explanation."""
 
 from typing import NamedTuple
 

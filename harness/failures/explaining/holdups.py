@@ -26,7 +26,10 @@ class _Holdup(NamedTuple):
 
 
 def add_holdup(scene: Scene, answer: Op, clues: Clues) -> None:
-    """Such a node may act on what it decided long ago, even if it is not the one that gives the wrong answer."""
+    """Add clues about the latest holdup during which another node logged an event.
+
+    The held node may act on an outdated decision, even if another node gives the wrong answer.
+    """
     holdups = [holdup for holdup in _holdups(scene, answer.time_ns) if _missed_events(scene, holdup)]
     if not holdups:
         return

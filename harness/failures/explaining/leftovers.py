@@ -19,7 +19,7 @@ class _Reuse(NamedTuple):
 
 
 def add_leftovers(scene: Scene, clues: Clues) -> None:
-    """The old contents last, so their age does not matter."""
+    """Add clues about the latest reuse of a leftover file, however long ago that was: its old contents persist."""
     nodes = scene.subject.nodes or scene.subject.run.nodes
     reuses = [reuse for node in nodes for reuse in _reuses(scene, node)]
     if not reuses:
@@ -37,7 +37,10 @@ def add_leftovers(scene: Scene, clues: Clues) -> None:
 
 
 def _reuses(scene: Scene, node: str) -> Iterator[_Reuse]:
-    """A rotated log also spans incarnations, but it does not replace a file that was written under its own name."""
+    """Yield each leftover file that the node has written to again, and renamed over a file in use.
+
+    A rotated log also spans incarnations, but it does not replace a file that was written under its own name.
+    """
     in_use: set[str] = set()
     for call in scene.files(node).calls(0, scene.subject.until_ns):
         if call.operation in ("read", "write"):

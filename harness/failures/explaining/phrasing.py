@@ -30,7 +30,7 @@ def operation_event(op: Op) -> Event:
 
 
 def as_answered(operation: str) -> str:
-    """The text of a specification's call already says that it has returned."""
+    """Prefix the text with "answered", unless it is a specification's call, which already says that it has returned."""
     return operation if re.match(r"\w+\(", operation) else f"answered {operation}"
 
 

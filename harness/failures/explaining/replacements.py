@@ -16,7 +16,7 @@ class _Replacement(NamedTuple):
 
 
 def add_outdated_replacement(scene: Scene, clues: Clues) -> None:
-    """Two tasks have each prepared a new version of one file, and the one that began first has finished last."""
+    """Add clues if two tasks each prepared a new version of one file, and the one that began first finished last."""
     races = [race for node in scene.subject.nodes or scene.subject.run.nodes for race in _races(scene, node)]
     if not races:
         return
@@ -30,7 +30,10 @@ def add_outdated_replacement(scene: Scene, clues: Clues) -> None:
 
 
 def _races(scene: Scene, node: str) -> Iterator[tuple[_Replacement, _Replacement]]:
-    """A recovery may rightly put an older file back, so both must belong to one incarnation."""
+    """Yield (newer, older) whenever an older version of a file replaced a newer one.
+
+    Both must belong to one incarnation, because a recovery may rightly put an older file back.
+    """
     files = scene.files(node)
     latest: dict[str, _Replacement] = {}
     for call in files.calls(0, scene.subject.until_ns):
@@ -44,7 +47,7 @@ def _races(scene: Scene, node: str) -> Iterator[tuple[_Replacement, _Replacement
 
 
 def _creation(files: FileHistory, rename: FileCall) -> FileCall | None:
-    """None for a backup that is put back: it has had that name before."""
+    """The call that created the renamed file. None if it is unknown, or the file is a backup that is put back."""
     for step in files.earlier_steps(rename):
         if step.path == rename.new_path:
             return None
@@ -54,7 +57,10 @@ def _creation(files: FileHistory, rename: FileCall) -> FileCall | None:
 
 
 def add_unsynced_replacement(scene: Scene, clues: Clues) -> None:
-    """The trail follows only a node's safest copy of a value, so a copy in a log hides the loss of any other."""
+    """Add clues if a file with a followed value was renamed into place unsynced, and a power cut undid that write.
+
+    The trail can miss this: it follows only a node's safest copy of a value, so a copy in a log hides other losses.
+    """
     losses = [
         (value, rename, undone)
         for value in scene.subject.values

@@ -23,7 +23,7 @@ RECOVERY_NS = 300 * MILLISECOND
 
 
 def add_restarts(scene: Scene, clues: Clues) -> None:
-    """Only the restarts since the digests last agreed can have made them differ."""
+    """Add clues about the restarts since the digests last agreed. Earlier ones cannot have made them differ."""
     subject = scene.subject
     agreed_ns = subject.digests.agreed_ns
     starts = [start for node in subject.run.nodes for start in scene.evidence.starts(node)]

@@ -170,7 +170,7 @@ class Subject:
         return {value: writes[value] for value in sorted(chosen, key=lambda value: -writes[value].start_ns)}
 
     def _may_depend_on(self, write: Op) -> bool:
-        """The keys of a specification are independent of each other."""
+        """Whether the wrong answer may depend on this write. In a specification, it cannot depend on other keys."""
         keys = {op.key for op in self.operations if is_call(op.f)}
         return self.mistake not in _LOSES_NOTHING and (not keys or write.key in keys)
 

@@ -35,7 +35,7 @@ class _Term:
     won_ns: int | None = None
     first_free_slot: int = 0
     proposed_ns: dict[int, int] = field(default_factory=dict)
-    """By slot."""
+    """When each slot was proposed."""
     completed_ns: int = 0
     """When it had finished proposing again in the slots that it inherited."""
 

@@ -163,7 +163,7 @@ def _session(
 
 
 def _library_scenarios(scope: Scope) -> list[scenarios.LibraryScenario]:
-    """Those that the change can affect, and that this machine can run."""
+    """The library's scenarios that the change can affect, and that this machine can run."""
 
     def is_wanted(load: object) -> bool:
         if not isinstance(load, MeasureLibrary):

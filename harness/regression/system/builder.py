@@ -37,7 +37,7 @@ class Builder:
         return self._private(commit, commit.short, self._log(commit.short))
 
     def copy_of_working_tree(self) -> AbstractContextManager[Build]:
-        """It has the user's edits, but not the products of earlier builds."""
+        """Build a private copy of the working tree, with the user's edits but without the products of earlier builds."""
         head = self.change.head
         new_files = set(self.repository.untracked_files()).intersection(self.change.files)
         new_sources = [name for name in new_files if not is_binary(self.repository.top / name)]

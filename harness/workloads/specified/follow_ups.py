@@ -16,7 +16,7 @@ Fields = dict[str, int | str]
 """The integers and strings of one successful call: its arguments and the parts of its result, by name."""
 RESULT = "<result>"
 LINKED_SHARE = 0.85
-"""Of the calls of an operation whose guesses all fail. The others still test how it rejects a call."""
+"""The share of calls that use a link, if all guesses of their operation fail. The others test how it rejects a call."""
 NEW_LINK_WEIGHT = 0.15
 """Compared with the success rates of the links that have worked."""
 UNUSED_MAX = 16
@@ -40,7 +40,7 @@ class _Score:
 
 
 def recent(values: list[Any], draw: Draw) -> Any:
-    """The age is log-uniform."""
+    """Choose a random value, preferring recent ones: its age is log-uniform."""
     return values[-int((len(values) + 1) ** draw())]
 
 

@@ -46,7 +46,10 @@ class KeyUse:
         return len(self.in_flight) + self.unanswered >= IN_FLIGHT_MAX
 
     def has_room(self, serial: int) -> bool:
-        """For a key that cannot retire. A crash leaves all changes in flight unanswered, so it allows ever fewer."""
+        """Whether a key that cannot retire can take another change.
+
+        A crash leaves all changes in flight unanswered, so the limit falls with each unanswered change.
+        """
         recent = sum(serial - sent < STUCK_AFTER for sent in self.in_flight)
         return recent < max(RACING_PAIR, IN_FLIGHT_MAX - self.unanswered)
 

@@ -15,7 +15,7 @@ from nemesis.draws import Draw, weighted
 
 LIVE_KEYS = 3
 KEYS_TRIED = 3
-"""An operation may need an earlier call that only some keys have had."""
+"""How many keys are tried for one call. An operation may need an earlier call that only some keys have had."""
 FINAL_READS_MAX = 600
 """About this many, or one for each key and query if that is more."""
 

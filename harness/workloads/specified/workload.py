@@ -96,7 +96,7 @@ class SpecifiedWorkload(Workload):
             self._connected.clear()
 
     def last(self, client: int) -> list[Request]:
-        """Without queries, only further changes can show what the service has kept."""
+        """The final reads. Without queries they are changes, since nothing else can show what the service has kept."""
         if self._final_reads is None:
             names = [name for name, weight in self.weights.items() if weight]
             queries = [name for name in self.description.operations if name in self.queries]

@@ -26,7 +26,7 @@ class Contents(msgspec.Struct, frozen=True):
     snapshot_slot: int
     snapshot: bytes
     values: list[Value]
-    """Those of the slots after ``snapshot_slot``."""
+    """The values of the slots after ``snapshot_slot``."""
     history: bytes = b""
     """Which class has executed these commands, and with which results. Empty if that is not known."""
 

@@ -14,7 +14,10 @@ ANSWER_S = 2.0
 
 
 class Link(ABC):
-    """Its methods raise OSError, after which it must not be used again. ``until_s`` is on the monotonic clock."""
+    """An operator's connection to one node. ``until_s`` is on the monotonic clock.
+
+    Its methods raise OSError, after which it must not be used again.
+    """
 
     def __init__(self, own_address: int, until_s: float) -> None:
         self._client = own_address << CLIENT_SERIAL_BITS

@@ -1,4 +1,7 @@
-"""What a machine's programs see in place of file metadata that is simulated, or would differ between runs."""
+"""The file metadata that a machine's programs see: modification times, owners, and device and inode numbers.
+
+The real values are replaced, because they are simulated or would differ between runs.
+"""
 
 from dataclasses import dataclass, field
 
@@ -19,5 +22,5 @@ class FileMetadata:
     _inodes: dict[FileId, int] = field(default_factory=dict)
 
     def stable_number(self, device: int, inode: int) -> int:
-        """The number that the programs see in place of the inode number of, say, a socket or a pipe."""
+        """A substitute for the inode number of, say, a socket or a pipe. It is the same in every run."""
         return self._inodes.setdefault((device, inode), len(self._inodes) + 1)

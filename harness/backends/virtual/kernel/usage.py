@@ -1,4 +1,4 @@
-"""What a machine's programs have used so far: system calls and processor time."""
+"""Counts the system calls and the processor time of a machine's programs."""
 
 from dataclasses import dataclass, field
 
@@ -9,7 +9,7 @@ class Usage:
     prints: int = 0
     """How many of the calls were writes to standard output or standard error."""
     refused: dict[str, int] = field(default_factory=dict)
-    """Name of a refused call -> ``non_print_calls`` when the node last tried it."""
+    """For each refused system call, by name: the value of ``non_print_calls`` when the node last tried it."""
     processor_s: float = 0.0
     """The real processor time of the processes that have ended."""
 

@@ -102,7 +102,10 @@ class Adapter(Model):
             raise mistakes.describe_exception(self.model, error, state.value, op) from error
 
     def _audit(self, state: State, op: Op, returned: Any) -> None:
-        """The search tries many orders and merges equal states, so a step may depend on nothing else."""
+        """Raise UserError if a step depends on anything but its state and its operation.
+
+        The search relies on that, because it tries many orders and merges equal states.
+        """
         if mistakes.verdict_form(returned) == "invalid":
             return
         for earlier_state, earlier_op, expected in [(state, op, returned), *self._first_steps.values()]:
@@ -157,7 +160,7 @@ class _PruningAdapter(Adapter):
 
 
 def _kept(value: Any) -> Any:
-    """The engines must recognize an unknown state."""
+    """Wrap the value in a ``State``. ``UNKNOWN`` stays as it is, because the engines must recognize it."""
     return value if value is UNKNOWN else State(value)
 
 

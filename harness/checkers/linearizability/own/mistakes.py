@@ -140,7 +140,10 @@ def _is_no_state(model: Model, op: Op, returned: Any, statement: _Return) -> boo
 
 
 def _is_verdict(model: Model, state: State, op: Op, returned: Any, earlier_result: Any) -> bool:
-    """A verdict is negative for a nonsensical result, and changes for a plausible one."""
+    """Whether ``returned`` is meant as a verdict rather than a state.
+
+    A verdict is negative if the operation gets a nonsensical result, and changes if it gets a plausible one.
+    """
     trial = Trial(model, maps=None)
     with_nonsense = trial.outcome(state, replace(op, result=object()))
     if isinstance(with_nonsense, Refusal) or verdict_form(with_nonsense.value) != verdict_form(returned):

@@ -47,7 +47,7 @@ class State:
 
 
 def _is_shared(value: Any) -> bool:
-    """Hashable objects are never copied, because a model may compare them by identity."""
+    """Whether copies of a state share this value. They share hashable ones, which a model may compare by identity."""
     if isinstance(value, list | dict):
         return False
     try:

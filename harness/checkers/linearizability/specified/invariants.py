@@ -16,14 +16,14 @@ from nemesis.suggest import did_you_mean
 
 @dataclass(frozen=True, eq=False, repr=False)
 class Call:
-    """One call in the history that an invariant gets."""
+    """One call in a key's history, as passed to an invariant."""
 
     name: str
-    """The operation."""
+    """The name of the operation."""
     arguments: dict[str, Any]
-    """By the names of the parameters."""
+    """The arguments, by parameter name."""
     result: Any
-    """What the client returned, as plain values. None if it raised an error, or got no answer."""
+    """The client's result, as plain values. None if it raised an error, or got no answer."""
     error: str
     """The class name of the expected error that the client raised, or an empty string."""
     is_answered: bool
@@ -81,15 +81,15 @@ def _call_of(description: Description, invocation: Invocation) -> Call:
 
 class Broken(NamedTuple):
     name: str
-    """The invariant's."""
+    """The name of the invariant."""
     reason: str
-    """The message of its ``assert``, or else the line of that."""
+    """The message of the failed ``assert``, or else its source line."""
     invocations: tuple[Invocation, ...]
-    """The calls that its variables held."""
+    """The calls in the message of the ``assert``, or else those in the local variables at that point."""
 
 
 def first_broken(description: Description, invariants: Sequence[Callable[..., Any]], *arguments: Any) -> Broken | None:
-    """Raises UserError."""
+    """Run the invariants, and return the first that fails. Raises UserError if one crashes or returns a wrong type."""
     for invariant in invariants:
         try:
             returned = invariant(*arguments)

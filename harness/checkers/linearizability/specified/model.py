@@ -85,7 +85,7 @@ class SpecifiedModel(Model):
         return result
 
     def _further_violations(self, runners: Iterable[tuple[str | None, Runner]]) -> list[Result]:
-        """Those that are quick to prove. They help to name the bug."""
+        """The violations on other keys that are quick to prove. They help to name the bug."""
         found = []
         work = 0
         for key, runner in runners:
@@ -152,7 +152,10 @@ class SpecifiedModel(Model):
         return verdicts.too_large(runner, key, witness.dead_end, queries, scale * repair_work + proof_work)
 
     def _illegal(self, key: str | None, runner: Runner, witness: Witness, unexplained: Op | None) -> Result:
-        """``unexplained``: the call at whose answer the last order ended. The witness may have given up before it."""
+        """Build the result for an object whose calls have no legal order.
+
+        ``unexplained`` is the call at whose answer the last order ended. The witness may have given up before it.
+        """
         assert unexplained is not None
         assert witness.dead_end is not None
         if witness.dead_end.deadline < unexplained.ret:

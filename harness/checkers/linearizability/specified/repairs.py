@@ -23,7 +23,7 @@ PENDING_SUSPECTS = 24
 MAX_HINTS = 24
 MENTIONS_PER_HINT = 6
 MAX_POSITIONS = 8
-"""Of the positions near one anchor."""
+"""How many positions are tried on each side of an anchor, and about how many more are spread over the whole range."""
 MAX_OTHER_CHOICES = 24
 MAX_ANCHORS = 8
 
@@ -105,7 +105,7 @@ class Repairs:
 
     @cached_property
     def _mentions(self) -> dict[str, list[Invocation]]:
-        """A change that was turned down has most likely left no trace, and would crowd out those that have."""
+        """The changes that mention each value. Rejected ones are left out, because they have most likely left no trace."""
         mentions = defaultdict(list)
         accepted = [change for change in self._changes if not error_of(change.result)]
         for change in sorted([*accepted, *self._pending], key=lambda one: one.call):

@@ -101,7 +101,7 @@ class Runner:
             self._returned_ids.add(ids[0])
 
     def id_candidates(self, instance: Any, invocation: Invocation) -> list[Any]:
-        """The likeliest first."""
+        """The ids that ``new_id`` may have returned in this call, the likeliest first."""
         issued = vars(instance).get(ISSUED, ())
         returned: list[Any] = []
         if not invocation.is_pending:
@@ -115,7 +115,7 @@ class Runner:
         return [*candidates, self._unseen_id(issued), *(one for one in unexplained if one not in issued)]
 
     def _unseen_id(self, issued: Any) -> Any:
-        """It has the type of the other ids, because the specification may sort them."""
+        """An id that was never issued. It has the type of the other ids, because the specification may sort them."""
         are_integers = all(type(one) is int for one in issued or self._returned_ids)
         number = 0
         while (unseen := UNSEEN_INTEGER + number if are_integers else f"(unseen id {number})") in issued:

@@ -40,7 +40,7 @@ def _mismatch(dead_end: DeadEnd) -> str:
 
 
 def _without_invented_ids(value: Any, chosen: Choices) -> Any:
-    """The check invents an id if the service has returned none that is new."""
+    """Replace the ids that the check has invented by a placeholder. It invents one if the service returned no new id."""
     if type(value) is list:
         return [_without_invented_ids(item, chosen) for item in value]
     if type(value) is dict:
@@ -74,7 +74,7 @@ def _differing_parts(actual: Any, expected: Any) -> tuple[str, str]:
 
 
 def _without_shared_items(actual: list[Any], expected: list[Any]) -> list[Any]:
-    """If only the order differs, both from the first difference on."""
+    """Both lists without their common items or, if only the order differs, from the first difference on."""
     counts = Counter(map(repr, actual))
     counts.subtract(map(repr, expected))
     if any(counts.values()):
@@ -89,7 +89,7 @@ def _with_ellipsis(part: Any) -> str:
 
 
 def illegal(key: str | None, violation: Violation) -> Result:
-    """No order is legal."""
+    """The result for a key whose calls have no legal order, with its diagnosis."""
     wrong = violation.dead_end.invocation
     details: dict[str, Any] = {}
     if violation.dead_end.size is not None:

@@ -57,7 +57,7 @@ class _Attempt:
     start: int
     steps: list[Step] = field(default_factory=list)
     cursors: list[_Cursor] = field(default_factory=list)
-    """After each step."""
+    """The cursor after each step."""
     instance: Any = None
     dead_end: DeadEnd | None = None
     """None if the attempt reached its goal."""
@@ -205,7 +205,7 @@ class Witness:
         return Step(self._changes[cursor.next_change]) if cursor.next_change < len(self._changes) else None
 
     def _blocked(self, cursor: _Cursor, instance: Any, deadline: int, position: int) -> DeadEnd:
-        """The call that must come first is a query that does not fit, or a change that an edit has put too late."""
+        """The dead end at this deadline: a query that does not fit, or a change that an edit has put too late."""
         query = next((query for query in cursor.waiting if query.ret == deadline), None)
         if query is None:
             return DeadEnd(self._changes[cursor.next_change], None, deadline, position, size=None)
@@ -227,7 +227,7 @@ class Witness:
         starts: dict[int, bytes] = {}
 
         def offer(base_cost: float, parent: _Attempt, edits: Iterator[Edit], edit: Edit | None = None) -> None:
-            """Without ``edit``, the first one is made only once the attempt's own cost is reached."""
+            """Queue an attempt. Without ``edit``, its first edit is computed only when the search reaches ``base_cost``."""
             cost = base_cost + (edit.cost if edit else 0)
             heapq.heappush(queue, (cost, next(serials), base_cost, parent, edit, edits))
 

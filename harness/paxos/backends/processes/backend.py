@@ -294,7 +294,7 @@ class ProcessesBackend(RealTimeBackend[ProcessNode]):
     # -- process faults ------------------------------------------------------------------------------------------------
 
     def leader(self) -> int | None:
-        """Of the running nodes that have not stepped down, the one that was elected last."""
+        """The most recently elected node that is still running and has not stepped down."""
         led_ns = {node.id: node.panel.words[Word.LED_NS] for node in self._nodes if node.up}
         have_led = [number for number in led_ns if led_ns[number]]
         return max(have_led, key=lambda number: (led_ns[number], number), default=None)

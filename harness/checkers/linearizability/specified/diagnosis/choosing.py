@@ -22,7 +22,7 @@ from harness.checkers.linearizability.specified.diagnosis.timeline import Fault,
 from harness.checkers.linearizability.specified.invocations import Invocation
 
 WORK_TO_REPLAY = 20_000
-"""This and the next two are in units of ``Runner.work``. This one is for all hypotheses together."""
+"""The budget for replaying all hypotheses. This and the next two limits are in units of ``Runner.work``."""
 WORK_TO_COMPARE = 20_000
 WORK_PER_DEAD_END = 300
 MAX_COMPARED = 16
@@ -45,7 +45,10 @@ class _Candidate(NamedTuple):
 
     @property
     def reach(self) -> int:
-        """A race leaves a state that no replay can reach, so it is not blamed for the calls after it."""
+        """The time until which this mistake explains the results.
+
+        A race has no such limit: no replay can reach the state that it leaves, so later calls do not count against it.
+        """
         return NEVER if self.misfit is None or self.mistake.kind is Kind.RACE else self.misfit.ret
 
     @property
@@ -76,7 +79,7 @@ def diagnose(violation: Violation) -> Mistake:
 
 
 def _without_needless_series(candidates: Sequence[_Candidate]) -> list[_Candidate]:
-    """Several calls are not blamed for a repeat if one call explains as much. Sums often agree by chance."""
+    """Drop each candidate that repeats several calls if one repeated call explains as much. Sums often agree by chance."""
     repeats = [one for one in candidates if one.mistake.kind is Kind.TWICE]
     reach = max((one.reach for one in repeats if len(one.mistake.blamed) == 1), default=-1)
     needless = [one for one in repeats if len(one.mistake.blamed) > 1 and one.reach <= reach]
@@ -84,7 +87,7 @@ def _without_needless_series(candidates: Sequence[_Candidate]) -> list[_Candidat
 
 
 def _may_follow_from_loss(timeline: Timeline, mistake: Mistake) -> bool:
-    """A service that has lost a change has also forgotten the id that it issued."""
+    """Whether a fault may have caused this loss. The service would then also have forgotten the id that it issued."""
     if mistake.kind is not Kind.LOST:
         return False
     faults = _faults_between(timeline, mistake.blamed[0].call, timeline.wrong.ret)
@@ -103,7 +106,10 @@ def _within_key(timeline: Timeline, best: _Candidate | None) -> Mistake:
 
 
 def _has_better_reading(twice: Mistake, best: _Candidate | None) -> bool:
-    """A call other than the value's first may have been repeated. A later duplicate may have a cause of its own."""
+    """Whether ``best`` explains the result better than ``twice``, which is based on a value that is listed twice.
+
+    Another call than the value's first may have been repeated, and a later duplicate may have its own cause.
+    """
     if best is None or best.misfit is not None or best.mistake.title == twice.title:
         return False
     return twice.witness is not None or best.mistake.kind is Kind.TWICE
@@ -176,7 +182,10 @@ def _candidate(timeline: Timeline, hypothesis: Hypothesis, contradicted: Sequenc
 
 
 def _discount_for_retry(timeline: Timeline, hypothesis: Hypothesis) -> float:
-    """A fault during a call may have made the client send it again. That explains one call, and no series."""
+    """How much less the hypothesis costs because a fault may have made the client send its call again.
+
+    A retry explains only one call, so a series gets no discount.
+    """
     call, *others = hypothesis.blamed
     if others:
         return 0
@@ -201,7 +210,7 @@ def _rivals(timeline: Timeline, call: Invocation) -> list[Invocation]:
 
 
 def _races(timeline: Timeline) -> Iterator[_Candidate]:
-    """The wrong call is a change that would be right without an overlapping one."""
+    """Yield at most one candidate: an overlapping change without which the wrong call would be right."""
     wrong = timeline.wrong
     positions = {change.invocation: change.position for change in timeline.changes}
     for rival in _rivals(timeline, wrong) if timeline.may_change(wrong) else ():
@@ -219,7 +228,10 @@ def _races(timeline: Timeline) -> Iterator[_Candidate]:
 
 
 def _stale(timeline: Timeline, best: _Candidate | None) -> Mistake | None:
-    """A query has missed the latest changes, and they were seen again, or no fault could have destroyed them."""
+    """The stale read that explains a wrong query, if any.
+
+    The query must have missed the latest changes, and either they were seen again, or no fault could have lost them.
+    """
     wrong = timeline.wrong
     if timeline.may_change(wrong) or (best is not None and best.is_convincing):
         return None
@@ -247,7 +259,7 @@ def _fits_before(timeline: Timeline, index: int) -> bool:
 
 
 def _lost_update(timeline: Timeline, lost: _Candidate) -> Mistake | None:
-    """Without a fault, a change is usually lost because an overlapping one has overwritten it."""
+    """Reinterpret a lost change as a race, if no fault explains it and an overlapping change may have overwritten it."""
     call, *others = lost.mistake.blamed
     if lost.mistake.kind is not Kind.LOST or others or lost.has_cause or lost.mistake.witness:
         return None

@@ -51,7 +51,7 @@ class Hypothesis:
 
 
 def hypotheses(timeline: Timeline) -> Iterator[Hypothesis]:
-    """Single mistakes come first, because the work is limited."""
+    """Yield the hypotheses to try. Single mistakes come first, because the work is limited."""
     changes = sorted(
         timeline.changes, key=lambda one: (not timeline.mentions_difference(one.invocation), -one.position)
     )
@@ -87,7 +87,7 @@ def _lost(series: Sequence[Change]) -> Hypothesis:
 
 
 def _total_losses(timeline: Timeline) -> Iterator[Hypothesis]:
-    """A fault has left the initial state. That may be more changes than any series has."""
+    """Yield hypotheses in which a restart has reset the state, and so lost more changes than the longest series."""
     for fault in [fault for fault in timeline.faults if fault.kind in RESTARTS][-2:]:
         position = timeline.position_at(fault.start)
         blamed = tuple(change.invocation for change in timeline.changes if change.position < position)
@@ -102,7 +102,7 @@ def _reset(timeline: Timeline, instance: Any) -> None:
 
 
 def _repeated(timeline: Timeline, change: Change) -> Iterator[Hypothesis]:
-    """At once, as by a retry, or later, as by a recovery or a late duplicate."""
+    """Yield hypotheses in which the change is applied twice: at once, as by a retry, or later, as by a recovery."""
     blamed = (change.invocation,)
     again = (unanswered_copy(change.invocation),)
     after = change.position + 1
@@ -115,7 +115,7 @@ def _repeated(timeline: Timeline, change: Change) -> Iterator[Hypothesis]:
 
 
 def _retried(timeline: Timeline) -> Iterator[Hypothesis]:
-    """A client that gets no reply may send its call many times, and only the last attempt has the recorded result."""
+    """Yield hypotheses in which a client got no reply and resent its call. Only the last attempt's result is recorded."""
     end = len(timeline.past)
     positions = {change.invocation: change.position + 1 for change in timeline.changes}
     positions |= dict.fromkeys(timeline.in_flight, end)

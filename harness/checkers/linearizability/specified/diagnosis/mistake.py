@@ -60,7 +60,7 @@ class Mistake:
 
     @property
     def title(self) -> str:
-        """It has no values, so that it is the same in every run."""
+        """The violation's title. It contains no values, so that it is the same in every run."""
         named = (self.wrong,) if self.kind in (Kind.STALE, Kind.UNEXPLAINED) else self.blamed
         names = sorted(f"`{one.operation.name}`" for one in named)
         if self.kind is Kind.RACE:
@@ -70,7 +70,7 @@ class Mistake:
 
     @property
     def sentence(self) -> str:
-        """It follows the sentence that states the wrong result."""
+        """The explanation, which is printed after the sentence that states the wrong result."""
         return f"{self._reading} {self.remark}".rstrip()
 
     @property

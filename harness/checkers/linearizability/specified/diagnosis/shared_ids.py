@@ -24,7 +24,7 @@ class _Issue(NamedTuple):
 
 
 def shared_id(violation: Violation, timeline: Timeline) -> Mistake | None:
-    """The wrong result involves an id that a call on another key has got too."""
+    """A reused id, if the wrong result involves an id that a call on another key has also received."""
     wrong = timeline.wrong
     for value, own in islice(_involved_ids(timeline), MAX_IDS):
         issues = list(_issues_like(violation, own, value))
@@ -59,7 +59,10 @@ def _issues_like(violation: Violation, example: Invocation, value: Any) -> Itera
 
 
 def _are_unique_across_keys(violation: Violation, issues: Sequence[_Issue]) -> bool:
-    """Judged between restarts, because a counter that a restart sets back repeats most of its ids."""
+    """Whether the service means its ids to be unique across keys.
+
+    Each period between restarts is counted separately, because a counter that a restart resets repeats most ids.
+    """
     restarts = sorted(fault.start for fault in violation.faults if fault.kind in RESTARTS)
     periods: dict[int, list[_Issue]] = defaultdict(list)
     for issue in issues:

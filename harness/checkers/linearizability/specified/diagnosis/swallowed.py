@@ -20,7 +20,10 @@ def swallowed_error(timeline: Timeline, mistake: Mistake) -> Invocation | None:
 
 
 def _with_constant_result(timeline: Timeline, mistake: Mistake) -> Iterator[Invocation]:
-    """Any wrong query fits once it is unanswered, so a result that looks like real data is no suspect."""
+    """Yield the suspect calls whose result looks like a default, such as None or an empty list.
+
+    A result that looks like real data is left out, because any wrong query fits once it counts as unanswered.
+    """
     wrong = timeline.wrong
     expected = timeline.dead_end.expected
     has_other_type = type(wrong.result) is not type(expected) and not error_of(expected)

@@ -25,7 +25,7 @@ RECENT_FAULTS = 4
 LATER_CALLS = 60
 UNANSWERED_CALLS = 12
 TWIN_MARK = "\0"
-"""The end of a *twin*: a second copy of a unique value, which a set or a dict keeps apart from the first."""
+"""The suffix of a *twin*: a second copy of a unique value, which a set or a dict keeps apart from the first."""
 
 
 class Fault(NamedTuple):
@@ -36,7 +36,7 @@ class Fault(NamedTuple):
 
 @dataclass(frozen=True)
 class Violation:
-    """What is known about an object whose calls have no legal order."""
+    """The input of a diagnosis: the longest legal order of one object's calls, its dead end, and the run's faults."""
 
     runner: Runner
     order: Sequence[Step]
@@ -57,13 +57,17 @@ class Change(NamedTuple):
 
 class Replay(NamedTuple):
     saved: bytes
-    """The state at its end."""
+    """The saved state at the end of the replay."""
     contradicted: list[Invocation]
     """The calls that would have had another result."""
 
 
 class Timeline:
-    """``past`` is the part of the order that must precede the wrong call. ``concurrent`` is the rest of it."""
+    """The longest legal order, split at the call with the wrong result.
+
+    ``past`` is the part that must precede that call, and ``concurrent`` is the rest. The *suspects* are the steps of
+    the past that a hypothesis may blame (``_suspect_positions``).
+    """
 
     def __init__(self, violation: Violation) -> None:
         description = violation.runner.description
@@ -81,14 +85,17 @@ class Timeline:
         self.idle: set[Invocation] = set()
         """The suspects that have changed nothing, such as a booking that was turned down."""
         self.changes = self._find_changes()
-        """The suspects among the changes of the past, in its order."""
+        """The suspects that have changed the state, in order."""
         refused = [one for one in violation.refused if one.call <= self.wrong.ret]
         unanswered = [one for one in self.runner.invocations if one.is_pending and one.call <= self.wrong.ret]
         self._correct_queries([*refused[-UNANSWERED_CALLS:], *unanswered[-UNANSWERED_CALLS:]])
         self.refused = [one for one in refused if self.may_change(one)]
 
     def _correct_queries(self, calls: Iterable[Invocation]) -> None:
-        """An operation passes for a query if no answered call of it has changed the state."""
+        """Remove from ``queries`` each operation for which one of these calls changes the state.
+
+        Until now, an operation counted as a query if none of its answered calls had changed the state.
+        """
         for call in (call for call in calls if not self.may_change(call)):
             instance = self.state_at(len(self.past))
             before = fingerprint(instance, skips_defaults=True)
@@ -100,13 +107,13 @@ class Timeline:
         return invocation.operation.name not in self.queries
 
     def may_have_lost_reply(self, invocation: Invocation) -> bool:
-        """Whether connections were being broken during the call. Of an unanswered one, only the start is known."""
+        """Whether a fault broke connections during the call or, if it is unanswered, at its start."""
         end = invocation.call if invocation.is_pending else invocation.ret
         breaking = (fault for fault in self.faults if fault.kind in BREAKS_CONNECTIONS)
         return any(fault.start <= end and fault.end >= invocation.call for fault in breaking)
 
     def mentions_difference(self, invocation: Invocation) -> bool:
-        """Whether the call has a value in which the wrong result differs from the expected one."""
+        """Whether the call's arguments or result contain a value in which the wrong and the expected result differ."""
         values = [*atoms(list(invocation.arguments.values())), *atoms(invocation.result)]
         return not set(self.dead_end.hints).isdisjoint(values)
 
@@ -119,7 +126,7 @@ class Timeline:
         return {one.position for one in suspects}
 
     def _find_changes(self) -> list[Change]:
-        """Also keeps the states before and after each."""
+        """Replay the past, and return the suspects that change the state. Saves the state before and after each suspect."""
         runner = self.runner
         suspects = self._suspect_positions()
         instance = runner.description.new_instance()
@@ -171,12 +178,12 @@ class Timeline:
 
     @cached_property
     def horizon(self) -> int:
-        """Later results are not compared."""
+        """The time after which results are no longer compared: ``LATER_CALLS`` answers after the wrong one."""
         answers = sorted(one.ret for one in self.unplaced if self.wrong.ret < one.ret < NEVER)
         return answers[LATER_CALLS] if len(answers) > LATER_CALLS else NEVER
 
     def replay(self, instance: Any, steps: Iterable[Step]) -> Replay:
-        """A call that has changed nothing in the legal order changes nothing here either."""
+        """Apply the steps to the instance. A call that changed nothing in the legal order changes nothing here either."""
         runner = self.runner
         contradicted = []
         for step in steps:
@@ -235,24 +242,27 @@ class Timeline:
 
 
 def unanswered_copy(invocation: Invocation) -> Invocation:
-    """The same call again, with any result."""
+    """A copy of the call without an answer, so that any result is legal."""
     return replace(invocation, result=UNKNOWN, ret=NEVER, is_pending=True)
 
 
 def unique_values(invocation: Invocation) -> dict[str, str]:
-    """By the name of the parameter: the strings that this call has brought into the history."""
+    """The strings that the call passed for its ``unique()`` parameters, by parameter name."""
     names = (parameter.name for parameter in invocation.operation.parameters if isinstance(parameter.source, Unique))
     return {name: invocation.arguments[name] for name in names if type(invocation.arguments[name]) is str}
 
 
 def twin_of(invocation: Invocation) -> Invocation | None:
-    """The same call again, for a service that keeps a list where the specification has a set."""
+    """An unanswered copy of the call with twins of its unique values; None if it has no such values.
+
+    This models a service that keeps a list where the specification has a set.
+    """
     twins = {name: value + TWIN_MARK for name, value in unique_values(invocation).items()}
     return replace(unanswered_copy(invocation), arguments=invocation.arguments | twins) if twins else None
 
 
 class _TwinRunner(Runner):
-    """In a result, a twin counts as the value that it copies."""
+    """A runner that treats a twin in a result as the value that it copies."""
 
     def apply(self, instance: Any, invocation: Invocation, choices: Choices = (), *, checks: bool = True) -> Applied:
         applied = super().apply(instance, invocation, choices, checks=checks)

@@ -24,7 +24,10 @@ def _repeated_strings(result: Any) -> list[str]:
 
 
 def listed_twice(timeline: Timeline) -> Mistake | None:
-    """The wrong result or a later one has a unique value twice, which no right result of that operation has had."""
+    """A repeated call, if the wrong result or a later one lists a unique value twice.
+
+    Operations whose correct results also repeat such values are ignored.
+    """
     wrong = timeline.wrong
     origins = _origins(timeline)
     right = [(step.invocation.operation.name, step.invocation.result) for step in timeline.past]

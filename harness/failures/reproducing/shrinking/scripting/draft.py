@@ -114,7 +114,7 @@ class Draft:
         return self.source.run.begun[index].time_ns - self.base.faults[index].after_ns
 
     def interrupted(self, calls: Iterable[RecordedCall]) -> list[RecordedCall]:
-        """Those that were in flight when one of the faults was triggered, or began."""
+        """The calls that were in flight when one of the faults was triggered, or began."""
         strikes = [index for index in self._placed_faults if self.base.faults[index].kind not in CONDITIONS]
         times_ns = [time_ns for index in strikes for time_ns in (self.fired_ns(index), self._span(index)[0])]
         return [call for call in calls if any(map(call.is_in_flight, times_ns))]
@@ -233,7 +233,7 @@ class Draft:
         return script
 
     def _needs_new_connection(self, call: RecordedCall, previous: RecordedCall) -> bool:
-        """Otherwise a connection that a fault has broken would cost the call its answer."""
+        """Whether the client must reconnect before this call, because a fault may have broken its connection."""
         strikes = (index for index in self._placed_faults if KINDS[self.base.faults[index].kind].device != "clock")
         has_struck = any(previous.start_ns <= self._span(index)[0] <= call.start_ns for index in strikes)
         return has_struck or self.aim is Aim.FIRST
@@ -315,7 +315,7 @@ class Draft:
 
 
 def _instantaneous(call: RecordedCall) -> RecordedCall:
-    """A call without an answer has probably taken effect soon after it began."""
+    """Shrink the call to an instant: its end if it succeeded, or else its start, when it probably took effect."""
     time_ns = call.end_ns if call.outcome == "ok" else call.start_ns
     return changed(call, start_ns=time_ns, end_ns=time_ns)
 

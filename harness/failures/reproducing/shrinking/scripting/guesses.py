@@ -27,12 +27,12 @@ LOCAL_GUESSES = 3
 
 
 def scriptable_faults(run: FailedRun) -> tuple[int, ...]:
-    """The script replaces the faults that only shape the load."""
+    """The indexes of the suspected faults, without those that only shape the load. The script replaces those."""
     return tuple(index for index in run.suspects if run.plan.faults[index].kind not in KINDS_WITH_OWN_LOAD)
 
 
 def workload_and_transcript(run: FailedRun) -> tuple[type[SpecifiedWorkload], Transcript]:
-    """The run must have a record. A call that has created a key gets that key."""
+    """The workload and the calls of a run, which must have a record. A call that has created a key gets that key."""
     system_of(run.plan)  # the specification may be in the plan's copy of the system file
     workload = find_workload(run.attempt.specification)
     assert issubclass(workload, SpecifiedWorkload)
@@ -53,7 +53,7 @@ def whole_run(run: FailedRun) -> Draft:
 
 
 def _without_repeated_final_reads(calls: list[RecordedCall], proof: list[RecordedCall]) -> list[RecordedCall]:
-    """The harness sends a final read to every node, and repeats it."""
+    """Keep one copy of each final read, preferably the one in ``proof``. The harness repeats them at every node."""
     chosen: dict[str, RecordedCall] = {}
     for call in (*proof, *calls):
         if call.is_final:

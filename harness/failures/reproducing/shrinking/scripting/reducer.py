@@ -171,7 +171,7 @@ class CallReducer:
                 self._take_first([changed(self._draft, faults=remaining)])
 
     def _remove(self, calls: Iterable[RecordedCall]) -> None:
-        """The call with the wrong result always stays."""
+        """Try the draft without these calls. The call with the wrong result stays, unless the aim is ``Aim.FIRST``."""
         draft = self._draft
         wrong = {call.id for call in draft.source.proof[:1]} if draft.aim is not Aim.FIRST else set()
         smaller = draft.without(call for call in calls if call.id not in wrong)

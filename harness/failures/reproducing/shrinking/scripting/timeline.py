@@ -28,7 +28,7 @@ class _Group(NamedTuple):
 
 
 class Timeline:
-    """Without events, it moves nothing."""
+    """Maps the times of a run to new ones. Without calls and faults, every time stays as it is."""
 
     def __init__(self, calls: Iterable[Span] = (), faults: Sequence[Span] = ()) -> None:
         edges = [(time_ns, time_ns) for fault in faults for time_ns in fault]

@@ -19,7 +19,7 @@ class RecordedCall:
     """Times count from the start of the load."""
 
     id: tuple[int, int]
-    """Its process and its sequence number."""
+    """The call's process and sequence number."""
     operation: str
     arguments: dict[str, Any] = field(compare=False)
     key: str
