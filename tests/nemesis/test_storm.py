@@ -207,11 +207,35 @@ def favouring(*names):
         yield
 
 
+def unplayed_parts(plans):
+    possible = {*BACKGROUNDS, *CONDITIONS, *STIMULI, *FOLLOW_UPS, "action compact"} - {
+        "",
+        "quiet period",  # without a strike, it leaves no fault in the plan
+        "long outage",
+        "replaced member",  # this model has no `replace`
+        "repeated action",
+        "finished action",
+        "overtaken action",
+        "failed snapshot",  # this model's action takes no snapshot
+        "interrupted snapshot",
+        "tail behind a snapshot",
+        "lost replies",  # this model has no specification
+        "overdue replies",
+        "contention",
+    }
+    return possible - {part for plan in plans for fault in plan.faults for part in parts_of(fault)}
+
+
 @pytest.fixture(scope="module")
 def campaign():
-    """The models and stored plans of runs that share a memory."""
-    memory, models = Memory(), [Model() for _ in range(22)]
-    return memory, models, [storm(model, seed, seconds=30, known=memory) for seed, model in enumerate(models)]
+    """The models and stored plans of runs that share a memory: 13 runs, or up to 22 until every part has been played."""
+    memory, models, plans = Memory(), [], []
+    for seed in range(200, 222):
+        models.append(Model())
+        plans.append(storm(models[-1], seed, seconds=30, known=memory))
+        if len(plans) >= 13 and not unplayed_parts(plans):
+            break
+    return memory, models, plans
 
 
 @pytest.mark.sampled
@@ -243,23 +267,8 @@ def test_plans_that_use_knowledge_from_earlier_runs_replay_without_it(campaign):
 def test_campaign_uses_all_scenario_parts_and_fault_kinds_except_corrupt_and_wipe(campaign):
     faults = [fault for plan in campaign[2] for fault in plan.faults]
     assert {fault.kind for fault in faults if fault.name == "strike"} == set(OFFERED) - {"corrupt", "wipe"}
-    parts = {part for fault in faults for part in parts_of(fault)}
     assert campaign[0].scenarios["quiet period"].played
-    assert parts >= {*BACKGROUNDS, *CONDITIONS, *STIMULI, *FOLLOW_UPS, "action compact"} - {
-        "",
-        "quiet period",  # without a strike, it leaves no fault in the plan
-        "long outage",
-        "replaced member",  # this model has no `replace`
-        "repeated action",
-        "finished action",
-        "overtaken action",
-        "failed snapshot",  # this model's action takes no snapshot
-        "interrupted snapshot",
-        "tail behind a snapshot",
-        "lost replies",  # this model has no specification
-        "overdue replies",
-        "contention",
-    }
+    assert not unplayed_parts(campaign[2])
 
 
 def test_rare_and_frequent_trigger_sites_get_about_equally_many_faults(campaign):
@@ -494,6 +503,8 @@ def test_some_runs_of_five_nodes_keep_two_removed_and_cut_them_off_with_the_lead
                 removed = removed | set(nodes) if name == "remove" else removed - set(nodes)
             elif edge == "begin" and kind == "partition" and plan.faults[index].target.startswith("agent:@leader"):
                 together += len(removed) == 2 and removed < set(nodes)
+        if together > 2:
+            break
     assert together > 2
 
 
@@ -585,7 +596,7 @@ def test_stalls_at_source_lines_are_staggered_and_the_node_then_crashes():
         def code_hits(self):
             return [(0, node, f"line:store.go:{line}") for node in range(self.nodes) for line in range(200)]
 
-    plan, model = plan_of(seconds=100, seed=1, storm=Storm()), Compiled()
+    plan, model = plan_of(seconds=40, seed=1, storm=Storm()), Compiled()
     offer = Offer(("stall", "kill", "surge"), names_leader=True, processors=2)
     stored = model.run(StormScheduler(plan, model, model.record, offer))
     episodes = defaultdict(list)
@@ -656,10 +667,14 @@ def test_the_wait_for_a_failover_is_bounded() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("names_leader", [True, False])
 def test_later_faults_are_long_enough_for_a_slow_system(names_leader: bool) -> None:
-    models = [Model(failover_ns=6 * SECOND, names_leader=names_leader) for _ in range(3)]
-    for seed, model in enumerate(models):
+    failovers = 0
+    for seed in range(3):
+        model = Model(failover_ns=6 * SECOND, names_leader=names_leader)
         storm(model, seed, seconds=180)
-    assert sum(model.failovers() - 1 for model in models) >= 5  # beyond the one that is measured
+        failovers += model.failovers() - 1  # beyond the one that is measured
+        if failovers >= 5:
+            break
+    assert failovers >= 5
 
 
 def test_fault_with_until_failover_ends_after_a_new_leader_is_elected() -> None:

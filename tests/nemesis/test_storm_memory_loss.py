@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 import pytest
 
-from nemesis.plan import MILLISECOND
+from nemesis.plan import MILLISECOND, SECOND
 from tests.nemesis.test_storm import Timers, favouring, parts_of, storm
 
 KINDS = ("kill", "power", "pause", "partition", "delay", "surge", "action", "slow_sync")
@@ -94,6 +94,11 @@ def episodes():
     return episodes_of(Appending(careless=True))
 
 
+@pytest.fixture(scope="module")
+def careful_episodes():
+    return episodes_of(Appending(careless=False))
+
+
 def first(episodes, part):
     return next(episode for episode in episodes if part in episode.parts)
 
@@ -126,8 +131,18 @@ def test_lone_node_that_answers_before_it_syncs_loses_power():
     assert episode.of_kind("power")
 
 
-def test_follower_that_syncs_first_gets_no_send_sweep():
-    assert not any("send sweep" in episode.parts for episode in episodes_of(Appending(careless=False)))
+def test_follower_that_syncs_first_gets_no_send_sweep(careful_episodes):
+    assert not any("send sweep" in episode.parts for episode in careful_episodes)
+
+
+def test_leader_without_a_quorum_gets_requests_then_leads_again_and_only_then_restarts(careful_episodes):
+    lost = first(careful_episodes, "lost quorum")
+    promotion, recovery = careful_episodes[careful_episodes.index(lost) + 1 :][:2]
+    (cut,), requests = lost.of_kind("partition"), lost.of_kind("surge")[0]
+    assert cut.nodes == requests.nodes == {lost.leader}
+    assert cut.end_ns - requests.end_ns > 5 * SECOND
+    assert promotion.elections[-1][1] == lost.leader
+    assert [fault.nodes for fault in recovery.faults] == [{lost.leader}]
 
 
 def test_leader_that_was_deposed_amid_an_action_leads_again_without_a_restart(episodes):

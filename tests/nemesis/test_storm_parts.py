@@ -169,7 +169,6 @@ def test_cluster_comes_to_depend_on_a_follower_that_crashed_at_each_step_of_catc
 
 @pytest.mark.parametrize("kind", ERRORS)
 def test_disk_error_is_verified_before_any_crash_until_one_took_effect_and_often_afterwards(scene, kind):
-
     def crashes_before_verification(episode):
         return any(fault.kind in CRASHES and fault.trigger for fault in episode.faults + episode.during_recovery)
 
@@ -179,7 +178,7 @@ def test_disk_error_is_verified_before_any_crash_until_one_took_effect_and_often
         assert len(found) == count
         return found
 
-    scene = replace(scene, kinds={**scene.kinds, kind: 1.0})
+    scene = replace(scene, kinds={**scene.kinds, kind: 100.0})  # so that few other episodes are generated
     assert {crashes_before_verification(episode) for episode in with_the_error(15)} == {False}
     scene.knowledge.note(EFFECTIVE + kind)
     cured = [crashes_before_verification(episode) for episode in with_the_error(30)]

@@ -6,14 +6,12 @@ import msgspec
 import pytest
 
 from nemesis.faults import KINDS
-from nemesis.plan import SECOND
 from nemesis.storm.effects import completion, never_seen
 from nemesis.storm.memory import Memory
 from nemesis.storm.promotion import among_former_members
 from nemesis.storm.scene import Cluster
 from nemesis.storm.sizes import note_trial
 from tests.nemesis.test_storm import Model, favouring, storm
-from tests.nemesis.test_storm_memory_loss import Appending, episodes_of, first
 from tests.nemesis.test_storm_snapshots import SAVE, end_ns, of_kind, play, scene_with, swept, targets_of
 
 
@@ -52,17 +50,6 @@ def test_comeback_settles_on_the_pace_that_works(working):
         paces.append(play(scene, "comeback").opening.variant)
         scene.knowledge.note_effect(completion("comeback", paces[-1]), worked=paces[-1] == working)
     assert paces.count(working) > 14
-
-
-def test_leader_without_a_quorum_gets_requests_then_leads_again_and_only_then_restarts():
-    episodes = episodes_of(Appending(careless=False))
-    lost = first(episodes, "lost quorum")
-    promotion, recovery = episodes[episodes.index(lost) + 1 :][:2]
-    (cut,), requests = lost.of_kind("partition"), lost.of_kind("surge")[0]
-    assert cut.nodes == requests.nodes == {lost.leader}
-    assert cut.end_ns - requests.end_ns > 5 * SECOND
-    assert promotion.elections[-1][1] == lost.leader
-    assert [fault.nodes for fault in recovery.faults] == [{lost.leader}]
 
 
 def test_large_snapshot_is_severed_at_growing_offsets_once_the_follower_returns():

@@ -68,7 +68,7 @@ def test_plans_are_equal_in_another_process() -> None:
         "from hashlib import sha256; from nemesis.plan import encode_plan; from nemesis.strategies import *\n"
         "print(sha256(b''.join(encode_plan(generate(n, s)) for n in STRATEGIES for s in range(20))).hexdigest())"
     )
-    here = sha256(b"".join(encode_plan(generate(n, s)) for n in STRATEGIES for s in range(20))).hexdigest()
+    here = sha256(b"".join(encode_plan(generated(n, s)) for n in STRATEGIES for s in range(20))).hexdigest()
     for hash_seed in ("0", "1"):
         environment = {**os.environ, "PYTHONHASHSEED": hash_seed}
         there = subprocess.run(
