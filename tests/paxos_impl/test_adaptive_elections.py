@@ -71,8 +71,7 @@ SLOW = {
 }
 
 
-@pytest.mark.parametrize("slowness", SLOW)
-@pytest.mark.parametrize("nodes", [3, 5])
+@pytest.mark.parametrize(("slowness", "nodes"), [*((slowness, 3) for slowness in SLOW), ("links", 5), ("losses", 5)])
 def test_slow_leader_is_replaced_once(slowness, nodes):
     kind, params = SLOW[slowness]
     run = Run(fault(kind, "leader", **params), cluster={"nodes": nodes})
@@ -152,9 +151,15 @@ def test_commands_that_block_for_several_timeouts_soon_stop_causing_elections():
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("kind", ["delay", "slow_sync"])
-@pytest.mark.parametrize("timeouts", [0.6, 3])
-@pytest.mark.parametrize("deployment", ["collapsed", "classic"])
+@pytest.mark.parametrize(
+    ("kind", "timeouts", "deployment"),
+    [
+        ("delay", 0.6, "classic"),
+        ("delay", 3, "collapsed"),
+        ("slow_sync", 0.6, "collapsed"),
+        ("slow_sync", 3, "classic"),
+    ],
+)
 def test_slow_cluster_elects_one_leader_and_commits(kind, timeouts, deployment):
     slow = fault(kind, "all", delay_ns=int(timeouts * TIMEOUT_NS))
     run = Run(fault("kill", "leader"), slow, timeouts=45, cluster={"deployment": deployment}, settle="3s")

@@ -58,7 +58,8 @@ def test_protocol_code_imports_no_clock_randomness_or_io(path: Path) -> None:
 def test_only_the_hook_for_old_names_comes_from_the_harness() -> None:
     for path in PACKAGE.rglob("*.py"):
         text = path.read_text().replace("from harness._compat import install\n", "pass\n")
-        assert not imported(ast.parse(text)) & OUTSIDERS, path
+        if any(package in text for package in OUTSIDERS):  # parsing every file is slow
+            assert not imported(ast.parse(text)) & OUTSIDERS, path
 
 
 def test_import_check_covers_the_protocol_modules() -> None:

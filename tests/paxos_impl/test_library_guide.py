@@ -75,6 +75,6 @@ def test_guides_test_passes(folder):
 def test_torture_finds_a_restore_that_forgets_the_state(folder):
     source = (folder / "ledger.py").read_text()
     (folder / "ledger.py").write_text(source + "\n    def restore(self, snapshot): ...\n")
-    options = "--backend virtual --duration 2s --rate 30 --faults power --set snapshot_every=20 --seed 1"
+    options = "--backend virtual --nodes 1 --duration 1s --rate 30 --faults power --set snapshot_every=20 --seed 1"
     printed, _ = follow(f"$ torture run --system ledger.py {options}\n", folder)
-    assert printed.startswith("✘ FAIL"), printed
+    assert printed.startswith("✘ FAIL  snapshots-keep-the-state violated"), printed

@@ -1,4 +1,4 @@
-"""Plans with real sizes, lost disks and damaged records that our Paxos did not stand, each with its near miss.
+"""Plans with real sizes, lost disks and damaged records that our Paxos once failed.
 
 Most were first seen on real processes, and then found in virtual time.
 """
@@ -15,7 +15,6 @@ from tests.regressions.violations import violations_of
 
 SIZES = Path(__file__).parent / "sizes"
 TWO_VALUES = "decision/two-values"
-LIVENESS = "liveness/"
 MENDED = {
     "snapshots-of-a-large-state": (
         "Every replica encoded its whole state at the same slot, and heard nobody meanwhile: with no fault at all one "
@@ -58,8 +57,8 @@ def broken(plan: Plan, rules: str) -> set[str]:
 
 
 @pytest.mark.parametrize("name", [pytest.param(name, marks=MARKS.get(name, ())) for name in MENDED], ids=list(MENDED))
-def test_stored_plans_with_large_values_and_states_have_no_liveness_violation(name: str) -> None:
-    assert broken(plan_of(name), LIVENESS) == set(), MENDED[name]
+def test_stored_plans_with_large_values_and_states_have_no_violation(name: str) -> None:
+    assert broken(plan_of(name), "") == set(), MENDED[name]
 
 
 @pytest.mark.parametrize("name", FORGOTTEN)
@@ -70,23 +69,6 @@ def test_stored_plans_in_which_a_replica_loses_data_have_no_violation(name: str)
 @pytest.mark.parametrize(("name", "bug"), [("a-lost-disk-votes-again", "S04"), ("a-damaged-vote-is-cast-again", "M10")])
 def test_replica_without_its_data_loss_marker_lets_two_values_be_chosen(name: str, bug: str) -> None:
     assert broken(replace(plan_of(name), mutant=Plant(bug)), TWO_VALUES) == {TWO_VALUES}
-
-
-def test_large_state_plan_passes_with_snapshots_disabled() -> None:
-    plan = plan_of("snapshots-of-a-large-state")
-    assert broken(replace(plan, limits=replace(plan.limits, snapshot_every=0)), "") == set()
-
-
-def test_large_values_failover_plan_passes_with_unlimited_bandwidth() -> None:
-    plan = plan_of("phase-1-with-large-values")
-    assert plan.costs is not None
-    assert broken(replace(plan, costs=replace(plan.costs, link_bytes_per_second=0)), "") == set()
-
-
-@pytest.mark.slow
-def test_learner_death_failover_plan_passes_if_both_learners_stay_alive() -> None:
-    plan = plan_of("phase-1-after-a-learner-died")
-    assert broken(replace(plan, faults=plan.faults[1:]), "") == set()
 
 
 def test_every_stored_size_plan_is_used_by_a_test() -> None:

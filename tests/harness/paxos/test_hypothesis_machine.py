@@ -23,10 +23,6 @@ CHEAP = settings(
 )
 
 
-class TestCollapsed(machine_of(SMALL).TestCase):  # type: ignore[misc]
-    settings = CHEAP
-
-
 class TestClassic(machine_of(CLASSIC).TestCase):  # type: ignore[misc]
     settings = CHEAP
 

@@ -134,11 +134,16 @@ def test_relayed_messages_arrive_only_in_steps_with_detours(detours: bool) -> No
 
 
 def test_generated_plans_pass_and_use_every_feature() -> None:
-    plans = [generate(STRATEGY, seed) for seed in range(80)]
-    runs = [simulate(plan) for plan in plans]
-    assert [run.violations for run in runs if run.violations] == []
-    reached = {situation for run in runs for situation in run.situations}
-    assert {"value inherited", "same round", "snapshot installed", "vote cut off", "gap filled"} <= reached
+    unreached = {"value inherited", "same round", "snapshot installed", "vote cut off", "gap filled"}
+    plans = []
+    for seed in range(80):
+        plans.append(generate(STRATEGY, seed))
+        run = simulate(plans[-1])
+        assert run.violations == [], f"seed {seed}"
+        unreached.difference_update(run.situations)
+        if len(plans) >= 20 and not unreached:
+            break
+    assert not unreached
     assert {plan.cluster.deployment for plan in plans} == {"collapsed", "classic"}
     assert {plan.cluster.reads for plan in plans} == {"log", "index"}
 

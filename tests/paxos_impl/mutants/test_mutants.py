@@ -16,7 +16,6 @@ from paxos_impl.mutants import registry
 from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import (
     FAMILIES,
-    Mutant,
     MutantError,
     all_mutants,
     find,
@@ -39,29 +38,29 @@ class PromiseNotKept(Acceptor):
 """
 
 
-@pytest.mark.parametrize("one", ALL.values(), ids=list(ALL))
-def test_a_mutant_overrides_one_method_of_the_class_it_replaces(one: Mutant) -> None:
-    assert not one.defect
-    for place, class_ in one.classes:
-        base = getattr(CORRECT, place)
-        assert part_of(class_) == place
-        assert class_.__bases__ == (base,)
-        changed = [name for name, found in vars(class_).items() if callable(found)]
-        assert len(changed) == 1, f"{class_.__name__} changes {changed}"
-        assert callable(getattr(base, changed[0])), "the rule has a method of its own in the unmodified class"
-        assert not changed[0].startswith("__")
+def test_a_mutant_overrides_one_method_of_the_class_it_replaces() -> None:
+    for one in ALL.values():
+        assert not one.defect, one.id
+        for place, class_ in one.classes:
+            base = getattr(CORRECT, place)
+            assert part_of(class_) == place, one.id
+            assert class_.__bases__ == (base,), one.id
+            changed = [name for name, found in vars(class_).items() if callable(found)]
+            assert len(changed) == 1, f"{one.id} changes {changed}"
+            assert callable(getattr(base, changed[0])), f"{one.id}: the unmodified class needs a method for the rule"
+            assert not changed[0].startswith("__"), one.id
 
 
-@pytest.mark.parametrize("one", ALL.values(), ids=list(ALL))
-def test_every_mutant_has_complete_metadata(one: Mutant) -> None:
-    assert one.id and one.about and one.rule and one.paper and one.source and one.seen_in
-    assert one.family in FAMILIES
-    assert one.difficulty in ("easy", "medium", "hard", "deep")
-    assert set(one.deployments) <= {"collapsed", "classic"} and one.deployments
-    if one.equivalent:
-        assert not one.breaks and len(one.equivalent) > 20
-    else:
-        assert one.breaks and set(one.breaks) <= set("AVIDLXPR") and one.oracle
+def test_every_mutant_has_complete_metadata() -> None:
+    for one in ALL.values():
+        assert one.id and one.about and one.rule and one.paper and one.source and one.seen_in, one.id
+        assert one.family in FAMILIES, one.id
+        assert one.difficulty in ("easy", "medium", "hard", "deep"), one.id
+        assert set(one.deployments) <= {"collapsed", "classic"} and one.deployments, one.id
+        if one.equivalent:
+            assert not one.breaks and len(one.equivalent) > 20, one.id
+        else:
+            assert one.breaks and set(one.breaks) <= set("AVIDLXPR") and one.oracle, one.id
 
 
 def test_every_family_has_enough_mutants() -> None:

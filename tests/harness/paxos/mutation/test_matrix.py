@@ -27,6 +27,7 @@ from harness.paxos.mutation.trial import (
 from harness.record.results import Violation
 from harness.record.state_file import append
 from harness.workers.pool import local_executor
+from nemesis.plan import Plan
 from paxos_impl.mutants.registry import pinned_sources
 from paxos_impl.parts import CORRECT
 from tests.harness.trials import row, trial
@@ -73,8 +74,8 @@ def test_failure_of_unmodified_code_does_not_count_as_killing_the_mutant(monkeyp
     assert result.exit_code == 1 and len(result.clean_violations) == 3
 
 
-@pytest.mark.slow
 def test_finished_trials_are_not_run_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    Schedules(monkeypatch, broken=(0, 1_000_000))
     state = tmp_path / "state.jsonl"
     first = run_matrix(["P28", "A02"], ("portfolio",), 50, bases=2, state=state)
     assert first.exit_code == 0 and len(read_trials(state)) == 4
@@ -264,17 +265,21 @@ def test_splitting_a_trial_into_rounds_does_not_change_its_result(jobs: int, lat
 
 
 class Schedules:
-    """Instead of the simulator: which seeds were run, and which of them break a rule."""
+    """Instead of the strategies and the simulator: which seeds were run, and which of them break a rule."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, broken: tuple[int, ...], unclean: tuple[int, ...] = ()) -> None:
         self.ran: list[int] = []
         self.broken, self.unclean = broken, unclean
         self.interrupt_at = -1
+        monkeypatch.setattr("harness.paxos.mutation.trial.generate", self._generate)
         monkeypatch.setattr("harness.paxos.mutation.trial.first_violation", self._run)
         monkeypatch.setattr("harness.paxos.mutation.trial.client_view", lambda plan, parts: "linearizability/illegal")
 
-    def _run(self, plan: Any, parts: Any) -> tuple[Violation | None, int]:
-        if plan.steps:  # these have seeds of their own
+    def _generate(self, strategy: str, seed: int, frame: Any) -> Plan:
+        return Plan(seed=seed, strategy=strategy)
+
+    def _run(self, plan: Plan, parts: Any) -> tuple[Violation | None, int]:
+        if plan.strategy == "message-orders":  # these have seeds of their own
             return None, 0
         if parts is not CORRECT:
             self.ran.append(plan.seed)
@@ -298,7 +303,6 @@ def test_rounds_run_every_seed_once(
     assert whole.budget == 30 and whole.killed == (broken not in ((), (30,)))
 
 
-@pytest.mark.slow
 def test_interrupt_loses_only_the_current_round(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     state = tmp_path / "state.jsonl"
     schedules = Schedules(monkeypatch, broken=(250,))
@@ -433,7 +437,6 @@ def test_empty_matrix_is_inconclusive() -> None:
     assert summarise([]).exit_code == 3
 
 
-@pytest.mark.slow
 def test_no_trial_exceeds_the_requested_budget(monkeypatch: pytest.MonkeyPatch) -> None:
     Schedules(monkeypatch, broken=())
     budgets = [run_matrix(["EQ1", "A02"], budget=budget, bases=1).trials[0].schedules for budget in (3, 300)]

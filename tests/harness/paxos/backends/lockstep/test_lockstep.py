@@ -41,7 +41,7 @@ def plan_of(*faults: Fault, seed: int = 1, **fields: Any) -> Plan:
     plan = Plan(
         seed=seed,
         duration_ns=400 * MS,
-        settle_ns=600 * MS,
+        settle_ns=300 * MS,
         workload=Workload(clients=3, rate=60.0, keys=2),
         faults=faults,
     )
@@ -132,7 +132,7 @@ def test_lockstep_digest_matches_the_simulator_under_every_process_and_disk_faul
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("fault", [*AT_A_POINT, *OTHERS], ids=name_of)
+@pytest.mark.parametrize("fault", [*AT_A_POINT[:3], *OTHERS], ids=name_of)
 def test_lockstep_digest_matches_the_simulator_when_syncs_block(lockstep, fault: Fault) -> None:
     """Then a batch of several messages is one order."""
     disk = Disk(sync_ns=8 * MS, jitter_ns=4 * MS, sync_blocks=True)

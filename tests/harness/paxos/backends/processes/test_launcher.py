@@ -33,7 +33,7 @@ def memory() -> int:
 @pytest.mark.slow
 def test_launcher_accepts_a_plan_larger_than_the_message_size_limit(tmp_path: Path) -> None:
     (tmp_path / "logs").mkdir()
-    faults = (Fault("kill", "one", at_ns=MILLISECOND, duration_ns=MILLISECOND),) * 100_000
+    faults = (Fault("kill", "one", at_ns=MILLISECOND, duration_ns=MILLISECOND, scenario="long" * 2500),) * 1000
     plan = encode_plan(Plan(faults=faults))
     assert len(plan) > 8 << 20
     panels = memory()

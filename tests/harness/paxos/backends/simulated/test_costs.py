@@ -39,6 +39,9 @@ FREE = Costs(
 SHORT = Plan(
     duration_ns=SECOND // 2, settle_ns=SECOND, final_power_cut=False, workload=Workload(clients=4, mix={"write": 1.0})
 )
+WITH_SNAPSHOTS = msgspec.structs.replace(
+    SHORT, workload=msgspec.structs.replace(SHORT.workload, value_bytes=1000), limits=Limits(snapshot_every=5)
+)
 
 
 def test_link_is_busy_for_a_time_proportional_to_the_message_size() -> None:
@@ -66,15 +69,16 @@ def mean_ns(plan: Plan) -> float:
     return sum(took) / len(took)
 
 
+@pytest.fixture(scope="module")
+def free_ns() -> float:
+    return mean_ns(msgspec.structs.replace(WITH_SNAPSHOTS, costs=FREE))
+
+
 @pytest.mark.sampled
 @pytest.mark.parametrize("price", [name for name in Costs.__struct_fields__ if name.endswith(("_ns", "_kb"))])
-def test_each_modelled_processing_cost_increases_client_latency(price: str) -> None:
-    plan = msgspec.structs.replace(
-        SHORT, workload=msgspec.structs.replace(SHORT.workload, value_bytes=1000), limits=Limits(snapshot_every=5)
-    )
+def test_each_modelled_processing_cost_increases_client_latency(price: str, free_ns: float) -> None:
     priced = msgspec.structs.replace(FREE, **{price: 200_000})
-    free = mean_ns(msgspec.structs.replace(plan, costs=FREE))
-    assert mean_ns(msgspec.structs.replace(plan, costs=priced)) > 1.02 * free
+    assert mean_ns(msgspec.structs.replace(WITH_SNAPSHOTS, costs=priced)) > 1.02 * free_ns
 
 
 def test_equal_plans_with_costs_give_equal_runs() -> None:

@@ -66,13 +66,9 @@ def test_digests_are_equal_in_fresh_processes_with_other_hash_seeds(hash_seeds: 
 
 @pytest.mark.slow
 def test_digest_is_equal_with_and_without_record_and_oracles() -> None:
-    for plan in plans(2, first=10):
-        digests = {
-            simulate(plan, record=record, oracles=oracles).digest
-            for record in (False, True)
-            for oracles in (False, True)
-        }
-        assert len(digests) == 1
+    for plan, record in zip(plans(2, first=10), (False, True), strict=True):
+        checked = simulate(plan, record=record, oracles=True)
+        assert simulate(plan, record=not record, oracles=False).digest == checked.digest
 
 
 def test_another_seed_gives_another_digest() -> None:

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from harness.checkers.registry import judge
 from harness.paxos.backends.lockstep.simulation import run_in_lockstep
@@ -76,8 +77,10 @@ def test_wrong_answers_are_excused_only_if_they_come_from_the_corrupted_entry(tm
 @pytest.mark.slow
 @pytest.mark.parametrize("trigger", ["40th applied", "30th agent r1 chosen", "3rd agent r2 checksum"])
 def test_lockstep_digest_matches_the_simulator_under_memory_corruption(trigger: str) -> None:
-    plan = plan_of(Fault("rot", "it", trigger=trigger), duration_ns=600 * MS, settle_ns=500 * MS)
-    here, there = simulate(plan), run_in_lockstep(plan)
+    plan = plan_of(Fault("rot", "it", trigger=trigger), duration_ns=400 * MS, settle_ns=500 * MS)
+    plan = replace(plan, workload=replace(plan.workload, settle_rate=0.1))
+    here, there = simulate(plan, record=True), run_in_lockstep(plan)
+    assert events(here, "state_rotted")
     assert there.digest == here.digest
     assert there.faults == here.faults
     assert there.violations == here.violations == []

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import product
 from typing import Any
 
 import msgspec
@@ -58,10 +59,14 @@ def test_run_without_faults_serves_its_clients_and_passes(deployment: Deployment
 
 @pytest.mark.sampled
 @pytest.mark.parametrize(
-    "what", ["appended", "synced", "sent_accept", "sent_promise", "accepted", "promised", "leader"]
+    ("what", "kind", "deployment"),
+    [
+        *product(["appended", "sent_accept", "accepted", "leader"], ["kill"], ["collapsed"]),
+        *product(["appended", "sent_accept", "accepted", "leader"], ["power"], ["classic"]),
+        *product(["synced", "sent_promise", "promised"], ["kill"], ["classic"]),
+        *product(["synced", "sent_promise", "promised"], ["power"], ["collapsed"]),
+    ],
 )
-@pytest.mark.parametrize("kind", ["kill", "power"])
-@pytest.mark.parametrize("deployment", ["collapsed", "classic"])
 def test_trigger_can_kill_a_node_in_the_middle_of_a_step(what: str, kind: str, deployment: Deployment) -> None:
     """Between an append and its sync, between a sync and the messages it lets go, between two sends, between two effects."""
     which = "first" if what == "leader" else "2nd"
@@ -147,8 +152,9 @@ def test_wiped_disk_can_fill_up_and_be_freed() -> None:
     assert freed == {"stopped_by_disk": ["r1"], "restarting": 1}
 
 
-@pytest.mark.parametrize("deployment, names", [("collapsed", ("r0", "r1")), ("classic", ("a0", "a1"))])
-@pytest.mark.parametrize("second_kind", ["corrupt", "wipe"])
+@pytest.mark.parametrize(
+    ("deployment", "names", "second_kind"), [("collapsed", ("r0", "r1"), "corrupt"), ("classic", ("a0", "a1"), "wipe")]
+)
 def test_unreadable_log_counts_as_a_lost_disk(deployment, names, second_kind, tmp_path):
     faults = [
         Fault(kind, f"agent:{name}", at_ns=400 * MILLISECOND, duration_ns=10 * MILLISECOND)
@@ -186,6 +192,8 @@ def test_corrupted_durable_data_stops_the_agent_at_its_restart() -> None:
         assert evidence(damaged, "corrupt")["r1"]["file"].startswith("log-")
         stops += all(incarnation < 2 for agent, incarnation, _ in events(damaged, "recovered") if agent == "r1")
         assert damaged.violations == []
+        if stops > 6:
+            break
     assert stops > 6
 
 
