@@ -73,9 +73,15 @@ def describe_machine(machine: type[StateMachine]) -> Description:
     return description
 
 
+@functools.cache
+def _check_once(machine: type[StateMachine]) -> None:
+    """Inspecting the class takes far longer than creating an instance, and every key needs an instance."""
+    check_declarations(machine())
+
+
 def _new_machine(machine: type[StateMachine]) -> StateMachine:
+    _check_once(machine)
     instance = machine()
-    check_declarations(instance)
     if machine.code_version != instance.cluster_version:
         instance.cluster_version = machine.code_version  # all nodes run the same code
     return instance
