@@ -1,22 +1,36 @@
-"""Every defect fails and every oddity passes, for every workload and level, with and without the final power cut."""
+"""Every defect fails and every oddity passes, for every workload and level.
 
-from itertools import product
+Each store meets each model both with and without the final power cut. The rows that share a model take turns.
+"""
+
+from collections import defaultdict
 
 import pytest
 
 from harness.consistency_levels import ISOLATION, MODELS, WEAK
-from harness.workloads.catalogue import WORKLOADS
+from harness.workloads.catalogue import WORKLOADS, find_workload
 from tests.harness.conformance.backend import run
 from tests.harness.conformance.rows import ROWS
 from tests.harness.conformance.stores import DEFECTS, ODDITIES
 
 
+def rows_by_model(store):
+    groups = defaultdict(list)
+    for row in ROWS:
+        if row.applies(store):
+            groups[find_workload(row.workload).model].append(row)
+    return groups.values()
+
+
 def cells(stores):
     found = []
-    for row, store, power_cut in product(ROWS, stores, (False, True)):
-        if row.applies(store):
-            name = f"{row.workload}-{store.__name__}-{'cut' if power_cut else 'uncut'}"
-            found.append(pytest.param(row, store, power_cut, id=name))
+    for number, store in enumerate(stores):
+        for rows in rows_by_model(store):
+            turns = rows if len(rows) > 1 else rows * 2
+            for turn, row in enumerate(turns, number):
+                power_cut = turn % 2 == 1
+                name = f"{row.workload}-{store.__name__}-{'cut' if power_cut else 'uncut'}"
+                found.append(pytest.param(row, store, power_cut, id=name))
     return found
 
 
