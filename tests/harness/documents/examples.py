@@ -7,13 +7,20 @@ The output must be what is shown. Numbers and digests may differ; ``…`` is any
 
 from __future__ import annotations
 
+import io
 import os
 import re
 import shlex
 import subprocess
 import sys
 from collections.abc import Sequence
+from contextlib import chdir, redirect_stderr, redirect_stdout
 from pathlib import Path
+
+import pytest
+
+from harness.cli import main
+from harness.documents.pages import DOCS
 
 BLOCK = re.compile(
     r"<!-- (?P<what>tested|file: (?P<file>\S+)|edit: (?P<edit>\S+)) -->\n```\w*\n(?P<text>.*?)^```$",
@@ -21,6 +28,8 @@ BLOCK = re.compile(
 )
 NUMBER = r"(?:[0-9a-f]{32}|[0-9][0-9a-fA-F.,:TZ]*)"
 """A digest, a number or a time."""
+RUN_NOTHING = ("check", "init")
+"""These commands only read and write files, so they need no process of their own."""
 
 
 def pattern(shown: str) -> str:
@@ -43,6 +52,15 @@ def run_python(arguments: Sequence[str], where: Path, code: Path) -> str:
     )
     assert done.returncode in (0, 1, 2), done.stderr
     return done.stderr if done.returncode == 2 else done.stdout
+
+
+def run_in_process(words: Sequence[str], where: Path) -> str:
+    """Like ``run_python``, for a command of ``torture``."""
+    output, errors = io.StringIO(), io.StringIO()
+    with chdir(where), redirect_stdout(output), redirect_stderr(errors), pytest.raises(SystemExit) as ended:
+        main(list(words))
+    assert ended.value.code in (0, 1, 2), errors.getvalue()
+    return errors.getvalue() if ended.value.code == 2 else output.getvalue()
 
 
 def edit(path: Path, diff: str) -> None:
@@ -68,5 +86,8 @@ def check_examples(text: str, where: Path, code: Path) -> None:
             command, _, shown = example.partition("\n")
             words = shlex.split(command, comments=True)
             assert words[0].endswith("torture"), f"only torture is run: {command}"
-            printed = run_python(["-m", "harness", *words[1:]], where, code)
+            if words[1] in RUN_NOTHING and code == DOCS.parent:
+                printed = run_in_process(words[1:], where)
+            else:
+                printed = run_python(["-m", "harness", *words[1:]], where, code)
             assert re.fullmatch(pattern(shown), printed), f"{command}\nprints\n{printed}\nnot\n{shown}"
