@@ -14,7 +14,7 @@ import pytest
 from reports import page
 from reports.loading import load
 from reports.page import report_html
-from reports.render import render_run
+from reports.render import PICTURES, render_run
 from reports.tables import coverage
 from reports.templating import asset, json_for_page
 
@@ -167,7 +167,10 @@ def test_a_directory_with_nothing_in_it_still_makes_a_page(tmp_path: Path) -> No
 
 
 @pytest.mark.slow
-def test_rendering_twice_writes_identical_files(make_run: MakeRun) -> None:
+def test_rendering_twice_writes_identical_files(make_run: MakeRun, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The test of the sample report draws the real pictures twice."""
+    for name in PICTURES:
+        monkeypatch.setitem(PICTURES, name, lambda _: b"a picture")
     run = make_run("agreement", operations=200)
     names = [
         "timeline.png",

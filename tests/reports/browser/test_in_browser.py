@@ -18,6 +18,7 @@ from harness.devtools.kill_matrix.record import read_recorded
 from reports.campaign import write_campaign_page
 from reports.index import write_index
 from reports.render import render_run
+from tests.reports.conftest import write_run
 
 pytestmark = pytest.mark.slow
 MakeRun = Callable[..., Path]
@@ -51,6 +52,15 @@ PALE = """(() => {
 })()"""
 
 
+@pytest.fixture(scope="module")
+def illustrated(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The report of an agreement violation, with its pictures."""
+    run = write_run(tmp_path_factory.mktemp("illustrated") / "run", "agreement", operations=200, seed=7)
+    rendered = render_run(run)
+    assert rendered.warnings == [] and run / "spacetime.png" in rendered
+    return run / "report.html"
+
+
 def _open(browser: Any, run: Path, pictures: bool = False, **options: Any) -> Path:
     """The pictures take seconds to draw, and are visible only in print or without scripts."""
     assert not [warning for warning in render_run(run, with_pictures=pictures).warnings if "could not" in warning]
@@ -73,18 +83,25 @@ def _own_requests(browser: Any, report: Path) -> list[str]:
 
 
 @pytest.mark.parametrize("story", WORDS)
-def test_page_shows_the_verdict_without_errors_or_network_requests(browser: Any, make_run: MakeRun, story: str) -> None:
-    report = _open(browser, make_run(story, operations=400), pictures=story == "agreement")
+def test_page_shows_the_verdict_without_errors_or_network_requests(
+    browser: Any, make_run: MakeRun, illustrated: Path, story: str
+) -> None:
+    if story == "agreement":
+        report = illustrated
+        browser.open(report)
+    else:
+        report = _open(browser, make_run(story, operations=400))
     assert browser.run("document.querySelector('#verdict').getBoundingClientRect().bottom") < 300
     assert browser.run("document.querySelector('#verdict').innerText") == WORDS[story]
     assert browser.problems == []
     assert _own_requests(browser, report) == []
     assert "broken out" not in browser.run("document.title")
     assert browser.run("document.querySelector('#panels').dataset.panels") == "5"
+    assert browser.run(PALE) == []
 
 
-def test_diagram_steps_advance_by_button_and_key(browser: Any, make_run: MakeRun) -> None:
-    _open(browser, make_run("agreement", operations=200))
+def test_diagram_steps_advance_by_button_and_key(browser: Any, illustrated: Path) -> None:
+    browser.open(illustrated)
     state = "[document.querySelector('.spacetime').dataset.at, document.querySelector('.stepper output').textContent]"
     assert browser.run(state)[0] == "0"
     browser.run("document.querySelector('[data-go=\"1\"]').focus(); document.querySelector('[data-go=\"1\"]').click()")
@@ -102,8 +119,8 @@ def test_diagram_steps_advance_by_button_and_key(browser: Any, make_run: MakeRun
     assert browser.run(state)[0] == "0" and browser.run("document.querySelectorAll('.step.later').length") == 0
 
 
-def test_a_step_comes_into_view_on_a_narrow_screen(browser: Any, make_run: MakeRun) -> None:
-    _open(browser, make_run("agreement", operations=200), width=400)
+def test_a_step_comes_into_view_on_a_narrow_screen(browser: Any, illustrated: Path) -> None:
+    browser.open(illustrated, width=400)
     for _ in range(40):
         browser.run("document.querySelector('[data-go=\"1\"]').click()")
     mark, frame = browser.run(
@@ -178,18 +195,18 @@ def test_timeline_values_are_accessible_by_keyboard(browser: Any, make_run: Make
     assert all(float(one.split()[0]) == 0 for one in browser.run(ranges)), "the panels stay where they are"
 
 
-@pytest.mark.parametrize("dark", [False, True])
 @pytest.mark.parametrize("story", ["agreement", "linearizability", "inconclusive", "hostile"])
-def test_page_is_legible_on_a_narrow_screen(browser: Any, make_run: MakeRun, story: str, dark: bool) -> None:
-    _open(browser, make_run(story, operations=400), width=400, dark=dark)
+def test_page_is_legible_on_a_narrow_screen(browser: Any, make_run: MakeRun, story: str) -> None:
+    """In dark colours. The test of the verdict checks the contrast of the light ones."""
+    _open(browser, make_run(story, operations=400), width=400, dark=True)
     assert browser.run("document.documentElement.scrollWidth") == 400
     assert browser.run(OUTSIDE) == []
     assert browser.run(SMALL_TEXT) == 0
     assert browser.run(PALE) == []
 
 
-def test_static_plots_are_shown_without_javascript(browser: Any, make_run: MakeRun) -> None:
-    _open(browser, make_run("agreement", operations=200), scripted=False, pictures=True)
+def test_static_plots_are_shown_without_javascript(browser: Any, illustrated: Path) -> None:
+    browser.open(illustrated, scripted=False)
     words = " ".join(browser.call("DOMSnapshot.captureSnapshot", computedStyles=[])["strings"])
     assert "This breaks agreement" in words and "Violation found" in words
     root = browser.call("DOM.getDocument")["root"]["nodeId"]
@@ -249,8 +266,8 @@ def test_baseline_is_shown_beside_the_run(browser: Any, make_run: MakeRun) -> No
     assert (browser.run("document.documentElement.scrollWidth"), browser.problems) == (400, [])
 
 
-def test_printed_page_shows_the_plots_and_every_step(browser: Any, make_run: MakeRun) -> None:
-    _open(browser, make_run("agreement", operations=200), pictures=True)
+def test_printed_page_shows_the_plots_and_every_step(browser: Any, illustrated: Path) -> None:
+    browser.open(illustrated)
     browser.run("document.querySelector('[data-go=\"1\"]').click()")
     browser.call("Emulation.setEmulatedMedia", media="print")
     shown = "(s => [...document.querySelectorAll(s)].filter(e => e.getClientRects().length).length)"
@@ -289,9 +306,8 @@ class JenkinsHandler(SimpleHTTPRequestHandler):
         pass
 
 
-def test_page_keeps_style_and_plots_under_the_jenkins_security_policy(browser: Any, make_run: MakeRun) -> None:
-    run = make_run("agreement", operations=200)
-    render_run(run)
+def test_page_keeps_style_and_plots_under_the_jenkins_security_policy(browser: Any, illustrated: Path) -> None:
+    run = illustrated.parent
     with ThreadingHTTPServer(("127.0.0.1", 0), partial(JenkinsHandler, directory=str(run))) as server:
         threading.Thread(target=server.serve_forever).start()
         try:
