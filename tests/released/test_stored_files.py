@@ -59,7 +59,7 @@ def torture(stored, tmp_path, monkeypatch):
 
 @pytest.fixture
 def read(stored, monkeypatch, capsys):
-    """Like ``torture``, for commands that run nothing. They need no process of their own."""
+    """Like ``torture``, for commands that start no node. They need no process of their own."""
     monkeypatch.chdir(stored)
 
     def run(*words):
@@ -125,8 +125,8 @@ def test_campaign_report_links_to_its_failure(store, failure, stored, read):
 
 
 @pytest.mark.slow
-def test_simulated_run_fails_in_the_same_way(torture):
-    replayed = torture("replay", f"{PAXOS_FAILURE}/plan.json")
+def test_simulated_run_fails_in_the_same_way(read):
+    replayed = read("replay", f"{PAXOS_FAILURE}/plan.json")
     assert replayed["results"][0]["rule"] == "election/no-pre-vote"
 
 

@@ -39,18 +39,20 @@ def as_recorded(row):
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("suffix", WRITERS)
 @pytest.mark.parametrize("name", CHECKED)
-def test_export_of_each_workload_keeps_its_verdict(tmp_path, name, suffix):
-    path, model = tmp_path / f"history{suffix}", WORKLOADS[name].model
+def test_export_of_each_workload_keeps_its_verdict(tmp_path, name):
+    model = WORKLOADS[name].model
+    paths = [tmp_path / f"history{suffix}" for suffix in WRITERS]
     for forgets_at in (100, -1):
         rows = [as_recorded(row) for row in run(name, 120, forgets_at=forgets_at)]
         expected = VERDICTS[check(history_of(rows), make_model(model)).legal]
-        WRITERS[suffix](path, rows, metadata={"model": model})
-        assert check_file(path).verdict == expected
-        assert check_file(as_released(path), model=model).verdict == expected
+        for path in paths:
+            WRITERS[path.suffix](path, rows, metadata={"model": model})
+            assert check_file(path).verdict == expected, path.name
+            assert check_file(as_released(path), model=model).verdict == expected, path.name
     assert expected == "PASS"
-    assert check_file(as_released(path)).verdict == "PASS" or name == "queue"
+    for path in paths:
+        assert check_file(as_released(path)).verdict == "PASS" or name == "queue", path.name
 
 
 @pytest.mark.parametrize(

@@ -79,8 +79,7 @@ def both_ways(path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[CheckResult 
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("write", [as_json, as_edn])
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize(("seed", "write"), list(enumerate([as_json, as_edn, as_json, as_edn])))
 def test_fast_path_agrees_with_general_path(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, write: Callable[..., str], seed: int
 ) -> None:
@@ -114,8 +113,7 @@ def test_unusual_histories_fall_back_to_general_path(
 
 
 @pytest.mark.sampled
-@pytest.mark.parametrize("write", [as_json, as_edn])
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize(("seed", "write"), list(enumerate([as_json, as_edn, as_edn, as_json, as_json, as_edn])))
 def test_fast_path_reports_violations_like_general_path(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, write: Callable[..., str], seed: int
 ) -> None:

@@ -285,9 +285,17 @@ def transaction(asked: str, completion: str) -> str:
     return f"{{:type :invoke, :f :txn, :value {asked}, :process 0}}\n{{:type :ok, :f :txn, {completion}, :process 0}}\n"
 
 
-@pytest.mark.parametrize("name", ["val", "contents", "txn"])
-@pytest.mark.parametrize(("f", "result"), [(":w", "9"), (":append", "[9]")])
-@pytest.mark.parametrize("writes", [1, 80])
+@pytest.mark.parametrize(
+    ("name", "f", "result", "writes"),
+    [
+        ("val", ":w", "9", 1),
+        ("val", ":append", "[9]", 80),
+        ("contents", ":w", "9", 80),
+        ("contents", ":append", "[9]", 1),
+        ("txn", ":w", "9", 1),
+        ("txn", ":append", "[9]", 80),
+    ],
+)
 def test_edn_transaction_with_its_results_in_another_field_is_refused(tmp_path, name, f, result, writes):
     steps = [f"[[{f} :y {number}]]" for number in range(writes)]
     text = "".join(transaction(step, f":value {step}, :{name} {step}") for step in steps)

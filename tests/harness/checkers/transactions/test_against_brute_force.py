@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from functools import cache
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import History
+from harness.checkers.linearizability.models import Model
 from tests.harness.checkers.transactions.executions import (
     Executions,
     read_committed,
@@ -28,13 +30,18 @@ BRUTE_FORCE: dict[str, Any] = {
 }
 
 
+@cache
+def model_for(first: tuple[tuple[Any, Any], ...], level: str) -> Model:
+    return make_model("multi-register", dict(first), level)
+
+
 def compare(executions: Executions, count: int, most: int = 4) -> Counter[tuple[str, bool | None]]:
     """Count the verdicts of each level; fail at the first wrong one."""
     tally: Counter[tuple[str, bool | None]] = Counter()
     for _ in range(count):
         ops, failed, first = executions.next(most)
         for level, brute_force in BRUTE_FORCE.items():
-            result = check(History(ops, failed), make_model("multi-register", first, level))
+            result = check(History(ops, failed), model_for(tuple(first.items()), level))
             right = brute_force(ops, failed, first)
             assert result.legal in (None, right), (level, result.sentence, first, ops, failed)
             tally[level, result.legal] += 1
@@ -60,11 +67,12 @@ def test_checker_never_gives_a_wrong_verdict_if_values_repeat(write: str) -> Non
 @pytest.mark.parametrize("write", ["append", "w"])
 def test_unknown_initial_values_never_cause_a_false_alarm(write: str) -> None:
     executions = Executions(6, write)
+    models = {level: make_model("multi-register", "any", level) for level in BRUTE_FORCE}
     alarms = 0
     for _ in range(200):
         ops, failed, first = executions.next()
         for level, brute_force in BRUTE_FORCE.items():
-            if check(History(ops, failed), make_model("multi-register", "any", level)).legal is False:
+            if check(History(ops, failed), models[level]).legal is False:
                 assert not brute_force(ops, failed, first), (level, ops, failed)
                 alarms += 1
     assert alarms > 20

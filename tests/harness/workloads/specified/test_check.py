@@ -18,6 +18,7 @@ from harness.workloads.specified.values import plain, raised
 from tests.harness.workloads.specified.simulated import check, history_of, simulate
 from tests.harness.workloads.specified.specifications import Bank, Hotel, Job, Jobs, NotFound, Orders, Queue, Tickets
 
+pytestmark = pytest.mark.usefixtures("queries_found_once")
 ALL = [Hotel, Queue, Jobs, Bank, Tickets, Orders]
 
 

@@ -178,6 +178,7 @@ def test_broken_invariant_is_titled_by_its_name():
     ],
 )
 @pytest.mark.sampled
+@pytest.mark.usefixtures("queries_found_once")
 def test_simulated_mistake_is_usually_recognized(service, kind, class_):
     recognized = []
     for seed in range(4):
