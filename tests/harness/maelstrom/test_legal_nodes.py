@@ -40,24 +40,27 @@ def run(tmp_path: Path, workload: str, handler: str, *words: str) -> dict[str, A
     return maelstrom(tmp_path, workload, *words, "--", str(tmp_path / "node.py"), program=sys.executable)
 
 
-def test_arbitrary_peer_bodies_and_stray_client_messages_are_legal(tmp_path: Path) -> None:
+@pytest.fixture(scope="module")
+def relayed(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
+    """A request is answered only if an odd message reaches the peer, which forwards it in the client's name."""
     handler = """
-    if "news" in body:
-        state[body["news"]] = True
-    elif body["type"] == "broadcast":
-        for peer in [*everyone, message["src"]]:
-            send(peer, {"type": [7], "msg_id": "a-b", "in_reply_to": {}, "news": body["message"]})
-        reply()
+    if "request" in body:
+        send("lin-kv", body["request"], body["client"])
     else:
-        reply(messages=list(state))
+        (peer,) = set(everyone) - {me}
+        for receiver in (peer, message["src"]):
+            send(receiver, {"type": [7], "msg_id": "a-b", "in_reply_to": {}, "request": body, "client": message["src"]})
 """
-    said = run(tmp_path, "broadcast", handler)
-    assert (said["verdict"], said["mistakes"]) == ("PASS", []), said
+    return run(tmp_path_factory.mktemp("relayed"), "lin-kv", handler, "--node-count", "2")
 
 
-def test_request_forwarded_to_a_service_is_legal(tmp_path: Path) -> None:
-    said = run(tmp_path, "lin-kv", '\n    send("lin-kv", body, message["src"])\n')
-    assert (said["verdict"], said["maelstrom"]["verdict"]) == ("PASS", "valid"), said
+def test_arbitrary_peer_bodies_and_stray_client_messages_are_legal(relayed: dict[str, Any]) -> None:
+    assert (relayed["verdict"], relayed["mistakes"]) == ("PASS", []), relayed
+    assert relayed["counts"]["by_type"]["ok"] > 0
+
+
+def test_request_forwarded_to_a_service_is_legal(relayed: dict[str, Any]) -> None:
+    assert (relayed["verdict"], relayed["maelstrom"]["verdict"]) == ("PASS", "valid"), relayed
 
 
 @pytest.mark.slow

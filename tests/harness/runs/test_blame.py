@@ -1,12 +1,14 @@
 """Whole runs: a system is blamed for its own failures, and not for those of the harness."""
 
 import json
-import subprocess
 import sys
+from contextlib import chdir
 
 import pytest
+from click.testing import CliRunner
 from msgspec.structs import replace
 
+from harness.cli import torture
 from harness.runs.execute import execute
 from nemesis.plan import MILLISECOND, SECOND, Fault
 from tests.harness.runs.habits import BACKENDS, plan_with, results_of, violations
@@ -48,10 +50,11 @@ serve()
 SENDS_TO_GROUP = """
 udp = socket.socket(type=socket.SOCK_DGRAM)
 udp.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
-try:
-    udp.sendto(b"hello", ({address}, 7001))
-except OSError:
-    pass
+for address in ("239.5.5.5", sys.argv[1].rpartition(".")[0] + ".255"):
+    try:
+        udp.sendto(b"hello", (address, 7001))
+    except OSError:
+        pass
 serve()
 """
 REFUSES_DAMAGE = """
@@ -73,6 +76,15 @@ IN_FOLDER = """def command(self, node, cluster):
 def run_with(tmp_path, fault, server, **parts):
     plan = plan_with(tmp_path, server, IN_FOLDER, duration_ns=3 * SECOND, rate=20.0, **parts)
     return execute(replace(plan, faults=(fault,)), tmp_path / "store", backend="virtual", report=False).results
+
+
+def campaign_summary(folder, options):
+    with chdir(folder):
+        done = CliRunner().invoke(
+            torture, ["simulate", *options.split()], catch_exceptions=False, standalone_mode=False
+        )
+    assert (done.exit_code, done.return_value) == (0, 0), done.output
+    return json.loads(done.stdout)
 
 
 def test_crash_of_a_restarted_follower_fails(tmp_path):
@@ -99,12 +111,10 @@ def test_overload_names_the_options_but_a_hang_fails(tmp_path, delay, verdict):
 
 
 @pytest.mark.parametrize("backend", BACKENDS)
-@pytest.mark.parametrize(
-    ("address", "way"), [("'239.5.5.5'", "multicast"), ("sys.argv[1].rpartition('.')[0] + '.255'", "broadcast")]
-)
-def test_sending_to_a_group_is_reported_even_if_the_program_goes_on(tmp_path, backend, address, way):
-    results = results_of(tmp_path, backend, SENDS_TO_GROUP.format(address=address), "excluded_faults = ('power',)")
-    assert any(way in call for call in results.refused_calls)
+def test_sending_to_a_group_is_reported_even_if_the_program_goes_on(tmp_path, backend):
+    results = results_of(tmp_path, backend, SENDS_TO_GROUP, "excluded_faults = ('power',)")
+    for way in ("multicast", "broadcast"):
+        assert any(way in call for call in results.refused_calls)
 
 
 def test_campaign_shows_what_it_excused_and_did_not_try(tmp_path):
@@ -113,8 +123,7 @@ def test_campaign_shows_what_it_excused_and_did_not_try(tmp_path):
     )
     plan_with(tmp_path, system="excluded_faults = ('power',)", client=times_out)
     options = "--system habits.py --runs 2 --jobs 1 --faults pause --duration 1s --rate 20 --json"
-    command = [sys.executable, "-m", "harness", "simulate", *options.split()]
-    summary = json.loads(subprocess.run(command, cwd=tmp_path, capture_output=True, check=True).stdout)
+    summary = campaign_summary(tmp_path, options)
     (unknown,) = [excuse for excuse in summary["excused"] if excuse["rule"] == "unknown/operation"]
     assert unknown["runs"] == 2
     assert {"kill", "power/scattered"} <= set(summary["not_tried"])
@@ -158,8 +167,7 @@ def test_campaign_keeps_one_run_of_an_excused_crash(tmp_path):
     echo = "def echo(self, value):\n        return self.ask(value, value) and value\n    " + STRICT_CLIENT
     plan_with(tmp_path, STOPS_AFTER_FAILED_SYNC.format(restart_fails=False), IN_FOLDER, echo)
     options = "--system habits.py --workload echo --runs 2 --jobs 1 --faults sync_error --duration 2s --rate 10 --json"
-    command = [sys.executable, "-m", "harness", "simulate", *options.split()]
-    summary = json.loads(subprocess.run(command, cwd=tmp_path, capture_output=True, check=True).stdout)
+    summary = campaign_summary(tmp_path, options)
     (excuse,) = [excuse for excuse in summary["excused"] if excuse["rule"] == "exit/io-error"]
     (incident,) = excuse["incidents"]
     (kept,) = (tmp_path / summary["run_directory"]).glob("*/plan.json")
@@ -186,7 +194,9 @@ serve()
 @pytest.mark.parametrize(("after_s", "is_stuck"), [(2, False), (8, True)])
 def test_node_that_wrote_long_after_the_fault_may_not_become_read_only(tmp_path, after_s, is_stuck):
     system = IN_FOLDER + "\n    read_only_after = ('disk_full',)"
-    plan = plan_with(tmp_path, STOPS_WRITING.format(after_s=after_s), system, STRICT_CLIENT, duration_ns=9 * SECOND)
+    plan = plan_with(
+        tmp_path, STOPS_WRITING.format(after_s=after_s), system, STRICT_CLIENT, duration_ns=9 * SECOND, rate=10.0
+    )
     full = Fault("disk_full", "all", at_ns=500 * MILLISECOND, duration_ns=500 * MILLISECOND)
     results = execute(replace(plan, faults=(full,)), tmp_path / "store", backend="virtual", report=False).results
     assert ("recovery/operation-stuck" in violations(results)) == is_stuck

@@ -8,8 +8,20 @@ from harness.backends.contract import CannotRun
 from tests.harness.runs.habits import BACKENDS, results_of, violations
 
 pytestmark = pytest.mark.parametrize("backend", BACKENDS)
-HELPER = "if not os.fork(): time.sleep(1000)\n"
-DAEMON = "if os.fork(): os._exit(0)\n"
+CRASHES = """
+node = int(sys.argv[1].rpartition(".")[2])
+is_daemon, has_helper = node in (2, 3), node in (1, 2)
+if is_daemon and os.fork():
+    os._exit(0)
+if has_helper and not os.fork():
+    time.sleep(1000)
+after_first_write()
+if node == 1:
+    os.kill(os.getpid(), 11)
+if node == 2:
+    os.abort()
+os._exit(3)
+"""
 AGREEMENT = r"agreement = {'slot': r'slot (?P<key>\d+) holds (?P<value>.*)'}"
 
 
@@ -18,18 +30,12 @@ def assertion(condition):
     return repr(json.dumps({"antithesis_assert": fields}) + "\n")
 
 
-@pytest.mark.parametrize(
-    ("start", "end", "how"),
-    [
-        (HELPER, "os.kill(os.getpid(), 11)", "died of SIGSEGV"),
-        (DAEMON + HELPER, "os.abort()", "died of SIGABRT"),
-        (DAEMON, "os._exit(3)", "exited with code 3"),
-    ],
-    ids=["with a helper", "daemon with a helper", "daemon"],
-)
-def test_crash_is_detected_although_other_processes_of_the_node_survive(tmp_path, backend, start, end, how):
-    found = violations(results_of(tmp_path, backend, f"{start}after_first_write()\n{end}"))
-    assert how in found["crash/unprovoked"]
+def test_crash_is_detected_although_other_processes_of_the_node_survive(tmp_path, backend):
+    results = results_of(tmp_path, backend, CRASHES, nodes=3, clients=3)
+    crashes = {one.agents: one.sentence for one in results.violations if one.rule == "crash/unprovoked"}
+    assert "died of SIGSEGV" in crashes[("n1",)]
+    assert "died of SIGABRT" in crashes[("n2",)]
+    assert "exited with code 3" in crashes[("n3",)]
 
 
 def test_assertions_of_nodes_and_clients_survive_file_truncation(tmp_path, backend):

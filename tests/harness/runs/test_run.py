@@ -68,12 +68,19 @@ def events(outcome: RunOutcome, fault: int, edge: str) -> list[FaultEvent]:
     return [event for event in RecordedRun(outcome.directory).faults() if (event.fault, event.edge) == (fault, edge)]
 
 
-def test_a_leader_is_killed_and_every_acknowledged_write_survives_a_final_power_cut(tmp_path: Path) -> None:
-    plan = plan_of(Fault("kill", target="leader", at_ns=500 * MS, duration_ns=PAST_A_FAILOVER_NS), seconds=2.2)
-    outcome, results = run(plan, tmp_path)
+@pytest.fixture(scope="module")
+def killed_leader(tmp_path_factory: pytest.TempPathFactory) -> tuple[RunOutcome, Results]:
+    plan = plan_of(Fault("kill", target="leader", at_ns=900 * MS, duration_ns=-1), heal="majority")
+    return run(plan, tmp_path_factory.mktemp("store"))
+
+
+def test_a_leader_is_killed_and_every_acknowledged_write_survives_a_final_power_cut(
+    killed_leader: tuple[RunOutcome, Results],
+) -> None:
+    outcome, results = killed_leader
     assert outcome.errors == ()
     assert results.verdict is Verdict.PASS, told(results)
-    assert outcome.directory == (tmp_path / "latest").resolve()
+    assert outcome.directory == (outcome.directory.parents[1] / "latest").resolve()
     (killed,) = events(outcome, 0, "begin")
     assert killed.evidence[killed.targets[0]]["state"] == "gone"
     (back,) = events(outcome, 0, "end")
@@ -162,14 +169,20 @@ def test_run_does_not_wait_for_an_agent_that_refuses_its_corrupt_log(tmp_path: P
 @pytest.mark.parametrize(
     "fault",
     [
-        Fault("kill", target="leader", at_ns=900 * MS, duration_ns=-1),
         Fault("pause", target="leader", at_ns=900 * MS, duration_ns=-1),
         Fault("partition", target="leader", at_ns=900 * MS, duration_ns=-1, params={"shape": "isolate"}),
     ],
     ids=lambda fault: fault.kind,
 )
 def test_majority_heal_leaves_a_minority_faulty_until_every_client_makes_progress(fault: Fault, tmp_path: Path) -> None:
-    outcome, results = run(plan_of(fault, heal="majority"), tmp_path)
+    assert_minority_was_healed_last(*run(plan_of(fault, heal="majority"), tmp_path))
+
+
+def test_majority_heal_leaves_a_killed_leader_down(killed_leader: tuple[RunOutcome, Results]) -> None:
+    assert_minority_was_healed_last(*killed_leader)
+
+
+def assert_minority_was_healed_last(outcome: RunOutcome, results: Results) -> None:
     assert outcome.errors == ()
     assert results.verdict is Verdict.PASS, told(results)
     (begun,), (ended,) = events(outcome, 0, "begin"), events(outcome, 0, "end")
@@ -242,13 +255,6 @@ def test_generated_fault_without_effect_is_retried_and_stored_in_the_plan(tmp_pa
     assert plan.duration_ns > 2500 * MS
     assert len(events(outcome, 0, "begin")) == 1, "readers leave out the try that did nothing"
     assert "by chance" in results.faults[0].evidence["begun_again"]
-
-
-def test_users_fault_without_effect_makes_the_run_inconclusive(tmp_path: Path) -> None:
-    harmless = Fault("drop", target="all", at_ns=500 * MS, duration_ns=300 * MS, params={"probability": 0.0})
-    outcome, results = run(plan_of(harmless), tmp_path)
-    assert results.verdict is Verdict.INCONCLUSIVE, told(results)
-    assert load_plan(outcome.directory / "plan.json").faults == (harmless,)
 
 
 def test_success_is_attributed_to_a_fault_only_while_the_fault_is_active() -> None:

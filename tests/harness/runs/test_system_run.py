@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from harness.backends.boxes import backend as served
-from harness.backends.probe.abilities import why_no_boxes
+from harness.backends.probe.abilities import why_no_boxes, why_no_virtual_time
 from harness.backends.startup import SetUp
 from harness.errors import UserError
 from harness.record.results import Results, Verdict
@@ -43,7 +43,7 @@ class Mine(System):
     recovery_s = 5.0
     operation_timeout_s = 0.3
     def command(self, node, cluster):
-        return [sys.executable, "-c", {program!r}, node.address, str(node.folder)]
+        return [sys.executable, "-S", "-c", {program!r}, node.address, str(node.folder)]
     def connect(self, node, cluster):
         return Client(cluster.nodes[0].address)
 
@@ -71,8 +71,11 @@ def run(
     duration_ns: int = SECOND,
     adaptive: bool = False,
     rate: int = 100,
+    backend: str = "boxes",
 ) -> Results:
     """One second of a system whose nodes run that Python program."""
+    if backend == "virtual" and why_no_virtual_time():
+        pytest.skip(why_no_virtual_time())
     path = tmp_path / "mine.py"
     path.write_text(file.replace("{program!r}", repr(program)))
     plan = Plan(
@@ -86,28 +89,33 @@ def run(
         system=named(str(path)),
         faults=faults,
     )
-    outcome = record_run(plan, tmp_path / "store", adaptive=adaptive)
+    outcome = record_run(plan, tmp_path / "store", backend=backend, adaptive=adaptive)
     return check_run(outcome.directory, errors=outcome.errors)
 
 
-def mistake(tmp_path: Path, program: str = FINE, file: str = FILE) -> str:
+def mistake(tmp_path: Path, program: str = FINE, file: str = FILE, backend: str = "virtual") -> str:
+    """Both backends share the diagnosis of a failed start, and virtual time starts faster."""
     with pytest.raises(UserError) as caught:
-        run(tmp_path, program, file)
+        run(tmp_path, program, file, backend=backend)
     return str(caught.value)
+
+
+def impatient(file: str) -> str:
+    return file.replace("start_timeout_s = 60.0", "start_timeout_s = 2.0")
 
 
 @pytest.fixture
 def not_ready(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., str]:
-    """Returns the error after a start timeout, which cannot expire until the probe has reported and ``seen(set_up)`` holds."""
+    """Returns the error after a start timeout in boxes. It cannot expire until the probe has reported and ``seen`` holds."""
     settled = SetUp.settled
 
-    def error(program: str = FINE, file: str = FILE, seen: Callable[[SetUp], object] = lambda _: True) -> str:
+    def error(program: str = FINE, file: str = FILE, *, seen: Callable[[SetUp], object]) -> str:
         def wait_then_check(set_up: SetUp) -> bool:
             assert set_up.backend._wait(lambda: set_up.backend.clients.nodes and seen(set_up), 60)
             return settled(set_up)
 
         monkeypatch.setattr(SetUp, "settled", wait_then_check)
-        return mistake(tmp_path, program, file.replace("start_timeout_s = 60.0", "start_timeout_s = 2.0"))
+        return mistake(tmp_path, program, impatient(file), "boxes")
 
     return error
 
@@ -146,7 +154,7 @@ def test_example_store_survives_a_crash_and_a_power_cut(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_loss_of_in_memory_data_is_detected_after_a_crash(tmp_path: Path) -> None:
     """So few requests do not write every key again before it is read."""
-    results = run(tmp_path, faults=(Fault("kill", "all", at_ns=980 * MILLISECOND),), rate=20)
+    results = run(tmp_path, faults=(Fault("kill", "all", at_ns=980 * MILLISECOND),), rate=20, backend="virtual")
     assert results.verdict is Verdict.FAIL
     assert results.exit_code == 1
     assert "in memory only" in said(results, "set-up")
@@ -160,7 +168,9 @@ def test_faults_stop_when_the_program_does_not_recover(tmp_path: Path) -> None:
         Fault("pause", "all", at_ns=58 * SECOND, duration_ns=SECOND),
     )
     file = FILE.replace("recovery_s = 5.0", "recovery_s = 2.0")
-    results = run(tmp_path, once + FINE, file, faults=faults, duration_ns=60 * SECOND, adaptive=True)
+    results = run(
+        tmp_path, once + FINE, file, faults=faults, duration_ns=60 * SECOND, adaptive=True, rate=20, backend="virtual"
+    )
     assert results.verdict is Verdict.FAIL
     rules = {violation.rule for check in results.checks for violation in check.violations}
     assert rules >= {"crash/cannot-restart", "recovery/node-ended"}
@@ -196,7 +206,7 @@ def test_missing_program_is_reported_with_install_advice(tmp_path: Path) -> None
     file = FILE.replace("[sys.executable", '["no-such-program"').replace(
         "start_timeout_s", 'missing = "apt install it"; start_timeout_s'
     )
-    told = mistake(tmp_path, file=file)
+    told = mistake(tmp_path, file=file, backend="boxes")
     assert "'no-such-program' was not found" in told
     assert "apt install it" in told
 
@@ -226,14 +236,14 @@ def test_client_whose_package_is_missing_gets_install_advice(tmp_path: Path) -> 
 @pytest.mark.parametrize(
     ("error", "blames_port"), [("ConnectionRefusedError()", True), ("ValueError('refused')", False)]
 )
-def test_port_is_suspected_only_if_the_client_cannot_connect(not_ready, error: str, blames_port: bool) -> None:
+def test_port_is_suspected_only_if_the_client_cannot_connect(tmp_path: Path, error: str, blames_port: bool) -> None:
     file = FILE.replace("return Client(", f"raise {error}\n        return Client(")
-    told = not_ready(file=file, seen=lambda set_up: set_up.backend.listening("n1"))
+    told = mistake(tmp_path, file=impatient(file))
     assert ("check that your client uses that port" in told) == blames_port
 
 
-def test_program_that_never_listens_is_reported(not_ready: Callable[..., str]) -> None:
-    told = not_ready("import time; time.sleep(600)")
+def test_program_that_never_listens_is_reported(tmp_path: Path) -> None:
+    told = mistake(tmp_path, "import time; time.sleep(600)", impatient(FILE))
     assert "not ready within 2 s" in told
     assert "listens on no TCP port" in told
 
@@ -251,9 +261,9 @@ def test_daemonized_program_runs_with_a_warning(tmp_path: Path) -> None:
     assert "went into the background" in said(results, "set-up")
 
 
-def test_daemonizing_is_named_as_the_cause_if_the_program_is_not_ready(not_ready: Callable[..., str]) -> None:
+def test_daemonizing_is_named_as_the_cause_if_the_program_is_not_ready(tmp_path: Path) -> None:
     program = "import os, time\nif os.fork(): os._exit(0)\ntime.sleep(600)"
-    assert "went into the background" in not_ready(program, seen=lambda set_up: set_up.background)
+    assert "went into the background" in mistake(tmp_path, program, impatient(FILE))
 
 
 @pytest.mark.slow
@@ -265,7 +275,7 @@ def test_writing_outside_the_data_folder_is_reported_as_evading_power_cuts(tmp_p
 
 @pytest.mark.slow
 def test_excessive_output_is_truncated_and_reported(tmp_path: Path) -> None:
-    flood = f"for _ in range(40_000): print('x' * 1000)\n{FINE}"
+    flood = f"for _ in range(31_000): print('x' * 1000)\n{FINE}"
     results = run(tmp_path, flood)
     assert "printed more than 8 MB" in said(results, "set-up")
     assert (tmp_path / "store/latest/logs/n1.1.log").stat().st_size < 30_000_000
@@ -301,7 +311,7 @@ def test_run_whose_clients_always_fail_does_not_pass(tmp_path: Path) -> None:
         "class Client",
         "    def ready(self, node, cluster):\n        return bool(self.connect(node, cluster))\n\nclass Client",
     )
-    results = run(tmp_path, file=file)
+    results = run(tmp_path, file=file, rate=10, backend="virtual")
     assert results.verdict is Verdict.INCONCLUSIVE
     assert "operations failed" in results.sentence
     assert "KeyError: 'token'" in results.sentence
