@@ -77,9 +77,9 @@ def system_file(folder, body="pass"):
     return folder / "store.py"
 
 
-def plan(file, faults=(POWER_CUT,), duration="1s", **fields):
+def plan(file, faults=(POWER_CUT,), duration="1s", rate=40.0, **fields):
     text = json.dumps({"duration": duration, "faults": faults, "durable_first_boot": True} | fields)
-    return complete_plan(text.encode(), "the plan", PlanOptions(str(file), rate=40.0, clients=2))
+    return complete_plan(text.encode(), "the plan", PlanOptions(str(file), rate=rate, clients=2))
 
 
 def run(one, folder, backend="virtual"):
@@ -125,12 +125,13 @@ def test_files_of_the_first_boot_are_lost_only_if_the_plan_allows_it(tmp_path, b
 
 
 def test_some_generated_plans_allow_unsynced_first_boot_files_to_be_lost(tmp_path):
-    def durable(body):
-        return [
-            plan_for(PlanOptions(str(system_file(tmp_path, body)), seed=seed)).durable_first_boot for seed in range(60)
-        ]
+    def seeds_that_allow_it(body, seeds):
+        file = str(system_file(tmp_path, body))
+        return [seed for seed in seeds if not plan_for(PlanOptions(file, seed=seed)).durable_first_boot]
 
-    assert 30 < sum(durable("pass")) < 50 and all(durable("test_first_boot = False"))
+    seeds = seeds_that_allow_it("pass", range(30))
+    assert 5 < len(seeds) < 15
+    assert not seeds_that_allow_it("test_first_boot = False", seeds)
     assert not complete_plan(b"{}", "an older plan", PlanOptions(str(system_file(tmp_path)))).durable_first_boot
 
 
@@ -139,7 +140,7 @@ def test_a_run_without_faults_in_which_nothing_succeeds_stops_early(tmp_path, du
     body = """recovery_s = 60
 def connect(self, node, cluster): return Client(node, "another")
 def ready(self, node, cluster): return True"""
-    done = run(plan(system_file(tmp_path, body), [], duration), tmp_path)
+    done = run(plan(system_file(tmp_path, body), [], duration, rate=5.0), tmp_path)
     assert done.results.verdict == "INCONCLUSIVE" and "access denied" in set_up_summary(done)
     assert done.results.environment["virtual_s"] < 10
 

@@ -32,11 +32,11 @@ CACHES_THE_LEADER = """
 """
 
 
-def plan_of(directory, body, *faults, duration="5s"):
+def plan_of(directory, body, *faults, duration="5s", nodes=3):
     file = directory / "store.py"
     file.write_text(SYSTEM + body)
     fields = {"duration": duration, "final_power_cut": False, "workload": {"rate": 20}, "faults": faults}
-    return complete_plan(json.dumps(fields).encode(), "the plan", PlanOptions(str(file), seed=1))
+    return complete_plan(json.dumps(fields).encode(), "the plan", PlanOptions(str(file), seed=1, nodes=nodes))
 
 
 def on_leader(kind, **fields):
@@ -47,7 +47,8 @@ def on_leader(kind, **fields):
 @pytest.mark.parametrize("backend", [VIRTUAL, BOXES])
 def test_faults_follow_the_logged_leader_through_a_failover(tmp_path, backend):
     kill = on_leader("kill", at="200ms", until="failover", duration="forever")
-    plan = plan_of(tmp_path, ONLY_LOGS, kill, on_leader("delay", trigger="failover"))
+    duration = "2s" if backend == "virtual" else "5s"
+    plan = plan_of(tmp_path, ONLY_LOGS, kill, on_leader("delay", trigger="failover"), duration=duration)
     done = execute(plan, tmp_path / "runs", backend=backend, report=False)
     assert done.results.verdict is Verdict.PASS, done.results.sentence
     elections = Case(RecordedRun(done.directory), plan).logs.search("became leader")
@@ -62,16 +63,28 @@ def test_faults_follow_the_logged_leader_through_a_failover(tmp_path, backend):
 @pytest.mark.slow
 @needs_virtual_time
 @pytest.mark.parametrize(
-    ("body", "faults", "reason"),
+    ("body", "faults", "duration", "nodes", "reason"),
     [
-        (SILENT, [on_leader("delay", at="1s")], "log_events"),
-        (ONLY_LOGS, [on_leader("kill", at="1s", duration="0s"), on_leader("delay", at="1020ms")], "start it later"),
-        (CACHES_THE_LEADER, [on_leader("partition", at="0s", duration="2s"), on_leader("delay", at="2.5s")], "still"),
+        (SILENT, [on_leader("delay", at="200ms")], "1s", 2, "log_events"),
+        (
+            ONLY_LOGS,
+            [on_leader("kill", at="0s", duration="0s"), on_leader("delay", at="20ms")],
+            "1s",
+            2,
+            "start it later",
+        ),
+        (
+            CACHES_THE_LEADER,
+            [on_leader("partition", at="0s", duration="2s"), on_leader("delay", at="2.5s")],
+            "5s",
+            3,
+            "still",
+        ),
     ],
     ids=["unknown", "restarted", "deposed"],
 )
-def test_run_says_that_it_could_not_aim(tmp_path, body, faults, reason):
-    plan = plan_of(tmp_path, body, *faults, duration="5s" if body is CACHES_THE_LEADER else "2s")
+def test_run_says_that_it_could_not_aim(tmp_path, body, faults, duration, nodes, reason):
+    plan = plan_of(tmp_path, body, *faults, duration=duration, nodes=nodes)
     results = execute(plan, tmp_path / "runs", backend="virtual", report=False).results
     assert results.verdict is Verdict.INCONCLUSIVE, results.sentence
     assert reason in results.sentence

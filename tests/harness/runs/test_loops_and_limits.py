@@ -25,8 +25,8 @@ int main(void) { recover(); }
 """
 
 
-def attempt(tmp_path, server):
-    return RecordedRunner("virtual").attempt(plan_with(tmp_path, server), tmp_path)
+def attempt(tmp_path, server, system=""):
+    return RecordedRunner("virtual").attempt(plan_with(tmp_path, server, system), tmp_path)
 
 
 @pytest.mark.slow
@@ -34,7 +34,8 @@ def attempt(tmp_path, server):
 def test_endless_loop_is_a_finding_at_the_function_that_loops(tmp_path):
     (tmp_path / "loop.c").write_text(LOOP)
     subprocess.run(["gcc", "-g", "-o", "loop", "loop.c"], cwd=tmp_path, check=True)
-    failed = attempt(tmp_path, f"after_first_write()\nos.system({str(tmp_path / 'loop')!r})")
+    server = f"after_first_write()\nos.system({str(tmp_path / 'loop')!r})"
+    failed = attempt(tmp_path, server, "excluded_faults = ('power',)")  # after a restart it would loop again
     assert failed.verdict == "FAIL"
     assert "n1 hung in recover (loop.c:5)" in failed.sentence
     assert [(one.symptom.rule, one.symptom.place) for one in failed.symptoms] == [(RULE, "recover")]

@@ -31,6 +31,8 @@ BASE = Plan(
     disk=Disk(kind="memory"),
     workload=Workload(clients=8, rate=400.0),
 )
+LIGHT_LOAD = Workload(clients=8, rate=50.0)
+"""For bugs that do not need many slots in flight."""
 
 
 def told(results: Results) -> str:
@@ -79,7 +81,7 @@ def test_many_kills_under_full_load_cause_no_hang_or_data_loss(rounds: int, tmp_
 
 def _first_leader_forgets(fault: Fault, *more: Fault) -> Iterator[Plan]:
     for seed in range(4):
-        yield replace(BASE, seed=seed, faults=(*more, fault), duration_ns=3 * SECOND)
+        yield replace(BASE, seed=seed, workload=LIGHT_LOAD, faults=(*more, fault), duration_ns=3 * SECOND)
 
 
 def promise_not_logged() -> Iterator[Plan]:
@@ -108,7 +110,7 @@ def quorum_too_small() -> Iterator[Plan]:
     """Each side of a partition takes itself for a majority."""
     for seed in range(4):
         cut = Fault("partition", "leader", at_ns=SECOND, duration_ns=SECOND)
-        yield replace(BASE, seed=seed, faults=(cut,), duration_ns=3 * SECOND)
+        yield replace(BASE, seed=seed, workload=LIGHT_LOAD, faults=(cut,), duration_ns=3 * SECOND)
 
 
 def accept_without_promise() -> Iterator[Plan]:

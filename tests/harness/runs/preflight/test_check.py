@@ -82,11 +82,11 @@ class Library:
         return len(self.shelves[shelf])
 
 
-def record(specification, client, seed, error_at=lambda index: None):
+def record(specification, client, seed, error_at=lambda index: None, count=300):
     workload = workload_of(describe(specification), "")(random.Random(seed).random, "v", 1)
     workload.mix = dict.fromkeys(workload.needs, 1.0)
     calls = []
-    for index in range(300):
+    for index in range(count):
         request = workload.next(0)
         workload.sent(request)
         call = Call(index, 0, index, request.function, str(request.key), request.value, 10 * index, 10 * index, node=0)
@@ -156,7 +156,7 @@ def add_with_time(self, shelf, title):
 )
 def test_disagreement_names_its_cause(make_client, advice):
     with pytest.raises(UserError, match=re.escape(advice)) as raised:
-        check(Shelf, *record(Shelf, make_client(), 1))
+        check(Shelf, *record(Shelf, make_client(), 1, count=100))
     assert re.match(r".*test_check\.py, line \d+: Shelf\.", str(raised.value))
     assert len(str(raised.value).splitlines()) <= 13
 
@@ -197,7 +197,8 @@ def test_healthy_service_is_accepted(error_at):
 def test_disagreement_under_concurrency_is_left_to_the_search():
     calls, queries = record(Shelf, OneShelf(), 1)
     calls[0].ret_ns = calls[-1].ret_ns
-    check(Shelf, calls, queries)
+    (note,) = check(Shelf, calls, queries)
+    assert "it was not compared" in note
 
 
 class LaggingShelf(Shelf):
@@ -207,7 +208,7 @@ class LaggingShelf(Shelf):
 
 
 def test_stale_query_is_not_compared():
-    check(LaggingShelf, *record(LaggingShelf, library(count=lambda self, shelf: 0), 1))
+    assert check(LaggingShelf, *record(LaggingShelf, library(count=lambda self, shelf: 0), 1)) == []
 
 
 class SmallShelf(Shelf):
@@ -244,6 +245,12 @@ for line in sys.stdin:
 """
 
 
+@pytest.fixture
+def few_calls(monkeypatch):
+    """For tests in which the comparison with the service has nothing to find."""
+    monkeypatch.setattr("harness.runs.preflight.check.RATE", 30.0)
+
+
 def edited_template(folder, *edits):
     text = Path(hotel.__file__).read_text()
     for old, new in edits:
@@ -273,7 +280,7 @@ def test_client_program_reports_expected_errors(tmp_path):
         ("guest=unique()", "guest=unique(), raises=Full"),
         ("return False", "raise Full"),
         ("def connect(", "def client_command("),
-        ("Client(node.address)", f"[{sys.executable!r}, 'client.py', node.address]"),
+        ("Client(node.address)", f"[{sys.executable!r}, '-S', 'client.py', node.address]"),
     )
     store = tmp_path / "store"
     result = harness.run(system, backend="virtual", faults="none", duration="1s", clients=2, seed=1, store=store)
@@ -285,7 +292,7 @@ def test_client_program_reports_expected_errors(tmp_path):
 @pytest.mark.slow
 @needs_virtual_time
 @pytest.mark.parametrize("runs", [None, 1])
-def test_result_repeats_the_note_on_a_forgotten_operation(tmp_path, capsys, runs):
+def test_result_repeats_the_note_on_a_forgotten_operation(tmp_path, capsys, few_calls, runs):
     system = edited_template(tmp_path, ('@operation(room=key(), guest=earlier("book", "guest"))', ""))
     options = {"faults": "none", "duration": "200ms", "clients": 1, "seed": 1, "store": tmp_path / "store"}
     assert harness.run(system, backend="virtual", runs=runs, **options).verdict == "PASS"

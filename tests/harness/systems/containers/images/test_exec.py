@@ -1,4 +1,4 @@
-"""``Node.exec``, and the graceful stop of an image."""
+"""``Node.exec`` runs a program inside a node."""
 
 import subprocess
 
@@ -8,11 +8,9 @@ from harness.errors import UserError
 from harness.systems.system import Node
 from tests.harness.systems.containers.images.shell import ShellNode, write_image
 
-both_backends = pytest.mark.parametrize("backend", ["virtual", "boxes"])
-
 
 @pytest.mark.slow
-@both_backends
+@pytest.mark.parametrize("backend", ["virtual", "boxes"])
 def test_hook_runs_programs_inside_the_node(tmp_path, backend):
     write_image(tmp_path, User="kv", Env=["A=image"], WorkingDir="/data")
     with ShellNode(tmp_path, backend) as node:
@@ -40,12 +38,3 @@ def test_hook_runs_programs_inside_the_node(tmp_path, backend):
 def test_exec_outside_a_run_is_explained(tmp_path):
     with pytest.raises(UserError, match="prepare"):
         Node("n1", 0, "10.77.0.1", tmp_path).exec(["id"])
-
-
-@both_backends
-def test_graceful_stop_sends_the_images_stop_signal(tmp_path, backend):
-    write_image(tmp_path, script="trap 'exit 7' QUIT; echo waiting; while :; do sleep 0.1; done", StopSignal="SIGQUIT")
-    with ShellNode(tmp_path, backend) as node:
-        node.wait(lambda: "waiting" in node.output())
-        assert node.backend.terminate([0]) == {"n1": {"signal": "SIGQUIT"}}
-        assert node.backend.await_exit([0], 60 * 10**9) == {"n1": {"exit_code": 7}}

@@ -18,6 +18,7 @@ from harness.systems.resolve import system_of
 from nemesis.plan import load_plan
 from reports.line_coverage import summary_line
 from tests.harness.systems.containers.images.building import docker_archive, entry, tar
+from tests.harness.systems.containers.images.shell import ShellNode, write_image
 
 SYSTEM = """
 import socket
@@ -103,6 +104,15 @@ def test_static_program_runs_with_the_image_configuration(tmp_path, program, bac
         assert f"{line}\n" in printed(done)
     assert "through /dev/stdout" in printed(done)
     assert "CLASSPATH" not in printed(done) and "/bin/sh" not in printed(done)
+
+
+@pytest.mark.parametrize("backend", ["virtual", "boxes"])
+def test_graceful_stop_sends_the_images_stop_signal(tmp_path, backend):
+    write_image(tmp_path, script="trap 'exit 7' QUIT; echo waiting; while :; do sleep 0.1; done", StopSignal="SIGQUIT")
+    with ShellNode(tmp_path, backend) as node:
+        node.wait(lambda: "waiting" in node.output())
+        assert node.backend.terminate([0]) == {"n1": {"signal": "SIGQUIT"}}
+        assert node.backend.await_exit([0], 60 * 10**9) == {"n1": {"exit_code": 7}}
 
 
 @pytest.mark.parametrize("backend", BACKENDS)

@@ -1,6 +1,7 @@
 """Reading, unpacking, fetching and caching images."""
 
 import gzip
+import io
 import os
 import random
 import shutil
@@ -11,7 +12,7 @@ import pytest
 
 from harness.systems.containers.images import cache as image_cache
 from harness.systems.containers.images.cache import cached, obtain
-from harness.systems.containers.images.layers import ImageError
+from harness.systems.containers.images.layers import Budget, ImageError, apply_layer
 from tests.harness.systems.containers.images.building import (
     configuration,
     digest,
@@ -109,23 +110,34 @@ def test_links_and_modes_are_kept_and_devices_dropped(tmp_path):
     assert not os.path.lexists(root / "null")
 
 
-def test_archive_entries_cannot_escape_the_image_directory(tmp_path, cache):
+def test_archive_entries_cannot_escape_the_image_directory(tmp_path):
     outside = tmp_path / "outside"
     outside.mkdir()
     (outside / "file").write_text("untouched")
     before = (outside.stat().st_mode, (outside / "file").stat())
-    targets = [str(outside), f"{outside}/file", "../../../../../outside", "../../../../../outside/file", "..", "a", "b"]
+    targets = [str(outside), f"{outside}/file", "../../outside", "../../outside/file", "..", "a", "b"]
     names = ["a", "b", "a/", "a/file", "b/file", "a/b", "a/.wh.file", "b/.wh..wh..opq", ".wh...", "a/../b", *targets]
     draw, unpacked = random.Random(1), 0
-    for _ in range(250):
+    for number in range(250):
         kinds = [{}, {}, {"link": draw.choice(targets)}, {"link": draw.choice(targets)}, {"hard": draw.choice(names)}]
         layers = [tar(*(entry(draw.choice(names), mode=0o777, **draw.choice(kinds)) for _ in "12")) for _ in "12"]
-        with suppress(ImageError):
-            unpacked += bool(unpack(tmp_path, tar(entry("a", link=draw.choice(targets))), *layers))
+        root = tmp_path / "roots" / str(number)
+        root.mkdir(parents=True)
+        with suppress(ImageError, OSError):
+            for layer in (tar(entry("a", link=draw.choice(targets))), *layers):
+                apply_layer(io.BytesIO(layer), root, Budget())
+            unpacked += 1
         assert files(outside) == {"file": b"untouched"}
     after = (outside / "file").stat()
     assert (outside.stat().st_mode, after.st_ctime_ns, after.st_nlink) == (before[0], before[1].st_ctime_ns, 1)
-    assert unpacked > 10 and all(len(path.name) == 64 or path.name in ("known", "lock") for path in cache.iterdir())
+    assert unpacked > 10
+    assert {path.name for path in (tmp_path / "roots").iterdir()} == set(map(str, range(250)))
+
+
+def test_entry_that_cannot_be_created_is_an_image_error_and_leaves_nothing(tmp_path, cache):
+    with pytest.raises(ImageError, match="cannot be unpacked"):
+        unpack(tmp_path, tar(entry("a", link="a"), entry("a/file")))
+    assert [path.name for path in cache.iterdir()] == ["lock"]
 
 
 @pytest.mark.parametrize(
