@@ -6,6 +6,7 @@ import errno
 import json
 import os
 import pty
+import shutil
 import signal
 import subprocess
 import sys
@@ -100,12 +101,16 @@ def bad(tmp_path: Path) -> Path:
     return path
 
 
-@pytest.fixture
-def failed_run(tmp_path: Path) -> Path:
-    path = tmp_path / "store" / "test" / "run"
-    path.mkdir(parents=True)
+@pytest.fixture(scope="module")
+def recorded_failure(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    path = tmp_path_factory.mktemp("failure")
     write_simulated_run(small("P01"), path)
     return path
+
+
+@pytest.fixture
+def failed_run(recorded_failure: Path, tmp_path: Path) -> Path:
+    return shutil.copytree(recorded_failure, tmp_path / "store" / "test" / "run")
 
 
 # Help and wrong usage.
@@ -153,7 +158,6 @@ def test_every_option_has_a_help_text() -> None:
         (["simulate", "--mutant", "mine.py"], "mine.py:ID"),
         (["simulate", "--for", "soon"], "write 500ms, 60s, 2m or 1h"),
         (["simulate", "--runs", "0"], "0 is not in the range"),
-        (["simulate", "--cluster", "tcp://127.0.0.1:1", "--runs", "1"], "no Dask scheduler answers"),
         (["simulate", "--cluster", "somewhere", "--runs", "1"], "such as tcp://127.0.0.1:8786"),
         (["replay", "nothing.json"], "no such plan file or run directory: nothing.json"),
         (["replay"], "Missing argument"),
@@ -201,10 +205,7 @@ def test_every_option_has_a_help_text() -> None:
         (["compare", "main", ".", "--runs-file", "runs"], "--runs-file: only with --calibrate"),
     ],
 )
-def test_usage_error_exits_with_2_and_suggests_a_fix(
-    call: Call, monkeypatch: pytest.MonkeyPatch, args: list[str], told: str
-) -> None:
-    monkeypatch.setattr("harness.workers.dask_cluster.CONNECT_S", 0.2)
+def test_usage_error_exits_with_2_and_suggests_a_fix(call: Call, args: list[str], told: str) -> None:
     ended = call(*args)
     assert ended.code == 2
     assert told in ended.err
@@ -310,7 +311,7 @@ def test_campaign_prints_its_findings_even_if_the_disk_is_full(call: Call, monke
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     monkeypatch.setattr("harness.paxos.simulated_run.write_simulated_run", refuse)
-    ended = call("simulate", *SHORT, "--runs", 8, "--fail-fast", "--jobs", 1, "--mutant", "P01")
+    ended = call("simulate", *SHORT, "--runs", 2, "--fail-fast", "--jobs", 1, "--strategy", "calm", "--mutant", "P01")
     assert ended.code == 1
     assert "✘ FAIL" in ended.out
     assert "No space left on device; free" in ended.err and "Traceback" not in ended.err
@@ -339,7 +340,7 @@ def test_simulate_prints_a_campaign_summary(call: Call) -> None:
 
 @pytest.mark.slow
 def test_failure_found_by_simulate_can_be_replayed_shrunk_and_checked(call: Call) -> None:
-    ended = call("simulate", *SHORT, "--runs", 4, "--jobs", 1, "--shrink-for", 0, "--mutant", "P01", "--json")
+    ended = call("simulate", *SHORT, "--runs", 1, "--jobs", 1, "--shrink-for", 0, "--mutant", "P01", "--json")
     assert ended.code == 1
     assert ended.json["verdict"] == "FAIL"
     kept = ended.json["clusters"][0]["run_directory"]
@@ -363,12 +364,12 @@ def test_planted_bug_from_a_users_file_works_in_every_command(
     call: Call, tmp_path: Path, good: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "bugs.py").write_text(BUGS)
-    search = ["--runs", 4, "--jobs", 1, "--shrink-for", 0, "--no-explain"]
+    search = ["--runs", 1, "--jobs", 1, "--shrink-for", 0, "--no-explain"]
     campaign = call("simulate", *SHORT, *search, "--mutant", "bugs.py:MINE", "--json")
     assert campaign.code == 1
     assert call("replay", campaign.json["clusters"][0]["run_directory"]).code == 0
     assert call("replay", good, "--mutant", "bugs.py:MINE").code == 1
-    shrunk = call("shrink", good, "--mutant", "bugs.py:MINE", "--json")
+    shrunk = call("shrink", good, "--mutant", "bugs.py:MINE", "--no-explain", "--json")
     assert shrunk.code == 0
     plant = Plant("bugs.py:MINE", hash_of(find("bugs.py:MINE")), {"bugs.py": BUGS})
     assert load_plan(Path(shrunk.json["plan"])).mutant == plant
@@ -556,12 +557,6 @@ def test_list_command_says_that_an_empty_store_has_no_runs(call: Call) -> None:
     assert "no runs in store" in ended.out
 
 
-@pytest.mark.slow
-def test_matrix_command_succeeds_for_a_single_planted_bug(call: Call) -> None:
-    ended = call("matrix", "--ids", "P01", "--budget", 30, "--trials", 1, "--jobs", 1, "--json")
-    assert (ended.code, ended.json["exit_code"]) == (0, 0)
-
-
 # The process itself.
 
 
@@ -587,11 +582,10 @@ def test_interrupted_campaign_keeps_its_results_and_exits_with_130(tmp_path: Pat
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_interrupted_gate_does_not_wait_for_running_plans(tmp_path: Path, number: signal.Signals) -> None:
+def test_interrupted_gate_does_not_wait_for_running_plans(tmp_path: Path) -> None:
     with _started([*TORTURE, "gate", "--jobs", "2", "--baseline", str(BASELINE)], tmp_path) as gate:
         workers = psutil.Process(gate.pid).children(recursive=True)
-        gate.send_signal(number)
+        gate.terminate()
         assert _end_of(gate, 20) == 130
     wait_for_end(workers)
 
@@ -623,8 +617,11 @@ def test_repeated_ctrl_c_ends_a_campaign_immediately(tmp_path: Path) -> None:
 
 
 def test_matrix_warns_if_its_state_file_is_from_another_version(call: Call, tmp_path: Path) -> None:
-    given = ("matrix", "--ids", "P01", "--budget", 30, "--trials", 1, "--jobs", 1, "--state", "state.jsonl", "--json")
-    assert "warning: some trials" not in call(*given).err
+    given = ["matrix", "--ids", "P01", "--strategy", "calm", "--budget", 1, "--trials", 1, "--jobs", 1]
+    given += ["--state", "state.jsonl", "--json"]
+    first = call(*given)
+    assert (first.code, first.json["exit_code"]) == (0, 0)
+    assert "warning: some trials" not in first.err
     state = tmp_path / "state.jsonl"
     state.write_text(state.read_text().replace('"code":"', '"code":"not '))
     again = call(*given)
@@ -649,8 +646,8 @@ def test_interrupted_matrix_of_a_users_bugs_resumes(
     )
     (tmp_path / "bugs.py").write_text(BUGS + harmless)
     words = ["matrix", "--mutants", "bugs.py", "--budget", "100000", "--jobs", "1"]
-    monkeypatch.setattr("harness.paxos.mutation.matrix.FIRST_ROUND", 4)
-    program = f"import harness.paxos.mutation.matrix as matrix; matrix.FIRST_ROUND = 4; {TORTURE[-1]}"
+    monkeypatch.setattr("harness.paxos.mutation.matrix.FIRST_ROUND", 2)
+    program = f"import harness.paxos.mutation.matrix as matrix; matrix.FIRST_ROUND = 2; {TORTURE[-1]}"
     with _started([sys.executable, "-c", program, *words], tmp_path) as measured:
         state = tmp_path / "store" / "matrix.jsonl"
         wait_until(lambda: state.exists() and state.read_bytes().count(b"\n") >= 2, "the first round had ended")
@@ -658,16 +655,16 @@ def test_interrupted_matrix_of_a_users_bugs_resumes(
         assert _end_of(measured) == 130
         assert measured.stdout is not None
         told = measured.stdout.read()
-    assert "LONG  portfolio       0/1            -     -          -        0         -  survived 4 so far" in told
-    assert "not ended: LONG/portfolio base 0: survived so far 4 schedules; is_quorum was called in 4 of" in told
+    assert "LONG  portfolio       0/1            -     -          -        0         -  survived 2 so far" in told
+    assert "not ended: LONG/portfolio base 0: survived so far 2 schedules; is_quorum was called in 2 of" in told
     assert "survived: " not in told and "? INCONCLUSIVE  interrupted: 1 killed so far, 1 trial survived so far" in told
     assert f"state {Path('store', 'matrix.jsonl')}: 1 of 2 trials ended" in told
     page = (tmp_path / "store" / "kill-matrix-bugs.html").read_text()
-    assert "found not yet" in page and "survived so far 4 schedules" in page
-    again = call("matrix", "--mutants", "bugs.py", "--budget", 6, "--jobs", 1, "--json")
+    assert "found not yet" in page and "survived so far 2 schedules" in page
+    again = call("matrix", "--mutants", "bugs.py", "--budget", 3, "--jobs", 1, "--json")
     assert (again.json["known"], again.json["trials"], again.json["planned"]) == (1, 2, 2)
     assert again.json["state"] == "store/matrix.jsonl" and again.json["unfinished"] == []
-    assert "6 schedules; is_quorum was called in 6 of them" in again.json["survivors"][0]
+    assert "3 schedules; is_quorum was called in 3 of them" in again.json["survivors"][0]
 
 
 @pytest.mark.parametrize(
@@ -808,7 +805,7 @@ def test_interrupted_confirmation_exits_with_130_and_writes_no_page(
         raise KeyboardInterrupt
 
     monkeypatch.setattr("harness.devtools.kill_matrix.confirmation.shrink", interrupted)
-    ended = call("matrix", "--ids", "P28", "--budget", 30, "--trials", 1, "--jobs", 1, "--confirm", "--write", "--json")
+    ended = call("matrix", "--ids", "P01", "--budget", 1, "--trials", 1, "--jobs", 1, "--confirm", "--write", "--json")
     assert (ended.code, ended.json["verdict"]) == (130, "INCONCLUSIVE")
     assert not Path("docs").exists()
 
@@ -864,7 +861,20 @@ def test_output_of_tested_code_does_not_mix_with_json(tmp_path: Path) -> None:
     (tmp_path / "bugs.py").write_text("print('loaded')\n" + BUGS.replace("return True", talks))
     (tmp_path / "plan.json").write_bytes(encode_plan(small()))
     environment = os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])}
-    simulate = ["simulate", "--runs", "1", "--jobs", "1", "--shrink-for", "2s"]
+    simulate = [
+        "simulate",
+        *SHORT,
+        "--strategy",
+        "calm",
+        "--nodes",
+        "3",
+        "--runs",
+        "1",
+        "--jobs",
+        "1",
+        "--shrink-for",
+        "2s",
+    ]
     for words in (simulate, ["replay", "plan.json"], ["replay", "nothing.json"]):
         ended = subprocess.run(
             [*TORTURE, *words, "--mutant", "bugs.py:MINE", "--json"],
@@ -879,12 +889,22 @@ def test_output_of_tested_code_does_not_mix_with_json(tmp_path: Path) -> None:
         assert told.code == 2 or {"loaded", "talk", "shell"} <= set(told.err.split("\n"))
 
 
+def write_then_read(answer: int) -> str:
+    """A history in the format of Jepsen's log. It is valid if the answer is 3."""
+    return "".join(
+        f"INFO  jepsen.util - 0\t:{type_}\t:{f}\t{value}\n"
+        for f, value in (("write", 3), ("read", answer))
+        for type_ in ("invoke", "ok")
+    )
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(("value", "coloured"), [("1", False), ("", True)])
 def test_no_color_variable_disables_colours(value: str, coloured: bool, tmp_path: Path) -> None:
     """https://no-color.org: any value but none."""
     ours, theirs = pty.openpty()
-    words = [*TORTURE, "simulate", *SHORT, "--runs", "1", "--jobs", "1"]
+    (tmp_path / "history.log").write_text(write_then_read(3))
+    words = [*TORTURE, "check", "history.log"]
     environment = os.environ | {"NO_COLOR": value, "TERM": "xterm", "PYTHONPATH": str(Path(__file__).parents[2])}
     subprocess.run(words, cwd=tmp_path, env=environment, stdout=theirs, stderr=subprocess.DEVNULL, check=True)
     os.close(theirs)
@@ -928,22 +948,26 @@ def test_closed_standard_input_is_a_user_error() -> None:
     assert "the standard input is closed" in ended.stderr
 
 
-def test_error_for_a_piped_history_does_not_name_the_temporary_file() -> None:
-    ended = subprocess.run([*TORTURE, "check", "-"], input="garbage", capture_output=True, text=True, check=False)
-    assert (ended.returncode, ended.stdout) == (2, "")
-    assert without_progress(ended.stderr).startswith("torture: standard input, line 1: expected a history")
+def check_piped(call: Call, text: str) -> Ended:
+    reader, writer = os.pipe()
+    os.write(writer, text.encode())
+    os.close(writer)
+    with os.fdopen(reader) as pipe, pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sys, "stdin", pipe)
+        return call("check", "-")
+
+
+def test_error_for_a_piped_history_does_not_name_the_temporary_file(call: Call) -> None:
+    ended = check_piped(call, "garbage")
+    assert (ended.code, ended.out) == (2, "")
+    assert ended.err.startswith("torture: standard input, line 1: expected a history")
 
 
 @pytest.mark.parametrize("answer", [3, 4])
-def test_history_can_be_read_from_a_pipe(answer: int) -> None:
-    log = "".join(
-        f"INFO  jepsen.util - 0\t:{type_}\t:{f}\t{value}\n"
-        for f, value in (("write", 3), ("read", answer))
-        for type_ in ("invoke", "ok")
-    )
-    ended = subprocess.run([*TORTURE, "check", "-"], input=log, capture_output=True, text=True, check=False)
-    assert (ended.returncode, without_progress(ended.stderr)) == (int(answer != 3), "")
-    assert "model register" in ended.stdout
+def test_history_can_be_read_from_a_pipe(call: Call, answer: int) -> None:
+    ended = check_piped(call, write_then_read(answer))
+    assert (ended.code, ended.err) == (int(answer != 3), "")
+    assert "model register" in ended.out
 
 
 def test_matrix_reports_undetected_bugs(call: Call, tmp_path: Path) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import functools
 import graphlib
+import itertools
 import os
 import re
 import subprocess
@@ -142,7 +143,10 @@ def text_of(path: Path) -> str:
 
 def import_statements(source: str) -> list[ast.stmt]:
     """At any depth. Parsing only these is several times faster than parsing the file."""
-    return ast.parse("\n".join(filter(None, IMPORT_OR_SKIPPED.findall(f"\n{source}")))).body
+    text = f"\n{source}"
+    last = text.rfind("import ")
+    matches = itertools.takewhile(lambda match: match.start() < last, IMPORT_OR_SKIPPED.finditer(text))
+    return ast.parse("\n".join(match[1] for match in matches if match[1])).body
 
 
 @functools.cache

@@ -57,6 +57,13 @@ def runs(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, recorded: P
     return made
 
 
+@pytest.fixture(autouse=True)
+def _no_other_plugins(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Finding and loading them takes longer than the rest of a small session."""
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    monkeypatch.setenv("PYTEST_PLUGINS", "pytest_torture")
+
+
 def run(pytester: pytest.Pytester, *options: str) -> pytest.RunResult:
     return pytester.runpytest_inprocess(*options)
 
@@ -138,12 +145,10 @@ def test_a_simulated_failure_is_reported_and_replayed_first_next_time(pytester: 
     pytester.makepyfile("""
         def test_it(torture):
             short = {"duration": "300ms", "settle": "700ms", "clients": 2, "rate": 50}
-            torture.simulate(runs=2, jobs=1, mutant="P01", strategy="calm", shrink_for=0, **short)
+            torture.simulate(runs=2, jobs=1, mutant="P01", strategy="calm", shrink_for=0, explain=False, **short)
     """)
-    pytester.runpytest_subprocess().stdout.fnmatch_lines(
-        ["1 new finding; 2 of 2 runs broke a rule; see *report.html", "rule     *"]
-    )
-    pytester.runpytest_subprocess().stdout.fnmatch_lines(["the plan that failed last time * fails again"])
+    run(pytester).stdout.fnmatch_lines(["1 new finding; 2 of 2 runs broke a rule; see *report.html", "rule     *"])
+    run(pytester).stdout.fnmatch_lines(["the plan that failed last time * fails again"])
 
 
 def write_own_packages(pytester: pytest.Pytester, *packages: str) -> None:
@@ -151,7 +156,10 @@ def write_own_packages(pytester: pytest.Pytester, *packages: str) -> None:
         (pytester.mkpydir(package) / "gate.py").write_text("OWNER = 'project'")
 
 
-def test_project_with_its_own_harness_and_reports_packages_still_works(pytester: pytest.Pytester) -> None:
+def test_project_with_its_own_harness_and_reports_packages_still_works(
+    pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delenv("PYTEST_PLUGINS")
     write_own_packages(pytester, "harness", "reports")
     pytester.makepyfile("""
         import harness.gate, reports.gate
@@ -162,7 +170,7 @@ def test_project_with_its_own_harness_and_reports_packages_still_works(pytester:
         def test_fixture(torture):
             pass
     """)
-    ended = pytester.runpytest_subprocess()
+    ended = pytester.runpytest_subprocess("-p", "torture")  # by its entry point, as in any project
     ended.assert_outcomes(passed=1, errors=1)
     ended.stdout.fnmatch_lines(["*needs its own `harness` package*"])
 
@@ -174,16 +182,17 @@ def test_fixture_works_beside_a_projects_own_reports_package(pytester: pytest.Py
         import reports
 
         def test_fixture(torture):
-            assert torture.simulate(runs=1, seed=1, jobs=1).report.is_file()
+            assert torture.simulate(runs=1, seed=1, jobs=1, strategy="calm", duration="300ms").report.is_file()
             from reports import gate
             assert gate.OWNER == "project"
     """)
     pytester.runpytest_subprocess().assert_outcomes(passed=1)
 
 
-def test_plugin_loads_under_its_released_name(pytester: pytest.Pytester) -> None:
+def test_plugin_loads_under_its_released_name(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("PYTEST_PLUGINS")
     pytester.makepyfile("def test_fixture(torture): assert callable(torture)")
-    pytester.runpytest_subprocess("-p", "no:torture", "-p", "harness.pytest_plugin").assert_outcomes(passed=1)
+    run(pytester, "-p", "harness.pytest_plugin").assert_outcomes(passed=1)
 
 
 def test_system_beside_the_test_may_have_dot_py_in_its_directory(pytester, runs):

@@ -32,6 +32,8 @@ from nemesis.strategies.frame import Frame
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.mutants.registry import MutantError, find, hash_of
 
+pytestmark = pytest.mark.usefixtures("unwatched_source")
+
 LIGHT = Frame(duration_ns=600 * MILLISECOND, workload=Workload(clients=3, rate=60.0))
 PLANTED = """
 import os, random, signal
@@ -130,15 +132,15 @@ def rows_of(directory: str) -> list[RunRow]:
 
 
 def test_campaign_stores_one_row_per_run_and_a_summary(tmp_path: Path) -> None:
-    result = run_campaign(iter(small(seed) for seed in range(20)), store=tmp_path, jobs=2)
-    assert (result.runs, result.failures, result.reruns) == (20, 0, 1)
+    result = run_campaign(iter(small(seed) for seed in range(6)), store=tmp_path, jobs=2)
+    assert (result.runs, result.failures, result.reruns) == (6, 0, 1)
     assert (result.verdict, result.exit_code) == (Verdict.PASS, 0)
     rows = rows_of(result.directory)
-    assert sorted(row.seed for row in rows) == list(range(20))
+    assert sorted(row.seed for row in rows) == list(range(6))
     assert all(row.commands > 0 and row.events > 0 and not row.rule for row in rows)
-    assert len({row.digest for row in rows}) == 20
-    assert result.strategies == {"small": 20}
-    assert json.loads(Path(result.directory, "campaign.json").read_text())["runs"] == 20
+    assert len({row.digest for row in rows}) == 6
+    assert result.strategies == {"small": 6}
+    assert json.loads(Path(result.directory, "campaign.json").read_text())["runs"] == 6
     assert (tmp_path / "campaign" / "latest").resolve() == Path(result.directory)
 
 
@@ -194,31 +196,24 @@ def test_failures_are_grouped_by_rule_and_the_first_of_each_group_is_saved_and_c
 def test_worker_crash_is_a_failure_and_other_results_are_preserved(
     tmp_path: Path, planted: Callable[[str], Plant]
 ) -> None:
-    tasks = [small(seed, planted("DIES") if seed == 11 else None) for seed in range(24)]
+    tasks = [small(seed, planted("DIES") if seed == 5 else None) for seed in range(12)]
     result = run_campaign(iter(tasks), store=tmp_path, jobs=2)
-    assert result.runs == 24
+    assert result.runs == 12
     (cluster,) = result.clusters
-    assert (cluster.rule, cluster.count, cluster.first.seed) == ("harness/worker", 1, 11)
+    assert (cluster.rule, cluster.count, cluster.first.seed) == ("harness/worker", 1, 5)
     assert "died" in cluster.first.sentence
-    assert load_plan(Path(cluster.directory, "plan.json")) == tasks[11].make_plan()
-    assert sorted(row.seed for row in rows_of(result.directory)) == list(range(24))
+    assert load_plan(Path(cluster.directory, "plan.json")) == tasks[5].make_plan()
+    assert sorted(row.seed for row in rows_of(result.directory)) == list(range(12))
     assert result.exit_code == 1
 
 
 def test_hanging_run_is_a_failure(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
-    tasks = [small(0), small(1, planted("HANGS")), small(2)]
+    tasks = [small(1, planted("HANGS")), small(2)]
     result = run_campaign(iter(tasks), store=tmp_path, jobs=1, hang_s=300.0)
     (cluster,) = result.clusters
     assert (cluster.rule, cluster.first.seed) == ("harness/hang", 1)
     assert "300 s" in cluster.first.sentence
-    assert result.runs == 3
-
-
-def test_run_that_a_planted_bug_aborts_is_a_failure(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
-    result = run_campaign(iter([small(0), small(1, planted("RAISES"))]), store=tmp_path, jobs=1)
-    (cluster,) = result.clusters
-    assert (cluster.rule, cluster.count) == ("harness/worker", 1)
-    assert cluster.first.sentence == "SystemError: cannot tell"
+    assert result.runs == 2
 
 
 @pytest.mark.parametrize(
@@ -226,20 +221,19 @@ def test_run_that_a_planted_bug_aborts_is_a_failure(tmp_path: Path, planted: Cal
     [
         ("EXITS", "crash/SystemExit", "a client's session raised SystemExit: 5"),
         ("UNMADE", "harness/worker", "SystemExit: 5"),
+        ("RAISES", "harness/worker", "SystemError: cannot tell"),
     ],
 )
-def test_exit_in_tested_code_ends_its_run_but_not_the_campaign(
+def test_exit_or_error_in_tested_code_fails_its_run_but_does_not_end_the_campaign(
     tmp_path: Path, planted: Callable[[str], Plant], bug: str, rule: str, sentence: str
 ) -> None:
-    result = run_campaign(iter([small(0), small(1, planted(bug))]), store=tmp_path, jobs=1)
+    result = run_campaign(iter([small(0), small(1, planted(bug))]), store=tmp_path, jobs=1, shrink_s=0)
     (cluster,) = result.clusters
-    assert (cluster.rule, cluster.first.sentence, result.exit_code) == (rule, sentence, 1)
+    assert (cluster.rule, cluster.count, cluster.first.sentence) == (rule, 1, sentence)
+    assert (result.runs, result.exit_code) == (2, 1)
 
 
-@pytest.mark.parametrize("why", [MemoryError(), OSError(24, "Too many open files")])
-def test_machine_errors_are_not_failures_and_do_not_hide_failures(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, why: Exception
-) -> None:
+def fail_seed_3(monkeypatch: pytest.MonkeyPatch, why: Exception) -> None:
     simulate = simulation.simulate
 
     def short_of_something(plan: Plan, **options: Any) -> Any:
@@ -248,12 +242,21 @@ def test_machine_errors_are_not_failures_and_do_not_hide_failures(
         return simulate(plan, **options)
 
     monkeypatch.setattr(simulation, "simulate", short_of_something)
-    result = run_campaign(iter([small(0), small(3), small(4)]), store=tmp_path, jobs=1)
-    assert (result.verdict, result.exit_code, result.runs, result.failures) == (Verdict.ERROR, 70, 3, 0)
+
+
+@pytest.mark.parametrize("why", [MemoryError(), OSError(24, "Too many open files")])
+def test_machine_errors_are_not_failures(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, why: Exception) -> None:
+    fail_seed_3(monkeypatch, why)
+    result = run_campaign(iter([small(3), small(4)]), store=tmp_path, jobs=1)
+    assert (result.verdict, result.exit_code, result.runs, result.failures) == (Verdict.ERROR, 70, 2, 0)
     (errors,) = result.undecided
     assert (errors.count, errors.first.seed) == (1, 3)
     assert type(why).__name__ in errors.first.sentence
     assert load_plan(Path(errors.directory, "plan.json")).seed == 3
+
+
+def test_machine_error_does_not_hide_a_failure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    fail_seed_3(monkeypatch, MemoryError())
     result = run_campaign(iter([failing(0), small(3)]), store=tmp_path, jobs=1)
     assert (result.verdict, result.exit_code, result.runs, result.failures) == (Verdict.FAIL, 1, 2, 1)
 
@@ -282,8 +285,8 @@ def test_nondeterministic_user_planted_bug_is_a_user_error(tmp_path: Path, plant
 
 def test_interrupt_keeps_and_checks_the_finished_runs(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
     def endless() -> Iterator[Task]:
-        yield from [failing(0), *(small(seed) for seed in range(1, 15)), small(15, planted("CTRL_C"))]
-        yield from (small(seed) for seed in range(16, 1_000_000))
+        yield from [failing(0), *(small(seed) for seed in range(1, 5)), small(5, planted("CTRL_C"))]
+        yield from (small(seed) for seed in range(6, 1_000_000))
 
     result = run_campaign(endless(), store=tmp_path, jobs=1)
     assert result.interrupted

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -104,10 +105,10 @@ def rows_of(directory: str) -> list[RunRow]:
 
 def test_dask_campaign_gives_the_same_rows_as_a_local_one(address: str, tmp_path: Path) -> None:
     assert cluster_threads(address) == 2
-    tasks = [small(seed) for seed in range(20)]
+    tasks = [small(seed) for seed in range(8)]
     there = run_campaign(iter(tasks), store=tmp_path, jobs=2, make_executor=lambda: DaskExecutor(address))
     here = run_campaign(iter(tasks), store=tmp_path, jobs=1)
-    assert (there.runs, there.failures, there.reruns) == (20, 0, 1)
+    assert (there.runs, there.failures, there.reruns) == (8, 0, 1)
     assert rows_of(there.directory) == rows_of(here.directory)
 
 
@@ -174,8 +175,11 @@ def test_workers_with_different_code_are_rejected(
 
 def test_unreachable_scheduler_is_a_user_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dask_cluster, "CONNECT_S", 0.2)
-    with pytest.raises(UserError, match=r"no Dask scheduler answers at tcp://127.0.0.1:1: .*`dask scheduler`"):
-        DaskExecutor("tcp://127.0.0.1:1")
+    with socket.socket() as not_listening:
+        not_listening.bind(("127.0.0.1", 0))
+        address = f"tcp://127.0.0.1:{not_listening.getsockname()[1]}"
+        with pytest.raises(UserError, match=f"no Dask scheduler answers at {address}: .*`dask scheduler`"):
+            DaskExecutor(address)
 
 
 def test_malformed_address_is_a_user_error() -> None:

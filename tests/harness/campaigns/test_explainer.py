@@ -18,6 +18,7 @@ from tests.harness.failures.explaining.test_explain import KILL, SLOW_DISK, run
 
 pytestmark = pytest.mark.slow
 PAXOS = {"mutant": "P01", "strategy": "calm", "nodes": 3, "duration": "300ms", "jobs": 1}
+PAXOS |= {"settle": "700ms", "clients": 2, "rate": 50}
 
 
 def printed(result, capsys):

@@ -28,6 +28,9 @@ from nemesis.reproducer import Reproducer
 from reports.campaign import write_campaign_page
 from tests.harness.failures.reproducing.bug_model import LOST, LUCKY_SEED, PANIC, SITE, BugModel, plan_of
 
+pytestmark = pytest.mark.usefixtures("unwatched_source")
+
+RUNNER_OF_SHRUNK_RUNS = "harness.failures.reproducing.shrinking.output.runner_for"
 NOISE = ("pause delay drop", "power delay", "drop pause")
 EPISODES = (
     "clock_jump power partition",
@@ -42,7 +45,7 @@ EPISODES = (
 @pytest.fixture(autouse=True)
 def _model_stores_the_shrunk_runs(monkeypatch, request):
     if "paxos" not in request.node.name:
-        monkeypatch.setattr("harness.failures.reproducing.shrinking.output.runner_for", lambda _: BugModel())
+        monkeypatch.setattr(RUNNER_OF_SHRUNK_RUNS, lambda _: BugModel())
 
 
 def campaign(store, *bugs, episodes=EPISODES, **options):
@@ -50,10 +53,17 @@ def campaign(store, *bugs, episodes=EPISODES, **options):
     return run_campaign(tasks, store=store, runner=BugModel(*bugs), **{"jobs": 1, "seconds": 3600} | options)
 
 
-def known_after(store, *bugs):
-    for finding in campaign(store, *bugs).findings:
-        harness.add_known(store / "known.toml", finding.directory, name=finding.sentence)
-    return read_known(store / "known.toml")
+@pytest.fixture(scope="module")
+def known(tmp_path_factory):
+    """The entries of a file of known findings, by their bugs."""
+    store = tmp_path_factory.mktemp("known")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(RUNNER_OF_SHRUNK_RUNS, lambda _: BugModel())
+        for finding in campaign(store, "clock", "full").findings:
+            harness.add_known(store / "known.toml", finding.directory, name=finding.sentence)
+    clock, full = read_known(store / "known.toml")
+    assert (clock.name, full.name) == ("clock", "full")
+    return SimpleNamespace(clock=clock, full=full)
 
 
 @pytest.mark.parametrize("options", [{}, {"jobs": 3}, {"make_executor": lambda: local_executor(1)}])
@@ -66,8 +76,8 @@ def test_three_bugs_give_three_findings_although_two_share_a_symptom(tmp_path, o
     assert kept == {one.directory for one in (*result.findings, *result.clusters)}
 
 
-def test_with_two_bugs_known_exactly_the_third_is_new(tmp_path):
-    result = campaign(tmp_path, "clock", "disk", "full", known=known_after(tmp_path, "clock", "full"))
+def test_with_two_bugs_known_exactly_the_third_is_new(tmp_path, known):
+    result = campaign(tmp_path, "clock", "disk", "full", known=[known.clock, known.full])
     listed = [(one["status"], one["sentence"]) for one in campaign_summary(result)["findings"]]
     assert listed == [("new", "disk"), ("known", "clock"), ("known", "full")]
     assert result.exit_code == 1
@@ -78,34 +88,34 @@ def test_with_two_bugs_known_exactly_the_third_is_new(tmp_path):
     assert (totals["failures"], totals["skipped"]) == ("1", "2")
 
 
-def test_known_findings_pass_and_those_that_are_gone_are_named(tmp_path):
-    result = campaign(tmp_path, "clock", known=known_after(tmp_path, "clock", "full"), fail_fast=True)
+def test_known_findings_pass_and_those_that_are_gone_are_named(tmp_path, known):
+    result = campaign(tmp_path, "clock", known=[known.clock, known.full], fail_fast=True)
     assert (result.exit_code, result.runs, result.failures, result.absent) == (0, len(EPISODES), 2, ["full"])
 
 
-def test_failure_whose_cause_is_unclear_is_new(tmp_path):
-    (finding,) = campaign(tmp_path, "clock", known=known_after(tmp_path, "clock"), shrink_s=0).findings
+def test_failure_whose_cause_is_unclear_is_new(tmp_path, known):
+    (finding,) = campaign(tmp_path, "clock", known=[known.clock], shrink_s=0).findings
     assert (finding.status, finding.resembles) == ("new", "clock")
 
 
 @pytest.mark.parametrize(("first_episode", "status"), [("kill", "known"), ("partition", "new")])
 def test_known_crash_needs_its_restart_however_long_ago(tmp_path, first_episode, status):
-    known = [Known("full", (PANIC,), (Step("kill"), Step("disk_full")))]
+    entry = Known("full", (PANIC,), (Step("kill"), Step("disk_full")))
     plan = plan_of(first_episode, *["pause delay drop"] * 3, "disk_full")
-    options = {"store": tmp_path, "runner": BugModel("full"), "jobs": 1, "known": known, "shrink_s": 0}
+    options = {"store": tmp_path, "runner": BugModel("full"), "jobs": 1, "known": [entry], "shrink_s": 0}
     (finding,) = run_campaign([Task("given", 0, plan=plan)], **options).findings
     assert finding.status == status
 
 
-def test_known_failure_does_not_hide_a_later_one_in_the_same_run(tmp_path):
+def test_known_failure_does_not_hide_a_later_one_in_the_same_run(tmp_path, known):
     episodes = ["disk_full sync_error kill"]
-    result = campaign(tmp_path, "full", "disk", episodes=episodes, known=known_after(tmp_path, "full"))
+    result = campaign(tmp_path, "full", "disk", episodes=episodes, known=[known.full])
     assert [(one.status, one.sentence) for one in result.findings] == [("new", "disk"), ("known", "full")]
 
 
-def test_likely_duplicate_does_not_hide_an_unfamiliar_symptom_in_the_same_run(tmp_path):
+def test_likely_duplicate_does_not_hide_an_unfamiliar_symptom_in_the_same_run(tmp_path, known):
     episodes = ["clock_jump partition disk_full"]
-    result = campaign(tmp_path, "clock", "full", episodes=episodes, known=known_after(tmp_path, "clock"))
+    result = campaign(tmp_path, "clock", "full", episodes=episodes, known=[known.clock])
     assert [(one.status, one.sentence) for one in result.findings] == [("new", "full")]
 
 
@@ -130,7 +140,7 @@ def test_fault_that_hit_its_window_by_luck_is_anchored_to_the_site(anchored):
 class RaceModel(BugModel):
     """Loses a write if a thread stalls at ``SITE``, and once by luck."""
 
-    lucky = plan_of(*NOISE)
+    lucky = plan_of("pause delay")
 
     def attempt(self, plan, scratch, **_):
         return replace(super().attempt(plan, scratch), concurrent_sites={20 * SECOND: ("file:create other", SITE)})
@@ -253,8 +263,8 @@ def test_shrinking_for_the_verdict_ends_with_the_time_limit():
 
 
 @pytest.mark.parametrize("may_be_known", [False, True])
-def test_failure_repeats_one_that_could_not_be_shrunk_unless_it_may_be_known(tmp_path, may_be_known):
-    grouping = Grouping(known_after(tmp_path, "clock") if may_be_known else [])
+def test_failure_repeats_one_that_could_not_be_shrunk_unless_it_may_be_known(known, may_be_known):
+    grouping = Grouping([known.clock] if may_be_known else [])
     cause = (Step("clock_jump"), Step("partition"), Step("sync_error"))
     first, second = (Member(Failure(LOST, ""), cause, run) for run in range(2))
     grouping.close(grouping.add(first), Signature((LOST,), cause), is_minimal=False)

@@ -7,17 +7,23 @@ import pty
 import signal
 import subprocess
 import sys
-import time
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
 import harness
 from harness.api.listener import Interrupted, Listener
+from tests.processes import PATIENCE_S, wait_until
+
+pytestmark = pytest.mark.usefixtures("unwatched_source")
 
 SHORT = {"duration": "350ms", "settle": "1300ms", "clients": 3, "rate": 60, "keys": 2}
-SIMULATE = [sys.executable, "-m", "harness", "simulate", "--for", "1h", "--jobs", "1"]
-SIMULATE += [f"--{name}={value}" for name, value in SHORT.items()]
+CALM = SHORT | {"strategy": "calm", "nodes": 3}
+PROMPT_TORTURE = "from harness.commands import display; display.PLAIN_EVERY_S = 0; from harness.cli import main; main()"
+"""It prints its progress, and so notices a closed pipe, without first waiting for some seconds."""
+SIMULATE = [sys.executable, "-c", PROMPT_TORTURE, "simulate", "--for", "1h", "--jobs", "1"]
+SIMULATE += [f"--{name}={value}" for name, value in CALM.items()]
 
 
 class Accident(Listener):
@@ -61,7 +67,8 @@ def hang_up():
 def test_api_campaign_is_interrupted_with_a_report(happen, hangup_handler, tmp_path):
     hangup_handler(signal.SIG_DFL)
     with pytest.raises(Interrupted) as interrupt:
-        harness.simulate(time_limit="1h", jobs=1, store=tmp_path, listener=Accident(happen), **SHORT)
+        harness.simulate(runs=100, jobs=1, store=tmp_path, listener=Accident(happen), **CALM)
+    assert interrupt.value.result.runs < 100
     assert is_reported(interrupt.value.result.directory)
     assert signal.getsignal(signal.SIGHUP) == signal.SIG_DFL
 
@@ -69,33 +76,33 @@ def test_api_campaign_is_interrupted_with_a_report(happen, hangup_handler, tmp_p
 def test_campaign_under_nohup_goes_on(hangup_handler, tmp_path):
     hangup_handler(signal.SIG_IGN)
     listener = Accident(hang_up)
-    result = harness.simulate(runs=3, jobs=1, store=tmp_path, listener=listener, **SHORT)
+    result = harness.simulate(runs=3, jobs=1, store=tmp_path, listener=listener, **CALM)
     assert listener.calls
     assert (result.runs, result.interrupted) == (3, False)
 
 
 @pytest.mark.slow
-def test_closed_terminal_interrupts_the_command_without_a_signal(tmp_path):
-    near, far = pty.openpty()
-    with subprocess.Popen(
-        SIMULATE, cwd=tmp_path, stdout=far, stderr=far, env=os.environ | {"TERM": "xterm"}
-    ) as command:
-        os.close(far)
-        while not (tmp_path / "store/campaign/latest/report.html").exists() and command.poll() is None:
-            time.sleep(0.05)
+@pytest.mark.parametrize(("open_output", "exit_code"), [(pty.openpty, 130), (os.pipe, 141)], ids=["terminal", "pipe"])
+def test_closed_output_interrupts_the_command_without_a_signal(open_output, exit_code, tmp_path):
+    campaign = tmp_path / "store/campaign/latest"
+    near, far = open_output()
+    command = subprocess.Popen(SIMULATE, cwd=tmp_path, stdout=far, stderr=far, env=os.environ | {"TERM": "xterm"})
+    os.close(far)
+
+    def has_begun():
+        with suppress(OSError):  # unread output would in the end block the command
+            os.read(near, 1 << 16)
+        return (campaign / "report.html").exists() or command.poll() is not None
+
+    try:
+        os.set_blocking(near, False)
+        wait_until(has_begun, "the campaign had a page")
         os.close(near)
-    assert command.returncode == 130
-    assert is_reported(tmp_path / "store/campaign/latest")
-
-
-@pytest.mark.slow
-def test_closed_pipe_interrupts_the_command(tmp_path):
-    reader, writer = os.pipe()
-    os.close(reader)
-    ended = subprocess.run(SIMULATE, cwd=tmp_path, stdout=writer, stderr=writer, check=False)
-    os.close(writer)
-    assert ended.returncode == 141
-    assert is_reported(tmp_path / "store/campaign/latest")
+        assert command.wait(PATIENCE_S) == exit_code
+    finally:
+        command.kill()
+        command.wait()
+    assert is_reported(campaign)
 
 
 class Steps(Listener):
@@ -118,7 +125,7 @@ class ImpatientUser(Listener):
 
 @pytest.mark.slow
 def test_interrupted_shrink_resumes_and_interrupted_retest_is_no_pass(tmp_path):
-    found = harness.simulate(mutant="P01", runs=50, fail_fast=True, jobs=1, store=tmp_path, **SHORT)
+    found = harness.simulate(mutant="P01", runs=50, fail_fast=True, explain=False, jobs=1, store=tmp_path, **SHORT)
     run = Path(found.findings[0].directory)
     with pytest.raises(Interrupted) as interrupt:
         harness.shrink(run, listener=Steps(is_fragile=True))
@@ -126,7 +133,7 @@ def test_interrupted_shrink_resumes_and_interrupted_retest_is_no_pass(tmp_path):
     assert Path(best.run, "report.html").is_file()
 
     listener = Steps(is_fragile=False)
-    resumed = harness.shrink(run, budget=1, listener=listener)
+    resumed = harness.shrink(run, budget=1, explain=False, listener=listener)
     assert any("resuming" in step for step in listener.steps)
     assert resumed.faults_before == best.faults_before
     assert resumed.faults_after <= best.faults_after

@@ -28,6 +28,8 @@ from harness.record.results import Verdict
 from nemesis.plan import load_plan
 from tests.harness.failures.reproducing.bug_model import BugModel, plan_of
 
+pytestmark = pytest.mark.usefixtures("unwatched_source")
+
 NOISE = ("pause delay drop", "power delay", "drop pause")
 FAILING = "disk_full pause"
 HARMLESS = "delay"

@@ -21,6 +21,8 @@ from harness.runs.system_plan import PlanOptions
 from tests.harness.campaigns.test_nights import FAILING, HARMLESS, Built, night, states
 from tests.harness.failures.reproducing.bug_model import BugModel
 
+pytestmark = pytest.mark.usefixtures("unwatched_source")
+
 
 @pytest.fixture(autouse=True)
 def _model_stores_the_shrunk_runs(monkeypatch):

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import subprocess
 import sys
+from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 
 import pytest
 
 import harness
-from tests.screen import without_progress
+from harness.cli import main
 
 ROOT = Path(harness.__file__).parents[1]
 
@@ -22,7 +24,6 @@ def torture(encoding: str, *arguments: str) -> subprocess.CompletedProcess[bytes
     return subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, check=False)
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize(("encoding", "sign"), [("latin-1", "+"), ("utf-8", "✔"), ("cp1252", "+")])
 def test_verdict_is_printed_in_any_terminal_encoding(encoding: str, sign: str, tmp_path: Path) -> None:
     history = tmp_path / "history.edn"
@@ -30,9 +31,13 @@ def test_verdict_is_printed_in_any_terminal_encoding(encoding: str, sign: str, t
         "{:process 0, :type :invoke, :f :write, :value 1}\n{:process 0, :type :ok, :f :write, :value 1}\n"
         "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value 1}\n"
     )
-    ran = torture(encoding, "check", str(history), "--model", "register")
-    assert (ran.returncode, without_progress(ran.stderr.decode(encoding))) == (0, "")
-    assert ran.stdout.decode(encoding).startswith(f"{sign} ")
+    output = io.BytesIO()
+    errors = io.StringIO()
+    terminal = io.TextIOWrapper(output, encoding)
+    with redirect_stdout(terminal), redirect_stderr(errors), pytest.raises(SystemExit) as ended:
+        main(["check", str(history), "--model", "register"])
+    assert (ended.value.code, errors.getvalue()) == (0, "")
+    assert output.getvalue().decode(encoding).startswith(f"{sign} ")
 
 
 def test_json_is_utf_8_and_undecodable_file_names_are_printable(tmp_path: Path) -> None:

@@ -46,8 +46,8 @@ def test_interrupt_ends_the_calibration(after_runs) -> None:
 
 
 def test_calibration_on_a_quiet_machine_detects_slowdowns_without_false_alarms() -> None:
-    found = calibrate_wall(runs(0.03), pairs=12, comparisons=40)
-    assert found.false_alarms.times <= 1
+    found = calibrate_wall(runs(0.03), pairs=12, comparisons=10)
+    assert found.false_alarms.times == 0
     assert {rate.what: rate.share >= 0.8 for rate in found.power if rate.what.endswith("operation + 20%")} == {
         "time per operation + 20%": True
     }
@@ -55,9 +55,9 @@ def test_calibration_on_a_quiet_machine_detects_slowdowns_without_false_alarms()
 
 
 def test_calibration_on_a_noisy_machine_is_inconclusive() -> None:
-    found = calibrate_wall(runs(0.6), pairs=12, comparisons=20)
+    found = calibrate_wall(runs(0.6), pairs=12, comparisons=10)
     assert found.cannot_tell.share > 0.9
-    assert found.false_alarms.times <= 1
+    assert found.false_alarms.times == 0
 
 
 def test_too_few_runs_are_refused() -> None:

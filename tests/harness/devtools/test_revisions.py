@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -27,20 +28,25 @@ def git(where: Path, *arguments: str) -> str:
     return subprocess.run(command, check=True, capture_output=True, text=True).stdout.strip()
 
 
-@pytest.fixture
-def repository(tmp_path: Path) -> Path:
+@pytest.fixture(scope="module")
+def template(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A repository with a package ``harness`` of its own in two commits."""
-    top = tmp_path / "repository"
+    top = tmp_path_factory.mktemp("template")
     (top / "harness").mkdir(parents=True)
     (top / "harness" / "__init__.py").write_text("")
     (top / "harness" / "__main__.py").write_text(CLI)
-    git(top, "init", "--quiet")
+    git(top, "init", "--quiet", "--template=")
     git(top, "add", "-A")
     git(top, "commit", "--quiet", "-m", "one")
     (top / "harness" / "new.py").write_text("")
     git(top, "add", "-A")
     git(top, "commit", "--quiet", "-m", "two")
     return top
+
+
+@pytest.fixture
+def repository(template: Path, tmp_path: Path) -> Path:
+    return shutil.copytree(template, tmp_path / "repository")
 
 
 def test_a_revision_runs_its_own_tree_and_leaves_nothing_behind(repository: Path) -> None:
@@ -95,6 +101,7 @@ def test_comparison_in_a_git_hook_leaves_the_commit_untouched(repository: Path) 
         "with checked_out('HEAD~1', Path()) as revision:\n"
         "    assert ask(revision, [], 30).exit_code == 4\n"
     )
+    hook.parent.mkdir()
     hook.write_text(f'#!/bin/sh\nPYTHONPATH={ROOT} exec {sys.executable} -P -c "{compare}"\n')
     hook.chmod(0o755)
     (repository / "harness" / "third.py").write_text("")

@@ -1,6 +1,7 @@
 """Which commit the gate compares with."""
 
 import json
+import shutil
 
 import pytest
 
@@ -8,6 +9,7 @@ from harness.errors import UserError
 from harness.regression.build_server import TARGET_VARIABLES
 from harness.regression.change import find_change
 from harness.regression.preconditions import refuse_store_among_sources
+from harness.regression.repository import Repository
 from tests.harness.regression.repositories import clone_of, commit, git, new_repository
 
 
@@ -15,14 +17,20 @@ def matters(path):
     return path.startswith("src/")
 
 
-@pytest.fixture
-def repository(tmp_path, monkeypatch):
-    for variable in TARGET_VARIABLES:
-        monkeypatch.delenv(variable, raising=False)
-    repository = new_repository(tmp_path / "my project")
+@pytest.fixture(scope="module")
+def template(tmp_path_factory):
+    repository = new_repository(tmp_path_factory.mktemp("template"))
+    shutil.rmtree(repository.top / ".git/hooks", ignore_errors=True)  # the samples are half of the files
     commit(repository, {"src/a.py": "1", "README": "1"})
     commit(repository, {"src/a.py": "2"})
-    return repository
+    return repository.top
+
+
+@pytest.fixture
+def repository(template, tmp_path, monkeypatch):
+    for variable in TARGET_VARIABLES:
+        monkeypatch.delenv(variable, raising=False)
+    return Repository(shutil.copytree(template, tmp_path.resolve() / "my project"))
 
 
 def test_branch_is_compared_with_its_merge_base_although_main_has_moved(repository):

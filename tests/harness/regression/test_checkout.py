@@ -10,28 +10,44 @@ from harness.regression.repository import Repository
 from tests.harness.regression.repositories import clone_of, commit, git, new_repository, snapshot
 
 
-@pytest.fixture
-def project(tmp_path):
-    project = new_repository(tmp_path / "my project")
+def new_project(directory):
+    project = new_repository(directory / "my project")
     commit(project, {"src/a.py": "1", "README": "1"})
     return project
 
 
-@pytest.fixture
-def tree(tmp_path):
-    return tmp_path / "tree"
-
-
-@pytest.fixture
-def versions(project, tmp_path):
-    """Two commits of the project, whose submodule has "old" and then "new" in lib/code."""
-    library = new_repository(tmp_path / "library")
+@pytest.fixture(scope="module")
+def template(tmp_path_factory):
+    """A project, and two of its commits, whose submodule has "old" and then "new" in lib/code."""
+    directory = tmp_path_factory.mktemp("template")
+    project = new_project(directory)
+    library = new_repository(directory / "library")
     commit(library, {"code": "old"})
     git(project, "submodule", "add", "--name", "the library", library.top.as_uri(), "lib")
     old = commit(project, {})
     commit(library, {"code": "new"})
     git(project, "-C", "lib", "pull")
-    return old, commit(project, {})
+    return project, (old, commit(project, {}))
+
+
+@pytest.fixture
+def project(request, tmp_path):
+    """It has the submodule if the test asks for ``versions``."""
+    if "versions" not in request.fixturenames:
+        return new_project(tmp_path)
+    original, _ = request.getfixturevalue("template")
+    copy = tmp_path.resolve() / "my project"
+    return Repository(shutil.copytree(original.top, copy, ignore=shutil.ignore_patterns("*.sample")))
+
+
+@pytest.fixture
+def versions(template):
+    return template[1]
+
+
+@pytest.fixture
+def tree(tmp_path):
+    return tmp_path / "tree"
 
 
 def test_second_checkout_removes_old_files_and_keeps_build_products(project, tree):
@@ -102,15 +118,19 @@ def test_nested_submodule_is_checked_out_from_a_linked_worktree(project, version
     assert (tree / "project/lib/code").read_text() == "new"
 
 
-def test_commit_that_a_shallow_submodule_lacks_is_fetched_or_reported(project, versions, tree, tmp_path):
+def test_commit_that_a_shallow_submodule_lacks_is_fetched_or_reported(project, versions, template, tree, tmp_path):
     clone = clone_of(project, "--recurse-submodules", "--shallow-submodules")
     before = snapshot(clone.top)
     check_out(clone, versions[0], tree)
     assert (tree / "lib/code").read_text() == "old"
     assert snapshot(clone.top) == before
-    shutil.rmtree(tmp_path / "library")
-    with pytest.raises(UserError, match="lacks the commit"):
-        check_out(clone, versions[0], tmp_path / "offline")
+    library = template[0].top.with_name("library")
+    hidden = library.rename(tmp_path / "hidden")
+    try:
+        with pytest.raises(UserError, match="lacks the commit"):
+            check_out(clone, versions[0], tmp_path / "offline")
+    finally:
+        hidden.rename(library)
 
 
 def test_submodule_that_the_build_fetched_does_not_outlive_its_commit(project, versions, tree):

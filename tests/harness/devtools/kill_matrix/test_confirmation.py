@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import functools
+from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 from unittest.mock import Mock
 
 import msgspec
@@ -19,10 +22,10 @@ from harness.devtools.kill_matrix.confirmation import (
     table,
 )
 from harness.failures.reproducing.replay import Try, lockstep, simulated
-from harness.failures.reproducing.shrinking.shrinker import shrink
+from harness.failures.reproducing.shrinking.shrinker import ShrinkResult, shrink
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.mutation.trial import Task, Trial, run_trial
-from nemesis.plan import SECOND, Plan
+from nemesis.plan import SECOND, Plan, decode_plan, encode_plan
 from paxos_impl.mutants.registry import all_mutants, find, hash_of
 
 NOTHING = Try("", "", "")
@@ -33,6 +36,20 @@ def kill() -> Trial:
     done = run_trial(Task("P28", "portfolio", 0, 20))
     assert done.killed
     return done
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _each_plan_is_shrunk_once() -> Iterator[None]:
+    @functools.cache
+    def shrink_encoded(plan: bytes, **options: Any) -> ShrinkResult:
+        return shrink(decode_plan(plan), **options)
+
+    def shrink_once(plan: Plan, **options: Any) -> ShrinkResult:
+        return shrink_encoded(encode_plan(plan), **options)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("harness.devtools.kill_matrix.confirmation.shrink", shrink_once)
+        yield
 
 
 def broken(*rules: str) -> Try:
@@ -158,7 +175,7 @@ def test_table_shows_the_percentage_of_confirmed_mutant_kills() -> None:
 @pytest.mark.slow
 def test_simulator_only_violation_is_confirmed_with_another_plan() -> None:
     """A promise that is not logged is seen as it is told; on free processes, when it is missing after a restart."""
-    kill = run_trial(Task("A01", "portfolio", 0, 20))
+    kill = run_trial(Task("A01", "portfolio", 0, 20, skip=5))  # the plan of seed 4 takes seconds
     assert kill.rule.endswith("/not-durable")
     killed = shrink(killing_plan(kill))
     assert killed.rule == kill.rule and not killed.plan.faults

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
 from msgspec.structs import replace
 
 from harness.devtools.kill_matrix.document import document
@@ -11,8 +12,12 @@ from harness.devtools.kill_matrix.record import Recorded, read_recorded, write_r
 from harness.documents.planted_bugs import origin
 from harness.paxos.mutation.summary import summarise
 from harness.paxos.mutation.trial import Task, run_trial, short_code
-from harness.record.own_commit import own_version
 from tests.harness.trials import row, trial
+
+
+@pytest.fixture(autouse=True)
+def _version_without_asking_git(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.record.own_commit.own_commit", lambda: "abc1234")
 
 
 def test_document_shows_how_many_bugs_were_found_within_n_schedules() -> None:
@@ -46,13 +51,13 @@ def test_old_rows_keep_their_version_when_others_are_measured(tmp_path: Path) ->
     write_recorded(summarise([resumed, new]), path, before)
     after = read_recorded(path)
     versions = {one.mutant: after.versions(one) for one in after.rows}
-    assert versions == {"P28": "0.1.0", "A05": "unknown (source other)", "A02": own_version()}
+    assert versions == {"P28": "0.1.0", "A05": "unknown (source other)", "A02": "abc1234"}
     assert "| 0.1.0 |" in document(after)
 
 
 def test_trials_record_their_code_hash(tmp_path: Path) -> None:
     path = tmp_path / "matrix.json"
-    done = run_trial(Task("P28", "portfolio", 0, 30))
+    done = run_trial(Task("P01", "calm", 0, 1, with_client_view=False))
     assert done.code == short_code() and len(done.code) == 12
     write_recorded(summarise([done, replace(done, base=1)]), path)
     assert read_recorded(path).codes == (done.code,)

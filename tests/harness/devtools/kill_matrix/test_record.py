@@ -14,6 +14,11 @@ from harness.paxos.mutation.trial import Trial
 from tests.harness.trials import trial
 
 
+@pytest.fixture(autouse=True)
+def _version_without_asking_git(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.record.own_commit.own_commit", lambda: "abc1234")
+
+
 def test_a_recorded_matrix_is_read_as_written(tmp_path: Path) -> None:
     path = tmp_path / "matrix.json"
     result = summarise([trial("A02"), trial("AQ1", killed=False)])

@@ -76,8 +76,8 @@ def measured(rate, random, variations=20):
 ALWAYS = Reproducer((LOST,), "virtual", 20, 20, 20)
 
 
-def find_bug(graph, model, reproducer=ALWAYS, file=None, odds=ODDS):
-    question = FindingQuestion(Journal(graph, model, file), graph.bad, reproducer, max_runs=1000)
+def find_bug(graph, model, reproducer=ALWAYS, file=None, odds=ODDS, max_runs=1000):
+    question = FindingQuestion(Journal(graph, model, file), graph.bad, reproducer, max_runs)
     question.begin()
     return Search(graph, question, odds).run()
 

@@ -95,7 +95,7 @@ def test_bad_good_commit_is_noticed():
 
 def test_good_bad_commit_is_noticed():
     with pytest.raises(NotShown):
-        find_bug(line(30), Model(lambda *_: Trial()))
+        find_bug(line(30), Model(lambda *_: Trial()), max_runs=50)
 
 
 @pytest.mark.parametrize("runs", [0, 3, 11])
