@@ -1,4 +1,8 @@
-"""A boxed world with a small program in it, and somebody in the clients' box who asks it."""
+"""Boxes with a small program in them, and a process in the clients' box that asks it.
+
+Starting boxes costs more than most tests. So the tests of a module share one cluster (``run``), in which each has an
+unused ``node``. A test that needs another system, or that affects the whole cluster, calls ``start``.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +22,8 @@ from nemesis.plan import Plan
 from tests.harness.backends.boxes import echo
 
 Start = Callable[..., BoxesBackend]
+BYSTANDER = "n1"
+"""The node of a shared cluster that is no test's own, and stays up."""
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -26,22 +32,40 @@ def _boxes() -> None:
         pytest.skip(f"no boxes here: {why}")
 
 
+def echo_command(node: Node) -> list[str]:
+    return [sys.executable, "-S", echo.__file__, node.address]
+
+
 class Echo(System):
     log_events = {"marked": r"^mark"}  # noqa: RUF012
+    bug_line = "BUG"
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.other_commands: dict[str, list[str]] = {}
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
-        return [sys.executable, "-S", echo.__file__, node.address]
+        return self.other_commands.get(node.name) or echo_command(node)
 
     def connect(self, node: Node, cluster: Cluster) -> object:
         raise NotImplementedError
 
 
 class Running:
-    """A started world. ``ask(name, text)``: what the program of that node answers, or the error that the asker met."""
+    """A cluster in boxes. ``ask(name, text)``: what the program of that node answers, or the error that the asker met."""
 
-    def __init__(self, world: BoxesBackend) -> None:
-        self.world = world
+    def __init__(self, system: Echo, nodes: int, directory: Path, data: Path) -> None:
+        plan = Plan(cluster=PlannedCluster(deployment="system", nodes=nodes))
+        self.notes: list[Any] = []
+        self.world = BoxesBackend(plan, system, directory, data, lambda *note: self.notes.append(note))
+        self.unused_nodes = list(self.world.cluster.nodes[1:])
+        self._system = system
         self._helper: Helper | None = None
+
+    def replace_program(self, node: Node, *command: str) -> None:
+        self.world.kill([node.number])
+        self._system.other_commands[node.name] = list(command)
+        self.world.restart([node.number])
 
     def ask(
         self, name: str, text: str, timeout_s: float = 60.0, patience_s: float = 60.0, connect_s: float = 60.0
@@ -54,23 +78,46 @@ class Running:
 
 
 @pytest.fixture
-def notes() -> list[Any]:
-    return []
+def start(tmp_path: Path) -> Iterator[Callable[..., Running]]:
+    """Start a cluster for this test alone."""
+    runs: list[Running] = []
+
+    def start(nodes: int = 1, system: Echo | None = None, data: Path | None = None) -> Running:
+        runs.append(Running(system or Echo(), nodes, tmp_path, data or tmp_path / "data"))
+        runs[-1].world.start()
+        return runs[-1]
+
+    yield start
+    for run in runs:
+        run.world.close()
+
+
+@pytest.fixture(scope="module")
+def shared_system() -> Echo:
+    return Echo()
+
+
+@pytest.fixture(scope="module")
+def run(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, shared_system: Echo
+) -> Iterator[Running]:
+    tests = [item for item in request.session.items if item.path == request.path and "node" in item.fixturenames]
+    directory = tmp_path_factory.mktemp("boxes")
+    run = Running(shared_system, 1 + len(tests), directory, directory / "data")
+    try:
+        run.world.start()
+        yield run
+    finally:
+        run.world.close()
 
 
 @pytest.fixture
-def start(tmp_path: Path, notes: list[Any]) -> Iterator[Callable[..., Running]]:
-    """Start a world of so many nodes that run the system, and see to its end."""
-    worlds: list[BoxesBackend] = []
-
-    def run(nodes: int = 1, system: System | None = None, data: Path | None = None, **plan: Any) -> Running:
-        plan_ = Plan(cluster=PlannedCluster(deployment="system", nodes=nodes), **plan)
-        worlds.append(
-            BoxesBackend(plan_, system or Echo(), tmp_path, data or tmp_path / "data", lambda *note: notes.append(note))
-        )
-        worlds[-1].start()
-        return Running(worlds[-1])
-
-    yield run
-    for world in worlds:
-        world.close()
+def node(run: Running) -> Iterator[Node]:
+    """A node that no other test has used. It is killed afterwards, so that later tests get no notes or events from it."""
+    node = run.unused_nodes.pop(0)
+    yield node
+    run.world.watch([])
+    run.world.kill([node.number])
+    run.world.listen()
+    run.world.events.clear()
+    run.notes.clear()

@@ -8,7 +8,8 @@ from collections.abc import Callable
 
 import psutil
 
-from tests.harness.backends.boxes.conftest import Running
+from harness.systems.system import Node
+from tests.harness.backends.boxes.conftest import BYSTANDER, Running
 from tests.harness.backends.boxes.test_triggers import next_event
 from tests.processes import wait_for_end
 
@@ -26,42 +27,39 @@ def processes_of(run: Running) -> list[psutil.Process]:
     return [supervisor, *supervisor.children(recursive=True)]
 
 
-def test_a_node_restarts_while_the_disk_of_another_does_not_answer(start: Start) -> None:
-    run = start(nodes=2)
-    run.ask("n1", "jot so that its attributes are not cached")
-    run.world.kill([1])
+def test_a_node_restarts_while_the_disk_of_another_does_not_answer(run: Running, node: Node) -> None:
+    run.ask(BYSTANDER, "jot so that its attributes are not cached")
+    run.world.kill([node.number])
     (server,) = (one for one in processes_of(run) if one.name() == "disk-1")
     server.suspend()
     try:
-        assert "pid" in run.world.restart([1])["n2"]
-        assert run.ask("n2", "keep this") == "done"
+        assert "pid" in run.world.restart([node.number])[node.name]
+        assert run.ask(node.name, "keep this") == "done"
     finally:
         server.resume()
 
 
-def test_disk_event_received_while_awaiting_a_control_reply_is_not_lost(start: Start) -> None:
-    run = start(nodes=2)
-    hold_a_write(run, "n1")
-    disk = run.world.disks.controls[0]
+def test_disk_event_received_while_awaiting_a_control_reply_is_not_lost(run: Running, node: Node) -> None:
+    hold_a_write(run, node.name)
+    disk = run.world.disks.controls[node.number]
     assert disk.wait(30)
     disk.counts()  # takes the event off the socket
     run.world.listen()
     assert [event.kind for event in run.world.events] == ["appended"]
 
 
-def test_resuming_an_old_disk_event_does_not_unblock_a_later_write(start: Start) -> None:
-    run = start(nodes=2)
-    hold_a_write(run, "n1")
+def test_resuming_an_old_disk_event_does_not_unblock_a_later_write(run: Running, node: Node) -> None:
+    hold_a_write(run, node.name)
     stale = next_event(run)
     run.world.release_hold(stale)
-    assert run.ask("n1", "keep more", timeout_s=0.05) == "TimeoutError"
+    assert run.ask(node.name, "keep more", timeout_s=0.05) == "TimeoutError"
     next_event(run)
     run.world.release_hold(stale)
-    counts = run.world.disks.controls[0].counts()
+    counts = run.world.disks.controls[node.number].counts()
     assert counts["syncs"] == 0 or counts["holds_expired"]
 
 
-def test_close_ends_everything_also_if_a_disk_server_is_frozen(start: Start, notes: list) -> None:
+def test_close_ends_everything_also_if_a_disk_server_is_frozen(start: Start) -> None:
     run = start(nodes=2)
     run.ask("n2", "keep this")
     hold_a_write(run, "n1")
@@ -69,5 +67,5 @@ def test_close_ends_everything_also_if_a_disk_server_is_frozen(start: Start, not
     os.kill(next(one.pid for one in processes if one.name() == "disk-1"), signal.SIGSTOP)
     run.world.close()
     wait_for_end(processes)
-    assert [names for kind, names, _ in notes if kind == "disk_not_closed"] == [("n1",)]
+    assert [names for kind, names, _ in run.notes if kind == "disk_not_closed"] == [("n1",)]
     assert (run.world.data / "n2" / "kept").read_text() == "this"

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from harness.backends.boxes import backend as world
 from harness.backends.probe.abilities import Abilities
 from harness.errors import UserError
-from tests.harness.backends.boxes.conftest import Echo, Running
+from harness.systems.system import Node
+from tests.harness.backends.boxes.conftest import BYSTANDER, Echo, Running
 
 Start = Callable[..., Running]
 
@@ -20,44 +20,43 @@ class Isolated(Echo):
     isolated = True
 
 
-def test_power_cut_resets_boot_id_and_tmpfs_but_kill_does_not(start: Start) -> None:
-    run = start(system=Isolated())
+@pytest.fixture(scope="module")
+def shared_system() -> Echo:
+    return Isolated()
+
+
+def test_power_cut_resets_boot_id_and_tmpfs_but_kill_does_not(run: Running, node: Node) -> None:
     look = "sh cat /proc/sys/kernel/random/boot_id /run/torture-mark /dev/shm/torture-mark /tmp/torture-mark"
-    run.ask("n1", "sh for place in /run /dev/shm /tmp; do echo $place > $place/torture-mark; done")
-    before = run.ask("n1", look)
-    run.world.kill([0])
-    run.world.restart([0])
-    assert run.ask("n1", look) == before
-    run.world.power_cut([0], "lost", 1)
-    run.world.restart([0])
-    boot, *marks = run.ask("n1", look).split()
+    run.ask(node.name, "sh for place in /run /dev/shm /tmp; do echo $place > $place/torture-mark; done")
+    before = run.ask(node.name, look)
+    run.world.kill([node.number])
+    run.world.restart([node.number])
+    assert run.ask(node.name, look) == before
+    run.world.power_cut([node.number], "lost", 1)
+    run.world.restart([node.number])
+    boot, *marks = run.ask(node.name, look).split()
     assert marks == ["/tmp"] and boot != before.split()[0]
 
 
 @pytest.mark.sampled
 @pytest.mark.parametrize(("command", "kept"), [("sync", "data"), ("sync -f .", "data"), ("sync -f /dev/shm", "")])
-def test_sync_and_syncfs_reach_the_disk(start: Start, command: str, kept: str) -> None:
-    run = start()
-    run.ask("n1", f"sh printf data > kept; {command}")
-    run.world.power_cut([0], "lost", 1)
-    run.world.restart([0])
-    assert run.ask("n1", "kept") == (kept or "nothing")
+def test_sync_and_syncfs_reach_the_disk(run: Running, node: Node, command: str, kept: str) -> None:
+    run.ask(node.name, f"sh printf data > kept; {command}")
+    run.world.power_cut([node.number], "lost", 1)
+    run.world.restart([node.number])
+    assert run.ask(node.name, "kept") == (kept or "nothing")
 
 
-def test_a_program_sees_no_error_before_a_power_cut(start: Start, tmp_path: Path) -> None:
-    class Writes(Echo):
-        def command(self, node: Any, cluster: Any) -> list[str]:
-            return ["sh", "-c", "for n in 1 2 3; do (while echo x >> log; do :; done; echo EIO) & done; wait"]
-
-    run = start(system=Writes())
+def test_a_program_sees_no_error_before_a_power_cut(run: Running, node: Node) -> None:
+    run.replace_program(node, "sh", "-c", "for n in 1 2 3; do (while echo x >> log; do :; done; echo EIO) & done; wait")
     run.world.watch(["appended"])
     for _ in range(5):
         assert run.world._wait(lambda: bool(run.world.events), 30)
-        run.world.power_cut([0], "lost", 1)
+        run.world.power_cut([node.number], "lost", 1)
         run.world.events.clear()
-        run.world.restart([0])
-    for incarnation in range(1, 6):
-        assert "EIO" not in (tmp_path / f"logs/n1.{incarnation}.log").read_text()
+        run.world.restart([node.number])
+    for incarnation in range(2, 7):
+        assert "EIO" not in (run.world.directory / f"logs/{node.name}.{incarnation}.log").read_text()
 
 
 def test_a_program_that_refuses_root_is_an_ordinary_user_who_owns_its_folder(start: Start) -> None:
@@ -68,10 +67,9 @@ def test_a_program_that_refuses_root_is_an_ordinary_user_who_owns_its_folder(sta
     assert user == owner != "0"
 
 
-def test_an_isolated_node_sees_no_other_disk_and_cannot_mount(start: Start) -> None:
-    run = start(nodes=2, system=Isolated())
-    run.ask("n2", "keep this")
-    assert run.ask("n1", "sh ls ../n2; mkdir own; mount -t tmpfs own own || echo refused") == "refused"
+def test_an_isolated_node_sees_no_other_disk_and_cannot_mount(run: Running, node: Node) -> None:
+    run.ask(BYSTANDER, "keep this")
+    assert run.ask(node.name, f"sh ls ../{BYSTANDER}; mkdir own; mount -t tmpfs own own || echo refused") == "refused"
 
 
 @pytest.mark.parametrize("lacks", ["private", "isolation"])
@@ -98,22 +96,12 @@ def test_data_folder_path_has_no_special_characters_wherever_the_run_is_stored(
     assert not folder.parent.exists()
 
 
-def test_a_program_that_is_missing_at_a_restart_is_the_users_mistake(start: Start) -> None:
-    class Upgraded(Echo):
-        def command(self, node: Any, cluster: Any) -> list[str]:
-            return ["absent-version"] if node.incarnation > 1 else super().command(node, cluster)
-
-    run = start(system=Upgraded())
-    run.world.kill([0])
+def test_a_program_that_is_missing_at_a_restart_is_the_users_mistake(run: Running, node: Node) -> None:
     with pytest.raises(UserError, match="absent-version"):
-        run.world.restart([0])
+        run.replace_program(node, "absent-version")
 
 
-def test_a_program_inherits_no_descriptor_of_the_harness(start: Start) -> None:
-    class Lists(Echo):
-        def command(self, node: Any, cluster: Any) -> list[str]:
-            return ["sh", "-c", "ls -1 /proc/$$/fd; true"]
-
-    run = start(system=Lists())
-    assert run.world._wait(lambda: not run.world.agents()[0].up, 30)
-    assert run.world.last_lines("n1") == ["0", "1", "2"]
+def test_a_program_inherits_no_descriptor_of_the_harness(run: Running, node: Node) -> None:
+    run.replace_program(node, "sh", "-c", "ls -1 /proc/$$/fd; true")
+    assert run.world._wait(lambda: not run.world.agents()[node.number].up, 30)
+    assert run.world.last_lines(node.name) == ["0", "1", "2"]
