@@ -1,9 +1,9 @@
 """What ext4 and xfs do under disk faults, for both backends. ``after_CASE`` checks the files after a power cut."""
+# ruff: noqa: PTH101, PTH102, PTH116, PTH123 (importing pathlib would double the cost of each of the many starts)
 
 import errno
 import os
 import sys
-from pathlib import Path
 
 CASES = {"short_append": ["sync_error"], "long_append": ["sync_error"], "full_disk": ["set_full"], "chmod": []}
 """Each case, and the conditions that the disk has between ``prepare`` and the power cut."""
@@ -17,8 +17,13 @@ def error_of(function, *arguments):
     return 0
 
 
+def read_log():
+    with open("log", "rb") as log:
+        return log.read()
+
+
 def prepare():
-    Path("folder").mkdir(0o700)
+    os.mkdir("folder", 0o700)
     for name, size in (("log", 300), ("sparse", 1 << 20)):
         fd = os.open(name, os.O_CREAT | os.O_WRONLY, 0o600)
         os.write(fd, b"a" * 300)
@@ -28,7 +33,7 @@ def prepare():
 
 
 def append_around_failed_sync(size):
-    with Path("log").open("ab", buffering=0) as log:
+    with open("log", "ab", buffering=0) as log:
         log.write(b"b" * size)
         assert error_of(os.fsync, log) == errno.EIO
         log.write(b"c" * 300)
@@ -40,7 +45,7 @@ def short_append():
 
 
 def after_short_append():
-    assert Path("log").read_bytes() == b"a" * 300 + b"b" * 300 + b"c" * 300
+    assert read_log() == b"a" * 300 + b"b" * 300 + b"c" * 300
 
 
 def long_append():
@@ -48,11 +53,11 @@ def long_append():
 
 
 def after_long_append():
-    assert Path("log").read_bytes() == b"a" * 300 + bytes(7892) + b"b" * 1108 + b"c" * 300
+    assert read_log() == b"a" * 300 + bytes(7892) + b"b" * 1108 + b"c" * 300
 
 
 def full_disk():
-    with Path("sparse").open("r+b") as sparse, Path("log").open("ab", buffering=0) as log:
+    with open("sparse", "r+b") as sparse, open("log", "ab", buffering=0) as log:
         assert error_of(os.pwrite, sparse.fileno(), b"x", 1 << 19) == errno.ENOSPC
         assert log.write(b"b" * 100) == 100
         assert log.write(b"c" * 5000) == 4096 - 400
@@ -61,20 +66,20 @@ def full_disk():
 
 
 def after_full_disk():
-    assert Path("log").read_bytes() == b"a" * 300 + b"b" * 100 + b"c" * 3696
+    assert read_log() == b"a" * 300 + b"b" * 100 + b"c" * 3696
 
 
 def chmod():
-    with Path("log").open("ab") as log:
+    with open("log", "ab") as log:
         os.fchmod(log.fileno(), 0o640)
         os.fsync(log)
         for name in ("log", "sparse", "folder"):
-            Path(name).chmod(0o755)
+            os.chmod(name, 0o755)
         os.fdatasync(log)
 
 
 def after_chmod():
-    assert [Path(name).stat().st_mode & 0o777 for name in ("log", "sparse", "folder")] == [0o640, 0o600, 0o700]
+    assert [os.stat(name).st_mode & 0o777 for name in ("log", "sparse", "folder")] == [0o640, 0o600, 0o700]
 
 
 if __name__ == "__main__":

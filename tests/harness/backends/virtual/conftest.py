@@ -7,11 +7,13 @@ import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.backends.virtual.messages import BOOT_NS, Program, Setup
-from harness.backends.virtual.tracer_handle import Tracer, remote_simulation
+from harness.backends.virtual.tracer_handle import Tracer, remote_simulation, stop_launchers
 from harness.record.log_lines import last_lines
 from nemesis.plan import Virtual
 
-PROBES = Path(__file__).with_name("probes.py")
+HERE = Path(__file__).parent
+PROBES = HERE / "probes.py"
+ECHO = HERE / "programs" / "echo.py"
 
 
 class Cluster:
@@ -35,6 +37,12 @@ class Cluster:
 
     def start(self, node, *probe):
         self.start_command(node, (sys.executable, "-S", "-u", str(PROBES), *probe))
+
+    def start_server(self, node):
+        self.start_command(node, (sys.executable, "-S", "-u", str(ECHO), "serve"))
+
+    def start_client(self, node, *words):
+        self.start_command(node, (sys.executable, "-S", "-u", str(ECHO), "ask", *words))
 
     def start_command(self, node, command, *, user=0, group=0, **environment):
         self.starts[node] += 1
@@ -63,6 +71,21 @@ class Cluster:
 
     def _log(self, node):
         return self.directory / "logs" / f"n{node + 1}.{self.starts[node]}.log"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _no_launcher_outlives_its_tests():
+    """Replaces the fixture of this name in tests/conftest.py. The modules here share a launcher, which is slow to start."""
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_teardown(nextitem):
+    """Stop the launcher before a test of another directory, which may count child processes."""
+    try:
+        return (yield)
+    finally:
+        if nextitem is None or not nextitem.path.is_relative_to(HERE):
+            stop_launchers()
 
 
 @pytest.fixture(scope="session")

@@ -2,8 +2,8 @@
 # ruff: noqa: PTH104, PTH110, PTH115, PTH116, PTH123, PTH208 (these programs are about system calls)
 
 import ctypes
-import errno
-import fcntl  # noqa: F401 (for evaluated expressions)
+import errno  # noqa: F401 (for evaluated expressions)
+import fcntl  # noqa: F401
 import mmap
 import os
 import select  # noqa: F401
@@ -94,32 +94,6 @@ def evaluate(expression):
 
 def execute(*statements):
     exec("\n".join(statements), globals())
-
-
-def serve():
-    """Prints what each connection brings."""
-    server = socket.create_server(("::", PORT), family=socket.AF_INET6, dualstack_ipv6=True)
-    while True:
-        line, address = server.accept()
-        print("from", address[0])
-        try:
-            while data := line.recv(99):
-                print(data.decode())
-                line.sendall(data)
-        except OSError as error:
-            print(errno.errorcode[error.errno])
-
-
-def ask(*words):
-    """One word a second, each of which must come back."""
-    line = socket.create_connection(("n1", PORT))
-    try:
-        for word in words:
-            line.sendall(word.encode())
-            print(line.recv(99).decode() or "closed", round(time.monotonic() - 1000))
-            time.sleep(1)
-    except OSError as error:
-        print(errno.errorcode[error.errno])
 
 
 def write_then_wait():

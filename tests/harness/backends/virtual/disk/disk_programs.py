@@ -4,13 +4,11 @@ import ctypes
 import errno
 import mmap
 import os
-import random
 import resource
 import select
 import signal
 import socket
 import struct
-import subprocess
 import sys
 import threading
 import time
@@ -127,6 +125,8 @@ def change_files():
 
 def mix_mapped_and_other_writes():
     """Next to each file, writes what a page cache would have left on the disk."""
+    import random  # slow, and the other programs do not need it
+
     for seed in range(60):
         draw, fd = random.Random(seed), synced_file(f"{seed}.actual", 6 * PAGE)
         disk, shortest = bytearray(os.pread(fd, MB, 0)), 6 * PAGE
@@ -232,6 +232,8 @@ def like_linux_aio():
 
 
 def like_linux_executing_a_new_file():
+    import subprocess  # slow, and the other programs do not need it
+
     program = Path("/bin/true").read_bytes()
     fd = os.open("program", os.O_CREAT | os.O_RDWR, 0o755)
     os.posix_fallocate(fd, 0, len(program))

@@ -118,7 +118,7 @@ def test_keepalive_notices_a_node_that_has_rebooted(cluster):
     cluster.start(1, "execute", CONNECT, options, "print(errno.errorcode[error_of(peer.recv, 1)])")
     cluster.advance(1)
     cluster.simulation.cut_power(0, "lost", "")
-    cluster.start(0, "serve")
+    cluster.start_server(0)
     assert cluster.finish(1) == ["ECONNRESET"]
 
 

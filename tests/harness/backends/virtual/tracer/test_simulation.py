@@ -56,8 +56,9 @@ def test_warm_bytecode_cache_does_not_change_the_run(new_cluster, tmp_path):
 def test_run_does_not_depend_on_the_step_size(new_cluster):
     whole, sliced = new_cluster(), new_cluster()
     for cluster, steps in ((whole, 1), (sliced, 400)):
-        cluster.start(0, "serve")
-        cluster.start(1, "execute", "time.sleep(0.1)", "race()", "ask('a', 'b')")
+        cluster.start_server(0)
+        talk = "for word in b'a', b'b': peer.send(word); assert peer.recv(1) == word; time.sleep(1)"
+        cluster.start(1, "execute", "time.sleep(0.1)", "race()", "peer = socket.create_connection(('n1', PORT))", talk)
         for step in range(1, steps + 1):
             cluster.advance(
                 (1003 * 10**9 - (steps - step) * 7_499_999 - cluster.now_ns) / 1e9, watched=["sent"] * (steps > 1)
@@ -67,7 +68,8 @@ def test_run_does_not_depend_on_the_step_size(new_cluster):
 
 
 def test_other_seeds_give_other_thread_interleavings(new_cluster):
-    assert len({new_cluster(seed).run(0, "race")[0] for seed in range(3)}) > 1
+    first = new_cluster(0).run(0, "race")
+    assert any(new_cluster(seed).run(0, "race") != first for seed in (1, 2))
 
 
 def test_virtual_time_advances_through_long_sleeps_and_clock_polling(cluster):
@@ -78,9 +80,9 @@ def test_virtual_time_advances_through_long_sleeps_and_clock_polling(cluster):
 @pytest.fixture
 def talking(cluster):
     """n2 asks n1 once a second, and has had its first answer."""
-    cluster.start(0, "serve")
+    cluster.start_server(0)
     cluster.advance(0.1)
-    cluster.start(1, "ask", "a", "b", "c")
+    cluster.start_client(1, "a", "b", "c")
     cluster.advance(0.5)
     assert cluster.lines(0) == ["from ::ffff:10.77.0.2", "a"]
     return cluster
@@ -108,7 +110,7 @@ def test_a_node_without_power_is_silent_until_it_is_back(talking):
     talking.simulation.cut_power(0, "lost", "")
     talking.advance(20)
     assert talking.lines(1) == ["a 0"]
-    talking.start(0, "serve")
+    talking.start_server(0)
     assert talking.finish(1) == ["a 0", "ECONNRESET"]
 
 
@@ -186,11 +188,11 @@ def test_withholding_spares_the_other_direction_and_reports_that_it_had_no_effec
 
 @pytest.mark.parametrize(("after_bytes", "received"), [(2, ["ab"]), (3, ["abc"]), (4, ["abc", "d"])])
 def test_severed_connection_delivers_exactly_its_bytes_and_resets_the_sender(cluster, after_bytes, received):
-    cluster.start(0, "serve")
+    cluster.start_server(0)
     cluster.advance(0.1)
     cluster.simulation.inject(7, "sever", [0], {"after_bytes": after_bytes, "then": "end"}, 1)
     cluster.simulation.inject(8, "sever", [0], {"after_bytes": 5, "then": "end"}, 1)
-    cluster.start(1, "ask", "abc", "def")
+    cluster.start_client(1, "abc", "def")
     assert cluster.finish(1)[-1] == "ECONNRESET"
     cluster.advance(0.1)
     assert cluster.lines(0)[1:] == received
@@ -202,7 +204,7 @@ def test_severed_connection_delivers_exactly_its_bytes_and_resets_the_sender(clu
 def test_receiver_keeps_waiting_on_a_silently_severed_connection(talking, then, is_served):
     talking.simulation.inject(7, "sever", [0], {"after_bytes": 0, "then": then}, 1)
     assert talking.finish(1) == ["a 0", "ECONNRESET"]
-    talking.start(1, "ask", "next")
+    talking.start_client(1, "next")
     talking.advance(5)
     assert ("next" in talking.lines(0)) == is_served
 
