@@ -4,6 +4,8 @@ import os
 import random
 import shutil
 import subprocess
+from functools import cache as memoize
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -54,20 +56,27 @@ def _own_cache(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
 
+def build_in(folder, files, *commands):
+    for name, text in files.items():
+        (folder / name).parent.mkdir(exist_ok=True)
+        (folder / name).write_text(text)
+    for command in commands:
+        if not shutil.which(command.split()[0]):
+            pytest.skip(f"needs {command.split()[0]}")
+        environment = {name: value for name, value in os.environ.items() if name != "XDG_CACHE_HOME"}
+        subprocess.run(command.split(), cwd=folder, env=environment, check=True, timeout=300)
+    return folder / "server"
+
+
 @pytest.fixture
 def build(tmp_path):
-    def build(files, *commands):
-        for name, text in files.items():
-            (tmp_path / name).parent.mkdir(exist_ok=True)
-            (tmp_path / name).write_text(text)
-        for command in commands:
-            if not shutil.which(command.split()[0]):
-                pytest.skip(f"needs {command.split()[0]}")
-            environment = {name: value for name, value in os.environ.items() if name != "XDG_CACHE_HOME"}
-            subprocess.run(command.split(), cwd=tmp_path, env=environment, check=True, timeout=300)
-        return tmp_path / "server"
+    return partial(build_in, tmp_path)
 
-    return build
+
+@pytest.fixture(scope="module")
+def c_program(tmp_path_factory):
+    """Returns the program for these options of gcc, which is built only once. Do not change it."""
+    return memoize(lambda options: build_in(tmp_path_factory.mktemp("c"), C_FILES, gcc(options)))
 
 
 def table_of(program, own=None, root=Path("/")):
@@ -83,8 +92,8 @@ def gcc(options):
 
 
 @pytest.mark.parametrize("options", ["-g", "-gdwarf-4 -no-pie", "-g -gz -O2"])
-def test_c_source_lines_are_named_by_the_shortest_unambiguous_path(build, options):
-    table = table_of(build(C_FILES, gcc(options)))
+def test_c_source_lines_are_named_by_the_shortest_unambiguous_path(c_program, options):
+    table = table_of(c_program(options))
     assert {"line:store/log.c:3", "line:net/log.c:2", "line:main.c:3"} <= set(table.sites)
     assert function_at(table, "line:main.c:3") == "main"
     assert not any("zip.c" in site for site in table.sites)
@@ -106,8 +115,8 @@ def test_code_that_the_linker_discarded_has_no_lines(build):
     assert "line:log.c:3" in table.sites and not table.files_named("net/log.c")
 
 
-def test_include_and_exclude_patterns_select_the_source_files_of_the_line_table(build):
-    table = table_of(build(C_FILES, gcc("-g")), OwnCode(include="zip|main", exclude="."))
+def test_include_and_exclude_patterns_select_the_source_files_of_the_line_table(c_program):
+    table = table_of(c_program("-g"), OwnCode(include="zip|main", exclude="."))
     assert {Path(path).name for path in table.outline.files} == {"main.c", "zip.c"}
 
 
@@ -144,8 +153,8 @@ def test_without_debug_information_the_sites_are_function_entries(build):
         ("function:apend", "did you mean 'append'"),
     ],
 )
-def test_unknown_line_or_function_is_explained(build, site, message):
-    assert message in site_error(site, [table_of(build(C_FILES, gcc("-g")))])
+def test_unknown_line_or_function_is_explained(c_program, site, message):
+    assert message in site_error(site, [table_of(c_program("-g"))])
 
 
 @pytest.mark.parametrize(
@@ -196,20 +205,20 @@ def test_optimized_rust_line_of_inlined_calls_maps_near_the_function_entry(build
     assert 0 <= table.offsets("line:db.rs:3")[0] - table.offsets("function:put")[0] < 32
 
 
-def test_line_table_is_cached_by_binary_content(build, tmp_path, monkeypatch):
+def test_line_table_is_cached_by_binary_content(c_program, tmp_path, monkeypatch):
     monkeypatch.setattr(cache, "MIN_CACHED_LINES", 1)
-    program = build(C_FILES, gcc("-g"))
+    program = c_program("-g")
     first = table_of(program)
     with monkeypatch.context() as patch:
         patch.delattr(binaries, "go_routines")
         assert table_of(program).sites == first.sites
     next((tmp_path / "cache").rglob(first.key)).write_bytes(b"damaged")
     assert table_of(program).sites == first.sites
-    assert table_of(build(C_FILES, gcc("-g -O2"))).key != first.key
+    assert table_of(c_program("-g -gz -O2")).key != first.key
 
 
-def test_damaged_binaries_never_raise(build):
-    program = build(C_FILES, gcc("-g"))
+def test_damaged_binaries_never_raise(c_program, tmp_path):
+    program = shutil.copy(c_program("-g"), tmp_path / "server")
     image, draw = program.read_bytes(), random.Random(1)
     for _ in range(40):
         damaged = bytearray(image)

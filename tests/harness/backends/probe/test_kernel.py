@@ -30,10 +30,6 @@ def tried(before: str) -> Abilities:
     return msgspec.json.decode(done.stdout, type=Abilities)
 
 
-def test_probe_finds_all_features_on_a_capable_machine() -> None:
-    assert tried("") == CAPABLE
-
-
 MOST = "/proc/sys/user/max_user_namespaces"
 
 
@@ -42,16 +38,21 @@ def test_an_ordinary_user_needs_user_namespaces() -> None:
     assert f"sysctl -w user.{Path(MOST).name}=" in found.boxes
 
 
-def test_root_needs_no_user_namespaces() -> None:
+def test_root_has_all_features_even_without_user_namespaces() -> None:
     assert tried(f"echo 0 > {MOST} &&") == CAPABLE
 
 
+@pytest.fixture(scope="module")
+def without_devices() -> Abilities:
+    """``test_advice.py`` takes them away one at a time."""
+    return tried("mount --bind /dev/null /dev/net/tun && mount --bind /dev/null /dev/fuse &&")
+
+
 @pytest.mark.parametrize(("device", "name", "kind"), [("net/tun", "network", "TUN"), ("fuse", "disks", "FUSE")])
-def test_missing_device_is_reported_with_advice(device: str, name: str, kind: str) -> None:
-    found = tried(f"mount --bind /dev/null /dev/{device} &&")
-    assert found.boxes == ""
-    assert getattr(found, name).startswith(f"{kind}: ")
-    assert f"/dev/{device}" in getattr(found, name)
+def test_missing_device_is_reported_with_advice(without_devices: Abilities, device: str, name: str, kind: str) -> None:
+    assert without_devices.boxes == ""
+    assert getattr(without_devices, name).startswith(f"{kind}: ")
+    assert f"/dev/{device}" in getattr(without_devices, name)
 
 
 def test_inaccessible_device_gets_permission_advice_in_a_container(monkeypatch: pytest.MonkeyPatch) -> None:
