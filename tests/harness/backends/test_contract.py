@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 import psutil
 import pytest
+from msgspec.structs import replace
 
 from harness.backends import real_time
 from harness.backends.contract import Backend, BlackBoxBackend
@@ -104,6 +105,8 @@ def test_correct_system_passes_and_history_and_faults_share_one_clock(entry: Bac
     kill = Fault("kill", "one", at_ns=400 * MILLISECOND, duration_ns=2 * SECOND)
     # A stall of this process that is shorter than STOPPED_NS delays the fault, and the final heal must not cut it short.
     plan = plan_for(entry, kill, duration_ns=3 * SECOND + STOPPED_NS)
+    if entry.deterministic:  # no margins are needed
+        plan = replace(plan, duration_ns=3 * SECOND, workload=replace(plan.workload, rate=20.0))
     done = execute(plan, tmp_path, backend=entry.name, report=False)
     assert done.results.verdict == "PASS", done.results.sentence
     assert done.results.environment["backend"] == entry.name

@@ -89,7 +89,7 @@ def test_deferred_writes_of_a_client_arrive_in_order_and_do_not_depend_on_its_al
 @pytest.mark.slow
 @pytest.mark.parametrize("strategy", ["storm", "outside"])
 def test_the_stored_plan_of_a_generated_run_replays_exactly_anywhere(strategy, tmp_path, monkeypatch):
-    first = run(plan(seconds=4, strategy=strategy), tmp_path, adaptive=True)
+    first = run(plan(seconds=2, strategy=strategy), tmp_path, adaptive=True)
     monkeypatch.setenv("SOME_OTHER_SHELL", "x" * 999)
     monkeypatch.setenv("PATH", "/another/bin", prepend=":")
     again = run(load_plan(first.directory / "plan.json"), tmp_path / "a much longer path")
@@ -141,23 +141,13 @@ def test_a_trace_shows_the_signal_that_ends_a_node(tmp_path, capfd):
 
 @pytest.mark.slow
 def test_a_maelstrom_run_replays_exactly(tmp_path):
-    options = [
-        "-w",
-        "broadcast",
-        "--node-count",
-        2,
-        "--time-limit",
-        3,
-        "--nemesis",
-        "partition",
-        "--nemesis-interval",
-        1,
-    ]
-    ran = torture(
-        "maelstrom", "--bin", MAELSTROM_NODE, *options, "--backend", "virtual", "--no-report", "--store", tmp_path
-    )
+    load = ["-w", "broadcast", "--node-count", 2, "--time-limit", 1.5]
+    faults = ["--nemesis", "partition", "--nemesis-interval", 0.5]
+    output = ["--no-report", "--store", tmp_path]
+    ran = torture("maelstrom", "--bin", MAELSTROM_NODE, "--backend", "virtual", *load, *faults, *output)
     assert ran.returncode == 0, ran.stdout + ran.stderr
-    assert torture("replay", tmp_path / "latest").returncode == 0
+    assert "partition" in {fault.kind for fault in load_plan(tmp_path / "latest/plan.json").faults}
+    assert harness.replay(tmp_path / "latest").exit_code == 0
     first, again = (json.loads((tmp_path / "latest" / name).read_text()) for name in ("env.json", "replay/env.json"))
     assert first["digest"] == again["digest"]
 

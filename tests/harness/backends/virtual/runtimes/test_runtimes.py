@@ -117,25 +117,32 @@ def test_run_that_a_missing_patch_stops_names_the_patch(new_cluster, tmp_path):
         run_to_end(new_cluster(processors=4), [program])
 
 
-@needs_go
-@pytest.mark.parametrize("command", [("simulate", "--runs", "2", "--jobs", "1"), ("run", "--backend", "virtual")])
-def test_user_is_told_once_of_a_newer_version_and_a_missing_patch(tmp_path, command):
-    poller = build_poller(tmp_path)
+@pytest.fixture(scope="module")
+def future_poller(tmp_path_factory):
+    """A program from an unknown version of Go, in which a patched function has another name."""
+    poller = build_poller(tmp_path_factory.mktemp("future"))
     version = output_of("go", "version").split()[2].encode()
     future = poller.read_bytes().replace(version, version.replace(b"go1", b"go9"))
     poller.write_bytes(future.replace(b"runtime.futex\0", b"runtime.xetuf\0"))
+    return poller
+
+
+@needs_go
+@pytest.mark.parametrize("command", [("simulate", "--runs", "2", "--jobs", "1"), ("run", "--backend", "virtual")])
+def test_user_is_told_once_of_a_newer_version_and_a_missing_patch(future_poller, tmp_path, command):
     subprocess.run(["gcc", "-pthread", PROGRAMS / "counter.c", "-o", tmp_path / "counter"], check=True, timeout=120)
     system = tmp_path / "system.py"
-    system.write_text(SYSTEM.format(program=f"sh -c '{poller} && exec {tmp_path}/counter'", checked=False))
-    options = ["--system", system, "--faults", "none", "--duration", "0.5s", "--store", tmp_path / "store", "--json"]
+    system.write_text(SYSTEM.format(program=f"sh -c '{future_poller} && exec {tmp_path}/counter'", checked=False))
+    options = ["--system", system, "--faults", "none", "--duration", "0.5s", "--rate", "40"]
+    options += ["--store", tmp_path / "store", "--json"]
 
     done = subprocess.run(
         [sys.executable, "-m", "harness", *command, *options], capture_output=True, text=True, timeout=120, check=False
     )
 
     newer, missing = json.loads(done.stdout)["warnings"]
-    assert f"{poller} has Go 9." in newer
-    assert f"{poller} could not be patched for futex calls" in missing
+    assert f"{future_poller} has Go 9." in newer
+    assert f"{future_poller} could not be patched for futex calls" in missing
 
 
 @needs_java
