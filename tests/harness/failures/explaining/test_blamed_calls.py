@@ -6,16 +6,16 @@ import pytest
 
 import harness
 from harness.examples import hotel, tickets
+from tests.harness.failures.explaining.recording import record
 
 pytestmark = pytest.mark.slow
 
 
-def explained(tmp_path, system, faults, **settings):
-    plan = tmp_path / "plan.json"
-    workload = {"rate": 100, "clients": 2, "generation": 3}
+def write_plan(folder, *faults, rate=100):
+    plan = folder / "plan.json"
+    workload = {"rate": rate, "clients": 2, "generation": 3}
     plan.write_text(json.dumps({"duration": "1s", "workload": workload, "faults": faults}))
-    failed = harness.run(system, plan=plan, backend="virtual", seed=1, store=tmp_path / "store", settings=settings)
-    return failed, harness.explain(failed.directory)
+    return plan
 
 
 @pytest.fixture(autouse=True)
@@ -26,7 +26,11 @@ def _without_pictures(monkeypatch):
 def test_lost_cancellation_is_followed_to_the_power_cut(tmp_path):
     trigger = "3rd agent n1 file:send-unsynced journal"
     power = {"kind": "power", "target": "agent:n1", "trigger": trigger, "after": "1ms", "duration": "10ms"}
-    failed, explanation = explained(tmp_path, f"{hotel.__file__} lazy-cancel", [power], checkpoint_every="150")
+    options = {"plan": write_plan(tmp_path, power), "settings": {"checkpoint_every": "150"}}
+    failed = harness.run(
+        f"{hotel.__file__} lazy-cancel", backend="virtual", seed=1, store=tmp_path / "store", **options
+    )
+    explanation = harness.explain(failed.directory)
     assert explanation.headline.startswith("Lost `cancel`: ")
     assert "n1 lost power" in explanation.headline
     assert "its write to journal was not synced" in explanation.summary[0]
@@ -40,7 +44,10 @@ def test_lost_cancellation_is_followed_to_the_power_cut(tmp_path):
 
 def test_retry_is_shown_on_the_wire(tmp_path):
     reset = {"kind": "client_reset", "target": "agent:n1", "at": "100ms", "duration": "800ms"}
-    _, explanation = explained(tmp_path, tickets.__file__, [reset], bug="retry")
+    failed = record(
+        tickets.__file__, tmp_path / "store", plan=write_plan(tmp_path, reset, rate=40), settings=["bug=retry"]
+    )
+    explanation = harness.explain(failed.directory)
     assert explanation.headline.startswith("`buy` applied twice: ")
     requests = [event.text.partition(":")[2] for event in explanation.events if event.text.startswith("received")]
     assert len(requests) == 2

@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 from pathlib import Path
 
 import msgspec
@@ -10,7 +11,10 @@ import pytest
 import harness
 from harness.errors import UserError
 from harness.record.explanation import read_explanation
+from harness.runs.execute import execute
+from nemesis.plan import MILLISECOND, Plan
 from reports.explanation import explanation_text
+from tests.harness.failures.explaining.recording import record
 
 MIRROR = Path(__file__).with_name("mirror.py")
 SLOW_DISK = {"kind": "slow_sync", "target": "agent:n1", "at": "300ms", "duration": "1s", "params": {"delay": "900ms"}}
@@ -19,11 +23,37 @@ SYNC_ERROR = {"kind": "sync_error", "target": "agent:n2", "at": "300ms", "durati
 TOKEN = "s3cr3t-9f8e7d6c5b4a"
 
 
-def run(tmp_path, flaw, *faults, backend="virtual"):
-    plan = tmp_path / "plan.json"
+def write_plan(folder, faults):
+    plan = folder / "plan.json"
     workload = {"rate": 20, "clients": 2, "generation": 3}
     plan.write_text(json.dumps({"duration": "1500ms", "workload": workload, "faults": faults}))
+    return plan
+
+
+def run(tmp_path, flaw, *faults, backend="virtual"):
+    plan = write_plan(tmp_path, faults)
     return harness.run(f"{MIRROR} {flaw}", plan=plan, backend=backend, seed=1, store=tmp_path / "store")
+
+
+def recorded(folder, flaw, *faults):
+    return record(f"{MIRROR} {flaw}", folder / "store", plan=write_plan(folder, faults)).directory
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _token():
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("MIRROR_TOKEN", TOKEN)
+        yield
+
+
+@pytest.fixture(scope="module")
+def lost_write(tmp_path_factory):
+    return recorded(tmp_path_factory.mktemp("lost-write"), "late-sync")
+
+
+@pytest.fixture(scope="module")
+def failed_restart(tmp_path_factory):
+    return run(tmp_path_factory.mktemp("failed-restart"), "count-first", SLOW_DISK, KILL).directory
 
 
 def texts(explanation, node):
@@ -39,15 +69,9 @@ def in_order(lines, *beginnings):
     return all(any(line.startswith(beginning) for line in remaining) for beginning in beginnings)
 
 
-@pytest.fixture(autouse=True)
-def _without_pictures(monkeypatch):
-    monkeypatch.setenv("TORTURE_PICTURES", "0")
-
-
 @pytest.mark.slow
-def test_lost_write_is_followed_from_the_client_to_the_power_cut(tmp_path):
-    failed = run(tmp_path, "late-sync")
-    explanation = harness.explain(failed.directory)
+def test_lost_write_is_followed_from_the_client_to_the_power_cut(lost_write):
+    explanation = harness.explain(lost_write)
     value = explanation.summary[0].split()[1]
     assert explanation.exact
     assert f"= {value}`" in explanation.headline
@@ -60,20 +84,19 @@ def test_lost_write_is_followed_from_the_client_to_the_power_cut(tmp_path):
         f"lost {value} from log in the power cut",
     )
     assert len(explanation_text(explanation).splitlines()) <= 14
-    assert read_explanation(failed.directory) == explanation
+    assert read_explanation(lost_write) == explanation
 
 
 @pytest.mark.slow
-def test_failed_restart_shows_the_unfinished_write_and_keeps_the_disk(tmp_path):
-    failed = run(tmp_path, "count-first", SLOW_DISK, KILL)
-    explanation = harness.explain(failed.directory)
+def test_failed_restart_shows_the_unfinished_write_and_keeps_the_disk(failed_restart):
+    explanation = harness.explain(failed_restart)
     assert in_order(
         texts(explanation, "n1"),
         "wrote 32 bytes to log at offset 0",
         "began a sync of log that did not finish",
         "read 0 of 32 bytes of log at offset",
     )
-    log = (failed.directory / "data/n1.at-failing-start/log").read_bytes()
+    log = (failed_restart / "data/n1.at-failing-start/log").read_bytes()
     assert int(log[:32]) == len(log) // 32  # it counts one record more than it has
 
 
@@ -81,9 +104,8 @@ def test_failed_restart_shows_the_unfinished_write_and_keeps_the_disk(tmp_path):
 def test_pread_leads_to_the_failed_write_and_harmless_faults_are_left_out(tmp_path):
     error = {"kind": "io_error", "target": "agent:n1", "at": "300ms", "duration": "300ms", "params": {"operations": 1}}
     pause = {"kind": "pause", "target": "agent:n1", "at": "850ms", "duration": "40ms"}
-    failed = run(tmp_path, "skip-error", error, pause, KILL)
-    (failed.directory / "reruns.json").unlink()  # so that the explanation has to make its own trials
-    explanation = harness.explain(failed.directory)
+    failed = recorded(tmp_path, "skip-error", error, pause, KILL)  # the explanation has to make its own trials
+    explanation = harness.explain(failed)
     assert explanation.exact
     assert in_order(texts(explanation, "n1"), "failed to write 32 bytes to log at offset", "read 32 bytes of log")
     assert in_order(texts(explanation, ""), "the disk returned I/O errors on n1", "n1 was killed")
@@ -92,9 +114,8 @@ def test_pread_leads_to_the_failed_write_and_harmless_faults_are_left_out(tmp_pa
 
 
 @pytest.mark.slow
-def test_outage_shows_the_failed_sync_and_who_waits_without_a_secret(tmp_path, monkeypatch):
-    monkeypatch.setenv("MIRROR_TOKEN", TOKEN)
-    explanation = harness.explain(run(tmp_path, "hang", SYNC_ERROR).directory)
+def test_outage_shows_the_failed_sync_and_who_waits_without_a_secret(tmp_path):
+    explanation = harness.explain(recorded(tmp_path, "hang", SYNC_ERROR))
     assert explanation.exact
     assert in_order(texts(explanation, "n2"), "failed to sync log", "logged `ERROR cannot save; token ${secret:")
     assert any(" waiting " in text for text in texts(explanation, "n1"))
@@ -102,11 +123,11 @@ def test_outage_shows_the_failed_sync_and_who_waits_without_a_secret(tmp_path, m
 
 
 @pytest.mark.slow
-def test_replay_that_does_not_fail_is_not_presented_as_the_run(tmp_path):
-    failed = run(tmp_path, "late-sync")
-    plan = failed.directory / "plan.json"
+def test_replay_that_does_not_fail_is_not_presented_as_the_run(lost_write, tmp_path):
+    failed = shutil.copytree(lost_write, tmp_path / "run")
+    plan = failed / "plan.json"
     plan.write_text(plan.read_text().replace('late-sync"', 'none"', 1))
-    explanation = harness.explain(failed.directory)
+    explanation = harness.explain(failed)
     assert not explanation.exact
     assert "from the record alone" in explanation.notes[0]
     assert not [event for event in explanation.events if event.lane == "disk"]
@@ -124,17 +145,15 @@ def test_paxos_account_names_the_instance_and_the_step_that_broke_a_rule(tmp_pat
 
 @pytest.mark.slow
 def test_run_that_passed_has_nothing_to_explain(tmp_path):
-    passed = harness.run(backend="simulator", faults="none", duration="200ms", store=tmp_path)
+    passed = execute(Plan(duration_ns=200 * MILLISECOND), tmp_path, backend="simulator", report=False)
     with pytest.raises(UserError, match="broke no rule"):
         harness.explain(passed.directory)
 
 
 @pytest.mark.slow
-def test_trace_shows_paths_peers_offsets_and_the_unfinished_call(tmp_path, capfd, monkeypatch):
-    monkeypatch.setenv("MIRROR_TOKEN", TOKEN)
-    failed = run(tmp_path, "count-first", SLOW_DISK, KILL)
+def test_trace_shows_paths_peers_offsets_and_the_unfinished_call(failed_restart, capfd):
     capfd.readouterr()
-    assert harness.replay(failed.directory, trace="n1").exact
+    assert harness.replay(failed_restart, trace="n1").exact
     printed = capfd.readouterr().out
     assert re.search(r"fsync\(\d+<log>\) <unfinished after 0\.\d+ s>", printed)
     assert re.search(r"read\(\d+<log>, '', 32\) = 0 <at offset \d+>", printed)

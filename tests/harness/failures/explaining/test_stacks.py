@@ -19,6 +19,7 @@ from harness.record.observations import Watch
 from harness.record.store import read_environment
 from nemesis.plan import load_plan
 from reports.explanation import explanation_text
+from tests.harness.failures.explaining.recording import record
 from tests.harness.systems.containers.images.building import docker_archive, entry, tar
 
 SERVERS = Path(__file__).with_name("lock_leak")
@@ -52,7 +53,7 @@ def run(tmp_path, command, faults=(SYNC_ERROR,), duration="1s"):
     workload = {"rate": 20, "clients": 3, "generation": 3}
     plan.write_text(json.dumps({"duration": duration, "workload": workload, "faults": faults}))
     (tmp_path / "command.json").write_text(json.dumps(command, default=str))
-    return harness.run(str(tmp_path / "system.py"), plan=plan, backend="virtual", seed=1, store=tmp_path / "store")
+    return record(str(tmp_path / "system.py"), tmp_path / "store", plan=plan)
 
 
 def explain(tmp_path, *command):

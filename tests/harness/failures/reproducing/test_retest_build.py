@@ -23,6 +23,7 @@ from harness.runs.system_plan import PlanOptions, base_plan, plan_for
 from harness.systems.resolve import system_of
 from nemesis.plan import encode_plan
 from nemesis.reproducer import Reproducer
+from tests.harness.failures.explaining.recording import record
 from tests.harness.failures.reproducing.bug_model import LOST, BugModel
 
 SYSTEM = """
@@ -239,7 +240,7 @@ def test_real_run_records_what_its_retest_compares(tmp_path, monkeypatch):
     monkeypatch.setitem(os.environ, "STORE_MODE", "fast")
     plan = {"duration": "500ms", "workload": {"rate": 40}, "cluster": {"nodes": 1}, "faults": []}
     Path("plan.json").write_text(json.dumps(plan))
-    failed = harness.run("my_store.py --no-sync", plan="plan.json", backend="virtual")
+    failed = record("my_store.py --no-sync", tmp_path / "store", plan="plan.json")
     monkeypatch.setenv("STORE_MODE", "safe")
     result = retested(failed.directory, system="my_store.py")
     assert (result.verdict, result.tested.changes) == ("FAIL", ["variable STORE_MODE=safe (was fast)"])

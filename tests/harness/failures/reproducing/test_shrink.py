@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import runpy
 import subprocess
 import sys
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 import pytest
@@ -51,10 +53,22 @@ def clean(plan: Plan) -> bool:
     return not simulate(plan, parts=CORRECT).violations
 
 
-def test_bug_that_needs_one_kill_shrinks_to_at_most_one_fault() -> None:
+class Shrunk(NamedTuple):
+    original: Plan
+    result: ShrinkResult
+    steps: list[Plan]
+
+
+@pytest.fixture(scope="module")
+def shrunk() -> Shrunk:
     plan = plan_of(*FORGETS, mutant="A02", final_power_cut=False)
+    steps: list[Plan] = []
+    return Shrunk(plan, shrink(plan, progress=lambda smaller, replays: steps.append(smaller)), steps)
+
+
+def test_bug_that_needs_one_kill_shrinks_to_at_most_one_fault(shrunk: Shrunk) -> None:
+    plan, result, _ = shrunk
     broken = simulate(plan, stop_at_first=True).violations[0]
-    result = shrink(plan)
     assert result.rule == broken.rule
     assert result.faults_before == 7
     assert result.faults_after <= 1
@@ -75,10 +89,8 @@ def test_shrinking_reduces_the_run_as_well_as_the_faults() -> None:
     assert small.duration_ns < plan.duration_ns
 
 
-def test_every_shrink_step_still_fails_with_the_planted_bug_and_passes_without_it() -> None:
-    steps: list[Plan] = []
-    plan = plan_of(*FORGETS, mutant="A02")
-    result = shrink(plan, progress=lambda smaller, replays: steps.append(smaller))
+def test_every_shrink_step_still_fails_with_the_planted_bug_and_passes_without_it(shrunk: Shrunk) -> None:
+    _, result, steps = shrunk
     assert len(steps) > 3
     assert steps[-1] == result.plan
     for step in steps:
@@ -95,8 +107,9 @@ def test_candidate_that_also_fails_without_the_planted_bug_is_rejected(monkeypat
         found = attempt(self, candidate, clean=clean)
         return msgspec.structs.replace(found, rule="liveness/down") if clean and len(candidate.faults) < 2 else found
 
+    assert shrink(plan, budget=10).faults_after < 2
     monkeypatch.setattr(SimulatorTactics, "_simulate", unlucky)
-    assert shrink(plan).faults_after == 2
+    assert shrink(plan, budget=10).faults_after == 2
 
 
 @pytest.mark.sampled
@@ -185,8 +198,7 @@ def test_generated_regression_test_fails_while_the_bug_exists(tmp_path: Path) ->
     assert broken.returncode == 1, broken.stdout
     assert result.sentence[:40] in broken.stdout
     write_shrunk(msgspec.structs.replace(result, plan=msgspec.structs.replace(result.plan, mutant=None)), tmp_path)
-    fixed = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert fixed.returncode == 0, fixed.stdout
+    runpy.run_path(str(test_path))["test_plan_breaks_no_rule"]()
 
 
 def test_generated_regression_test_is_valid_python_for_any_message() -> None:
