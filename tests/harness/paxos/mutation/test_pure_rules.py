@@ -10,7 +10,7 @@ import pytest
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.mutation.override_calls import counting
 from harness.paxos.mutation.pure_rules import MAPPING_READERS, pure_rule
-from harness.paxos.mutation.trial import common_deployments, plan_of
+from harness.paxos.mutation.trial import plan_for
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.mutants.registry import all_mutants, find, plant
 from paxos_impl.parts import CORRECT
@@ -32,6 +32,8 @@ ASKED = {
     if len(one.classes) == 1 and (rule := pure_rule(one.classes[0][1], getattr(CORRECT, one.classes[0][0])))
 }
 ONE_FOR_EACH_METHOD = list({method: name for name, (_, method) in ASKED.items()}.values())
+FIRST_SEEDS = {"C07": 6, "N03": 8, "N08": 10, "M21": 73}
+"""Few plans call these methods. Starting at one that does only saves time."""
 
 
 def rule_of(tmp_path: Path, body: str, head: str = HEAD) -> str:
@@ -101,10 +103,15 @@ def test_many_planted_bugs_have_their_results_compared_with_the_original_method(
 @pytest.mark.parametrize("name", ONE_FOR_EACH_METHOD)
 def test_comparing_with_the_original_method_has_no_side_effects(name: str) -> None:
     mutants = find(name)
-    plan = plan_of("portfolio", 3, common_deployments(mutants))
-    with counting(mutants) as counter:
-        asked = Simulation(plan, parts=plant(mutants)).run()
+    first_seed = FIRST_SEEDS.get(name, 0)
+    for seed in range(first_seed, first_seed + 100):
+        plan = plan_for("portfolio", seed, mutants)
+        with counting(mutants) as counter:
+            compared = Simulation(plan, parts=plant(mutants)).run()
+        if any(one.calls for one in counter.result()):
+            break
+    else:
+        pytest.fail("no plan calls the method, so nothing was compared")
     assert all(one.otherwise is not None for one in counter.result())
-    if any(one.calls for one in counter.result()):  # otherwise nothing was compared
-        plain = Simulation(plan, parts=plant(mutants)).run()
-        assert asked.digest == plain.digest and asked.violations == plain.violations
+    plain = Simulation(plan, parts=plant(mutants)).run()
+    assert (compared.digest, compared.violations) == (plain.digest, plain.violations)
