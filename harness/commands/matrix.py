@@ -41,8 +41,6 @@ RECORDED = Path("docs/kill-matrix.json")
 DOCUMENT = Path("docs/reference/kill-matrix.md")
 CONFIRMED = Path("docs/reference/kill-matrix-confirmed.md")
 POWER = Path("docs/reference/power.md")
-DEEP_ABOVE_RUNS = 10.0
-"""Without --deep, the gate skips the bugs that usually take more runs than this."""
 
 
 class Options(msgspec.Struct, frozen=True):
@@ -237,7 +235,8 @@ def _systems(
 
 def _gate(options: Options, names: list[str] | None, progress: ProgressPrinter | None) -> int:
     from harness.commands.matrix_output import print_gate
-    from harness.devtools.kill_matrix.gate import gate
+    from harness.devtools.kill_matrix.gate import DEEP_ABOVE_RUNS, gate
+    from harness.devtools.kill_matrix.likely_seeds import read_likely_seeds
     from harness.devtools.kill_matrix.record import read_recorded
 
     result = gate(
@@ -246,6 +245,7 @@ def _gate(options: Options, names: list[str] | None, progress: ProgressPrinter |
         deepest=None if options.deep else DEEP_ABOVE_RUNS,
         jobs=options.jobs,
         progress=None if progress is None else progress.show,
+        likely_seeds=read_likely_seeds(),
     )
     if options.as_json:
         return emit_result(result.exit_code, result)

@@ -5,7 +5,7 @@ equivalent (harmless) mutants must pass.
 """
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 import msgspec
@@ -28,6 +28,8 @@ GATE_PRIOR = 20
 
 One extra trial of this length is averaged in, in case the real ones were lucky.
 """
+DEEP_ABOVE_RUNS = 10.0
+"""Without --deep, the command skips the bugs that usually take more runs than this."""
 GATE_BASE = 1000
 """The trial index from which the gate derives its seeds.
 
@@ -66,10 +68,12 @@ def gate(
     jobs: int = 1,
     state: Path | None = None,
     progress: Progress | None = None,
+    likely_seeds: Mapping[str, int] | None = None,
 ) -> GateResult:
     """Kill every mutant again with new seeds, each within ``factor`` times its expected number of runs (schedules).
 
     Mutants whose recorded mean exceeds ``deepest`` are left to the nightly run; None runs them all.
+    ``likely_seeds`` only changes the order of each mutant's seeds.
     """
     rows = {row.mutant: row for row in recorded.rows if row.strategy == "portfolio" and row.killed}
     names = list(ids) if ids is not None else [*all_mutants(), *(pair.ids for pair in PAIRS)]
@@ -85,7 +89,8 @@ def gate(
             deep.append(name)
         else:
             budget = math.ceil(factor * _expected(rows[name]))
-            tasks.append(Task(name, "portfolio", GATE_BASE, budget, with_client_view=False))
+            likely_seed = likely_seeds.get(name) if likely_seeds else None
+            tasks.append(Task(name, "portfolio", GATE_BASE, budget, with_client_view=False, likely_seed=likely_seed))
     result = run_tasks(tasks, jobs=jobs, state=state, progress=progress)
     failures = [
         f"survived {factor} times as many runs as it usually takes to detect it: {label}" for label in result.survivors

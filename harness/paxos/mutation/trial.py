@@ -96,6 +96,8 @@ class Task(msgspec.Struct, frozen=True):
     """Seeds to skip, because they have already run."""
     with_client_view: bool = True
     """Whether to find out if clients would notice the bug, which takes one more run."""
+    likely_seed: int | None = None
+    """If this is one of the task's seeds, it runs first. The trial then says nothing about how hard the bug is."""
 
 
 def plan_for(strategy: str, seed: int, mutants: Sequence[Mutant]) -> Plan:
@@ -132,9 +134,8 @@ def run_trial(task: Task) -> Trial:
         events=0,
         code=short_code(),
     )
-    first = task.base * SEEDS_PER_TRIAL + task.skip
     with counting(mutants) as counter:
-        for seed in range(first, first + task.budget):
+        for seed in _seeds_of(task):
             trial, failure = _run_schedule(trial, seed, mutants, parts)
             counter.end_schedule()
             if failure is None:
@@ -150,6 +151,14 @@ def run_trial(task: Task) -> Trial:
                 trial, killed=True, rule=found.rule, sentence=found.sentence, seed=plan.seed, drawn=plan.strategy
             )
         return replace(trial, calls=counter.result())
+
+
+def _seeds_of(task: Task) -> Iterator[int]:
+    first = task.base * SEEDS_PER_TRIAL + task.skip
+    seeds = range(first, first + task.budget)
+    if task.likely_seed is not None and task.likely_seed in seeds:
+        yield task.likely_seed
+    yield from (seed for seed in seeds if seed != task.likely_seed)
 
 
 def _run_schedule(

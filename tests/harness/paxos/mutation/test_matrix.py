@@ -289,6 +289,17 @@ class Schedules:
         return (Violation("vote/two-values", f"at {plan.seed}") if broken else None), 100 + plan.seed
 
 
+@pytest.mark.parametrize(
+    ("likely_seed", "broken", "ran", "killed"),
+    [(3, (3,), [3], True), (3, (1,), [3, 0, 1], True), (3, (), [3, 0, 1, 2, 4], False), (5, (5,), [*range(5)], False)],
+    ids=["kills", "stale", "survivor", "beyond the budget"],
+)
+def test_likely_seed_changes_only_the_order(monkeypatch, likely_seed, broken, ran, killed) -> None:
+    schedules = Schedules(monkeypatch, broken)
+    assert run_trial(Task("A02", "calm", 0, 5, likely_seed=likely_seed)).killed == killed
+    assert schedules.ran == ran + ran[-1:] * killed  # a kill is run twice
+
+
 @pytest.mark.parametrize("broken", [(), (0,), (4,), (5,), (23,), (29,), (30,)])
 @pytest.mark.parametrize("levels", [(1, 2, 30), (5, 10, 30), (29, 30), (30,), ()])
 def test_rounds_run_every_seed_once(
