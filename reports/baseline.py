@@ -12,7 +12,7 @@ import numpy as np
 
 from reports.model import RunModel
 from reports.paxos.leaders import leaders
-from reports.statistics import censored_quantile
+from reports.statistics import censored_quantile, nearest_rank
 from reports.wording import count, share, span
 
 QUANTILES = ((0.5, "p50"), (0.9, "p90"), (0.99, "p99"), (0.999, "p99.9"), (1.0, "max"))
@@ -89,7 +89,7 @@ def _figures(model: RunModel, baseline: RunModel) -> tuple[Figure, ...]:
 
 def _quantile(model: RunModel, at: float) -> float | None:
     latency = model.succeeded["latency_ns"].to_numpy(np.float64)
-    return float(np.quantile(latency, at)) if len(latency) else None
+    return nearest_rank(latency, at) if len(latency) else None
 
 
 def _span(number: float | None) -> str:

@@ -33,7 +33,7 @@ from reports.paxos.agreement import log_grids, slots
 from reports.paxos.leaders import leaders
 from reports.paxos.spacetime import diagram
 from reports.spacetime_layout import Diagram
-from reports.statistics import censored_quantile
+from reports.statistics import censored_quantile, nearest_rank
 from reports.tables import coverage, environment_rows, fault_rows, file_rows
 from reports.templating import render
 from reports.timeline import sample, timeline_data
@@ -231,14 +231,14 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
     if model.steps:
         return [("steps", wording.count(len(model.steps)), "without a clock, so only safety is checked")]
     level = model.service_level
-    latency = model.succeeded["latency_ns"]
+    latency = model.succeeded["latency_ns"].to_numpy(float)
     served = f"{wording.count(level.served)} of {wording.count(level.due, 'due operation')}"
     if level.unstarted:
         served += f"; {wording.count(level.unstarted)} never started"
     rows = [("served", wording.share(level.served_share), served), *_availability_figures(level)]
     if len(latency):
-        p50 = wording.span(float(latency.quantile(0.5)))
-        p99 = wording.span(float(latency.quantile(0.99)))
+        p50 = wording.span(nearest_rank(latency, 0.5))
+        p99 = wording.span(nearest_rank(latency, 0.99))
         rows.append(("latency p50", p50, f"p99 {p99}"))
     else:
         rows.append(("latency p50", "—", "no success"))

@@ -48,7 +48,7 @@ from reports.palette import (
     VERDICT_COLOURS,
     VERDICT_WORDS,
 )
-from reports.statistics import Floats, windowed_counts, windowed_quantiles
+from reports.statistics import Floats, nearest_rank, windowed_counts, windowed_quantiles
 from reports.wording import ascii_shown, backend_name, count, share, span
 
 DPI = 110
@@ -347,7 +347,7 @@ def _draw_quantiles(panel: Axes, model: RunModel) -> None:
     values = _latency_ms(table)
     quantiles = windowed_quantiles(starts_ns, values, model.duration_ns, width, list(QUANTILE_COLOURS))
     middle = (np.arange(quantiles.shape[1]) + 0.5) * width / 1e9
-    overall = np.quantile(values, list(QUANTILE_COLOURS))
+    overall = [nearest_rank(values, at) for at in QUANTILE_COLOURS]
     panel.set_yscale("log")
     _label_decades(panel.yaxis, _plain_number)
     for row, (quantile, colour) in enumerate(QUANTILE_COLOURS.items()):
@@ -375,7 +375,7 @@ def _draw_distribution(panel: Axes, model: RunModel) -> None:
     for quantile in (0.5, 0.9, 0.99, 0.999):
         if (1 - quantile) * len(values) < 1:
             continue
-        at = float(np.quantile(values, quantile))
+        at = nearest_rank(values, quantile)
         panel.plot([at], [1 - quantile], marker="o", markersize=5, color=OUTCOME_COLOURS["ok"])
         to_the_left = quantile >= 0.99 or panel.transScale.transform((at, 1))[0] > label_fits_until
         panel.annotate(

@@ -25,6 +25,12 @@ def _window_count(duration_ns: int, width_ns: int) -> int:
     return max(1, (duration_ns + width_ns - 1) // width_ns)
 
 
+def nearest_rank(values: Floats, at: float) -> float:
+    """A quantile as ``results.json`` and the terminal define it. ``values`` must not be empty."""
+    rank = max(1, math.ceil(round(at * 1000) * len(values) / 1000))
+    return float(np.partition(values, rank - 1)[rank - 1])
+
+
 def windowed_quantiles(times_ns: Ints, values: Floats, duration_ns: int, width_ns: int, at: Sequence[float]) -> Floats:
     """Quantiles of ``values`` in each window of time: shape (len(at), windows); NaN where a window has none."""
     windows = _window_count(duration_ns, width_ns)

@@ -11,12 +11,14 @@ from pathlib import Path
 
 import pytest
 
+from harness.checkers.verdict import quantiles
 from reports import page
 from reports.loading import load
 from reports.page import report_html
 from reports.render import PICTURES, render_run
 from reports.tables import coverage
 from reports.templating import asset, json_for_page
+from reports.wording import span
 
 MakeRun = Callable[..., Path]
 WORDS = {
@@ -157,6 +159,12 @@ def test_failed_section_becomes_a_warning_and_the_rest_renders(
     text = Outline(report_html(load(make_run("pass", operations=100)), [], ["latency.png could not be drawn"])).text
     assert "no slots today" in text and "latency.png could not be drawn" in text
     assert "The verdict does not depend on them" in text and "Passed" in text
+
+
+def test_latency_figures_are_those_of_the_terminal(make_run: MakeRun) -> None:
+    model = load(make_run("pass", operations=40))
+    recorded = quantiles(model.succeeded["latency_ns"].tolist())
+    assert ("latency p50", span(recorded["p50"]), f"p99 {span(recorded['p99'])}") in page.headline(model)
 
 
 def test_a_directory_with_nothing_in_it_still_makes_a_page(tmp_path: Path) -> None:
