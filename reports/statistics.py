@@ -27,7 +27,8 @@ def _window_count(duration_ns: int, width_ns: int) -> int:
 
 def nearest_rank(values: Floats, at: float) -> float:
     """A quantile as ``results.json`` and the terminal define it. ``values`` must not be empty."""
-    rank = max(1, math.ceil(round(at * 1000) * len(values) / 1000))
+    rank = math.ceil(round(at * len(values), 6))  # in floating point, 0.07 × 100 is above 7
+    rank = min(max(rank, 1), len(values))
     return float(np.partition(values, rank - 1)[rank - 1])
 
 
@@ -53,10 +54,8 @@ def censored_quantile(times: Iterable[float | None], at: float) -> float | None:
 
     It is infinite if it falls among the censored ones (None), and None without times.
     """
-    ranked = sorted(math.inf if time is None else float(time) for time in times)
-    if not ranked:
-        return None
-    return ranked[min(len(ranked) - 1, max(0, math.ceil(at * len(ranked)) - 1))]
+    values = np.array([math.inf if time is None else time for time in times], dtype=np.float64)
+    return nearest_rank(values, at) if len(values) else None
 
 
 class RatioInterval(msgspec.Struct, frozen=True):
