@@ -116,6 +116,9 @@ class Takeover(Component):
     def on_pace(self, source: int, message: Pace) -> None:
         if not self._is_news(message):
             return
+        reported_by, _ = self.latest_report
+        if message.ballot != reported_by:
+            self.faster_ns = None  # that comparison was with another leader
         self.latest_report = (message.ballot, message.beat)
         own_ns = self.round_trips.pace_ns()
         if own_ns is not None and self.round_trips.samples:
