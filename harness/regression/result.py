@@ -1,6 +1,6 @@
 """The result of comparing the newer code (head) with the older (base), and its exit code. ``decision`` computes it."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Literal
 
 import msgspec
@@ -112,6 +112,17 @@ class Reach(msgspec.Struct, frozen=True):
     functions: tuple[str, ...] = ()
     """The changed functions."""
     arms: tuple[ArmUse, ...] = ()
+    never_ran: tuple[str, ...] = ()
+    """The changed functions that nothing entered."""
+    must_run: bool = False
+    """Whether such a function keeps the gate from passing. Otherwise the verdict only names it."""
+
+
+def functions_never_run(lines: Iterable[Line], executed: Iterable[Line]) -> tuple[str, ...]:
+    """The functions that have a changed line, and in which no line at all was executed."""
+    changed = {(line.path, line.function) for line in lines if line.changed}
+    entered = {(line.path, line.function) for line in executed}
+    return tuple(f"{function} in {path}" for path, function in sorted(changed - entered))
 
 
 class GateResult(msgspec.Struct, frozen=True):
@@ -148,7 +159,30 @@ class GateResult(msgspec.Struct, frozen=True):
             return 4
         if self.interrupted:
             return 130
-        return 3 if self.unknown or self.undecided else 0
+        return 3 if self.unknown or self.undecided or self.lacks_coverage else 0
+
+    @property
+    def never_ran(self) -> tuple[str, ...]:
+        """The changed functions that nothing entered. Empty if the gate has ended before it could know."""
+        if self.reach is None or self.broken or self.worse or self.interrupted:
+            return ()
+        return self.reach.never_ran
+
+    @property
+    def lacks_coverage(self) -> bool:
+        """Whether a changed function that never ran keeps the gate from passing."""
+        return self.reach is not None and self.reach.must_run and bool(self.never_ran)
+
+    @property
+    def coverage_gap(self) -> str:
+        """A clause about the changed code that never ran, or ""."""
+        if len(self.never_ran) == 1:
+            return f"the changed function {self.never_ran[0]} never ran"
+        if self.never_ran:
+            return f"{len(self.never_ran):,} changed functions never ran, such as {self.never_ran[0]}"
+        if self.reach is not None and 0 < self.reach.lines == len(self.reach.missed):
+            return "no changed line ever ran"
+        return ""
 
     @property
     def worse(self) -> list[str]:
@@ -185,8 +219,16 @@ class GateResult(msgspec.Struct, frozen=True):
             return "Interrupted before everything was compared."
         if self.unknown:
             return f"Cannot tell: {self.unknown[0]}."
+        if self.lacks_coverage:
+            return f"Cannot tell: {self.coverage_gap}."
         if self.undecided:
             return f"Cannot tell: too noisy in {', '.join(self.undecided)}."
+        if self.coverage_gap:
+            return f"{self._passing_sentence.removesuffix('.')}, but {self.coverage_gap}."
+        return self._passing_sentence
+
+    @property
+    def _passing_sentence(self) -> str:
         if advice := self._names("worse", hard=False):
             return f"It looks worse than {self.base} in {', '.join(advice)} (advisory)."
         if self.unaffected:

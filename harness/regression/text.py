@@ -36,6 +36,8 @@ def lines(result: GateResult) -> Iterator[str]:
         yield from _wrapped(sentence)
         for place in missed_places(result, MAX_MISSED):
             yield f"      {shown(place, 200)}"
+    for function in never_ran(result, MAX_MISSED):
+        yield from _wrapped(f"{DECISION_SIGNS['unknown']} never ran: {function}")
     yield from _arm_lines(result)
     for unknown in result.unknown:
         yield from _wrapped(f"{DECISION_SIGNS['unknown']} {unknown}")
@@ -152,8 +154,17 @@ def missed_places(result: GateResult, limit: int) -> list[str]:
     return places
 
 
+def never_ran(result: GateResult, limit: int) -> list[str]:
+    functions = list(result.never_ran)
+    if len(functions) > limit:
+        return [*functions[:limit], f"{count(len(functions) - limit, 'more function')}; see gate.json"]
+    return functions
+
+
 def advice(result: GateResult) -> Iterator[str]:
-    """What to do about a regression of a change, or about a cost that has grown and stays undecided."""
+    """What to do about code that never ran, a regression, or a cost that has grown and stays undecided."""
+    if result.lacks_coverage:
+        yield "The gate passes only code that it ran. Call each such function from a test in `tests/paxos_impl/`."
     costs = {one.metric for comparison in result.comparisons for one in comparison.findings if one.scenario}
     undecided = [metric for metric in result.undecided if metric in costs]
     if undecided and result.exit_code == 3:
@@ -193,6 +204,8 @@ def _blocks(result: GateResult) -> Iterator[str]:
         yield "\n".join(
             [text(sentence, 300), *(f"- {code(place, 200)}" for place in missed_places(result, MAX_MISSED))]
         )
+    for function in never_ran(result, MAX_MISSED):
+        yield f"- {VERDICT_SIGNS['INCONCLUSIVE']} never ran: {code(function, 200)}"
     if rows := arm_rows(result):
         yield table(ARM_COLUMNS, rows)
     for unknown in result.unknown:
@@ -233,6 +246,9 @@ def junit_xml(result: GateResult) -> str:
         cases += [_case(comparison, finding, result.accepted) for finding in comparison.findings]
     for number, why in enumerate(result.unknown, 1):
         cases.append(Case("gate", f"comparison {number}", CaseOutcome("error", why, "cannot tell")))
+    if result.lacks_coverage:
+        outcome = CaseOutcome("error", result.coverage_gap, "cannot tell", "\n".join(result.never_ran))
+        cases.append(Case("gate", "every changed function ran", outcome))
     return junit_document("torture gate", cases)
 
 

@@ -10,9 +10,11 @@ import pytest
 from PIL import Image
 
 from harness.record.figures import Figures
+from harness.regression.changed_lines import Line
 from harness.regression.decision import compare_virtual, compare_wall
+from harness.regression.page import write_gate_page
 from harness.regression.plot import compare_png
-from harness.regression.result import Broken, GateResult
+from harness.regression.result import Broken, GateResult, Reach, functions_never_run
 from harness.regression.text import junit_xml, lines, markdown
 from tests.harness.regression.test_decision import plan_figures, runs, with_more
 
@@ -77,3 +79,17 @@ def test_picture_is_self_contained_and_deterministic(worse: GateResult, broken: 
     assert picture == compare_png(worse)
     assert Image.open(io.BytesIO(picture)).size[0] >= 1000
     assert Image.open(io.BytesIO(compare_png(broken))).size[0] >= 1000
+
+
+@pytest.mark.parametrize(("must_run", "exit_code", "errors"), [(True, 3, "1"), (False, 0, "0")])
+def test_changed_function_that_never_ran_is_named_everywhere(must_run, exit_code, errors, tmp_path):
+    entry = Line("log.py", 2, "append", changed=False)
+    missed = (Line("log.py", 4, "append"), Line("log.py", 9, "compact"), Line("log.py", 15, "restore"))
+    never_ran = functions_never_run([entry, *missed], [entry])
+    assert never_ran == ("compact in log.py", "restore in log.py")
+    result = GateResult("v1", "v2", 3, (), (), reach=Reach(3, 0, 0, 3, missed, never_ran=never_ran, must_run=must_run))
+    assert result.exit_code == exit_code
+    assert never_ran[0] in result.sentence
+    assert ET.fromstring(junit_xml(result)).get("errors") == errors
+    for report in ("\n".join(lines(result)), markdown(result), write_gate_page(tmp_path, result, []).read_text()):
+        assert never_ran[1] in report
