@@ -327,12 +327,15 @@ class _Stutter:
             raise NotSupported("the fault stutter needs /proc; use Linux") from None
         _, _, after_name = stat.rpartition(")")  # "PID (NAME) STATE …", where the name may contain anything
         start = after_name.split()[_START_TIME_FIELD]
-        command = [sys.executable, "-I", "-S", _STUTTERER, *map(str, (pid, start, running, period_ns, os.getpid()))]
+        command = [sys.executable, "-P", "-S", _STUTTERER, *map(str, (pid, start, running, period_ns, os.getpid()))]
         if isinstance(victim, Tree):
             command.append("tree")
             if victim.process in victim.members():
                 command.append("root")
-        self._child = subprocess.Popen(command, stdin=PIPE, stdout=PIPE, bufsize=0, process_group=0)
+        # The helper skips `site` to start sooner, so it has to be told where psutil is.
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
+        environment["PYTHONPATH"] = str(Path(psutil.__file__).parents[1])
+        self._child = subprocess.Popen(command, stdin=PIPE, stdout=PIPE, bufsize=0, process_group=0, env=environment)
         self.pid = self._child.pid
         self._output = b""
         """The helper's output: a byte for each command that it obeyed, then its final report."""

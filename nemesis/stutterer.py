@@ -2,7 +2,7 @@
 
 A thread in the harness would be late whenever the harness is busy, and would die with it, leaving the target stopped.
 This process notices that the harness has died, because its standard input closes or its parent changes, and resumes the
-target. Standard library only, so that it starts in a few milliseconds.
+target. It imports only psutil and the standard library, so that it starts quickly.
 
 Arguments: pid, start time (field 22 of /proc/PID/stat), share of time running, period in ns, pid of the harness;
 optionally ``tree``, to target all descendants of that process instead, and then ``root`` to include the process.
@@ -18,6 +18,8 @@ import select
 import signal
 import sys
 import time
+
+import psutil
 
 POLL_S = 0.2
 """How often to check whether the harness is still running."""
@@ -92,8 +94,8 @@ class Stutterer:
                 return
             for pid in fresh:
                 try:
-                    os.kill(pid, number)
-                except ProcessLookupError:
+                    psutil.Process(pid).send_signal(number)
+                except psutil.NoSuchProcess:
                     if not self.tree:
                         raise Finished("gone") from None
             reached.update(fresh)
