@@ -18,8 +18,8 @@ UNPINNED := $(WARNED) --deselect 'tests/harness/documents/test_pages.py::test_a_
 OLD_HYPOTHESIS := -W 'ignore:It looks like `register_random`'
 # The options of the four parts of `make torture`. With start-up and reports, they must fit into two minutes on two cores.
 TORTURE_ORDERS := --for 10s
-TORTURE_RUN := --duration 40s
-TORTURE_ROLES := --duration 20s
+TORTURE_RUN := --duration 35s
+TORTURE_ROLES := --duration 26s
 # Lockstep needs real processes, and so Linux.
 TORTURE_SIMULATE := --for 15s $(if $(filter Linux,$(shell uname -s)),--lockstep 2)
 TOOLCHAINS := python=3.11 python=3.12 python=3.13 python=3.14 go=1.15 go openjdk=17 openjdk

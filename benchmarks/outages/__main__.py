@@ -127,7 +127,7 @@ def _seconds(time_ns: int) -> str:
 @click.option("--each", is_flag=True, help="Also list the avoidable outage of each plan.")
 @click.option("--keep", type=click.Path(path_type=Path), help="Keep the working tree's runs in this new directory.")
 def main(before: str | None, plans: int, seed: int, jobs: int, each: bool, keep: Path | None) -> None:
-    """Simulate the plans of `torture run --duration 50s`, and add up their outages."""
+    """Simulate 50 s of the fault episodes of `torture run` for each plan, and add up their outages."""
     if keep is not None and keep.exists():
         raise click.UsageError(f"--keep {keep}: this exists already; name a new directory")
     seeds = range(seed, seed + plans)

@@ -19,7 +19,7 @@ from rich.text import Text
 COMMAND = "make torture"
 COLUMNS = 80
 ROWS = 24
-DURING = re.compile(r"0:[23]\d of 0:40.*\n.*\nfaults +(?!none)\w")
+DURING = re.compile(r"0:[23]\d of 0:35.*\n.*\nfaults +(?!none)\w")
 """A moment late in the run at which a fault is active."""
 ENDED = "the command has ended"
 LIMIT_S = 900

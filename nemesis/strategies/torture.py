@@ -1,6 +1,7 @@
 """The strategy of ``torture run`` for real processes.
 
-It has about a minute of episodes, each with overlapping faults and a pause.
+First the leader is killed, paused and slowed down, each with no other fault, so that their costs can be told apart. Runs
+of under 20 s have no room for that. The rest of the run is episodes, each with overlapping faults and a pause.
 
 Every kind of process and link fault occurs at least once, partitions in every shape, and every class of target. Faults
 last 0.3 to 3 s; the pause after each episode lets the report measure recovery. The times are real time, and are not
@@ -28,6 +29,18 @@ TIMING = Timing(
     client_retry_ns=defaults.REAL_CLIENT_RETRY_NS,
     operation_timeout_ns=2 * SECOND,
 )
+
+LEADER_FAULTS_NEED_NS = 20 * SECOND
+"""The shortest run that has room for the leader faults and for the episodes."""
+_LEADER_FAULTS: dict[str, dict[str, Parameter]] = {
+    "kill": {},
+    "pause": {},
+    # Each stop is shorter than the election timeout, so the leader looks slow and not dead.
+    "stutter": {"running": 0.1, "period_ns": 100 * MILLISECOND},
+}
+_LEADER_FAULT_NS = 2 * SECOND
+"""Over six election timeouts: a cluster that waits for its old leader is clearly worse than one that replaces it."""
+_LEADER_RECOVERY_NS = SECOND
 
 _EPISODE_NS = 4_500 * MILLISECOND
 _SHORTEST_NS = 300 * MILLISECOND
@@ -65,7 +78,13 @@ def generate(seed: int, frame: Frame) -> Plan:
     cluster = frame.base.cluster
     nodes = frame.nodes or (cluster.nodes if cluster.deployment == "collapsed" else cluster.acceptors)
     plan = real_time_plan(seed, "torture", replace(frame, nodes=nodes), DURATION_NS, SETTLE_NS)
-    faults = _episodes(plan, stream(f"{seed}/torture"))
+    faults = []
+    at_ns = _warm_up_ns(plan)
+    if plan.duration_ns >= LEADER_FAULTS_NEED_NS:
+        for kind, params in _LEADER_FAULTS.items():
+            faults.append(Fault(kind, "leader", at_ns=at_ns, duration_ns=_LEADER_FAULT_NS, params=dict(params)))
+            at_ns += _LEADER_FAULT_NS + _LEADER_RECOVERY_NS
+    faults += _episodes(plan, at_ns)
     return replace(plan, faults=tuple(faults), client_links_faulty=bool(frame.client_links_faulty))
 
 
@@ -88,14 +107,23 @@ def real_time_plan(seed: int, strategy: str, frame: Frame, duration_ns: int, set
     )
 
 
-def _episodes(plan: Plan, draw: Draw) -> list[Fault]:
-    warm_ns = min(4 * plan.timing.election_timeout_ns, plan.duration_ns // 10)
-    episodes = max(1, round((plan.duration_ns - warm_ns) / _EPISODE_NS))
-    length_ns = (plan.duration_ns - warm_ns) // episodes
+def with_episodes_only(plan: Plan) -> Plan:
+    """Fill the whole run with episodes. These never change for a seed, so that benchmarks can compare revisions."""
+    return replace(plan, faults=tuple(_episodes(plan, _warm_up_ns(plan))))
+
+
+def _warm_up_ns(plan: Plan) -> int:
+    return min(4 * plan.timing.election_timeout_ns, plan.duration_ns // 10)
+
+
+def _episodes(plan: Plan, from_ns: int) -> list[Fault]:
+    draw = stream(f"{plan.seed}/torture")
+    episodes = max(1, round((plan.duration_ns - from_ns) / _EPISODE_NS))
+    length_ns = (plan.duration_ns - from_ns) // episodes
     items = _items(plan, draw, episodes)
     faults: list[Fault] = []
     for number in range(episodes):
-        begin_ns = stepped(warm_ns + number * length_ns)
+        begin_ns = stepped(from_ns + number * length_ns)
         faults += _episode(draw, begin_ns, int(length_ns * (1 - _QUIET_SHARE)), items[number::episodes])
     return faults
 

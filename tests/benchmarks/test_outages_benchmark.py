@@ -1,6 +1,9 @@
 """The benchmark of outages refuses to compare revisions under different conditions."""
 
+from hashlib import sha256
+
 import click
+import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -15,3 +18,8 @@ def test_revisions_may_differ_in_limits_but_not_in_faults_or_timeouts():
     for changed in (replace(plan, faults=plan.faults[1:]), replace(plan, timing=hasty)):
         with pytest.raises(click.ClickException):
             require_same_conditions(plan, changed)
+
+
+def test_plans_have_the_faults_that_earlier_releases_were_measured_with():
+    faults = msgspec.json.encode([plan_of(seed).faults for seed in range(40)])
+    assert sha256(faults).hexdigest().startswith("dc7b8716a8dacb31")

@@ -1,0 +1,30 @@
+"""The strategy `torture` kills, pauses and delays the leader, whatever the seed."""
+
+import random
+
+import pytest
+
+from nemesis.plan import SECOND
+from nemesis.strategies import generate
+from nemesis.strategies.frame import Frame
+
+
+@pytest.mark.parametrize("seeds", [100, pytest.param(5000, marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("deployment", ["collapsed", "classic"])
+def test_each_leader_fault_is_alone_and_outlasts_an_election(deployment, seeds):
+    draw = random.Random(deployment)
+    for seed in draw.sample(range(1_000_000), seeds):
+        duration_ns = draw.choice([20, 25, 35, 60]) * SECOND
+        plan = generate("torture", seed, Frame(deployment=deployment, duration_ns=duration_ns, real_time=True))
+        timeout_ns = plan.timing.election_timeout_ns
+        for kind in ("kill", "pause", "stutter"):
+            aimed = [fault for fault in plan.faults if (fault.kind, fault.target) == (kind, "leader")]
+            assert aimed, (seed, kind)
+            fault = aimed[0]
+            assert fault.duration_ns >= 5 * timeout_ns, seed
+
+            from_ns = fault.at_ns - 3 * timeout_ns
+            until_ns = fault.at_ns + fault.duration_ns + 3 * timeout_ns
+            nearby = [one for one in plan.faults if one.at_ns < until_ns and from_ns < one.at_ns + one.duration_ns]
+            assert nearby == [fault], seed
+            assert 0 < from_ns < until_ns < plan.duration_ns, seed
