@@ -139,7 +139,15 @@ def test_every_old_name_in_the_table_resolves() -> None:
         assert "__all__" in vars(module) or set(names) <= set(imported)
 
 
-@pytest.mark.parametrize("release", ["5a79330", "853b0cb", pytest.param("0bcf380", marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "release",
+    [
+        "5a79330",
+        "853b0cb",
+        pytest.param("0bcf380", marks=pytest.mark.slow),
+        pytest.param("836d97cc", marks=pytest.mark.slow),
+    ],
+)
 def test_program_written_against_a_release_still_runs(release: str, tmp_path: Path) -> None:
     program = Path(__file__).with_name("programs") / f"release_{release}.py"
     ended = subprocess.run([sys.executable, program], cwd=tmp_path, capture_output=True, text=True, check=False)
