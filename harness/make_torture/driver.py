@@ -20,6 +20,7 @@ from harness.commands.display import DISPLAY
 from harness.commands.output import emit, print_styled
 from harness.commands.wrapping import terminal_columns
 from harness.make_torture.outcome import ERROR, FAILED, Outcome, outcome_of_campaign, outcome_of_run, worst_exit_code
+from harness.make_torture.page import PAGE, write_summary
 from harness.make_torture.parts import Part, configured_parts
 from harness.make_torture.progress import PartProgress
 from harness.make_torture.screen import COLUMNS, brief, result_screen
@@ -37,14 +38,30 @@ def make_torture(seed: int | None, words: Sequence[str]) -> int:
     """``words`` are the options of the parts. Returns the worst of their exit codes."""
     if seed is None:
         seed = random.randrange(SEEDS)
-    outcomes = run_parts(configured_parts(seed, words))
+    parts = configured_parts(seed, words)
+    outcomes = run_parts(parts)
 
     for number in INTERRUPTS:  # only the result is left to print, and `timeout` sends its signal twice
         signal.signal(number, signal.SIG_IGN)
+    repeat = _repeat_command(seed)
+    page = _written_page(parts, outcomes, repeat)
     DISPLAY.show(None)
-    for line in result_screen(outcomes, _repeat_command(seed), _program(), terminal_columns() or COLUMNS):
+    for line in result_screen(outcomes, repeat, _program(), terminal_columns() or COLUMNS, page):
         print_styled(line.text, fg=line.colour, bold=line.bold or None)
     return worst_exit_code([outcome.exit_code for outcome in outcomes])
+
+
+def _written_page(parts: Sequence[Part], outcomes: Sequence[Outcome], repeat: str) -> Path | None:
+    """The page goes into the store of the first real cluster. If that fails, the verdict stands, with a warning."""
+    index = next(index for index, part in enumerate(parts) if not part.is_simulated)
+    store = parts[index].store
+    try:
+        return write_summary(store, outcomes, repeat)
+    except OSError as error:
+        outcomes[index].warnings.insert(0, f"cannot write {store / PAGE}: {error.strerror}")
+        with contextlib.suppress(OSError):
+            (store / PAGE).unlink()  # it would show the verdict of an earlier test
+        return None
 
 
 def run_parts(parts: Sequence[Part]) -> list[Outcome]:
@@ -67,6 +84,12 @@ def _run_part(part: Part, progress: PartProgress) -> tuple[Outcome, bool]:
     """Also returns whether the part was interrupted, which a failure's exit code does not show."""
     try:
         result = _perform(part, progress)
+        if isinstance(result, RunResult):
+            outcome = outcome_of_run(part.title, result)
+            is_interrupted = result.results.interrupted
+        else:
+            outcome = outcome_of_campaign(part.title, result)
+            is_interrupted = result.interrupted
     except BrokenPipeError:
         raise
     except (Exception, KeyboardInterrupt) as error:
@@ -74,12 +97,6 @@ def _run_part(part: Part, progress: PartProgress) -> tuple[Outcome, bool]:
             return _failure_before_interrupt(part, progress.recorded) or _interrupted(part), True
         return _outcome_of_error(part, error), False
 
-    if isinstance(result, RunResult):
-        outcome = outcome_of_run(part.title, result)
-        is_interrupted = result.results.interrupted
-    else:
-        outcome = outcome_of_campaign(part.title, result)
-        is_interrupted = result.interrupted
     if is_interrupted and outcome.exit_code != FAILED:
         outcome = _interrupted(part, outcome)
     outcome.warnings += progress.warnings
@@ -111,7 +128,13 @@ def _interrupted(part: Part, so_far: Outcome | None = None) -> Outcome:
     if so_far is None:
         return Outcome(part.title, EXIT_INTERRUPTED, "interrupted")
     return Outcome(
-        part.title, EXIT_INTERRUPTED, "interrupted", runs=so_far.runs, faults=so_far.faults, report=so_far.report
+        part.title,
+        EXIT_INTERRUPTED,
+        "interrupted",
+        runs=so_far.runs,
+        faults=so_far.faults,
+        report=so_far.report,
+        run=so_far.run,
     )
 
 
@@ -134,8 +157,7 @@ def _outcome_of_error(part: Part, error: BaseException) -> Outcome:
 
 def _saved_traceback(part: Part, error: BaseException) -> Path | None:
     """Save the traceback in the part's store, and return its path. If that fails, print it instead."""
-    with part.parse() as context:
-        path = Path(context.params["store"], f"error-{part.title.replace(' ', '-')}.txt")
+    path = part.store / f"error-{part.title.replace(' ', '-')}.txt"
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text("".join(traceback.format_exception(error)), encoding="utf-8", errors="backslashreplace")

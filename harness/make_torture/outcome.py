@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from harness.make_torture.leader_costs import Cost, Miss, leader_costs
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Verdict
 from harness.record.store import LATEST
 from reports.wording import count
@@ -49,14 +50,24 @@ class Outcome:
     """The kind of each fault that took effect in a single run."""
     report: Path | None = None
     warnings: list[str] = field(default_factory=list)
+    run: Path | None = None
+    """The directory of a single run."""
+    leader_costs: dict[str, Cost | Miss] = field(default_factory=dict)
 
 
 def worst_exit_code(codes: Sequence[int]) -> int:
     return next((code for code in _WORST_FIRST if code in codes), max(codes))
 
 
+def leading_outcome(outcomes: Sequence[Outcome]) -> Outcome:
+    """The first of the worst outcomes."""
+    exit_code = worst_exit_code([outcome.exit_code for outcome in outcomes])
+    return next(outcome for outcome in outcomes if outcome.exit_code == exit_code)
+
+
 def outcome_of_run(title: str, run: RunResult) -> Outcome:
     from reports import failure
+    from reports.loading import load
 
     results = run.results
     outcome = Outcome(
@@ -69,6 +80,8 @@ def outcome_of_run(title: str, run: RunResult) -> Outcome:
         faults=[fault.kind for fault in results.faults if fault.landed],
         report=_report_in(run.directory),
         warnings=_excuse_warnings(results),
+        run=run.directory,
+        leader_costs=leader_costs(load(run.directory), run.plan),
     )
     agreement = next((check for check in results.checks if check.name == "agreement"), None)
     if agreement is not None and agreement.verdict is Verdict.PASS:

@@ -1,6 +1,7 @@
 """The parts of `make torture`. Each is a `torture` command, to which a variable of the Makefile adds options."""
 
 from collections.abc import Sequence
+from pathlib import Path
 from typing import NamedTuple
 
 import click
@@ -21,6 +22,11 @@ class Part(NamedTuple):
     @property
     def is_simulated(self) -> bool:
         return self.arguments[0] == "simulate"
+
+    @property
+    def store(self) -> Path:
+        with self.parse() as context:
+            return Path(context.params["store"])
 
     def parse(self) -> click.Context:
         """Raises UserError if an option is wrong."""

@@ -1,19 +1,21 @@
 """The result of `make torture`, laid out for one screen.
 
-The verdict, the table of the parts and the next commands always appear. The other sections are added in the order of their
-importance, as far as they fit; the reports have them all.
+The verdict, the table of the parts, the page and the next commands always appear. The other sections are added in the
+order of their importance, as far as they fit; the reports have them all.
 """
 
 import math
 from collections import Counter
 from collections.abc import Callable, Sequence
 from itertools import chain
+from pathlib import Path
 from typing import NamedTuple
 
 from harness.commands.output import MARKS, MAX_SENTENCE
 from harness.commands.wrapping import wrapped_to
 from harness.make_torture.fault_words import fault_noun
-from harness.make_torture.outcome import ERROR, FAILED, INCONCLUSIVE, PASSED, Outcome, worst_exit_code
+from harness.make_torture.leader_costs import VERBS, Cost, Miss
+from harness.make_torture.outcome import ERROR, FAILED, INCONCLUSIVE, PASSED, Outcome, leading_outcome
 from harness.record.outage_causes import LABELS
 from harness.record.results import EXIT_INTERRUPTED, EXIT_USAGE
 from reports.wording import count, printed, share, shown, span
@@ -23,6 +25,7 @@ ROWS = 21
 """A screen has 24 rows. The command line, make's error line and the next prompt take the other three."""
 TITLE_COLUMNS = 14
 LABEL_COLUMNS = 9
+COST_COLUMNS = 20
 HEADLINE_ROWS = 4
 CAUSE_ROWS = 3
 PARAGRAPH_ROWS = 2
@@ -52,36 +55,40 @@ class Line(NamedTuple):
 
 
 def result_screen(
-    outcomes: Sequence[Outcome], repeat: str, program: str = "torture", columns: int = COLUMNS
+    outcomes: Sequence[Outcome], repeat: str, program: str = "torture", columns: int = COLUMNS, page: Path | None = None
 ) -> list[Line]:
     """``repeat`` runs the same plans again, and ``program`` is how the user calls `torture`.
 
     A terminal that is narrower than ``COLUMNS`` gets the same text in more rows.
     """
     columns = max(columns, COLUMNS)
-    exit_code = worst_exit_code([outcome.exit_code for outcome in outcomes])
-    leading = next(outcome for outcome in outcomes if outcome.exit_code == exit_code)
-    at_fault = [] if exit_code in (PASSED, EXIT_INTERRUPTED) else [leading]
-    others = [outcome for outcome in outcomes if outcome not in at_fault]
+    leading = leading_outcome(outcomes)
+    at_fault = [] if leading.exit_code in (PASSED, EXIT_INTERRUPTED) else [leading]
+    unlinked = [] if page else [outcome for outcome in outcomes if outcome not in at_fault]
     # In the order of the screen. The empty ones are filled in below, the most important first, if they fit.
     sections: dict[str, list[Line]] = {
         "verdict": _verdict(leading, outcomes, columns),
         "cause": [],
         "warnings": [],
         "table": [Line(""), *_table(outcomes, columns), Line("")],
+        "leader": [],
         "outages": [],
         "faults": [],
         "report": _reports("report", at_fault),
         "commands": [line for outcome in at_fault for line in _commands(outcome, program)],
         "reports": [],
+        "page": [_labelled("page", shown(str(page), MAX_SENTENCE))] if page else [],
         "repeat": [_labelled("repeat", repeat)],
     }
+    leader_table = _leader_table(outcomes)
     for name, lines in (
         ("cause", _paragraph("cause", leading.cause, columns, CAUSE_ROWS)),
+        ("leader", leader_table),
         ("warnings", _warnings(leading, outcomes, columns)),
-        ("reports", _reports("others" if at_fault else "reports", others)),
+        ("reports", _reports("others" if at_fault else "reports", unlinked)),
         ("outages", _outages(outcomes, columns, PARAGRAPH_ROWS)),
         ("faults", _faults(outcomes, columns)),
+        ("leader", [*leader_table, Line("")] if leader_table else []),
         ("outages", _outages(outcomes, columns, PARAGRAPH_ROWS + 1)),
     ):
         extended = sections | {name: lines}
@@ -105,17 +112,21 @@ def brief(outcome: Outcome) -> str:
     return "no rule was broken"
 
 
+def headline(outcomes: Sequence[Outcome]) -> str:
+    """The result of all parts in one sentence."""
+    leading = leading_outcome(outcomes)
+    if leading.exit_code == EXIT_INTERRUPTED:
+        return "The test is incomplete. It had found no violation."
+    if leading.exit_code != PASSED:
+        return f"{leading.title}: {leading.sentence}"
+    if all(outcome.agreed for outcome in outcomes):
+        return "The learners agreed on every instance, and no other rule was broken."
+    return "No new violation was found."
+
+
 def _verdict(leading: Outcome, outcomes: Sequence[Outcome], columns: int) -> list[Line]:
     status = STATUSES[leading.exit_code]
-    if leading.exit_code == EXIT_INTERRUPTED:
-        sentence = "The test is incomplete. It had found no violation."
-    elif leading.exit_code != PASSED:
-        sentence = f"{leading.title}: {leading.sentence}"
-    elif all(outcome.agreed for outcome in outcomes):
-        sentence = "The learners agreed on every instance, and no other rule was broken."
-    else:
-        sentence = "No new violation was found."
-    rows = _wrapped(f"{status.mark} {status.word}  ", sentence, columns, HEADLINE_ROWS)
+    rows = _wrapped(f"{status.mark} {status.word}  ", headline(outcomes), columns, HEADLINE_ROWS)
     return [Line(row, status.colour, bold=True) for row in rows]
 
 
@@ -145,6 +156,28 @@ def _figures_of(outcome: Outcome) -> str:
 
 def _figures(agreed: str, served: str = "", median: str = "", p99: str = "") -> str:
     return f"{agreed:>16}{served:>10}{median:>17}{p99:>10}"
+
+
+def _leader_table(outcomes: Sequence[Outcome]) -> list[Line]:
+    lines = []
+    for outcome in outcomes:
+        if costs := outcome.leader_costs.values():
+            has_miss = any(isinstance(cost, Miss) for cost in costs)
+            row = _leader_row(f"  {outcome.title}", [_cost_text(cost) for cost in costs])
+            lines.append(Line(row, "yellow" if has_miss else None))
+    heading = _leader_row("longest wait", [f"leader {verb}" for verb in VERBS.values()])
+    return [Line(heading), *lines] if lines else []
+
+
+def _leader_row(label: str, cells: Sequence[str]) -> str:
+    return f"{label:{TITLE_COLUMNS + 2}}" + " ".join(f"{cell:>{COST_COLUMNS}}" for cell in cells)
+
+
+def _cost_text(cost: Cost | Miss) -> str:
+    if isinstance(cost, Miss):
+        return cost.label
+    wait = span(cost.longest_wait_ns)
+    return f" {wait}, {cost.unserved:,} failed" if cost.unserved else f"{wait}, all served"
 
 
 def _outages(outcomes: Sequence[Outcome], columns: int, max_rows: int) -> list[Line]:
@@ -211,6 +244,12 @@ def _warnings(leading: Outcome, outcomes: Sequence[Outcome], columns: int) -> li
     unstarted = [outcome for outcome in outcomes if outcome.exit_code == EXIT_USAGE]
     warnings = [f"{outcome.title}: {outcome.sentence}" for outcome in unstarted if outcome.sentence != leading.sentence]
     warnings += [f"{outcome.title}: {warning}" for outcome in outcomes for warning in outcome.warnings]
+    warnings += [
+        f"{outcome.title}, leader {verb}: {cost.reason}"
+        for outcome in outcomes
+        for verb, cost in outcome.leader_costs.items()
+        if isinstance(cost, Miss) and outcome.exit_code == PASSED
+    ]
     if not warnings:
         return []
     number = f"(1 of {len(warnings)}) " if warnings[1:] else ""

@@ -7,7 +7,7 @@ import pytest
 from tests.journeys.tutorial import MAKE_TORTURE
 
 SHORTER = (
-    "--old-file set-up SEED=1 TORTURE_ORDERS='--for 3s' TORTURE_RUN='--duration 30s' TORTURE_ROLES='--duration 15s' "
+    "--old-file set-up SEED=1 TORTURE_ORDERS='--for 3s' TORTURE_RUN='--duration 25s' TORTURE_ROLES='--duration 20s' "
     "TORTURE_SIMULATE='--seed 0 --for 12s --lockstep 10'"
 )
 
@@ -21,7 +21,17 @@ def test_make_torture_passes_and_writes_the_reports_and_plots(user_in_clone):
     assert max(map(len, lines)) <= 80
     assert "make torture SEED=1" in lines[-1]
     stores = ("orders/campaign/", "", "roles/", "campaign/")
-    assert {f"store/{store}latest/report.html" for store in stores} <= set(made.files)
+    store = user_in_clone.folder.resolve() / "store"
+    assert "store/summary.html" in made.files
+    page = (store / "summary.html").read_text()
+    linked = {store / link for link in re.findall(r'<a href="([^"]+)"', page)}
+    assert linked == {(store / part / "latest/report.html").resolve() for part in stores}
+    assert page.count("data:image/png") == 4
+    for cluster in ("three replicas", "separate roles"):
+        # On an overloaded machine a fault can fall into an election, or start late. The screen must then say so.
+        cost = r"[\d.]+ m?s, (all served|[\d,]+ failed)"
+        assert re.search(rf"{cluster}( +({cost}|missed the leader|not alone|too short)){{3}}", made.text)
+        assert re.search(rf"{cluster} .*{cost}", made.text)
     replicas = (user_in_clone.folder / "store/latest/report.html").read_text()
     assert "acknowledged writes are all present" in replicas
     assert "Faults not tried" in replicas

@@ -3,11 +3,13 @@
 import json
 import shlex
 import sys
+from pathlib import Path
 
 import pytest
 
 from harness.errors import UserError
 from harness.make_torture import driver
+from harness.make_torture.outcome import Outcome
 from harness.make_torture.parts import configured_parts
 from tests.screen import Screen
 
@@ -52,6 +54,21 @@ def test_error_in_one_part_is_kept_and_the_next_part_runs(tmp_path, monkeypatch)
     assert simulated.agreed == json.loads((tmp_path / "store/campaign/latest/campaign.json").read_text())["slots"] > 0
 
 
+def test_page_that_cannot_be_written_leaves_the_verdict_and_the_reports(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "store/summary.html").mkdir(parents=True)
+    monkeypatch.setattr(driver, "INTERRUPTS", ())
+    monkeypatch.setattr(
+        driver, "run_parts", lambda parts: [Outcome(one.title, 0, report=Path("own.html")) for one in parts]
+    )
+
+    assert driver.make_torture(1, words()) == 0
+
+    printed = capsys.readouterr().out
+    assert "cannot write store/summary.html" in printed
+    assert printed.count("own.html") == 4
+
+
 @pytest.mark.slow
 def test_interrupt_skips_the_other_parts_and_leaves_only_the_result(tmp_path):
     with on_screen(tmp_path, orders="--for 10m --jobs 1") as screen:
@@ -62,6 +79,7 @@ def test_interrupt_skips_the_other_parts_and_leaves_only_the_result(tmp_path):
     assert screen.text.count("skipped") == 3
     assert "searching" not in screen.text
     assert not (tmp_path / "store/latest").exists()
+    assert "<h1>INTERRUPTED</h1>" in (tmp_path / "store/summary.html").read_text()
 
 
 @pytest.mark.slow
@@ -75,3 +93,4 @@ def test_failure_shows_at_once_and_outlasts_an_interrupt(tmp_path):
     assert screen.text.removeprefix("^C").startswith("✘ FAIL  message orders: ")
     replay = next(line for line in screen.unwrapped.splitlines() if line.startswith("replay"))
     assert (tmp_path / replay.split()[-1] / "plan.json").is_file()
+    assert "<h1>FAIL</h1>" in (tmp_path / "store/summary.html").read_text()

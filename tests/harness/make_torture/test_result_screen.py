@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from rich.cells import chop_cells
 
+from harness.make_torture.leader_costs import VERBS, Cost
 from harness.make_torture.outcome import Outcome, outcome_of_run
 from harness.make_torture.parts import PARTS
 from harness.make_torture.screen import STATUSES, result_screen
@@ -16,6 +17,7 @@ from nemesis.faults import KINDS, Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan
 
 RUN = "store/orders/campaign/20261231T132911-478171/failure-vote-contradicts-quorum-478176"
+PAGE = Path("store/summary.html")
 CAUSES = ("no_majority", "host", "noticing", "electing", "catching_up", "slow_leader", "finding_leader", "unknown")
 METRICS = {
     "latency_ns": {"ok": {"p50": 3 * MILLISECOND, "p99": 2 * SECOND}},
@@ -23,6 +25,9 @@ METRICS = {
     "outage_ns": 36 * SECOND,
     "outage_causes_ns": {cause: number * SECOND for number, cause in enumerate(CAUSES, 1)},
 }
+COST = Cost(
+    "r0", SECOND, 3 * SECOND, requests=500, unserved=400, longest_wait_ns=2 * SECOND, outage_ns=0, leader_at_end=None
+)
 
 
 def crowded_outcomes(exit_codes):
@@ -33,6 +38,7 @@ def crowded_outcomes(exit_codes):
         outcome.warnings = ["a long warning " * 40] * 3
         if not part.is_simulated:
             outcome = replace(outcome, metrics=METRICS, load_ns=40 * SECOND, faults=list(KINDS) * 12)
+            outcome.leader_costs = dict.fromkeys(VERBS.values(), COST)
         if exit_code == 0:
             outcome.agreed = 1_234_567
         else:
@@ -45,7 +51,7 @@ def crowded_outcomes(exit_codes):
 
 
 def lines_of(outcomes):
-    return [line.text for line in result_screen(outcomes, "make torture SEED=7", ".venv/bin/torture")]
+    return [line.text for line in result_screen(outcomes, "make torture SEED=7", ".venv/bin/torture", page=PAGE)]
 
 
 def rows_of(lines):
@@ -61,7 +67,7 @@ def test_result_leaves_room_for_the_command_the_error_of_make_and_the_prompt(fir
 
 def test_pass_has_room_for_every_section():
     labels = {line.partition(" ")[0] for line in lines_of(crowded_outcomes([0, 0, 0, 0]))}
-    assert {"warning", "outages", "faults", "reports", "repeat"} <= labels
+    assert {"warning", "longest", "outages", "faults", "page", "repeat"} <= labels
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,127 @@
+"""What it cost the clients when the leader was killed, paused and delayed, from the record of a run.
+
+A fault gets figures only if the record shows that it hit the node that led at that moment, and that no other fault was active.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from harness.record.periods import Period, split, total_ns
+from harness.record.unstarted import count_unstarted
+from nemesis.plan import MILLISECOND, SECOND, Plan
+from nemesis.strategies.torture import LEADER_FAULTS_NEED_NS
+from reports.wording import joined
+
+if TYPE_CHECKING:
+    from harness.record.results import FaultResult
+    from reports.model import RunModel
+
+VERBS = {"kill": "killed", "pause": "paused", "stutter": "delayed"}
+AFTERMATH_NS = 500 * MILLISECOND
+"""The old leader's return can disturb the cluster too, so requests count for this long after the heal."""
+
+
+@dataclass(frozen=True)
+class Cost:
+    """The figures cover the requests that were waiting when the fault began, or became due until shortly after its end."""
+
+    node: str
+    begin_ns: int
+    end_ns: int
+    requests: int
+    unserved: int
+    """The requests that failed, timed out or never started."""
+    longest_wait_ns: int
+    outage_ns: int
+    leader_at_end: str | None
+
+
+@dataclass(frozen=True)
+class Miss:
+    """Why a fault has no figures."""
+
+    label: str
+    reason: str
+
+
+def leader_costs(model: RunModel, plan: Plan) -> dict[str, Cost | Miss]:
+    """For each of the ``VERBS``, the cost of the first such fault that the plan aims at the leader."""
+    return {verb: _cost_of_kind(kind, model, plan) for kind, verb in VERBS.items()}
+
+
+def _cost_of_kind(kind: str, model: RunModel, plan: Plan) -> Cost | Miss:
+    aimed = [index for index, fault in enumerate(plan.faults) if (fault.kind, fault.target) == (kind, "leader")]
+    if not aimed:
+        reason = "the plan has no such fault"
+        if plan.duration_ns < LEADER_FAULTS_NEED_NS:
+            reason += f"; use a --duration of {LEADER_FAULTS_NEED_NS // SECOND}s or more"
+        return Miss("not planned", reason)
+
+    fault = next((fault for fault in model.faults if fault.index == aimed[0]), None)
+    if fault is None or fault.begin_ns is None or fault.end_ns is None:
+        return Miss("not reached", "the run ended too early")
+    period = (fault.begin_ns, fault.end_ns)
+    miss = _too_weak(fault, plan) or _badly_timed(model, fault, period)
+    return miss or _cost(model, fault.targets[0], period)
+
+
+def _too_weak(fault: FaultResult, plan: Plan) -> Miss | None:
+    """A real process has evidence under its name: its state after a signal, or the stops of a stutter."""
+    observed = fault.evidence.get(fault.targets[0], {}) if fault.targets else {}
+    if not fault.landed or not observed.get("confirmed", True) or observed.get("seen_stopped") == 0:
+        return Miss("no effect", "the process did not show the fault's effect")
+    stopped_ms = observed.get("stopped_ms")
+    if stopped_ms is not None and stopped_ms * MILLISECOND < plan.timing.election_timeout_ns:
+        return Miss("too short", f"the process was stopped for only {stopped_ms:.0f} ms in all")
+    return None
+
+
+def _badly_timed(model: RunModel, fault: FaultResult, period: Period) -> Miss | None:
+    begin_ns, end_ns = period
+    leader = _leader_at(model, begin_ns)
+    if fault.targets != (leader,):
+        return Miss("missed the leader", f"the fault hit {joined(fault.targets)} while {leader or 'no node'} led")
+    others = {other.kind for other, _, _ in model.fault_spans(begin_ns, end_ns) if other is not fault}
+    if others:
+        return Miss("not alone", f"the fault overlapped with {joined(sorted(others))}")
+    return None
+
+
+def _leader_at(model: RunModel, time_ns: int) -> str | None:
+    """From the nodes' traces, and not from the nemesis, whose aim this checks. In a duel, the highest ballot leads."""
+    from reports.paxos.leaders import traced_terms
+
+    terms = [term for term in traced_terms(model) if term.begin_ns <= time_ns <= term.end_ns]
+    return max(terms, key=lambda term: term.ballot).agent if terms else None
+
+
+def _cost(model: RunModel, node: str, period: Period) -> Cost | Miss:
+    begin_ns, end_ns = period
+    until_ns = _end_of_aftermath_ns(model, end_ns)
+    operations = model.operations
+    waiting = operations[(operations["end_ns"] >= begin_ns) & (operations["intended_ns"] <= until_ns)]
+    if waiting.empty:
+        return Miss("no requests", "no client sent a request during the fault")
+
+    unstarted = count_unstarted(model.fault_rows, model.started_ns + until_ns)
+    unstarted -= count_unstarted(model.fault_rows, model.started_ns + begin_ns)
+    outages, _ = split(model.service_level.overall.outages, [(begin_ns, until_ns)])
+    return Cost(
+        node,
+        begin_ns,
+        end_ns,
+        requests=len(waiting) + unstarted,
+        unserved=int((waiting["outcome"] != "ok").sum()) + unstarted,
+        longest_wait_ns=int(waiting["latency_ns"].max()),
+        outage_ns=total_ns(outages),
+        leader_at_end=_leader_at(model, end_ns),
+    )
+
+
+def _end_of_aftermath_ns(model: RunModel, healed_ns: int) -> int:
+    """At most halfway to the next fault, which would hold up the last requests."""
+    starts_ns = [fault.begin_ns for fault in model.all_faults if fault.begin_ns is not None]
+    halfway_ns = [(healed_ns + start_ns) // 2 for start_ns in starts_ns if start_ns >= healed_ns]
+    return min([healed_ns + AFTERMATH_NS, *halfway_ns])

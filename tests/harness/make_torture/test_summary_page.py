@@ -1,0 +1,44 @@
+"""One page has the verdicts and plots of all parts, however they ended."""
+
+import base64
+import re
+from urllib.parse import unquote
+
+import pytest
+
+from harness.make_torture.page import write_summary
+from harness.make_torture.screen import STATUSES
+from tests.harness.make_torture.test_result_screen import crowded_outcomes
+
+
+@pytest.mark.parametrize("exit_code", STATUSES)
+def test_page_has_every_verdict_and_keeps_text_as_text(exit_code, tmp_path):
+    outcomes = crowded_outcomes([0, 0, exit_code, 0])
+    outcomes[2].sentence = "<marquee>"
+    outcomes[2].warnings = ["<marquee>"]
+    page = write_summary(tmp_path, outcomes, "make torture SEED=7").read_text()
+    word = STATUSES[exit_code].word
+    assert f"<h1>{word}</h1>" in page
+    assert re.findall(r'class="tag">\S ([A-Z ]+)<', page) == ["PASS", "PASS", word, "PASS"]
+    assert "<marquee>" not in page
+    assert "&lt;marquee&gt;" in page
+
+
+def test_page_holds_the_plots_and_its_links_outlast_the_next_run(tmp_path):
+    run = tmp_path / "other store" / "run #1"
+    run.mkdir(parents=True)
+    for name in ("report.html", "latency.png", "availability.png"):
+        (run / name).write_text(name)
+    latest = tmp_path / "latest"
+    latest.symlink_to(run)
+    outcome = crowded_outcomes([0, 1, 0, 0])[1]
+    outcome.run = run
+    outcome.report = latest / "report.html"
+
+    page = write_summary(tmp_path / "store", [outcome], "make torture").read_text()
+    latest.unlink()
+
+    links = re.findall(r'<a href="([^"#]+)', page)
+    assert {(tmp_path / "store" / unquote(link)).resolve() for link in links} == {run / "report.html"}
+    pictures = re.findall(r'data:image/png;base64,([^"]+)', page)
+    assert list(map(base64.b64decode, pictures)) == [b"latency.png", b"availability.png"]
