@@ -6,6 +6,7 @@ before a statement; all other code runs at full speed, and line numbers stay as 
 
 import ast
 import difflib
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
@@ -31,21 +32,30 @@ class _Statement(NamedTuple):
     scope: str
     """The qualified name of the enclosing function or class."""
     in_function: bool
-    depth: int
+    block: tuple[str, ...]
+    """The path from the module to its block, such as the second `except` clause in the body of a function."""
     starts_block: bool
 
     @property
-    def key(self) -> tuple[str, int, str]:
-        header = [ast.dump(part) if isinstance(part, ast.AST) else repr(part) for part in _header(self.node)]
-        return self.scope, self.depth, f"{type(self.node).__name__}{header}"
+    def key(self) -> tuple[str, tuple[str, ...], str]:
+        return self.scope, self.block, _header_text(self.node)
 
 
 def same_code(old: str, new: str) -> bool:
     """Whether two versions of a module differ only in comments, docstrings and layout."""
     try:
-        return [one.key for one in _statements(old)] == [one.key for one in _statements(new)]
+        return _tree_without_docstrings(old) == _tree_without_docstrings(new)
     except (SyntaxError, ValueError):
         return False
+
+
+def _tree_without_docstrings(text: str) -> str:
+    module = ast.parse(text.encode(errors="surrogateescape"))  # only in bytes does Python heed a declared encoding
+    for parent in ast.walk(module):
+        for _, children in ast.iter_fields(parent):
+            if isinstance(children, list):
+                children[:] = [child for child in children if not is_docstring(child)]
+    return ast.dump(module)
 
 
 def affected_lines(old: Mapping[str, str], new: Mapping[str, str]) -> list[Line]:
@@ -148,12 +158,16 @@ def _changed(old: Sequence[_Statement], new: Sequence[_Statement]) -> Iterator[_
     matcher = difflib.SequenceMatcher(None, [one.key for one in old], [one.key for one in new], autojunk=False)
     for edit, old_start, _, start, end in matcher.get_opcodes():
         if edit == "delete":
-            removed = old[old_start]
-            neighbours = [*new[start : start + 1], *new[max(0, start - 1) : start]]
-            in_scope = [one for one in neighbours if one.scope == removed.scope and one.in_function]
-            yield from sorted(in_scope, key=lambda one: one.depth != removed.depth)[:1]
+            yield from _neighbour(old[old_start], new[:start], new[start:])
         elif edit != "equal":
             yield from new[start:end]
+
+
+def _neighbour(removed: _Statement, before: Sequence[_Statement], after: Sequence[_Statement]) -> list[_Statement]:
+    """The statement of the same function that stands for a removed one, if any is left."""
+    following = [one for one in after[:1] if one.scope == removed.scope and one.in_function]
+    preceding = [one for one in before if one.scope == removed.scope and one.in_function]
+    return sorted([*following, *preceding[-1:]], key=lambda one: one.block != removed.block)[:1]
 
 
 def _with_derived_names(names: set[str], program: Mapping[str, Sequence[_Statement]]) -> set[str]:
@@ -202,9 +216,15 @@ def _header_nodes(node: ast.stmt) -> Iterator[ast.AST]:
             yield from ast.walk(part)
 
 
+def _header_text(node: ast.AST) -> str:
+    parts = [ast.dump(part) if isinstance(part, ast.AST) else repr(part) for part in _header(node)]
+    return f"{type(node).__name__}{parts}"
+
+
 def _header(node: ast.AST) -> Iterator[object]:
     """The parts of a statement, without the statements that are nested in it."""
     for field, value in ast.iter_fields(node):
+        yield field
         if field in ("handlers", "cases"):
             for clause in value:
                 yield from _header(clause)
@@ -225,21 +245,26 @@ def _statements_if_valid(text: str) -> list[_Statement]:
 
 
 def _statements(text: str) -> list[_Statement]:
-    return list(_nested(ast.parse(text), scope="", in_function=False, depth=0))
+    return list(_nested(ast.parse(text), scope="", in_function=False, path=()))
 
 
-def _nested(parent: ast.AST, scope: str, in_function: bool, depth: int) -> Iterator[_Statement]:
-    """The statements below ``parent``, in the order of the source. Each kind of block has its own ``depth``."""
+def _nested(parent: ast.AST, scope: str, in_function: bool, path: tuple[str, ...]) -> Iterator[_Statement]:
+    """The statements below ``parent``, in the order of the source."""
     if isinstance(parent, (*_FUNCTIONS, ast.ClassDef)):
         scope = f"{scope}.{parent.name}" if scope else parent.name
         in_function = in_function or isinstance(parent, _FUNCTIONS)
     for field in ("body", "handlers", "cases", "orelse", "finalbody"):
         block = [node for node in getattr(parent, field, ()) if not is_docstring(node)]
-        level = depth + _BLOCKS.index(field)
+        clauses: Counter[str] = Counter()
         for node in block:
+            place = (*path, field)
             if isinstance(node, ast.stmt):
-                yield _Statement(node, scope, in_function, level, starts_block=in_function and node is block[0])
-            yield from _nested(node, scope, in_function, level + len(_BLOCKS))
+                yield _Statement(node, scope, in_function, place, starts_block=in_function and node is block[0])
+            else:  # a clause is known by its header, so that adding one does not change the later ones
+                header = _header_text(node)
+                clauses[header] += 1
+                place = (*place, header, str(clauses[header]))
+            yield from _nested(node, scope, in_function, place)
 
 
 def is_docstring(node: ast.AST) -> bool:
