@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from harness.regression.branches import Branch, authoritative, branches_named, main_branches
-from harness.regression.build_server import commit_before_push, target_branch
+from harness.regression.build_server import commit_before_push, is_build_server, target_branch
+from harness.regression.release import Release
 from harness.regression.repository import Commit, Repository
 
 MAX_COMMITS_BACK = 1000
@@ -20,6 +21,8 @@ class Base(NamedTuple):
     """How it was chosen, or why there is none."""
     merged: tuple[str, ...] = ()
     """Later commits that may be in the main branch already. What their history accepts is no excuse for the change."""
+    is_release: bool = False
+    """Whether it is the last release, because nothing shows which commits are new."""
 
 
 def named_base(repository: Repository, head: Commit, name: str) -> Base:
@@ -39,6 +42,7 @@ class BaseFinder:
     has_code_edits: bool
     """Whether the change includes uncommitted edits to the system's code."""
     code_differs: Callable[[Commit, Commit], bool]
+    release: Release
 
     def find(self) -> Base:
         if target := target_branch():
@@ -46,12 +50,27 @@ class BaseFinder:
         branches = main_branches(self.repository, self.head)
         fork = self._fork_from(branches)
         if fork.commit == self.head:
-            return self._on_main_branch()
+            return self._on_main_branch(is_shared=any(branch.remote for branch in branches))
         if fork.commit is not None:
             return fork
         if self._parent(self.head) is None:
             return Base(None, NO_HISTORY)
+        if not branches and self.release.commit is not None:
+            return self._before_all_new_commits()
         return fork
+
+    def before_last_change(self) -> Base:
+        if self.has_code_edits:
+            return Base(self.head, "the last commit")
+        return self._before_last_code_change()
+
+    def _before_all_new_commits(self) -> Base:
+        """Any commit since the last release may be new."""
+        last = self.before_last_change()
+        release = self.release.commit
+        if release is None or (last.commit is not None and self.repository.contains(release, last.commit)):
+            return last
+        return Base(release, self.release.why, is_release=True)
 
     def _for_pull_request(self, target: str) -> Base:
         branches = branches_named(self.repository, [target])
@@ -81,7 +100,7 @@ class BaseFinder:
         merged = tuple(branch.tip for branch in branches if self._merge_base(branch) != self.head)
         return Base(forks[chosen], f"the merge base with {chosen}", merged)
 
-    def _on_main_branch(self) -> Base:
+    def _on_main_branch(self, *, is_shared: bool) -> Base:
         if before := commit_before_push(self.head.hash):
             fork = self.repository.merge_base(before, self.head.hash)
             if fork is not None:
@@ -89,9 +108,9 @@ class BaseFinder:
             if self._parent(self.head) is None:
                 return Base(None, NO_HISTORY)
             return Base(None, f"this clone lacks {before[:8]}, the commit before the push; fetch it")
-        if self.has_code_edits:
-            return Base(self.head, "the last commit")
-        return self._before_last_code_change()
+        if is_build_server() or (is_shared and not self.has_code_edits):
+            return self._before_all_new_commits()
+        return self.before_last_change()
 
     def _before_last_code_change(self) -> Base:
         """The parent of the last commit that changed the code, so that a commit to the documents does not hide that one."""

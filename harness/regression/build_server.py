@@ -20,6 +20,10 @@ class _Push(msgspec.Struct, frozen=True):
     after: str = ""
 
 
+def is_build_server() -> bool:
+    return os.environ.get("CI", "").lower() not in ("", "0", "false")
+
+
 def target_branch() -> str:
     """The branch that a pull request is for. Empty outside one."""
     for variable in TARGET_VARIABLES:

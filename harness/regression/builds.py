@@ -1,6 +1,7 @@
 """Builds the commits of a user's project in a private tree, and runs code against such a build."""
 
 import os
+import re
 import shlex
 import shutil
 import signal
@@ -25,6 +26,7 @@ from nemesis.plan import SystemUsed
 
 BUILD_LIMIT_S = 2 * 3600
 SEARCH_PATHS = ("PATH", "PYTHONPATH", "LD_LIBRARY_PATH", "CLASSPATH", "NODE_PATH")
+_END_OF_FOLDER = r"""(?=$|[/\s"'`;:,&|<>)}])"""
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 
@@ -53,9 +55,8 @@ class Place(NamedTuple):
 
     def relocated(self, text: str) -> str:
         """The text with each path into the working tree pointing into this tree."""
-        if text == str(self.original):
-            return str(self.tree)
-        return text.replace(f"{self.original}/", f"{self.tree}/")
+        whole_path = re.escape(str(self.original)) + _END_OF_FOLDER
+        return re.sub(whole_path, lambda _: str(self.tree), text)
 
     def environment(self) -> dict[str, str]:
         """A search path keeps its entries after their counterparts, for untracked tools such as those in `.venv`."""

@@ -35,12 +35,27 @@ class Repository:
 
     @classmethod
     def around(cls, directory: Path) -> Self | None:
-        """The repository that contains ``directory``. None if there is none, it has no commit, or git is missing."""
+        """The repository that contains ``directory``. None if git cannot use one; ``why_none`` then says why."""
         try:
-            repository = cls(Path(cls(directory).git("rev-parse", "--show-toplevel")).resolve())
+            return cls._containing(directory)
         except UserError:
             return None
-        return repository if repository.find("HEAD") else None
+
+    @classmethod
+    def why_none(cls, directory: Path) -> str:
+        """Why ``around`` finds no repository, in git's own words if it has refused. Empty if there is one."""
+        try:
+            cls._containing(directory)
+        except UserError as error:
+            return " ".join(str(error).split())
+        return ""
+
+    @classmethod
+    def _containing(cls, directory: Path) -> Self:
+        repository = cls(Path(cls(directory).git("rev-parse", "--show-toplevel")).resolve())
+        if repository.find("HEAD") is None:
+            raise UserError(f"{repository.top} has no commit yet")
+        return repository
 
     def git(self, *arguments: str, variables: Mapping[str, str] | None = None, stdin: str = "") -> str:
         """Run git and return what it printed. Raises UserError if it fails."""
@@ -123,6 +138,9 @@ class Repository:
         except UserError:
             return None
 
+    def contains(self, later: Commit, earlier: Commit) -> bool:
+        return self.merge_base(later.hash, earlier.hash) == earlier
+
     def branch(self) -> str:
         """The checked-out branch; empty if HEAD is detached."""
         return self.git("branch", "--show-current")
@@ -183,5 +201,5 @@ class Repository:
             return ""
 
     def messages(self, head: Commit, without: Sequence[str]) -> str:
-        """The messages in the history of ``head``, except those in the history of the hashes ``without``."""
-        return self.git("log", "--format=%B", head.hash, "--not", *without, "--")
+        """The messages in the history of ``head`` but not of the hashes ``without``, oldest first."""
+        return self.git("log", "--reverse", "--topo-order", "--format=%B", head.hash, "--not", *without, "--")

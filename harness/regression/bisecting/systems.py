@@ -68,7 +68,7 @@ def _target(
 ) -> Target:
     repository = Repository.around(Path.cwd())
     if repository is None:
-        raise UserError(f"{Path.cwd()} is not in a git repository; run this in the project that you want to bisect")
+        raise UserError(f"run this in the git repository that you want to bisect: {Repository.why_none(Path.cwd())}")
     open_subject = partial(SystemSubject, repository, builds, used, run, jobs)
     return Target(repository, wanted, open_subject, (identity, used, builds.command, JOURNAL_VERSION), MAX_RUNS)
 

@@ -36,7 +36,8 @@ def judge_change(request: Request, command: str, base: str | None, head: str | N
     """``command`` builds a commit. Raises UserError if there is no base, or the newer code does not build."""
     repository = Repository.around(Path.cwd())
     if repository is None:
-        raise UserError(f"--build needs a git repository, and {Path.cwd()} is in none; or use --write-baseline")
+        why = Repository.why_none(Path.cwd())
+        raise UserError(f"--build needs a git repository (--write-baseline needs none), but {why}")
     change = _change(repository, request.settings.store, base, head)
     if change.base is None:
         raise UserError(f"there is nothing to compare with, because {change.why}; fetch the main branch's history")

@@ -28,7 +28,7 @@ def template(tmp_path_factory):
 
 @pytest.fixture
 def repository(template, tmp_path, monkeypatch):
-    for variable in TARGET_VARIABLES:
+    for variable in (*TARGET_VARIABLES, "CI"):
         monkeypatch.delenv(variable, raising=False)
     return Repository(shutil.copytree(template, tmp_path.resolve() / "my project"))
 
@@ -137,6 +137,61 @@ def test_all_commits_of_a_push_are_judged(repository, server, monkeypatch, tmp_p
         monkeypatch.setenv("CI_COMMIT_SHA", after.hash)
     assert find_change(repository, matters).base == before
     assert find_change(clone_of(repository, "--depth=2"), matters).base is None
+
+
+def released(repository, by="file"):
+    """Make a release and two commits, and return the release."""
+    release = commit(repository, {"src/a.py": "3"}, "Gate-Accept: all")
+    if by == "tag":
+        git(repository, "tag", "v1.0")
+    else:
+        (repository.top / ".last-release").write_text(f"\ufeff# A comment\r\n{release.short.upper()}\r\n")
+    commit(repository, {"src/b.py": "1"}, "Gate-Accept: syncs +5%")
+    git(repository, "tag", "nightly")
+    commit(repository, {"src/c.py": "1"}, "Gate-Accept: syncs +7%")
+    return release
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("by", ["file", "tag"])
+@pytest.mark.parametrize("kind", ["clone", "shallow", "detached", "bare commit", "copy in CI", "tagged head"])
+def test_every_checkout_judges_all_commits_since_the_release(repository, by, kind, monkeypatch):
+    release = released(repository, by)
+    clone = clone_of(repository, *(["--depth=3"] if kind == "shallow" else []))
+    if kind in ("detached", "bare commit"):
+        git(clone, "switch", "--detach")
+        git(clone, "branch", "-D", "main")
+    if kind in ("bare commit", "copy in CI"):
+        git(clone, "remote", "remove", "origin")
+    if kind == "copy in CI":
+        monkeypatch.setenv("CI", "true")
+    if kind == "tagged head":
+        git(clone, "tag", "v1.1")
+    change = find_change(clone, matters)
+    assert (change.base, change.files) == (release, ("src/b.py", "src/c.py"))
+    assert change.accepted == ("syncs +5%", "syncs +7%")
+    assert (change.reference.commit, change.reference.accepted) == (clone.commit("HEAD^"), ("syncs +7%",))
+
+
+def test_clone_that_ends_after_the_release_is_judged_from_its_oldest_commit(repository):
+    released(repository)
+    commit(repository, {"src/d.py": "1"})
+    assert find_change(clone_of(repository, "--depth=3"), matters).files == ("src/c.py", "src/d.py")
+
+
+def test_change_with_a_later_base_is_also_compared_with_the_release(repository):
+    release = released(repository)
+    change = find_change(repository, matters)
+    assert change.accepted == ("syncs +7%",)
+    assert (change.reference.commit, change.reference.accepted) == (release, ("syncs +5%", "syncs +7%"))
+    assert find_change(repository, matters, f"{release.hash}^").reference is None
+
+
+def test_refused_repository_is_reported_with_the_reason_of_git(repository):
+    assert Repository.why_none(repository.top) == ""
+    git(repository, "config", "core.repositoryFormatVersion", "4711")
+    assert Repository.around(repository.top) is None
+    assert "4711" in Repository.why_none(repository.top)
 
 
 def test_store_may_hold_committed_results_but_no_sources(repository):

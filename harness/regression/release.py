@@ -1,0 +1,41 @@
+"""Finds the last release, since which the gate adds up small increases."""
+
+from typing import NamedTuple
+
+from harness.errors import UserError
+from harness.regression.repository import Commit, Repository
+
+FILE = ".last-release"
+"""At the top of a repository, it names the release by a hash or a tag. Without it, the nearest version tag does."""
+VERSION_TAGS = "*[0-9]*"
+
+
+class Release(NamedTuple):
+    commit: Commit | None
+    why: str
+    """What the commit is, or why there is none."""
+
+
+def last_release(repository: Repository, head: Commit, *, in_working_tree: bool, has_edits: bool) -> Release:
+    """The release is in the history of ``head``. A tag on the judged code itself does not count."""
+    text = repository.text(None if in_working_tree else head, FILE).removeprefix("\ufeff")
+    entries = (line.partition("#")[0].strip() for line in text.splitlines())
+    if name := next(filter(None, entries), ""):
+        return _declared(repository, head, name)
+    start = head.hash if has_edits else f"{head.hash}^"
+    try:
+        tag = repository.git("describe", "--tags", "--abbrev=0", f"--match={VERSION_TAGS}", start)
+    except UserError:
+        return Release(None, f"no version tag or file {FILE} names a release")
+    return Release(repository.find(f"refs/tags/{tag}"), f"the last release ({tag})")
+
+
+def _declared(repository: Repository, head: Commit, name: str) -> Release:
+    if not name.isprintable():
+        raise UserError(f"{repository.top / FILE} must hold the hash or the tag of a commit, in UTF-8")
+    if commit := repository.merge_base(name, head.hash):
+        return Release(commit, "the last release")
+    oldest = repository.git("rev-list", "--first-parent", "--max-parents=0", head.hash, "--")
+    if oldest != head.hash and oldest in repository.shallow_boundary():
+        return Release(repository.find(oldest), "the oldest commit of this shallow clone")
+    return Release(None, f"this history lacks {name}, which {FILE} names")
