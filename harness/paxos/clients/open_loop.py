@@ -90,6 +90,11 @@ class OpenLoop:
         while self._idle and not self._limit_reached():
             self._begin(self._idle.popleft(), now_ns, now_ns)
 
+    @property
+    def waiting_ns(self) -> tuple[int, ...]:
+        """When the operations that wait for an idle client were due."""
+        return tuple(self._backlog)
+
     def slow_down(self, share: float) -> None:
         self._interval_ns /= share
 

@@ -142,6 +142,10 @@ class SimulatedDisk:
 
     # -- called by the simulator ---------------------------------------------------------------------------------------
 
+    @property
+    def is_syncing(self) -> bool:
+        return bool(self._syncing or self._syncing_changes)
+
     def end_sync(self) -> None:
         """Finish the running sync. If a fault makes it fail, its bytes are lost and OSError is raised."""
         syncing = self._syncing

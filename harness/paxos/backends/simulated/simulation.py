@@ -15,6 +15,7 @@ from typing import Any, Unpack
 
 import msgspec
 
+from harness.checkers.outages.service_return import Comparisons, Goal, compare_service
 from harness.paxos.backends.simulated.cluster import RESTART_NS, Options, SimulatedCluster
 from harness.paxos.backends.simulated.faults import SimulatedNemesis
 from harness.paxos.backends.simulated.final_reads import compare_learners
@@ -25,6 +26,7 @@ from harness.paxos.backends.simulated.processor import KB
 from harness.paxos.checkers import end_of_run
 from harness.record.results import Violation
 from harness.record.rows import UNPLANNED, FaultEvent
+from harness.record.unstarted import Unstarted
 from nemesis.plan import SECOND, Plan
 
 COLLECT_AFTER = 500_000
@@ -92,6 +94,15 @@ class Simulation:
             if isinstance(self.cluster, OrderedCluster):
                 self.cluster.record_held_messages()
         return self._result()
+
+    def compare_service(self, goal: Goal) -> Comparisons:
+        """Compare the service before and after the faults so far. The newest operations may be in flight, and are left out."""
+        waiting = Unstarted()
+        for due_ns in self.clients.waiting_ns:
+            waiting.add(due_ns, due_ns, 1)
+        rows = [*self.nemesis.faults, *self.clients.unstarted.notes(self.loop.now_ns), *waiting.notes(self.loop.now_ns)]
+        case = end_of_run.case_of(self.plan, self.observer.ledger, self.observer.history, rows, self.clients.places)
+        return compare_service(case, goal, (0, self.loop.now_ns - self.plan.timing.election_timeout_ns))
 
     def _has_passed_all_checks(self) -> bool:
         observer = self.observer

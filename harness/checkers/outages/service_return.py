@@ -1,0 +1,195 @@
+"""Measure whether throughput and latency return to their earlier level after a fault.
+
+The fault log divides a run into *phases*, in each of which the same faults are active. A phase is compared with the
+first one that had the same faults, so a lasting limit such as a throttle is part of both. The comparison begins once
+the backlog could have drained and a grace period has passed. Operations count at the time when they were due, and
+their latency includes the wait for a free client.
+"""
+
+from bisect import bisect_left
+from collections.abc import Iterator
+from itertools import pairwise
+from typing import NamedTuple
+
+from harness.checkers.case import Case
+from harness.record.periods import Period
+from harness.record.unstarted import unstarted_times_ns
+from nemesis.faults import Fault, fault_params
+
+GRACE_TIMEOUTS = 10
+WINDOW_TIMEOUTS = 10
+HIGHEST_UTILIZATION = 0.8
+MIN_OPERATIONS = 30
+"""A window with fewer operations says too little."""
+HEALTHY_SHARE = 0.98
+"""The share of operations that must succeed in a window for it to be a baseline."""
+
+
+class Goal(NamedTuple):
+    grace_ns: int
+    window_ns: int
+    utilization: float = HIGHEST_UTILIZATION
+    """The share of the capacity that the load uses. The rest drains the backlog."""
+    throughput_share: float = 0.95
+    latency_factor: float = 1.5
+    """Three quarters of the operations must take at most this many times the earlier 90th percentile."""
+    latency_slack_ns: int = 0
+
+
+def goal_for(election_timeout_ns: int, utilization: float = HIGHEST_UTILIZATION) -> Goal:
+    return Goal(GRACE_TIMEOUTS * election_timeout_ns, WINDOW_TIMEOUTS * election_timeout_ns, utilization)
+
+
+class Service(NamedTuple):
+    """What became of the operations that were due in a period."""
+
+    period: Period
+    due: int
+    latencies_ns: list[int]
+    """The latencies of those that succeeded, in ascending order."""
+
+    @property
+    def served_share(self) -> float:
+        return len(self.latencies_ns) / max(1, self.due)
+
+    def latency_ns(self, quantile: float) -> int:
+        return self.latencies_ns[int(quantile * len(self.latencies_ns))] if self.latencies_ns else 0
+
+    def shortfall(self, before: "Service", goal: Goal) -> str:
+        """Return "throughput" or "latency" if that is worse than the goal allows, or else ""."""
+        if self.served_share < goal.throughput_share * before.served_share:
+            return "throughput"
+        if self.latency_ns(0.75) > goal.latency_factor * before.latency_ns(0.9) + goal.latency_slack_ns:
+            return "latency"
+        return ""
+
+    def __str__(self) -> str:
+        served = f"{len(self.latencies_ns):,} of {self.due:,} operations succeeded"
+        return f"{served} (p75 {self.latency_ns(0.75) / 1e6:,.1f} ms)" if self.latencies_ns else served
+
+
+class Demand:
+    """All operations that were due, including those that never started."""
+
+    def __init__(self, case: Case) -> None:
+        self._due_ns = sorted(
+            [call.intended_ns or call.call_ns for call in case.calls] + unstarted_times_ns(case.faults)
+        )
+        served = (call for call in case.calls if call.type == "ok")
+        self._served = sorted((call.intended_ns or call.call_ns, call.ret_ns or 0) for call in served)
+
+    def service(self, period: Period) -> Service:
+        begin_ns, end_ns = period
+        due = bisect_left(self._due_ns, end_ns) - bisect_left(self._due_ns, begin_ns)
+        served = self._served[bisect_left(self._served, (begin_ns,)) : bisect_left(self._served, (end_ns,))]
+        return Service(period, due, sorted(answered_ns - due_ns for due_ns, answered_ns in served))
+
+
+class Phase(NamedTuple):
+    begin_ns: int
+    end_ns: int
+    active: frozenset[int]
+    """The indexes of the plan's faults that are active."""
+
+
+class Comparison(NamedTuple):
+    goal: Goal
+    phase: Phase
+    before: Service
+    after: list[Service]
+    """Consecutive windows, from the end of the grace period to the end of the phase."""
+
+    @property
+    def shortfalls(self) -> list[str]:
+        return [window.shortfall(self.before, self.goal) for window in self.after]
+
+    @property
+    def stayed_degraded(self) -> bool:
+        return all(self.shortfalls)
+
+    def describe(self, window: Service) -> str:
+        begin_s, end_s = ((time_ns - self.phase.begin_ns) / 1e9 for time_ns in window.period)
+        return f"{begin_s:.1f} to {end_s:.1f} s after the fault had ended, {window}; before it, {self.before}"
+
+
+class Comparisons(NamedTuple):
+    made: list[Comparison]
+    why_none: str = ""
+
+
+def compare_service(case: Case, goal: Goal, load: Period) -> Comparisons:
+    """Compare the service before and after the faults. ``load``: when the load was constant, on the record's clock."""
+    rate = case.plan.workload.rate
+    if not rate:
+        return Comparisons([], "the load has no fixed rate")
+    goal = goal._replace(window_ns=max(goal.window_ns, int(1.2e9 * MIN_OPERATIONS / rate)))
+    phases = list(_phases(case, load))
+    why = f"no fault came after {goal.window_ns / 1e9:.1f} s of steady load, and ended before the load did"
+    made = []
+    demand = None
+    baselines: dict[frozenset[int], int] = {}
+    for index, phase in enumerate(phases):
+        if phase.active not in baselines:
+            if phase.end_ns - phase.begin_ns >= goal.window_ns:
+                baselines[phase.active] = index
+            continue
+        baseline, *between = phases[baselines[phase.active] : index]
+        deadline_ns = _drained_ns(case, between, phase, goal) + goal.grace_ns
+        windows = _windows(deadline_ns, phase.end_ns, goal.window_ns)
+        if not windows:
+            needed_s = (deadline_ns + goal.window_ns - phase.begin_ns) / 1e9
+            why = f"the load did not continue undisturbed for {needed_s:.1f} s after the fault"
+            continue
+        demand = demand or Demand(case)
+        # The fault also hits operations that were due shortly before it.
+        before = demand.service((baseline.end_ns - goal.window_ns, baseline.end_ns - goal.window_ns // 10))
+        after = [service for service in map(demand.service, windows) if service.due >= MIN_OPERATIONS]
+        if before.served_share < HEALTHY_SHARE:
+            why = f"even before the fault, only {before}"
+        elif before.due < MIN_OPERATIONS or not after:
+            why = "too few operations were due"
+        else:
+            made.append(Comparison(goal, phase, before, after))
+    return Comparisons(made, "" if made else why)
+
+
+def drain_ns(outage_ns: int, utilization: float) -> int:
+    """How long the spare capacity needs for the work that arrived during an outage."""
+    return int(outage_ns * utilization / (1 - utilization))
+
+
+def lingering_ns(fault: Fault) -> int:
+    """How long after its end a fault can still hold back a message or a sync."""
+    params = fault_params(fault)
+    return sum(int(params.get(name, 0)) for name in ("delay_ns", "jitter_ns", "queue_ns"))
+
+
+def _phases(case: Case, load: Period) -> Iterator[Phase]:
+    begin_ns, end_ns = load
+    active: frozenset[int] = frozenset()
+    for row in case.faults:
+        if not row.is_planned or row.edge == "note" or row.time_ns >= end_ns:
+            continue
+        if row.time_ns >= begin_ns:
+            yield Phase(begin_ns, row.time_ns, active)
+            begin_ns = row.time_ns
+        active = active | {row.fault} if row.edge == "begin" else active - {row.fault}
+    yield Phase(begin_ns, end_ns, active)
+
+
+def _drained_ns(case: Case, between: list[Phase], phase: Phase, goal: Goal) -> int:
+    """When the backlog could have drained, if nothing was served while any further fault was active."""
+    drained_ns = 0
+    for earlier in between:
+        if further := earlier.active - phase.active:
+            faults = [case.plan.faults[index] for index in further if index < len(case.plan.faults)]
+            outage_ns = earlier.end_ns - earlier.begin_ns + max(map(lingering_ns, faults), default=0)
+            drained_ns = max(drained_ns, earlier.begin_ns) + outage_ns + drain_ns(outage_ns, goal.utilization)
+    return max(drained_ns, phase.begin_ns)
+
+
+def _windows(begin_ns: int, end_ns: int, shortest_ns: int) -> list[Period]:
+    count = (end_ns - begin_ns) // shortest_ns
+    if count < 1:
+        return []
+    return list(pairwise(begin_ns + (end_ns - begin_ns) * index // count for index in range(count + 1)))
