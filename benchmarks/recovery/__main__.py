@@ -10,7 +10,7 @@ from rich.console import Console
 
 from benchmarks.children import ROOT
 from benchmarks.measure import Report, Table
-from benchmarks.recovery import simulated
+from benchmarks.recovery import simulated, tcp
 from benchmarks.recovery.trial import BACK, NOT_JUDGED, OUTCOMES, OVERLOADED, Trial
 from benchmarks.show import print_report
 from nemesis.plan import encode_plan
@@ -44,17 +44,24 @@ def _row(name: str, trials: list[Trial]) -> tuple[str, ...]:
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
-@click.option("--plans", type=click.IntRange(1), default=60, show_default=True, help="The number of plans.")
+@click.option("--plans", type=click.IntRange(1), help="The number of plans.  [default: 60; with --tcp, 6]")
 @click.option("--seed", type=click.IntRange(0), default=0, show_default=True, help="The seed of the first plan.")
 @click.option("--jobs", type=click.IntRange(1), default=1, show_default=True, help="Simulations at a time.")
 @click.option("--all-rules", is_flag=True, help="Also check every other rule of the simulator, which is slower.")
-def main(plans: int, seed: int, jobs: int, all_rules: bool) -> None:
+@click.option("--tcp", "on_tcp", is_flag=True, help="Use the library's TCP servers in real time: 20 s for each plan.")
+def main(plans: int | None, seed: int, jobs: int, all_rules: bool, on_tcp: bool) -> None:
     """Check that throughput and latency return within ten election timeouts after the backlog could have drained.
 
     The simulated plans that are listed are saved as build/recovery/SEED.json. Exits with 1 if any plan fails.
     """
+    if on_tcp and (all_rules or jobs > 1):
+        raise click.UsageError("--all-rules and --jobs apply only to the simulator; leave them out with --tcp")
+    if plans is None:
+        plans = 6 if on_tcp else 60
+    seeds = range(seed, seed + plans)
+    running = map(tcp.run_trial, seeds) if on_tcp else simulated_trials(seeds, jobs, all_rules)
     trials = []
-    for trial in simulated_trials(range(seed, seed + plans), jobs, all_rules):
+    for trial in running:
         trials.append(trial)
         if trial.has_failed or trial.outcome != BACK:
             click.echo(str(trial))

@@ -3,7 +3,7 @@
 from benchmarks.recovery import near_capacity
 from benchmarks.recovery.trial import BACK, Trial, judge
 from benchmarks.recovery.utilization import Utilization
-from harness.checkers.outages.service_return import HIGHEST_UTILIZATION, goal_for
+from harness.checkers.outages.service_return import HIGHEST_UTILIZATION, compare_service, goal_for
 from harness.paxos.backends.simulated.observer import Stopped
 from harness.paxos.backends.simulated.simulation import Simulation
 from nemesis.plan import MILLISECOND, Plan, playing, validate
@@ -29,7 +29,8 @@ def run_trial(seed: int, all_rules: bool = False) -> Trial:
     def judge_before_heal(*_unused: object) -> None:
         nonlocal outcome, detail
         exact_goal = goal._replace(utilization=min(utilization.share, HIGHEST_UTILIZATION))
-        outcome, detail = judge(simulation.compare_service(exact_goal), utilization.share)
+        comparisons = compare_service(simulation.case_so_far(), exact_goal, (0, plan.duration_ns))
+        outcome, detail = judge(comparisons, utilization.share)
         if outcome != BACK or not all_rules:
             raise Stopped  # the queues of an overloaded cluster can take minutes to simulate
 

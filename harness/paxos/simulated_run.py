@@ -5,6 +5,7 @@ from pathlib import Path
 import msgspec
 
 from harness.checkers.case import SEEN
+from harness.checkers.outages import service_return
 from harness.paxos.backends.simulated.simulation import SimulatedRun, simulate
 from harness.record.results import Results
 from harness.record.rows import UNPLANNED, FaultEvent
@@ -38,7 +39,10 @@ def _write(plan: Plan, run: SimulatedRun, directory: Path, **facts: str) -> Resu
     write_plan(directory, plan)
     write_environment(directory, environment() | facts)
     clients = sorted(run.recording.clients.items())
-    summary = FaultEvent(run.duration_ns, "note", UNPLANNED, "simulated", (), {"clients": clients})
+    evidence: dict[str, object] = {"clients": clients}
+    if run.service_return:
+        evidence[service_return.KEY] = run.service_return
+    summary = FaultEvent(run.duration_ns, "note", UNPLANNED, "simulated", (), evidence)
     faults = [*run.recording.faults, *run.unstarted, summary]
     write_rows(directory, run.recording.history, faults, run.recording.events)
     results = check_run(directory)

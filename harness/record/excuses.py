@@ -84,6 +84,11 @@ RULES = {
         "no [verification](#recovery) fails",
         is_warning=True,
     ),
+    "outage/stays-degraded": Rule(
+        "throughput or latency that [does not return](availability.md#return-to-the-earlier-service) after a fault",
+        "the system is not the built-in Paxos, so the harness does not know its capacity",
+        is_warning=True,
+    ),
     "outage/unusual-refusal": Rule(
         "a node that refuses the final reads with an error that its peers never gave",
         "another node answers them, and the run does not show that [every node must serve](#recovery)",

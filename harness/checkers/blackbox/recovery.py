@@ -24,6 +24,7 @@ from typing import Any
 
 from harness.checkers.blackbox import (
     damaged_disks,
+    degraded_service,
     excused_outages,
     not_formed,
     stalled_majority,
@@ -44,11 +45,13 @@ from harness.checkers.blackbox.refused_disks import may_stay_down
 from harness.checkers.blackbox.refusing_nodes import excuse_for_refusal
 from harness.checkers.blackbox.stuck_operations import stuck_operations
 from harness.checkers.case import Case, conclude
+from harness.checkers.outages import service_return
 from harness.checkers.recording import listed, seconds
 from harness.record.excuses import Excuse, in_one_run
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.record.rows import NO_NODE
 from nemesis.deadline import STARVED
+from nemesis.faults.verify import VERIFY
 from nemesis.verification import DEAD_CONNECTIONS, FAILED
 
 NAME = "recovery"
@@ -101,12 +104,16 @@ def check(case: Case) -> CheckResult:
     excused += [*excused_outages.excuses(case), *doubts]
     if not outages and not doubts:
         excused += lasting_outages(case)
+    stats[service_return.KEY], degraded = degraded_service.judge(case, case.healed_ns)
+    excused += degraded
     doubt = doubts[0].example if doubts else _slow_consumers(case)
     doubt = doubt or next(unfinished_verifications.doubts(case), "")
     if doubt and not violations:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, doubt, (), stats, ABOUT, excused=in_one_run(excused))
     coverage = _coverage(case, case.healed_ns)
     summary = _summary(case, coverage, bound_s, {excuse.rule for excuse in excused})
+    if any(fault.kind != VERIFY for fault in case.plan.faults):
+        summary += f"; {stats[service_return.KEY]}"
     return conclude(NAME, ABOUT, case, ("history", "end"), violations, summary, stats, coverage, excused)
 
 

@@ -15,14 +15,17 @@ from harness.checkers.case import Case
 from harness.record.periods import Period
 from harness.record.unstarted import unstarted_times_ns
 from nemesis.faults import Fault, fault_params
+from nemesis.faults.verify import VERIFY
 
 GRACE_TIMEOUTS = 10
 WINDOW_TIMEOUTS = 10
 HIGHEST_UTILIZATION = 0.8
 MIN_OPERATIONS = 30
 """A window with fewer operations says too little."""
-HEALTHY_SHARE = 0.98
-"""The share of operations that must succeed in a window for it to be a baseline."""
+IRREVERSIBLE = ("wipe", "corrupt", "rot", "members", "action", "upgrade")
+"""After one of these faults, the cluster need not be what it was."""
+KEY = "service_return"
+"""The key of the conclusion in a check's stats, and in the simulator's last note."""
 
 
 class Goal(NamedTuple):
@@ -34,6 +37,11 @@ class Goal(NamedTuple):
     latency_factor: float = 1.5
     """Three quarters of the operations must take at most this many times the earlier 90th percentile."""
     latency_slack_ns: int = 0
+    fewest_windows: int = 1
+    baseline_windows: int = 1
+    """The earlier level is measured over at most this many windows."""
+    healthy_share: float = 0.98
+    """The share of the operations that must have succeeded before the fault."""
 
 
 def goal_for(election_timeout_ns: int, utilization: float = HIGHEST_UTILIZATION) -> Goal:
@@ -111,6 +119,9 @@ class Comparison(NamedTuple):
         begin_s, end_s = ((time_ns - self.phase.begin_ns) / 1e9 for time_ns in window.period)
         return f"{begin_s:.1f} to {end_s:.1f} s after the fault had ended, {window}; before it, {self.before}"
 
+    def describe_failure(self) -> str:
+        return f"{self.shortfalls[-1]} did not return to its earlier level: {self.describe(self.after[-1])}"
+
 
 class Comparisons(NamedTuple):
     made: list[Comparison]
@@ -122,35 +133,37 @@ def compare_service(case: Case, goal: Goal, load: Period) -> Comparisons:
     rate = case.plan.workload.rate
     if not rate:
         return Comparisons([], "the load has no fixed rate")
-    goal = goal._replace(window_ns=max(goal.window_ns, int(1.2e9 * MIN_OPERATIONS / rate)))
+    # Arrivals vary, and each client needs one operation to find a new leader.
+    operations = max(1.3 * MIN_OPERATIONS, case.plan.workload.clients)
+    goal = goal._replace(window_ns=max(goal.window_ns, int(1e9 * operations / rate)))
+    margin_ns = goal.window_ns // 10  # what ends a phase also hits the operations in flight
     phases = list(_phases(case, load))
-    why = f"no fault came after {goal.window_ns / 1e9:.1f} s of steady load, and ended before the load did"
+    why = f"no temporary fault followed {goal.window_ns / 1e9:.1f} s of steady load"
     made = []
     demand = None
-    baselines: dict[frozenset[int], int] = {}
-    for index, phase in enumerate(phases):
-        if phase.active not in baselines:
-            if phase.end_ns - phase.begin_ns >= goal.window_ns:
-                baselines[phase.active] = index
-            continue
-        baseline, *between = phases[baselines[phase.active] : index]
-        deadline_ns = _drained_ns(case, between, phase, goal) + goal.grace_ns
-        windows = _windows(deadline_ns, phase.end_ns, goal.window_ns)
-        if not windows:
-            needed_s = (deadline_ns + goal.window_ns - phase.begin_ns) / 1e9
-            why = f"the load did not continue undisturbed for {needed_s:.1f} s after the fault"
+    for baseline, phase, drained_ns in _returns(case, phases, goal):
+        deadline_ns = drained_ns + goal.grace_ns
+        windows = _windows(deadline_ns, phase.end_ns - margin_ns, goal.window_ns)
+        if len(windows) < goal.fewest_windows:
+            needed_s = (deadline_ns + goal.fewest_windows * goal.window_ns + margin_ns - phase.begin_ns) / 1e9
+            why = f"that needs {needed_s:.1f} s of undisturbed load after the fault"
             continue
         demand = demand or Demand(case)
-        # The fault also hits operations that were due shortly before it.
-        before = demand.service((baseline.end_ns - goal.window_ns, baseline.end_ns - goal.window_ns // 10))
+        since_ns = max(baseline.begin_ns, baseline.end_ns - goal.baseline_windows * goal.window_ns)
+        before = demand.service((since_ns, baseline.end_ns - margin_ns))
         after = [service for service in map(demand.service, windows) if service.due >= MIN_OPERATIONS]
-        if before.served_share < HEALTHY_SHARE:
+        if before.served_share < goal.healthy_share:
             why = f"even before the fault, only {before}"
-        elif before.due < MIN_OPERATIONS or not after:
+        elif before.due < MIN_OPERATIONS or len(after) < goal.fewest_windows:
             why = "too few operations were due"
         else:
             made.append(Comparison(goal, phase, before, after))
     return Comparisons(made, "" if made else why)
+
+
+def conclusion(doubt: str) -> str:
+    """A clause for the summary of a check that has found no lasting degradation."""
+    return f"return to the earlier service not judged ({doubt})" if doubt else "the service did not stay degraded"
 
 
 def drain_ns(outage_ns: int, utilization: float) -> int:
@@ -168,8 +181,11 @@ def _phases(case: Case, load: Period) -> Iterator[Phase]:
     begin_ns, end_ns = load
     active: frozenset[int] = frozenset()
     for row in case.faults:
-        if not row.is_planned or row.edge == "note" or row.time_ns >= end_ns:
+        if not row.is_planned or row.edge == "note" or row.kind == VERIFY or row.time_ns >= end_ns:
             continue
+        if row.kind in IRREVERSIBLE:
+            end_ns = row.time_ns
+            break
         if row.time_ns >= begin_ns:
             yield Phase(begin_ns, row.time_ns, active)
             begin_ns = row.time_ns
@@ -177,15 +193,29 @@ def _phases(case: Case, load: Period) -> Iterator[Phase]:
     yield Phase(begin_ns, end_ns, active)
 
 
-def _drained_ns(case: Case, between: list[Phase], phase: Phase, goal: Goal) -> int:
-    """When the backlog could have drained, if nothing was served while any further fault was active."""
-    drained_ns = 0
-    for earlier in between:
-        if further := earlier.active - phase.active:
-            faults = [case.plan.faults[index] for index in further if index < len(case.plan.faults)]
-            outage_ns = earlier.end_ns - earlier.begin_ns + max(map(lingering_ns, faults), default=0)
-            drained_ns = max(drained_ns, earlier.begin_ns) + outage_ns + drain_ns(outage_ns, goal.utilization)
-    return max(drained_ns, phase.begin_ns)
+def _drained_ns(case: Case, between: list[Phase], phase: Phase, goal: Goal, drained_ns: int) -> int:
+    """When the backlog could have drained, if nothing was served in the phases ``between``.
+
+    ``drained_ns`` is that time for the backlog of earlier phases.
+    """
+    further = {index for earlier in between for index in earlier.active - phase.active}
+    faults = [case.plan.faults[index] for index in further if index < len(case.plan.faults)]
+    begin_ns = between[0].begin_ns if between else phase.begin_ns
+    outage_ns = phase.begin_ns - begin_ns + max(map(lingering_ns, faults), default=0)
+    return max(drained_ns, begin_ns) + outage_ns + drain_ns(outage_ns, goal.utilization)
+
+
+def _returns(case: Case, phases: list[Phase], goal: Goal) -> Iterator[tuple[Phase, Phase, int]]:
+    """Yield (baseline, a later phase with the same faults, when its backlog could have drained)."""
+    known: dict[frozenset[int], tuple[Phase, int, int]] = {}
+    for index, phase in enumerate(phases):
+        if phase.active in known:
+            baseline, previous, drained_ns = known[phase.active]
+            drained_ns = _drained_ns(case, phases[previous + 1 : index], phase, goal, drained_ns)
+            known[phase.active] = (baseline, index, drained_ns)
+            yield baseline, phase, drained_ns
+        elif phase.end_ns - phase.begin_ns >= goal.window_ns:
+            known[phase.active] = (phase, index, 0)
 
 
 def _windows(begin_ns: int, end_ns: int, shortest_ns: int) -> list[Period]:

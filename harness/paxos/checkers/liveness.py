@@ -23,6 +23,8 @@ Rules
 * liveness/unsettled: in the simulator, the leader stops changing soon after the heal.
 * liveness/given-up: in the simulator, operations stop timing out soon after the heal.
   A single late timeout is a violation.
+* liveness/stays-degraded: in the simulator, with adaptive elections, throughput and latency return to their earlier
+  level after a short fault, if the load uses at most 80 % of the capacity.
 * liveness/gap: in the simulator, every slot below a decided one is decided.
 * liveness/log-not-cut: in the simulator, logs are compacted as far as the snapshots allow.
 * liveness/not-rejoined: in the simulator, a replica that lost its disk is readmitted after the faults are healed.
@@ -34,6 +36,7 @@ from harness.checkers.calls import Call
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.model import KNOWN
+from harness.checkers.outages import service_return
 from harness.checkers.roster import client_of
 from harness.paxos.checkers.crashes import (
     excused,
@@ -109,6 +112,10 @@ def check(case: Case) -> CheckResult:
             about=ABOUT,
         )
     summary = f"every client made progress and all learners converged within {bound_ns / 1e9:g} s of the heal"
+    for row in case.notes("simulated"):
+        if conclusion := row.evidence.get(service_return.KEY):
+            stats[service_return.KEY] = conclusion
+            summary += f"; {conclusion}"
     coverage = all_of(len(calls_by_client), "clients")
     result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats, coverage=coverage)
     return excused(result, lost_majority(case) + failed_disks(case) + killed_by_others(case, since_ns=healed_ns))

@@ -15,7 +15,8 @@ from typing import Any, Unpack
 
 import msgspec
 
-from harness.checkers.outages.service_return import Comparisons, Goal, compare_service
+from harness.checkers.case import Case
+from harness.paxos.backends.simulated import degradation
 from harness.paxos.backends.simulated.cluster import RESTART_NS, Options, SimulatedCluster
 from harness.paxos.backends.simulated.faults import SimulatedNemesis
 from harness.paxos.backends.simulated.final_reads import compare_learners
@@ -59,6 +60,8 @@ class SimulatedRun(msgspec.Struct):
     """The note about operations that were due but never started, if there were any."""
     slots: int = 0
     """The number of slots in which the learners were compared; 0 without oracles."""
+    service_return: str = ""
+    """Whether the service returned to its earlier level, or why that was not judged; empty if it does not apply."""
 
 
 class Simulation:
@@ -75,6 +78,8 @@ class Simulation:
         """Violations that only the end of the run shows."""
         self.situations: tuple[str, ...] | None = None
         self.healed_ns = 0
+        self._parts = options.get("parts")
+        self._service_return = ""
 
     @property
     def steps(self) -> int:
@@ -95,14 +100,14 @@ class Simulation:
                 self.cluster.record_held_messages()
         return self._result()
 
-    def compare_service(self, goal: Goal) -> Comparisons:
-        """Compare the service before and after the faults so far. The newest operations may be in flight, and are left out."""
+    def case_so_far(self) -> Case:
+        """The record up to now. Operations that still wait for a client count as never started."""
+        now_ns = self.loop.now_ns
         waiting = Unstarted()
         for due_ns in self.clients.waiting_ns:
             waiting.add(due_ns, due_ns, 1)
-        rows = [*self.nemesis.faults, *self.clients.unstarted.notes(self.loop.now_ns), *waiting.notes(self.loop.now_ns)]
-        case = end_of_run.case_of(self.plan, self.observer.ledger, self.observer.history, rows, self.clients.places)
-        return compare_service(case, goal, (0, self.loop.now_ns - self.plan.timing.election_timeout_ns))
+        rows = [*self.nemesis.faults, *self.clients.unstarted.notes(now_ns), *waiting.notes(now_ns)]
+        return end_of_run.case_of(self.plan, self.observer.ledger, self.observer.history, rows, self.clients.places)
 
     def _has_passed_all_checks(self) -> bool:
         observer = self.observer
@@ -131,6 +136,7 @@ class Simulation:
             remark=remark,
             unstarted=self.clients.unstarted.notes(self.loop.now_ns),
             slots=observer.oracles.learned_slots(),
+            service_return=self._service_return,
         )
 
     def _run(self) -> None:
@@ -151,6 +157,7 @@ class Simulation:
 
     def _run_phases(self) -> None:
         self._run_load_with_faults()
+        self._check_service_returned()
         self._heal_and_drain_network()
         self._run_load_after_heal()
         self._finish_operations()
@@ -299,6 +306,20 @@ class Simulation:
         if lost and not crashes:
             sentence = f"{', '.join(lost)} did not restart after the faults were healed"
             crashes.append(Violation("liveness/down", sentence, self.loop.now_ns))
+
+    def _check_service_returned(self) -> None:
+        if not self.observer.checks or self.observer.as_recorded or self.observer.crashes:
+            return
+        if not degradation.applies_to(self.plan):
+            return
+        self._service_return, is_violation = degradation.judge(self.case_so_far(), self._run_control)
+        if is_violation:
+            self.observer.report_violation(degradation.RULE, self._service_return, ())
+
+    def _run_control(self, plan: Plan) -> Case:
+        control = Simulation(plan, oracles=False, parts=self._parts)
+        control._run_load_with_faults()
+        return control.case_so_far()
 
     def _check_rejoined(self) -> None:
         """Liveness: long after the heal, agents that lost their disks are readmitted.

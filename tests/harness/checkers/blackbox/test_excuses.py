@@ -498,6 +498,7 @@ def test_every_excuse_is_tested():
     tested = {case.values[0] for case in EDGES} | {excuse for excuse, *_ in LISTED}
     tested |= {"outage/read-only", "outage/needs-restart", "unknown/action", "fault/no-effect"}
     tested.add("exit/reordered-writes")  # in test_refused_disks.py
+    tested.add("outage/stays-degraded")  # in test_degraded_service.py
     tested |= {"outage/lasting", "outage/unusual-refusal"}  # in test_outage_warnings.py
     assert tested == {rule for rule in RULES if not rule.startswith("paxos/")}
 

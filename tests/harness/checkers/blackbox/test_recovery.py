@@ -82,7 +82,11 @@ def check(faults: list[FaultEvent]):
         ended_ns=2000,
         problems=defaultdict(list),
         plan=SimpleNamespace(
-            strategy="", faults=(), calls=(), settle_ns=20_000_000_000, workload=SimpleNamespace(clients=2)
+            strategy="",
+            faults=(),
+            calls=(),
+            settle_ns=20_000_000_000,
+            workload=SimpleNamespace(rate=0, clients=2),
         ),
         roster=SimpleNamespace(names=["n1", "n2"]),
         is_read=lambda call: call.f == "read",
