@@ -1,5 +1,6 @@
 """The *arms* of the search: the ways in which the gate runs the built-in Paxos."""
 
+import shlex
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import NamedTuple
@@ -44,6 +45,14 @@ SCENARIOS = {source_of(scenario): scenario for scenario in SIMULATED}
 """The cost scenarios are checked too: they are longer than generated plans, and have larger states."""
 SCENARIO_WEIGHT = 0.02
 ORDERS_AT_ONCE = 40
+_TOURS = {
+    "a Cluster with a long log": requests.CheckTour(requests.CLUSTER, is_large=False, snapshot_every=5000),
+    "TCP servers with a large state": requests.CheckTour(requests.TCP, is_large=True, snapshot_every=40),
+    "a Cluster with many snapshots": requests.CheckTour(requests.CLUSTER, is_large=False, snapshot_every=15),
+    "TCP servers with a long log": requests.CheckTour(requests.TCP, is_large=False, snapshot_every=5000),
+    "a Cluster with a large state": requests.CheckTour(requests.CLUSTER, is_large=True, snapshot_every=40),
+    "separate roles": requests.CheckTour(requests.SEPARATE_ROLES, is_large=True, snapshot_every=40),
+}
 
 _TCP = ("paxos_impl/process/tcp/", "paxos_impl/__main__.py")
 _LIBRARY_API = ("paxos_impl/process/clients/", "paxos_impl/process/cluster.py", "paxos_impl/settings.py")
@@ -101,6 +110,15 @@ def _as_library(choice: Choice, store: str, *, over_tcp: bool) -> requests.Check
     return requests.CheckLibrary(over_tcp, choice.source, _seed_of(choice), store)
 
 
+def _tour(choice: Choice, store: str) -> requests.CheckTour:
+    return msgspec.structs.replace(_TOURS[choice.source], seed=_seed_of(choice), store=store)
+
+
+def _tests(choice: Choice, store: str) -> requests.CheckTests:
+    marks, *files = shlex.split(choice.source)
+    return requests.CheckTests(tuple(files), marks, store)
+
+
 def _server(choice: Choice, store: str) -> requests.CheckServer:
     return requests.CheckServer(_seed_of(choice), store)
 
@@ -146,4 +164,8 @@ TCP = Arm(
     is_real_time=True,
 )
 SERVER = Arm("TCP servers in virtual time", 0.5, {"generated faults": 1.0}, _server, _is_in_library, 25.0)
-ARMS = (ORDERS, SIMULATOR, PROCESSES, CLUSTER, FILES, TCP, SERVER)
+TOURS = Arm("tours of the library", 1.5, dict.fromkeys(_TOURS, 1.0), _tour, _is_in_library, 10.0, is_real_time=True)
+ARMS = (ORDERS, SIMULATOR, PROCESSES, TOURS, CLUSTER, FILES, TCP, SERVER)
+"""Those that make a new run from each seed."""
+TESTS = Arm("unit tests", 0.0, {}, _tests, _is_in_library, 10.0, is_real_time=True)
+"""Its runs come from ``fixed_runs``."""

@@ -7,7 +7,16 @@ from msgspec.structs import replace
 
 from harness.paxos.gate.revision import CannotRun, Revision, run_torture
 from harness.paxos.gate.session import Session, Violated
-from harness.paxos.meters.requests import Check, Checked, CheckFiles, CheckLibrary, CheckServer, Failed
+from harness.paxos.meters.requests import (
+    Check,
+    Checked,
+    CheckFiles,
+    CheckLibrary,
+    CheckServer,
+    CheckTests,
+    CheckTour,
+    Failed,
+)
 from harness.record.store import new_run_directory
 from harness.regression.result import Broken
 
@@ -20,7 +29,9 @@ def keep(violated: Violated, session: Session, code: Path, store: Path) -> Broke
     outcome = violated.outcome
     what = violated.what
     request = violated.request
-    if isinstance(request, CheckLibrary | CheckFiles):
+    if isinstance(request, CheckTests):
+        return Broken(what, outcome.rule, outcome.sentence)
+    if isinstance(request, CheckLibrary | CheckTour | CheckFiles):
         return Broken(f"{what}, seed {request.seed}", outcome.rule, outcome.sentence)
     if isinstance(outcome, Failed):
         directory = _keep_plan(request, session.head, store) if isinstance(request, Check) else ""

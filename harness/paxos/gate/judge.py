@@ -1,8 +1,8 @@
 """Judges a change to the built-in Paxos: safety, liveness and cost, against a base that is measured in the same run.
 
-The stages are a search of message orders, a short search with all arms, the costs, recovery from faults, and then the search
-again for the rest of the budget. A stage that the change cannot affect is left out. The first violation ends the gate at
-once, and a regression ends it after its stage.
+The stages are a search of message orders, a short search with all arms, the quick unit tests, the costs, recovery from
+faults, the slow unit tests, and then the search again for the rest of the budget. A stage that the change cannot affect is
+left out. The first violation ends the gate at once, and a regression ends it after its stage.
 """
 
 import shutil
@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from harness.api.listener import Listener
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.errors import UserError
-from harness.paxos.gate import arms, scenarios, sources
+from harness.paxos.gate import arms, fixed_runs, scenarios, sources
 from harness.paxos.gate.costs import CostStage
 from harness.paxos.gate.evidence import keep
 from harness.paxos.gate.recovery import RecoveryStage
@@ -29,6 +29,7 @@ from harness.paxos.gate.revision import (
     add_meters,
     add_probes,
     borrow_compiled,
+    copy_if_present,
     copy_packages,
 )
 from harness.paxos.gate.search import Search
@@ -48,16 +49,17 @@ from harness.regression.seeds import seed_of
 from harness.temporary import TemporaryDirectory, remove_leftovers
 from reports.wording import count, joined
 
-ORDERS_SHARE = 0.05
-"""The share of the budget that the first stage gets."""
-# When each stage must end, as a share of the budget. On two idle cores the measurements need far less.
-FIRST_SEARCH_UNTIL = 0.2
-SCREENING_UNTIL = 0.4
-COSTS_UNTIL = 0.65
-REAL_COSTS_UNTIL = 0.75
-RECOVERY_UNTIL = 0.8
-FRUITLESS_SEARCH_UNTIL = 0.6
-"""If no run has entered a changed function by then, the rest of the budget is not spent."""
+# Shares of the budget. The first stages and the slow tests are part of the search.
+SEARCH_SHARE = 0.5
+ORDERS_SHARE = 0.04
+FIRST_SEARCH_UNTIL = 0.15
+SCREENING_SHARE = 0.12
+SLOW_TESTS_SHARE = 0.06
+SLOW_LIBRARY_TESTS_SHARE = 0.25
+# When each measurement must end, as a share of the budget that was not spent on the search.
+COSTS_UNTIL = 0.34
+REAL_COSTS_UNTIL = 0.4
+RECOVERY_UNTIL = 1 - SEARCH_SHARE
 TREES = "lib/python"
 """Virtual time lets a program read compiled modules, which hold the probes, only below a folder of this name."""
 
@@ -131,13 +133,15 @@ def _prepare_trees(
     trees.mkdir(parents=True)
     head = trees / "head"
     if repository and change and not change.in_working_tree:
-        check_out(repository, change.head, head, sources.PACKAGES)
+        check_out(repository, change.head, head, (*sources.PACKAGES, *fixed_runs.NEEDED_BY_TESTS))
         borrow_compiled(head, root)
     else:
         copy_packages(root, head)
     scope = sources.scope_of(changed, head)
     add_meters(head)
     shutil.copytree(head, trees / "probed", ignore_dangling_symlinks=True, ignore=shutil.ignore_patterns(".git"))
+    if scope.is_in_system and change and change.in_working_tree:
+        copy_if_present(root, trees / "probed", fixed_runs.NEEDED_BY_TESTS)
     add_probes(trees / "probed", scope.lines)
     if repository and change and change.base:
         check_out(repository, change.base, trees / "base", sources.PACKAGES)
@@ -184,6 +188,7 @@ class _Gate:
         self._library_costs = CostStage(session, _library_scenarios(scope), scenarios.LIBRARY_COSTS, real=True)
         self._recovery: RecoveryStage | None = None
         self._unmeasured: list[str] = []
+        self._uncharged_s = 0.0
 
     def run(self, code: Path, store: Path) -> None:
         try:
@@ -210,6 +215,7 @@ class _Gate:
         if why := trying_base.result():
             session.base = None
             self._result = _against_baseline(self._result, f"the base {self._result.base} cannot be run: {why}")
+        self._run_quick_tests()
         for measure in (self._measure_costs, self._measure_real_costs, self._measure_recovery):
             measure()
             if self.result.worse:
@@ -218,16 +224,38 @@ class _Gate:
                 return
         self._search_to_the_end()
 
-    def _search_to_the_end(self) -> None:
-        search = self._search
-        search.run(FRUITLESS_SEARCH_UNTIL)
-        if self._scope.is_confined and not search.has_reached_change:
-            search.finish()
-        if self._scope.is_confined and not search.has_reached_change:
-            self._session.notes.append("the search ended early, because no run had entered a changed function")
+    def _run_quick_tests(self) -> None:
+        """They always run, so charging them would leave nothing of a short budget."""
+        session = self._session
+        batches = fixed_runs.quick_tests(session.probed.tree, self._scope)
+        if not batches:
+            if self._scope.is_in_system:
+                session.notes.append(f"no unit test was run, because {fixed_runs.TESTS}/ is missing")
             return
-        search.run(until=1.0)
+        self._search.run_fixed(batches)
+        self._search.finish()
+        self._uncharged_s = self._search.charged_s([arms.TESTS])
+        session.extra_s -= self._uncharged_s
+
+    def _search_to_the_end(self) -> None:
+        session = self._session
+        search = self._search
+        slow_tests = fixed_runs.slow_tests(session.probed.tree, self._scope)
+        tests_until = session.spent() + (SLOW_LIBRARY_TESTS_SHARE if self._scope.is_in_library else SLOW_TESTS_SHARE)
+        # Whether a function was entered must not depend on the budget, so the runs that look for one ignore it.
+        skipped = search.run_fixed(slow_tests, lambda arm: session.spent() < tests_until or search.may_enter_more(arm))
+        search.run_fixed(fixed_runs.one_of_each_source(), search.may_enter_more)
+        if skipped:
+            session.notes.append(
+                f"the budget left no time for {len(skipped)} of {count(len(slow_tests), 'group')} of slow unit tests"
+            )
+        # Deciding a suspect cost may have taken more than its part, which the search does not pay for.
+        search.run(until=max(1.0, session.spent() + SEARCH_SHARE - self._searched()))
         search.finish()
+
+    def _searched(self) -> float:
+        """The share of the budget that the search has had."""
+        return (self._search.charged_s() - self._uncharged_s) / (self._session.jobs * self._session.budget_s)
 
     def _can_affect(self, arm: arms.Arm, what: str) -> bool:
         can_affect = self._scope.can_affect(arm.can_run)
@@ -238,11 +266,12 @@ class _Gate:
     def _measure_costs(self) -> None:
         if not self._can_affect(arms.SIMULATOR, "the costs in the simulator"):
             return
-        unaffected = self._search.unaffected(scenarios.SIMULATED, SCREENING_UNTIL) if self._session.base else []
+        screening_until = self._session.spent() + SCREENING_SHARE
+        unaffected = self._search.unaffected(scenarios.SIMULATED, screening_until) if self._session.base else []
         if unaffected:
             some = f"{len(unaffected)} of {count(len(scenarios.SIMULATED), 'cost scenario')}"
             self._session.notes.append(f"{some} entered no changed function, and so were not measured")
-        self._costs.run(COSTS_UNTIL, self._result.accepted, without=unaffected)
+        self._costs.run(self._searched() + COSTS_UNTIL, self._result.accepted, without=unaffected)
         self._search.collect_finished()
 
     def _measure_real_costs(self) -> None:
@@ -251,13 +280,13 @@ class _Gate:
             return
         self._search.finish()
         if self._can_affect(arms.PROCESSES, "the costs of real processes"):
-            self._real_costs.run(REAL_COSTS_UNTIL, self._result.accepted)
+            self._real_costs.run(self._searched() + REAL_COSTS_UNTIL, self._result.accepted)
         if not self.result.worse:
-            self._library_costs.run(REAL_COSTS_UNTIL, self._result.accepted)
+            self._library_costs.run(self._searched() + REAL_COSTS_UNTIL, self._result.accepted)
 
     def _measure_recovery(self) -> None:
         if self._can_affect(arms.SIMULATOR, "the metrics under faults"):
-            self._recovery = RecoveryStage(self._session, self._scope.is_confined, RECOVERY_UNTIL)
+            self._recovery = RecoveryStage(self._session, self._scope.is_confined, self._searched() + RECOVERY_UNTIL)
             self._recovery.run()
 
     def _why_base_cannot_run(self) -> str:

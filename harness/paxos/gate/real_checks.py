@@ -1,11 +1,11 @@
 """Decides what a run outside the simulator shows, since the machine can spoil it.
 
 A stalled machine can leave a run in real time without a verdict, or make it miss a deadline. Such a run is repeated, and a
-liveness violation counts only if every try has one. Any other violation counts at once.
+liveness violation or a failed test counts only if every try has one. Any other violation counts at once.
 """
 
 from harness.paxos.gate.revision import Answer, CannotRun, Revision
-from harness.paxos.meters.requests import AnyCheck, Checked, Failed
+from harness.paxos.meters.requests import TEST_FAILED, AnyCheck, Checked, Failed
 
 REAL_TRIES = 3
 
@@ -37,4 +37,6 @@ def _doubt(outcome: Checked | Failed) -> str | None:
         return "error"
     if outcome.undecided:
         return "no verdict"
+    if outcome.rule == TEST_FAILED:
+        return "test"
     return "liveness" if outcome.rule.startswith("liveness/") else None

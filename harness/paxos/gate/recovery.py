@@ -62,6 +62,7 @@ class RecoveryStage:
         request = Check(plan=self._plans[index], observe=True, as_released=True)
         requests = [replace(request, salt=salt * SALT_SEED_STEP) for salt in range(salts)]
         answers = [self._session.probed.ask(one) for one in requests]
+        self._session.executed.update(*(answer.executed for answer in answers))
         head: Outcomes = [(one, answer.value) for one, answer in zip(requests, answers, strict=True)]
         base = self._session.base
         if base is None:

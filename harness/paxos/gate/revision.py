@@ -28,6 +28,8 @@ from harness.regression.work_counters import with_counters
 
 METERS = "harness.paxos.meters"
 _METERS_FOLDER = Path(*METERS.split("."))
+_HITS_MODULE = "torture_gate_hits"
+"""A copy of the meters' ``hits``. Some tests import ``paxos_impl`` where ``harness`` is another package."""
 _INSTALL_METER = f"""
 if "{COSTS_VARIABLE}" in __import__("os").environ:
     __import__("importlib").import_module("{METERS}.real_agent").install()
@@ -65,6 +67,14 @@ def copy_packages(source: Path, tree: Path) -> None:
         shutil.copytree(source / package, tree / package, ignore_dangling_symlinks=True)
 
 
+def copy_if_present(source: Path, tree: Path, names: Sequence[str]) -> None:
+    for name in names:
+        if (source / name).is_dir():
+            shutil.copytree(source / name, tree / name, ignore_dangling_symlinks=True)
+        elif (source / name).is_file():
+            shutil.copyfile(source / name, tree / name)
+
+
 def add_meters(tree: Path) -> None:
     """Give a copy the measuring code of the running gate, in place of its own, and keep its imports inside it."""
     (tree / "sitecustomize.py").write_text(_FORGET_EDITABLE_INSTALL, encoding="utf-8")
@@ -76,10 +86,11 @@ def add_meters(tree: Path) -> None:
 
 def add_probes(tree: Path, lines: Sequence[Line]) -> None:
     """Compile the files of these sorted lines with probes. Every process that imports them then has the probes."""
+    shutil.copyfile(PACKAGE_ROOT / _METERS_FOLDER / "hits.py", tree / f"{_HITS_MODULE}.py")
     for path, numbered in groupby(enumerate(lines), key=lambda pair: pair[1].path):
         indexes = {line.number: index for index, line in numbered}
         with contextlib.suppress(*_INVALID):
-            module = with_probes((tree / path).read_text(encoding="utf-8"), indexes, f"{METERS}.hits")
+            module = with_probes((tree / path).read_text(encoding="utf-8"), indexes, _HITS_MODULE)
             _store_compiled(tree / path, compile(module, path, "exec", dont_inherit=True))
 
 

@@ -45,6 +45,8 @@ REAL_COSTS = (
 )
 LIBRARY_COSTS = (
     *REAL_COSTS,
+    Cost(requests.LEAK, "bytes", 0.25, slack=10_000, exact=False),
+    Cost(requests.GROWING, "", 0.0, slack=0.5, exact=False),
     Cost(requests.MEAN, "ns", 0.50, exact=False),
     Cost(requests.MESSAGES, "", 0.25, exact=False),
     Cost(requests.SENT, "bytes", 0.15, exact=False),
@@ -112,6 +114,12 @@ def _at_a_follower(kind: str, times: int, every_ms: int, duration_ms: int, **par
     return [first, *_repeated(kind, "agent:r2", times, every_ms, duration_ms, **params)]
 
 
+def _slow_later(name: str, kind: str, target: str, **params: Any) -> CostScenario:
+    """The fault begins after twenty election timeouts under load, and lasts. Only that part is measured."""
+    plan = _plan(3500, {"rate": 150.0}, disk=_BLOCKING, faults=[_fault(kind, target, 2000, 1500, **params)])
+    return CostScenario(name, plan, from_ms=2000, traced_ms=700)
+
+
 _STEADY_MIX = {"read": 0.3, "local-read": 0.05, "write": 0.4, "cas": 0.15, "delete": 0.1}
 """It has no appends, so the state does not grow."""
 _WRITES = {"write": 1.0}
@@ -150,6 +158,7 @@ SIMULATED = (
         traced_ms=40,
         headlines=_WORK,
     ),
+    _slow_later("the leader's links become slow", "delay", "leader", delay_ns=15 * MILLISECOND),
     CostScenario(
         "saturated",
         _plan(450, {"rate": 0.0, "clients": 64, "keys": 100}, disk=_BLOCKING),
@@ -182,6 +191,13 @@ SIMULATED = (
         _plan(24_400, {"rate": 20.0}, faults=_repeated("drop", "all", 20, 1200, 700, probability=1.0)),
         traced_ms=700,
     ),
+    _slow_later("the leader's disk becomes slow", "slow_sync", "leader", delay_ns=30 * MILLISECOND),
+    CostScenario(
+        "timeouts of real processes",
+        _plan(9000, {"rate": 15.0}, faults=_repeated("kill", "leader", 6, 1450, 1000)),
+        real_timeouts=True,
+    ),
+    CostScenario("idle", _plan(3300, {"rate": 3.0}), traced_ms=700, erratic=True),
     CostScenario("default limits", _plan(2800, {"rate": 250.0}), traced_ms=100),
     CostScenario("separate roles", _plan(1300, {}, cluster={"deployment": "classic"}, limits=_OFTEN)),
     CostScenario("lease reads", _plan(1300, {"mix": _READS}, cluster={"reads": "lease"})),
@@ -245,12 +261,8 @@ SIMULATED = (
         "isolated nodes",
         _plan(2400, {"rate": 60.0}, faults=_at_a_follower("partition", 3, 650, 450, shape="isolate")),
     ),
-    CostScenario(
-        "timeouts of real processes",
-        _plan(9000, {"rate": 15.0}, faults=_repeated("kill", "leader", 6, 1450, 1000)),
-        real_timeouts=True,
-    ),
-    CostScenario("idle", _plan(3300, {"rate": 3.0}), traced_ms=700, erratic=True),
+    _slow_later("all links become slow", "delay", "all", delay_ns=15 * MILLISECOND),
+    _slow_later("a follower's disk becomes slow", "slow_sync", "follower", delay_ns=60 * MILLISECOND),
 )
 """The most telling scenarios come first, because a short budget may not reach the last ones."""
 
@@ -294,7 +306,11 @@ def _server_plan(duration_ms: int, *faults: Json) -> Json:
     return times | {"workload": {"rate": 10.0}, "final_power_cut": False, "faults": faults}
 
 
+_OWN_CLASS = MeasureLibrary(over_tcp=False, clients=1, bursts=60, burst=8, at_once=8, own_class=True)
+
 LIBRARY = (
+    LibraryScenario("library, a user's class", _OWN_CLASS),
+    LibraryScenario("TCP, a user's class with a large state", replace(_OWN_CLASS, over_tcp=True, labels=3000)),
     *(LibraryScenario(f"library, {name}", load) for name, load in _LIBRARY_LOADS.items()),
     *(LibraryScenario(f"TCP, {name}", replace(load, over_tcp=True)) for name, load in _LIBRARY_LOADS.items()),
     LibraryScenario(

@@ -2,7 +2,7 @@
 
 import sys
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -10,13 +10,15 @@ from typing import NamedTuple
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.paxos.gate import arms
 from harness.paxos.gate.arms import ARMS, Arm
+from harness.paxos.gate.fixed_runs import FixedRun
 from harness.paxos.gate.real_checks import ask_until_certain, blame
 from harness.paxos.gate.revision import Answer
 from harness.paxos.gate.scenarios import CostScenario
 from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Session
 from harness.paxos.gate.sources import Scope
-from harness.paxos.meters.requests import AnyCheck, Failed
+from harness.paxos.meters.requests import AnyCheck, Checked, Failed
 from harness.regression.aim import Aim, Choice
+from harness.regression.changed_lines import Line
 from harness.regression.result import ArmUse, Reach
 from harness.regression.samples import FIRST_SEED
 from harness.regression.shares import Tally, shares_of
@@ -25,6 +27,8 @@ from reports.wording import count, joined
 MIN_SIMULATED_RUNS = len(arms.STRATEGIES)
 """However short the budget is, each strategy is tried."""
 MIN_ORDER_REQUESTS = 3
+MIN_TOURS = 2
+"""For a change to the library."""
 SELDOM = 0.5
 """A share of the simulated runs."""
 
@@ -51,6 +55,8 @@ class _Account:
     @property
     def slots(self) -> int:
         """How much of the machine one of its runs takes."""
+        if self.arm is arms.TESTS:
+            return WAITING_RUNS_PER_JOB - 1  # they compute more than they wait
         return 1 if self.arm.is_real_time else WAITING_RUNS_PER_JOB
 
 
@@ -65,7 +71,7 @@ class Search:
         self._session = session
         self._scope = scope
         self._changed = {index for index, line in enumerate(scope.lines) if line.changed}
-        self._accounts = {arm.name: self._new_account(arm) for arm in ARMS}
+        self._accounts = {arm.name: self._new_account(arm) for arm in (*ARMS, arms.TESTS)}
         self._running: dict[Future[tuple[Answer, float]], _Run] = {}
 
     def _new_account(self, arm: Arm) -> _Account:
@@ -86,11 +92,24 @@ class Search:
         accounts = [self._accounts[arm.name] for arm in sorted(only, key=lambda arm: not arm.is_real_time)]
         while True:
             while self._has_room() and (account := self._next_account(accounts, until)):
-                self._start(account)
+                self._start(account, account.aim.choose())
             is_computing = any(not run.account.arm.is_real_time for run in self._running.values())
             if not is_computing and not self._next_account(accounts, until):
                 return
             self._collect(timeout_s=1.0)
+
+    def run_fixed(self, runs: Iterable[FixedRun], is_wanted: Callable[[Arm], bool] = lambda _: True) -> list[FixedRun]:
+        """Start each run that is still wanted at its turn, and return the others. Raises Violated."""
+        unwanted = []
+        for arm, choice in runs:
+            account = self._accounts[arm.name]
+            while is_wanted(arm) and not self._has_room():
+                self._collect(timeout_s=1.0)
+            if account.is_open and is_wanted(arm):
+                self._start(account, choice)
+            else:
+                unwanted.append((arm, choice))
+        return unwanted
 
     def unaffected(self, scenarios: Sequence[CostScenario], until: float) -> list[CostScenario]:
         """Check the first run of each scenario with the probes. Returns those that are the same in both revisions.
@@ -139,7 +158,7 @@ class Search:
         for account in candidates:
             if not account.started:
                 return account
-        tallies = {name: account.tally for name, account in self._accounts.items() if account.is_open}
+        tallies = {one.arm.name: one.tally for one in self._accounts.values() if one.is_open and one.arm in ARMS}
         shares = shares_of(tallies, self._scope.lines)
 
         def progress(account: _Account) -> float:
@@ -153,10 +172,11 @@ class Search:
             return MIN_ORDER_REQUESTS
         if arm is arms.SIMULATOR:
             return MIN_SIMULATED_RUNS
+        if arm is arms.TOURS and self._scope.is_in_library:
+            return MIN_TOURS
         return int(arm is arms.PROCESSES or self._scope.is_in_library)
 
-    def _start(self, account: _Account) -> None:
-        choice = account.aim.choose()
+    def _start(self, account: _Account, choice: Choice) -> None:
         run = _Run(account, choice, account.arm.request(choice, str(self._session.scratch)))
         account.started += 1
         self._running[self._session.threads.submit(self._ask, run)] = run
@@ -169,6 +189,9 @@ class Search:
         answer = ask_until_certain(session.probed, run.request) if is_real_time else session.probed.ask(run.request)
         if isinstance(answer.value, Failed) and run.request.store:
             answer = answer._replace(value=blame(answer.value, run.request, session.base))
+        if run.account.arm is arms.TESTS and answer.value.rule and self._scope.is_confined and not answer.executed:
+            sentence = f"no changed function was entered, but {answer.value.sentence}"
+            answer = answer._replace(value=Checked(sentence=sentence, undecided=True))
         if is_real_time:
             return answer, max(answer.processor_s, (time.monotonic() - began_s) / WAITING_RUNS_PER_JOB)
         return answer, answer.processor_s + (0.0 if isinstance(answer.value, Failed) else answer.value.tracer_s)
@@ -185,7 +208,7 @@ class Search:
         account.charged_s += charged_s
         self._session.extra_s += charged_s - answer.processor_s
         runs = 1 if isinstance(outcome, Failed) else outcome.runs
-        if not runs:
+        if not runs and account.arm is not arms.TESTS:
             self._close(account, "this revision lacks that")
             return
         what = _describe(run)
@@ -194,6 +217,7 @@ class Search:
         if not isinstance(outcome, Failed) and outcome.undecided:
             account.undecided.append(f"a run had no verdict ({what}): {outcome.sentence}")
             return
+        self._session.executed |= answer.executed
         account.runs += runs
         account.runs_on_change += runs if answer.executed & self._changed else 0
         self._session.count_run(what, run.request, outcome)
@@ -205,10 +229,21 @@ class Search:
 
     # -- what has run
 
+    def charged_s(self, only: Collection[Arm] = (*ARMS, arms.TESTS)) -> float:
+        return sum(self._accounts[arm.name].charged_s for arm in only)
+
+    def may_enter_more(self, arm: Arm) -> bool:
+        """Whether this arm might enter a changed function that nothing has entered yet."""
+        return any(arm.can_run(line.path) for line in self._unentered)
+
     @property
-    def has_reached_change(self) -> bool:
-        """Whether a run has entered a changed function."""
-        return any(account.tally.tries_by_line for account in self._accounts.values())
+    def _unentered(self) -> list[Line]:
+        """If only constants or fields have changed, one function that uses them is enough. They are found by name."""
+        scope = self._scope
+        executed = self._session.executed
+        if scope.entries:
+            return [scope.lines[index] for index in sorted(set(scope.entries) - executed)]
+        return [] if executed else [scope.lines[index] for index in sorted(self._changed)]
 
     @property
     def notes(self) -> list[str]:
@@ -226,15 +261,17 @@ class Search:
     def reach(self) -> Reach:
         lines = self._scope.lines
         accounts = [account for account in self._accounts.values() if account.runs]
-        executed = set().union(*(account.tally.tries_by_line for account in self._accounts.values()))
+        executed = self._session.executed
         return Reach(
             runs=sum(account.runs for account in accounts),
             runs_on_change=sum(account.runs_on_change for account in accounts),
-            real_runs=sum(account.runs for account in accounts if account.arm.is_real_time),
+            real_runs=sum(account.runs for account in accounts if account.arm.is_real_time and account.arm in ARMS),
             lines=len(self._changed),
             missed=tuple(lines[index] for index in sorted(self._changed - executed)),
             functions=tuple(dict.fromkeys(f"{line.function} in {line.path}" for line in lines)),
             arms=tuple(ArmUse(one.arm.name, one.runs, one.runs_on_change, round(one.charged_s, 1)) for one in accounts),
+            never_ran=tuple(dict.fromkeys(f"{line.function} in {line.path}" for line in self._unentered)),
+            must_run=True,
         )
 
 
@@ -249,7 +286,7 @@ def _describe(run: _Run) -> str:
     arm = run.account.arm
     if arm is arms.SIMULATOR:
         return f"{run.choice.source}, seed {run.choice.seed}"
-    return arm.name if len(arm.sources) == 1 else f"{arm.name}, {run.choice.source}"
+    return arm.name if len(arm.sources) <= 1 else f"{arm.name}, {run.choice.source}"
 
 
 def _first_of(sentences: list[str]) -> list[str]:

@@ -59,6 +59,8 @@ class Session:
     notes: list[str] = field(default_factory=list)
     extra_s: float = 0.0
     """What the budget is charged besides the processor time of the revisions: waiting, and other processes."""
+    executed: set[int] = field(default_factory=set)
+    """The indexes of the probed lines that a run with a verdict has executed."""
 
     def spent(self) -> float:
         """The share of the budget that is used up. It counts processor time, so a busy machine checks no less."""

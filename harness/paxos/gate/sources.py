@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from harness.paxos.gate.functions import changed_functions
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.change import Change
 from harness.regression.changed_lines import Line, affected_lines, is_confined_to_functions, same_code
@@ -37,9 +38,15 @@ class Scope(NamedTuple):
     """The statements that get probes."""
     is_confined: bool
     """Whether a run that passes no probe does the same in both revisions."""
+    entries: Sequence[int] = ()
+    """For each new or edited function, the index of its first statement in ``lines``."""
 
     def can_affect(self, can_run: Callable[[str], bool]) -> bool:
         return not self.files or any(map(can_run, self.files))
+
+    @property
+    def is_in_system(self) -> bool:
+        return any(path.startswith(SYSTEM) for path in self.files)
 
     @property
     def is_in_library(self) -> bool:
@@ -83,4 +90,8 @@ def scope_of(old: dict[str, str], tree: Path) -> Scope:
     new = {path: (tree / path).read_text(encoding="utf-8", errors="replace") for path in paths if matters(path)}
     lines = affected_lines({path: text for path, text in old.items() if path in new}, new)
     is_confined = bool(old) and all(path in new and is_confined_to_functions(old[path], new[path]) for path in old)
-    return Scope(list(old), lines, is_confined)
+    entries = [line for path in old if path in new for line in changed_functions(path, old[path], new[path])]
+    by_place = {(line.path, line.number): line for line in (*entries, *lines)}
+    lines = sorted(by_place.values())
+    indexes = [lines.index(by_place[line.path, line.number]) for line in entries]
+    return Scope(list(old), lines, is_confined, indexes)

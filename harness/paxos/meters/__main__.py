@@ -19,7 +19,19 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from harness.paxos.meters import files_contract, hits, library, library_costs, orders, real, requests, server, simulated
+import paxos_impl
+from harness.paxos.meters import (
+    files_contract,
+    hits,
+    library,
+    library_costs,
+    orders,
+    real,
+    requests,
+    server,
+    simulated,
+    unit_tests,
+)
 from harness.paxos.meters.plans import plan_from
 from harness.paxos.meters.requests import Check, Checked, Failed, Measure, Request
 from nemesis.plan import Plan, encode_plan
@@ -100,6 +112,10 @@ def _answer(request: Request) -> object:
             return orders.check(request)
         case requests.CheckLibrary():
             return library.check(request)
+        case requests.CheckTour():
+            return _tour(request)
+        case requests.CheckTests():
+            return unit_tests.check(request)
         case requests.CheckFiles():
             return files_contract.check(request.store, request.seed)
         case requests.CheckServer():
@@ -110,6 +126,15 @@ def _answer(request: Request) -> object:
             return library_costs.measure(request)
         case requests.MeasureServer():
             return server.measure(request)
+
+
+def _tour(request: requests.CheckTour) -> Checked:
+    if not all(hasattr(paxos_impl, name) for name in ("Admin", "connect_async", "read_only")):
+        return Checked(runs=0)
+    from harness.paxos.meters import tour
+
+    signal.alarm(WAIT_LIMIT_S)
+    return tour.check(request)
 
 
 def _check(request: Check) -> Checked | Failed:

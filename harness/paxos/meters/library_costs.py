@@ -9,6 +9,7 @@ import tempfile
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -19,7 +20,7 @@ from typing import Any
 import paxos_impl
 from harness.paxos.meters import requests
 from harness.paxos.meters.calls import SYSTEM, count_calls
-from harness.paxos.meters.memory import kept_bytes
+from harness.paxos.meters.memory import always_growing, growth, kept_bytes, longest_collections
 from harness.paxos.meters.real_agent import count_syncs_and_sleeps, open_files
 from harness.paxos.meters.requests import Failed, MeasureLibrary, Sample
 from harness.paxos.meters.tcp_cluster import TcpCluster
@@ -27,8 +28,11 @@ from harness.paxos.meters.work import work_done
 
 TIMEOUT_S = 20.0
 KEYS = 50
+SAMPLE_EVERY = 10
+"""The bursts between two samples of the memory."""
 _REPORT = signal.SIGUSR2
-_TOTALS = (requests.MEMORY, requests.OPEN_FILES)
+_SAMPLE = signal.SIGURG
+_TOTALS = (requests.MEMORY, requests.LEAK, requests.GROWING, requests.OPEN_FILES)
 """The costs that are not divided by the number of commands."""
 
 
@@ -56,13 +60,41 @@ class _Meter:
         self._work_before = work_done()
         os.register_at_fork(after_in_child=self._reset)
         signal.signal(_REPORT, self._report_and_exit)
+        self._memory: list[Counter[str]] = []
+        self._lengths: list[Counter[str]] = []
+        signal.signal(_SAMPLE, self._sample_on_signal)
+
+    def sample_memory(self, roots: list[object]) -> None:
+        """Note what each process keeps now. ``roots`` are those of this one."""
+        self._sample(roots)
+        until_s = time.monotonic() + TIMEOUT_S
+        for process in multiprocessing.active_children():
+            assert process.pid is not None
+            os.kill(process.pid, _SAMPLE)
+            while not self._receipt(process.pid).exists() and time.monotonic() < until_s:
+                process.join(0.005)
+
+    def _sample(self, roots: list[object]) -> None:
+        self._memory.append(kept_bytes(roots))
+        self._lengths.append(longest_collections(roots))
+
+    def _sample_on_signal(self, _signal: int, frame: FrameType | None) -> None:
+        self._sample(_roots_above(frame))
+        self._receipt(os.getpid()).touch()
+
+    def _receipt(self, pid: int) -> Path:
+        return self._reports / f"{pid}.sample{len(self._memory)}"
 
     def report(self, roots: list[object]) -> None:
-        costs = {
+        costs: dict[str, object] = {
             requests.WORK: work_done() - self._work_before,
             requests.MEMORY: kept_bytes(roots),
             requests.OPEN_FILES: open_files(),
         }
+        if self._memory:
+            costs[requests.LEAK] = growth(self._memory)
+            # Bounded buffers are still filling, and their bytes would hide a small leak. A replica may lag by a burst.
+            costs[requests.GROWING] = dict.fromkeys(always_growing(self._lengths, SAMPLE_EVERY - 1), 1)
         (self._reports / f"{os.getpid()}.json").write_text(json.dumps(costs | self._counts))
 
     def _reset(self) -> None:
@@ -71,29 +103,36 @@ class _Meter:
             counts.clear()
 
     def _report_and_exit(self, _signal: int, frame: FrameType | None) -> None:
-        """The objects whose methods are running reach all that the process keeps."""
-        roots = []
-        while frame is not None and not frame.f_code.co_filename.endswith("popen_fork.py"):
-            if frame.f_code.co_filename.startswith(SYSTEM):
-                roots.append(frame.f_locals.get("self"))
-            frame = frame.f_back
         try:
-            self.report(roots)
+            self.report(_roots_above(frame))
         finally:
             os._exit(0)
+
+
+def _roots_above(frame: FrameType | None) -> list[object]:
+    """The objects whose methods are running reach all that the process keeps."""
+    roots = []
+    while frame is not None and not frame.f_code.co_filename.endswith("popen_fork.py"):
+        if frame.f_code.co_filename.startswith(SYSTEM):
+            roots.append(frame.f_locals.get("self"))
+        frame = frame.f_back
+    return roots
 
 
 def measure(request: MeasureLibrary) -> Sample | Failed:
     if not hasattr(paxos_impl, "serve"):
         return Failed("harness/unmeasured", "it has no library")
+    if request.own_class and not hasattr(paxos_impl, "read_only"):
+        return Failed("harness/unmeasured", "it has no typed classes")
+    machine = _own_class() if request.own_class else paxos_impl.KeyValueStore
     host: Any = TcpCluster if request.over_tcp else paxos_impl.Cluster
     settings = paxos_impl.Settings(snapshot_every=40)
     reports = Path(tempfile.mkdtemp(dir=request.store))
     if request.sync_ns:
         _slow_down_syncs(request.sync_ns)
     meter = _Meter(reports)
-    with host(paxos_impl.KeyValueStore, directory=tempfile.mkdtemp(dir=request.store), settings=settings) as cluster:
-        latencies_ns, client = _send_load(cluster, request)
+    with host(machine, directory=tempfile.mkdtemp(dir=request.store), settings=settings) as cluster:
+        latencies_ns, client = _send_load(cluster, request, meter)
         meter.report([cluster, client])
         for process in multiprocessing.active_children():
             assert process.pid is not None
@@ -101,12 +140,20 @@ def measure(request: MeasureLibrary) -> Sample | Failed:
         for process in multiprocessing.active_children():
             process.join()
     costs: defaultdict[str, Counter[str]] = defaultdict(Counter)
-    for report in reports.iterdir():
+    for report in reports.glob("*.json"):
         for name, parts in json.loads(report.read_text()).items():
             divisor = 1 if name in _TOTALS else len(latencies_ns)
             costs[name].update({part: amount / divisor for part, amount in parts.items()})
     sample: Sample = {name: dict(parts) for name, parts in costs.items()}
+    if requests.GROWING in sample:
+        sample[requests.GROWING] = dict.fromkeys(sample[requests.GROWING], 1.0)  # in any number of processes
     return sample | {requests.MEDIAN: {"": median(latencies_ns)}, requests.MEAN: {"": fmean(latencies_ns)}}
+
+
+def _own_class() -> Any:
+    from harness.paxos.meters.warehouse import Warehouse  # older revisions cannot import it
+
+    return Warehouse
 
 
 def _slow_down_syncs(delay_ns: int) -> None:
@@ -120,7 +167,7 @@ def _slow_down_syncs(delay_ns: int) -> None:
         setattr(os, name, partial(slow_sync, getattr(os, name)))
 
 
-def _send_load(cluster: Any, request: MeasureLibrary) -> tuple[list[int], Any]:
+def _send_load(cluster: Any, request: MeasureLibrary, meter: _Meter) -> tuple[list[int], Any]:
     """Returns the latencies, and the last client. Clients come and go, which shows what each leaves behind."""
     latencies_ns: list[int] = []
     numbers = count()
@@ -130,10 +177,35 @@ def _send_load(cluster: Any, request: MeasureLibrary) -> tuple[list[int], Any]:
             client.close()
         client = cluster.client(TIMEOUT_S)
         client.call("read", "key0")  # finds the leader
-        for _ in range(request.bursts):
+        if request.labels and not latencies_ns:
+            client.call("fill", request.labels)
+        for burst in range(request.bursts):
             keys = [f"key{next(numbers) % KEYS}" for _ in range(request.burst)]
             latencies_ns += _send_burst(client, keys, request)
+            if request.own_class:
+                latencies_ns += _send_typed_calls(client, next(numbers))
+            if request.own_class and (burst + 1) % SAMPLE_EVERY == 0:
+                meter.sample_memory([cluster, client])
     return latencies_ns, client
+
+
+def _send_typed_calls(client: Any, number: int) -> list[int]:
+    """They leave the state as large as it was. The last one raises an exception."""
+    from harness.paxos.meters.warehouse import NoSuchItem, Warehouse, item_for
+
+    commands = [
+        (Warehouse.put, 0, item_for(number)),
+        (Warehouse.find, [0]),
+        (Warehouse.take, 0),
+        (Warehouse.take, -1 - number),
+    ]
+    latencies_ns = []
+    for command in commands:
+        began_ns = time.monotonic_ns()
+        with suppress(NoSuchItem):
+            client.call(*command)
+        latencies_ns.append(time.monotonic_ns() - began_ns)
+    return latencies_ns
 
 
 def _send_burst(client: Any, keys: list[str], request: MeasureLibrary) -> list[int]:

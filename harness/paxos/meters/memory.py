@@ -5,10 +5,13 @@ import sys
 import types
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import pairwise
 
 import msgspec
 
 _CODE = (type, types.ModuleType, types.FunctionType, types.MethodType, types.BuiltinFunctionType, types.FrameType)
+_HOOKED_PARTS = "harness._compat.paxos_hooks"
+"""It derives a class from each part of the library's learner. Their instances still belong to the system."""
 _OLD_QUEUES = "harness.ipc.seq_queue"
 """In version 0.3 the agents' queues, with their buffers, were part of the harness."""
 
@@ -16,23 +19,47 @@ _OLD_QUEUES = "harness.ipc.seq_queue"
 def kept_bytes(roots: Iterable[object]) -> Counter[str]:
     """The size of all that the roots and the system's modules can reach, except through objects of the harness."""
     sizes: Counter[str] = Counter()
+    for holder, one in _reachable(roots):
+        sizes[holder] += sys.getsizeof(one)
+    return sizes
+
+
+def longest_collections(roots: Iterable[object]) -> Counter[str]:
+    """The length of the longest collection that each holder reaches."""
+    lengths: Counter[str] = Counter()
+    for holder, one in _reachable(roots):
+        if isinstance(one, dict | list | set | deque):
+            lengths[holder] = max(lengths[holder], len(one))
+    return lengths
+
+
+def always_growing(samples: Sequence[Counter[str]], least: int) -> set[str]:
+    """The holders that have gained at least this much from each sample to the next."""
+    steps = list(pairwise(samples))
+    return {holder for holder in samples[-1] if all(late[holder] - early[holder] >= least for early, late in steps)}
+
+
+def _reachable(roots: Iterable[object]) -> Iterator[tuple[str, object]]:
+    """Each object once, with the nearest attribute or variable that holds it."""
     seen: set[int] = set()
     waiting = deque([*(("", root) for root in roots), *_globals()])
     while waiting:
         holder, one = waiting.popleft()
         if id(one) in seen or isinstance(one, _CODE):
             continue
-        module = type(one).__module__
+        kind = type(one)
+        if kind.__module__ == _HOOKED_PARTS:
+            kind = kind.__bases__[0]
+        module = kind.__module__
         if module.startswith(("harness", "nemesis")) and module != _OLD_QUEUES:
             continue
         seen.add(id(one))
-        sizes[holder] += sys.getsizeof(one)
+        yield holder, one
         is_component = module.startswith("paxos_impl") and hasattr(one, "__dict__")
         if is_component:
-            waiting.extend((_label(type(one), name), value) for name, value in vars(one).items())
+            waiting.extend((_label(kind, name), value) for name, value in vars(one).items())
         else:
             waiting.extend((holder, part) for part in _parts(one))
-    return sizes
 
 
 def growth(samples: Sequence[Mapping[str, int]]) -> dict[str, float]:

@@ -19,6 +19,7 @@ PROCESSOR = "relative processor time"
 SLEEPS = "sleeps per command"
 MEMORY = "memory kept"
 LEAK = "memory growth"
+GROWING = "growing collections"
 DISK = "disk used"
 OPEN_FILES = "open files"
 MEDIAN = "median latency"
@@ -40,6 +41,12 @@ LATE_DATA = "data of replaced connections arrives late"
 OUTAGE = "the network is down"
 REBOOT = "a node restarts, and its old data arrives late"
 TCP_FAULTS = (CALLER_NOTICES, OUTAGE, REBOOT, LISTENER_NOTICES, LATE_DATA, NOBODY_NOTICES, BOTH_NOTICE, *NODE_FAULTS)
+
+CLUSTER = "Cluster"
+SEPARATE_ROLES = "separate roles"
+TCP = "TCP"
+
+TEST_FAILED = "unit-test/failed"
 
 Sample = dict[str, dict[str, float]]
 """Cost -> part -> amount, as in ``harness.regression.samples``."""
@@ -81,6 +88,25 @@ class CheckLibrary(msgspec.Struct, frozen=True):
     fault: str
     """The last of the run's faults: one of ``NODE_FAULTS``, or of ``TCP_FAULTS``."""
     seed: int
+    store: str
+
+
+class CheckTour(msgspec.Struct, frozen=True):
+    """Take a user's class through the library's calls and an operator's tasks. The answer is ``Checked``."""
+
+    deployment: str
+    """``CLUSTER``, ``SEPARATE_ROLES`` or ``TCP``."""
+    is_large: bool
+    snapshot_every: int
+    seed: int = 0
+    store: str = ""
+
+
+class CheckTests(msgspec.Struct, frozen=True):
+    """Run the tests in these files that pytest's expression ``marks`` selects. The answer is ``Checked``."""
+
+    files: tuple[str, ...]
+    marks: str
     store: str
 
 
@@ -158,6 +184,10 @@ class MeasureLibrary(msgspec.Struct, frozen=True):
     sync_ns: int = 0
     """Added to each sync. The latency then shows how many syncs a command waits for in a row."""
     store: str = ""
+    own_class: bool = False
+    """Use a typed class, and mix reads and errors into the load. ``KeyValueStore`` bypasses most of the code for those."""
+    labels: int = 0
+    """The entries that this class holds before the load."""
 
 
 class MeasureServer(msgspec.Struct, frozen=True):
@@ -174,5 +204,5 @@ class Failed(msgspec.Struct, frozen=True):
     sentence: str
 
 
-AnyCheck = Check | CheckOrders | CheckLibrary | CheckFiles | CheckServer
+AnyCheck = Check | CheckOrders | CheckLibrary | CheckTour | CheckTests | CheckFiles | CheckServer
 Request = AnyCheck | Measure | MeasureLibrary | MeasureServer

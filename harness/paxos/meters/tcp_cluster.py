@@ -5,6 +5,7 @@ import os
 import signal
 import socket
 import sys
+from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from multiprocessing.process import BaseProcess
 from pathlib import Path
@@ -17,30 +18,54 @@ NODES = ("r0", "r1", "r2")
 
 
 class TcpCluster:
-    """With a ``proxy_seed``, all connections go through ``proxy``."""
+    """With a ``proxy_seed``, all connections go through ``proxy``.
 
-    def __init__(self, machine: Any, *, directory: str, settings: Any, proxy_seed: int | None = None) -> None:
-        self._machine = machine
+    ``prepare`` gets each server's address, all addresses and its directory, before the server first starts.
+    """
+
+    def __init__(
+        self,
+        machine: Any,
+        *,
+        directory: str,
+        settings: Any,
+        proxy_seed: int | None = None,
+        prepare: Callable[[str, list[str], Path], None] = lambda *_: None,
+    ) -> None:
+        self.machine = machine
         self._directory = Path(directory)
         self._settings = settings
         self._failures: list[str] = []
         self.proxy: Proxy | None = None
         with ExitStack() as stack:
             public = [stack.enter_context(_listener(number)) for number in range(len(NODES))]
-            self._addresses = [_address_of(listener) for listener in public]
-            self._own_addresses = self._addresses
+            self.addresses = dict(zip(NODES, map(_address_of, public), strict=True))
+            self._own_addresses = self.addresses
             if proxy_seed is not None:
                 with ExitStack() as private_stack:
                     private = [private_stack.enter_context(_listener(number)) for number in range(len(NODES))]
-                    self._own_addresses = [_address_of(listener) for listener in private]
+                    self._own_addresses = dict(zip(NODES, map(_address_of, private), strict=True))
                     targets = [listener.getsockname() for listener in private]
                 self.proxy = Proxy(dict(zip(public, targets, strict=True)), proxy_seed)
         self.processes: dict[str, BaseProcess] = {}
         for name in NODES:
+            prepare(self.addresses[name], list(self.addresses.values()), self._directory / name)
             self._start(name)
 
     def client(self, timeout_s: float) -> Any:
-        return paxos_impl.connect(self._addresses, timeout_s=timeout_s)
+        return paxos_impl.connect(list(self.addresses.values()), timeout_s=timeout_s)
+
+    def async_client(self, timeout_s: float) -> Any:
+        return paxos_impl.connect_async(list(self.addresses.values()), timeout_s=timeout_s)
+
+    def start_newcomer(self) -> str:
+        """Start a server that is no member yet, and return its address."""
+        number = len(self.addresses)
+        name = f"r{number}"
+        with _listener(number) as listener:
+            self.addresses[name] = self._own_addresses[name] = _address_of(listener)
+        self._start(name)
+        return self.addresses[name]
 
     def kill(self, name: str) -> None:
         process = self.processes[name]
@@ -50,9 +75,9 @@ class TcpCluster:
             *_, last_words = ["", *self._log_of(name).read_text(errors="replace").strip().splitlines()]
             self._failures.append(f"the TCP server {name} has exited after printing {last_words!r}")
 
-    def restart(self, name: str) -> None:
+    def restart(self, name: str, *, join: bool = False) -> None:
         self.kill(name)
-        self._start(name)
+        self._start(name, join=join)
 
     def sockets(self) -> dict[str, int]:
         """How many each server has open."""
@@ -63,7 +88,7 @@ class TcpCluster:
 
     def __exit__(self, *_: object) -> None:
         """Raises NodeFailed if a server has stopped on its own, since that explains any other error."""
-        for name in NODES:
+        for name in self.processes:
             self.kill(name)
         if self.proxy is not None:
             self.proxy.close()
@@ -73,12 +98,15 @@ class TcpCluster:
     def _log_of(self, name: str) -> Path:
         return self._directory / f"{name}.log"
 
-    def _start(self, name: str) -> None:
-        number = NODES.index(name)
+    def _start(self, name: str, *, join: bool = False) -> None:
+        founders = [self.addresses[founder] for founder in NODES]
+        options = {"settings": self._settings, "listen": self._own_addresses[name]}
+        if join or name not in NODES:
+            options["join"] = True  # older revisions lack the parameter
         self.processes[name] = multiprocessing.get_context("fork").Process(
             target=_serve,
-            args=(self._log_of(name), self._machine, self._addresses[number], self._addresses, self._directory / name),
-            kwargs={"settings": self._settings, "listen": self._own_addresses[number]},
+            args=(self._log_of(name), self.machine, self.addresses[name], founders, self._directory / name),
+            kwargs=options,
             daemon=True,
         )
         self.processes[name].start()

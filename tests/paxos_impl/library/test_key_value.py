@@ -37,3 +37,13 @@ def test_log_of_the_first_release_keeps_its_results(values):
     values.store.as_first_release = True
     assert values.call("append", "full", "new") == MAX_LIST
     assert values.call("cas", "gone", None, "back") == [False, {"tombstone": None}]
+
+
+def test_calls_during_a_snapshot_in_pieces_are_kept_but_are_not_in_it(values):
+    values.call("write", "key", "before")
+    frozen = values.store.freeze()
+    assert values.call("cas", "key", "before", "during")[0]
+    assert values.call("read", "gone") is None
+    assert frozen["key"] == "before"
+    values.store.thaw()
+    assert values.restarted_as(KeyValueStore).call("read", "key") == "during"

@@ -10,12 +10,13 @@ import pytest
 from msgspec.structs import replace
 
 from harness.api.listener import Listener
-from harness.paxos.gate import arms, scenarios, search, sources
+from harness.paxos.gate import arms, fixed_runs, scenarios, search, sources
 from harness.paxos.gate.judge import Options, judge
 from harness.paxos.gate.revision import Revision
 from harness.paxos.meters import files_contract, requests
-from harness.paxos.meters.requests import CheckLibrary
+from harness.paxos.meters.requests import CheckLibrary, CheckTour
 from harness.record.own_commit import PACKAGE_ROOT
+from harness.regression.aim import Choice
 from harness.regression.build_server import TARGET_VARIABLES
 from nemesis.plan import decode_plan
 from paxos_impl.process.files import DirectoryFiles
@@ -77,6 +78,23 @@ def _send_at_once(self, target, message, send=Gate.send):
 
 
 Gate.send = _send_at_once
+"""
+NEW_MODULE = """
+def double(number):
+    return 2 * number
+
+
+def halve(number):
+    return number // 2
+"""
+NEW_TEST = """
+import pytest
+from paxos_impl.process.tcp.numbers import double, halve
+
+
+@pytest.mark.slow
+def test_numbers():
+    assert {}
 """
 
 
@@ -256,6 +274,7 @@ def test_only_scenarios_that_enter_a_changed_function_are_measured(project, monk
 def test_change_to_the_tcp_layer_is_searched_and_measured_only_there(project, monkeypatch):
     monkeypatch.setattr(search, "why_no_virtual_time", lambda: "it is slow")
     monkeypatch.setattr(scenarios, "LIBRARY", ())
+    monkeypatch.setattr(search, "MIN_TOURS", 0)
     monkeypatch.setattr("harness.paxos.gate.judge.add_counters", lambda tree: None)  # no cost is measured
     replace_text(project, "paxos_impl/process/tcp/dialer.py", "self._attempts += 1", "self._attempts += 2 - 1")
     result = judged(project, 0.1, seed=6)
@@ -326,3 +345,49 @@ def test_scenario_shows_the_slow_recovery_that_it_is_about(name, cost, path, old
     before = measured(project, scenario, store)
     replace_text(project, f"paxos_impl/{path}", old, new)
     assert measured(project, scenario, store)[cost] > 3 * before[cost]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("claim", "exit_code", "named"),
+    [
+        ("double(2) == 4", 3, "function halve in paxos_impl/process/tcp/numbers.py never ran"),
+        ("double(2) == 5", 1, "tests/paxos_impl/test_numbers.py::test_numbers fails: assert 4 == 5"),
+        pytest.param("halve(double(2)) == 2", 0, "", marks=pytest.mark.nightly),
+    ],
+)
+def test_new_function_needs_a_passing_test_however_short_the_budget_is(claim, exit_code, named, project, monkeypatch):
+    monkeypatch.setattr(search, "_why_unavailable", lambda arm: "" if arm is arms.TESTS else "it is slow")
+    monkeypatch.setattr(scenarios, "LIBRARY", ())
+    monkeypatch.setattr("harness.paxos.gate.judge.add_counters", lambda tree: None)
+    monkeypatch.setattr("harness.paxos.gate.judge._Gate._why_base_cannot_run", lambda gate: "")
+    test = NEW_TEST.format(claim)
+    commit(project, {"paxos_impl/process/tcp/numbers.py": NEW_MODULE, f"{fixed_runs.TESTS}/test_numbers.py": test})
+    result = judged(project, 0.01, base="HEAD~")
+    assert result.exit_code == exit_code
+    assert named in result.sentence
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("source", arms.TOURS.sources)
+def test_tour_accepts_the_library(source, project, tmp_path):
+    with closing(Revision(project.top)) as revision:
+        assert revision.ask(arms.TOURS.request(Choice(source, 1), str(tmp_path))).value == requests.Checked()
+
+
+@pytest.mark.nightly
+def test_tour_rejects_a_restore_that_loses_commands(project, tmp_path):
+    replace_text(project, "paxos_impl/process/admin/contents.py", "for command in value)", "for command in value[:3])")
+    with closing(Revision(project.top)) as revision:
+        checked = revision.ask(CheckTour(requests.CLUSTER, False, 5000, 1, str(tmp_path))).value
+    assert checked.rule in ("library/wrong-result", "crash/library")
+
+
+@pytest.mark.nightly
+def test_costs_of_a_users_class_name_a_small_leak(project, tmp_path):
+    old = "        self.applied = slot\n"
+    leak = '        vars(self).setdefault("slots", []).append(None)\n'
+    replace_text(project, "paxos_impl/process/safety/slices.py", old, old + leak)
+    with closing(Revision(project.top)) as revision:
+        sample = revision.ask(scenarios.LIBRARY[0].request(1, str(tmp_path))).value
+    assert "SlicingApplier.slots in paxos_impl/process/safety/slices.py" in sample[requests.GROWING]
