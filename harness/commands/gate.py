@@ -67,10 +67,10 @@ EXAMPLES = {
 )
 @click.option(
     "--accept",
-    metavar="METRIC",
+    metavar="COST",
     multiple=True,
-    help="Pass even if the metrics with these words in their name are worse, or `all`. "
-    "The line `Gate-Accept: METRIC` in a commit message does the same.",
+    help="Accept an increase of the metrics with these words in their name, as in `syncs per command +20%`. "
+    "Without a number, it has no ceiling. The line `Gate-Accept: COST` in a commit message does the same.",
 )
 @system_option
 @click.option(
@@ -110,9 +110,10 @@ def command(
     """Fail if a change breaks a rule, or makes the system slower or more expensive.
 
     For the built-in Paxos, it searches the changed lines for violations, and compares costs, recovery time and latency
-    with the merge base. With --system and --build, it does the same for your system. With --system alone, --baseline,
-    --plans or --mutant, it compares with a stored baseline: start with --write-baseline, and commit the files that it
-    writes. Exit code 1: a rule was broken. 4: a metric is worse. 3: inconclusive. Reports are written to STORE/gate.
+    with the merge base and the last release. With --system and --build, it does the same for your system. With --system
+    alone, --baseline, --plans or --mutant, it compares with a stored baseline: start with --write-baseline, and commit
+    the files that it writes. Exit code 1: a rule was broken. 4: a metric is worse. 3: inconclusive.
+    Reports are written to STORE/gate.
     """
     mutant = options["mutant"]
     if sum((write_baseline, draw_plans, calibrate)) > 1:
@@ -124,8 +125,7 @@ def command(
         raise click.UsageError("--mutant cannot be combined with --draw-plans or --calibrate")
     asked, plans_path, baseline_path = _system_and_files(options)
     for_baseline = given_flags("write_baseline", "draw_plans", "calibrate", "plans", "baseline", "mutant")
-    if not all(words.strip() for words in options["accept"]):
-        raise click.UsageError("--accept needs words from the name of a metric, or `all`")
+    _check_accepted(options["accept"])
     if asked is None and not for_baseline:
         return _judge_change(options, jobs, store, as_json)
     if asked is not None and options["build"] is not None and not for_baseline:
@@ -146,6 +146,14 @@ def command(
 class BaselineFiles(NamedTuple):
     plans: Path
     baseline: Path
+
+
+def _check_accepted(lines: tuple[str, ...]) -> None:
+    from harness.regression.acceptance import SYNTAX, parse
+
+    for line in lines:
+        if parse(line) is None:
+            raise click.UsageError(f"--accept needs words from the name of a metric, and got {line!r}; {SYNTAX}")
 
 
 def _refuse_with_baseline(for_baseline: list[str], *, searches: bool) -> None:

@@ -181,7 +181,17 @@ def _lost_operations(base: Sequence[Figures], head: Sequence[Figures], confidenc
 def _never_recovered(base: Sequence[Figures], head: Sequence[Figures]) -> Finding:
     in_base = sum(plan.never_recovered for plan in base)
     in_head = sum(plan.never_recovered for plan in head)
-    return Finding(NEVER, base=str(in_base), head=str(in_head), decision="same", sentence="", interval=None)
+    return Finding(
+        NEVER,
+        base=str(in_base),
+        head=str(in_head),
+        decision="same",
+        sentence="",
+        interval=None,
+        base_value=in_base,
+        head_value=in_head,
+        slack=MIN_NEVER_RECOVERED,
+    )
 
 
 def _never_recovered_p_value(base: Sequence[Figures], head: Sequence[Figures]) -> float:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from harness.record.figures import Figures
 from harness.regression.decision import compare_virtual, with_noise_marked
-from harness.regression.result import Comparison, Finding, is_accepted
+from harness.regression.result import Comparison, Finding
 from harness.regression.samples import Scenario
 
 AddPairs = Callable[[Scenario, Sequence[int]], bool]
@@ -36,7 +36,7 @@ def confirm_costs(scenarios: Sequence[Scenario], add_pairs: AddPairs, seed: int,
 
     measurable = list(scenarios)
     while suspects := [scenario for scenario in measurable if scenario.suspicion(accepted)]:
-        if any(one.decision == "worse" and not is_accepted(one.metric, accepted) for one in _findings(scenarios)):
+        if any(scenario.has_regression(accepted) for scenario in scenarios):
             return
         suspect = max(suspects, key=priority)
         last_seed = seed + len(suspect.head)
@@ -46,18 +46,15 @@ def confirm_costs(scenarios: Sequence[Scenario], add_pairs: AddPairs, seed: int,
 
 def cost_comparisons(scenarios: Sequence[Scenario]) -> list[Comparison]:
     """One comparison of all costs, or none if nothing was measured."""
-    findings = _findings(scenarios)
+    findings = tuple(finding for scenario in scenarios for finding in scenario.findings())
     return [Comparison("costs", True, "pair of runs", findings)] if findings else []
-
-
-def _findings(scenarios: Sequence[Scenario]) -> tuple[Finding, ...]:
-    return tuple(finding for scenario in scenarios for finding in scenario.findings())
 
 
 class RecoveryRounds:
     """Compares the metrics under faults on more and more plans. Its results stay readable if ``run`` raises."""
 
-    def __init__(self, run_plans: RunPlans) -> None:
+    def __init__(self, run_plans: RunPlans, accepted: Sequence[str] = ()) -> None:
+        self._accepted = accepted
         self._run_plans = run_plans
         self._tried: set[int] = set()
         self.pairs: dict[int, tuple[Figures, Figures]] = {}
@@ -77,11 +74,12 @@ class RecoveryRounds:
         if len(self.pairs) == len(rounds[0]):
             self.first_round = self.comparison
         for plans in rounds:  # the budget may have cut the first round short
-            if self.comparison is None or self.comparison.having("worse"):
+            if self.comparison is None or self.comparison.unaccepted("worse", self._accepted):
                 break
-            if eager and any(map(_looks_worse, self.comparison.findings)):
+            unaccepted = [one for one in self.comparison.findings if not one.is_accepted_by(self._accepted)]
+            if eager and any(map(_looks_worse, unaccepted)):
                 self._measure(plans, at_least=len(plans))
-            elif self.comparison.having("unknown"):
+            elif self.comparison.unaccepted("unknown", self._accepted):
                 self._measure(plans, at_least=0)
         if self.comparison is not None and len(self.pairs) < enough:
             self.comparison = replace(self.comparison, findings=tuple(map(with_noise_marked, self.comparison.findings)))

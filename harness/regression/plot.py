@@ -46,7 +46,7 @@ PANEL_WIDTH = 0.5
 
 def compare_png(result: GateResult) -> bytes:
     """A header, and below it a panel for each comparison, with a row for each metric."""
-    shown = [replace(comparison, findings=notable(comparison)) for comparison in result.comparisons]
+    shown = [replace(comparison, findings=notable(comparison, accepted)) for comparison, accepted in result.judged]
     drawn = [comparison for comparison in shown if comparison.findings]
     lines = textwrap.wrap(ascii_shown(result.sentence, 330), width=118)
     panel_inches = [len(comparison.findings) * ROW_INCHES for comparison in drawn] or [ROW_INCHES]
@@ -92,7 +92,7 @@ def _draw(panel: Axes, comparison: Comparison) -> None:
     panel.xaxis.set_major_locator(FixedLocator([tick for tick in ticks if low <= tick <= high]))
     panel.xaxis.set_minor_locator(NullLocator())
     panel.xaxis.set_major_formatter(FuncFormatter(lambda value, _: f"{100 * (value - 1):+.0f} %"))
-    panel.set_xlabel("head against base: more is worse")
+    panel.set_xlabel(f"head against {comparison.against or 'base'}: more is worse")
     panel.set_ylim(len(rows) - 0.4, -0.6)
     panel.set_yticks(range(len(rows)), [ascii_shown(row.metric, 70).replace(" (", "\n(") for row in rows])
     panel.tick_params(axis="y", length=0)

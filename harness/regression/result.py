@@ -1,10 +1,12 @@
 """The result of comparing the newer code (head) with the older (base), and its exit code. ``decision`` computes it."""
 
+import math
 from collections.abc import Iterable, Sequence
 from typing import Literal
 
 import msgspec
 
+from harness.regression import acceptance
 from harness.regression.change import Change
 from harness.regression.changed_lines import Line
 from harness.regression.units import Unit
@@ -55,11 +57,31 @@ class Finding(msgspec.Struct, frozen=True):
     """False if the machine's load affects it."""
     within_noise: bool = False
     """It is undecided, but a harmless change would often look like this. It is reported, and the gate can pass."""
+    standard_error: float = 0.0
+    """The standard error of a cost's growth; 0 if it has not grown, or was measured once."""
+
+    @property
+    def name(self) -> str:
+        """The metric without its scenario."""
+        return self.metric.removesuffix(f" ({self.scenario})")
+
+    def ceiling(self, accepted: Sequence[str]) -> float | None:
+        """The highest value that these lines accept; None if none of them names this metric."""
+        return acceptance.ceiling(self.metric, self.unit, self.base_value or 0.0, accepted)
+
+    def is_accepted_by(self, accepted: Sequence[str]) -> bool:
+        ceiling = self.ceiling(accepted)
+        if ceiling is None or self.head_value is None:
+            return is_accepted(self.metric, accepted)
+        if self.interval is not None and self.base_value and self.decision == "worse":
+            # The mean depends on which plans ran. So, as for the tolerance, the whole interval must lie above it.
+            return self.interval.low * self.base_value <= ceiling
+        return self.head_value <= ceiling
 
 
 def is_accepted(metric: str, accepted: Sequence[str]) -> bool:
-    """``accepted`` holds "all", or parts of the names of metrics."""
-    return any(words.lower() == "all" or words.lower() in metric.lower() for words in accepted)
+    """Whether one of the lines accepts the metric whatever its value is."""
+    return acceptance.ceiling(metric, "", 0.0, accepted) == math.inf
 
 
 class Comparison(msgspec.Struct, frozen=True):
@@ -70,6 +92,13 @@ class Comparison(msgspec.Struct, frozen=True):
     """The unit of comparison: plans or runs."""
     findings: tuple[Finding, ...]
     notes: tuple[str, ...] = ()
+    against: str = ""
+    """The older commit, if that is the change's reference and not its base."""
+    accepted: tuple[str, ...] = ()
+    """With ``against``: the lines that accept costs since that commit."""
+
+    def unaccepted(self, decision: Decision, accepted: Sequence[str]) -> list[Finding]:
+        return [one for one in self.findings if one.decision == decision and not one.is_accepted_by(accepted)]
 
     def having(self, decision: Decision) -> list[str]:
         """The names of the metrics with this decision."""
@@ -116,6 +145,8 @@ class Reach(msgspec.Struct, frozen=True):
     """The changed functions that nothing entered."""
     must_run: bool = False
     """Whether such a function keeps the gate from passing. Otherwise the verdict only names it."""
+    doubt: str = ""
+    """If no changed line could be watched: a clause that says what is known about whether the change ran."""
 
 
 def functions_never_run(lines: Iterable[Line], executed: Iterable[Line]) -> tuple[str, ...]:
@@ -142,13 +173,20 @@ class GateResult(msgspec.Struct, frozen=True):
     """Nothing was run, because the change cannot affect the system."""
     reach: Reach | None = None
     accepted: tuple[str, ...] = ()
-    """The metrics that may be worse; see ``is_accepted``."""
+    """The lines that accept costs: those of the options, and then those of the change. See ``acceptance``."""
     notes: tuple[str, ...] = ()
     """What was left out, and why."""
     tracked: tuple[Finding, ...] = ()
     """The metrics in virtual time on a fixed set of plans, if the number of plans in ``comparisons`` varies."""
     seed: int | None = None
     """All seeds of the search derive from it. None if there was no search."""
+    drift: tuple[Comparison, ...] = ()
+    """The comparisons with the change's reference, which is usually the last release."""
+
+    @property
+    def judged(self) -> list[tuple[Comparison, Sequence[str]]]:
+        """Each comparison, with the lines that apply to it."""
+        return [(one, one.accepted if one.against else self.accepted) for one in (*self.comparisons, *self.drift)]
 
     @property
     def exit_code(self) -> int:
@@ -182,7 +220,7 @@ class GateResult(msgspec.Struct, frozen=True):
             return f"{len(self.never_ran):,} changed functions never ran, such as {self.never_ran[0]}"
         if self.reach is not None and 0 < self.reach.lines == len(self.reach.missed):
             return "no changed line ever ran"
-        return ""
+        return self.reach.doubt if self.reach else ""
 
     @property
     def worse(self) -> list[str]:
@@ -190,19 +228,31 @@ class GateResult(msgspec.Struct, frozen=True):
         return self._names("worse", hard=True)
 
     def _names(self, decision: Decision, *, hard: bool) -> list[str]:
-        comparisons = (comparison for comparison in self.comparisons if comparison.hard is hard)
-        names = [name for comparison in comparisons for name in comparison.having(decision)]
-        return [name for name in names if not is_accepted(name, self.accepted)]
+        return [
+            finding.metric
+            for comparison, accepted in self.judged
+            if comparison.hard is hard
+            for finding in comparison.unaccepted(decision, accepted)
+            if not finding.within_noise
+        ]
 
     @property
     def undecided(self) -> list[str]:
         """The inconclusive metrics that decide the exit code, or the advisory ones if nothing else was compared."""
-        names = self._names("unknown", hard=any(comparison.hard for comparison in self.comparisons))
-        return [name for name in names if name not in self._within_noise]
+        return self._names("unknown", hard=any(comparison.hard for comparison in self.comparisons))
 
     @property
     def _within_noise(self) -> list[str]:
-        return [one.metric for comparison in self.comparisons for one in comparison.findings if one.within_noise]
+        undecided = (one for comparison, accepted in self.judged for one in comparison.unaccepted("unknown", accepted))
+        return list(dict.fromkeys(one.metric for one in undecided if one.within_noise))
+
+    @property
+    def _exceeded(self) -> str:
+        """The version that a metric is worse than."""
+        reference = self.change.reference if self.change else None
+        if reference and any(comparison.unaccepted("worse", comparison.accepted) for comparison in self.drift):
+            return f"{reference.commit.short}, {reference.why},"
+        return self.base
 
     @property
     def verdict(self) -> str:
@@ -214,7 +264,7 @@ class GateResult(msgspec.Struct, frozen=True):
         if self.broken:
             return f"{self.broken[0].rule} is broken in {count(len(self.broken), 'run')}: {self.broken[0].sentence}"
         if self.worse:
-            return f"Worse than {self.base} in {_listed(self.worse)}."
+            return f"Worse than {self._exceeded} in {_listed(self.worse)}."
         if self.interrupted:
             return "Interrupted before everything was compared."
         if self.unknown:
@@ -233,8 +283,9 @@ class GateResult(msgspec.Struct, frozen=True):
             return f"It looks worse than {self.base} in {', '.join(advice)} (advisory)."
         if self.unaffected:
             return f"Nothing that can affect the system has changed since {self.base}."
-        grown = [name for one in self.comparisons for name in (*one.having("worse"), *one.having("unknown"))]
-        if accepted := [name for name in grown if is_accepted(name, self.accepted)]:
+        findings = (finding for comparison in self.comparisons for finding in comparison.findings)
+        grown = [finding for finding in findings if finding.decision in ("worse", "unknown")]
+        if accepted := [finding.metric for finding in grown if finding.is_accepted_by(self.accepted)]:
             return f"Worse than {self.base} only in what was accepted: {_listed(accepted)}."
         if noisy := self._within_noise:
             return f"No regression from {self.base} was found; noise leaves {count(len(noisy), 'metric')} undecided."

@@ -16,7 +16,7 @@ from statistics import fmean, median, stdev
 
 import msgspec
 
-from harness.regression.result import Decision, Finding, is_accepted
+from harness.regression.result import Decision, Finding
 from harness.regression.units import Unit, change_between, written
 from reports.wording import count
 
@@ -82,12 +82,28 @@ class Scenario(msgspec.Struct):
 
     def suspicion(self, accepted: Sequence[str] = ()) -> float:
         """How many tolerances the worst undecided cost has grown by; 0 if no further pair is needed."""
-        if not self.base or len(self.head) >= MAX_PAIRS:
+        if not self.base:
             return 0.0
-        suspects = [cost for cost in self._measured() if self._decision(cost) == "unknown"]
-        suspects = [cost for cost in suspects if not self._may_be_noise(cost)]
-        excesses = (self._excess(cost) for cost in suspects if not is_accepted(self._metric(cost), accepted))
-        return max(excesses, default=0.0)
+        suspects = [cost for cost in self._measured() if self._is_suspect(self._finding(cost), accepted)]
+        return max(map(self._excess, suspects), default=0.0)
+
+    def has_regression(self, accepted: Sequence[str]) -> bool:
+        """Whether a cost fails the gate, and needs no further pair."""
+        worse = (one for one in self.findings() if one.decision == "worse" and not one.is_accepted_by(accepted))
+        return any(not self._is_suspect(finding, accepted) for finding in worse)
+
+    def largest_growth(self) -> float:
+        """How many tolerances a cost has grown by. Costs that depend on the machine count only if all do."""
+        costs = [cost for cost in self._measured() if cost.exact] or self._measured()
+        return max(map(self._excess, costs), default=0.0)
+
+    def _is_suspect(self, finding: Finding, accepted: Sequence[str]) -> bool:
+        if finding.is_accepted_by(accepted) or len(self.head) >= MAX_PAIRS:
+            return False
+        ceiling = finding.ceiling(accepted)
+        if finding.decision == "worse" and ceiling is not None and finding.head_value is not None:
+            return finding.head_value - ceiling <= NOISE_ERRORS * finding.standard_error
+        return finding.decision == "unknown" and not finding.within_noise
 
     def has_grown(self, name: str) -> bool:
         """Whether the cost is worse, or looks worse but is not confirmed."""
@@ -182,7 +198,17 @@ class Scenario(msgspec.Struct):
             sentence=f"{change_between(before, after)} ({self._reason(cost, decision)})",
             causes=tuple(self._causes(cost)) if decision in ("worse", "unknown") else (),
             within_noise=decision == "unknown" and self._may_be_noise(cost),
+            standard_error=self._standard_error(cost) if decision in ("worse", "unknown") else 0.0,
         )
+
+    def _standard_error(self, cost: Cost) -> float:
+        """What varies alike on both sides is no error, because a ceiling is usually relative to the base."""
+        if len(self.head) < 2:
+            return 0.0
+        mean_before = fmean(_totals(self.base, cost))
+        ratio = fmean(_totals(self.head, cost)) / mean_before if mean_before > cost.slack else 0.0
+        residuals = [after - ratio * before for before, after in self._pairs(cost)]
+        return stdev(residuals) / math.sqrt(len(residuals))
 
     def _reason(self, cost: Cost, decision: Decision) -> str:
         pairs = f"{count(len(self.head), 'pair')} of runs"

@@ -1,11 +1,15 @@
 """The regression gate's result as a terminal table, Markdown or JUnit XML."""
 
+import math
 import shlex
 import textwrap
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 
-from harness.regression.result import DECISION_WORDS, Comparison, Finding, GateResult, is_accepted
+from harness.regression.acceptance import SYNTAX, TRAILER, parse
+from harness.regression.proposals import proposed_lines
+from harness.regression.result import DECISION_WORDS, Comparison, Finding, GateResult
+from harness.regression.units import written
 from reports.junit_document import Case, CaseOutcome, junit_document
 from reports.palette import VERDICT_SIGNS
 from reports.summary import code, table, text
@@ -41,12 +45,18 @@ def lines(result: GateResult) -> Iterator[str]:
     yield from _arm_lines(result)
     for unknown in result.unknown:
         yield from _wrapped(f"{DECISION_SIGNS['unknown']} {unknown}")
-    for comparison in result.comparisons:
-        yield from _comparison_lines(comparison)
+    for comparison, accepted in result.judged:
+        yield from _comparison_lines(comparison, accepted)
     for note in result.notes:
         yield from _wrapped(f"note: {note}")
+    yield from _advice_lines(result)
+
+
+def _advice_lines(result: GateResult) -> Iterator[str]:
     for sentence in advice(result):
         yield from _wrapped(sentence)
+    if trailers := lines_to_paste(result):
+        yield from ("", *trailers, "")
 
 
 def _wrapped(sentence: str) -> list[str]:
@@ -73,50 +83,71 @@ def arm_rows(result: GateResult) -> list[tuple[str, ...]]:
     ]
 
 
-def _comparison_lines(comparison: Comparison) -> Iterator[str]:
-    if not notable(comparison):
+def _comparison_lines(comparison: Comparison, accepted: Sequence[str]) -> Iterator[str]:
+    if not notable(comparison, accepted):
         yield f"  {title(comparison)}"
-    for scenario, findings in groupby(notable(comparison), key=lambda finding: finding.scenario):
+    for scenario, findings in groupby(notable(comparison, accepted), key=lambda finding: finding.scenario):
         yield f"  {title(comparison)}: {scenario}" if scenario else f"  {title(comparison)}"
         for finding in findings:
-            name = finding.metric.removesuffix(f" ({scenario})")
             values = f"{finding.base:>8} → {finding.head:>8}"
-            yield f"    {sign(finding)} {name:31} {values}  {judgement(finding)}"
+            yield f"    {sign(finding, accepted)} {finding.name:31} {values}  {judgement(finding)}"
+            if remark := ceiling_remark(finding, accepted):
+                yield f"        {remark}"
             for cause in finding.causes:
                 yield f"        {shown(cause, 200)}"
-    for note in notes_of(comparison):
+    for note in notes_of(comparison, accepted):
         yield f"    {note}"
 
 
 def title(comparison: Comparison) -> str:
+    if comparison.against:
+        return f"{comparison.kind} since {comparison.against}"
     return comparison.kind if comparison.hard else f"{comparison.kind}, advisory"
 
 
-def sign(finding: Finding) -> str:
+def ceiling_remark(finding: Finding, accepted: Sequence[str]) -> str:
+    """Empty unless the metric has grown, and a line names it."""
+    ceiling = finding.ceiling(accepted)
+    if ceiling is None or finding.decision in ("same", "better"):
+        return ""
+    if ceiling == math.inf:
+        return "accepted without a ceiling"
+    if finding.is_accepted_by(accepted):
+        return f"accepted up to {written(ceiling, finding.unit)}"
+    return f"above its accepted ceiling of {written(ceiling, finding.unit)}"
+
+
+def sign(finding: Finding, accepted: Sequence[str] = ()) -> str:
+    if ceiling_remark(finding, accepted) and finding.is_accepted_by(accepted):
+        return DECISION_SIGNS["same"]
     is_only_measured = finding.head_value is not None and finding.base_value is None
     return VERDICT_SIGNS["NONE"] if is_only_measured else DECISION_SIGNS[finding.decision]
 
 
-def judgement(finding: Finding) -> str:
+def judgement(finding: Finding, accepted: Sequence[str] = ()) -> str:
+    if remark := ceiling_remark(finding, accepted):
+        return f"{judgement(finding)}; {remark}"
     is_unconfirmed_cost = finding.decision == "unknown" and bool(finding.scenario)
     if finding.decision == "same" or is_unconfirmed_cost:
         return finding.sentence
     return f"{DECISION_WORDS[finding.decision]}: {finding.sentence}"
 
 
-def notable(comparison: Comparison) -> tuple[Finding, ...]:
+def notable(comparison: Comparison, accepted: Sequence[str] = ()) -> tuple[Finding, ...]:
     """The findings that a summary shows: the headlines, and the first of the others that have changed."""
     changed = [one for one in comparison.findings if not one.headline and one.decision != "same"]
-    if comparison.having("worse"):
+    if comparison.unaccepted("worse", accepted):
         changed = [one for one in changed if one.decision != "unknown"]  # their confirmation was not needed
-    changed.sort(key=lambda finding: (finding.decision == "better", finding.within_noise))
+    changed.sort(
+        key=lambda finding: (finding.decision == "better", finding.within_noise, finding.is_accepted_by(accepted))
+    )
     return tuple(one for one in comparison.findings if one.headline or one in changed[:MAX_CHANGED])
 
 
-def notes_of(comparison: Comparison) -> list[str]:
-    summarised = notable(comparison)
+def notes_of(comparison: Comparison, accepted: Sequence[str]) -> list[str]:
+    summarised = notable(comparison, accepted)
     others = [finding for finding in comparison.findings if finding not in summarised]
-    if not others:
+    if not others or comparison.against:
         return list(comparison.notes)
     scenarios = count(len({finding.scenario for finding in comparison.findings}), "scenario")
     grown = sum(finding.decision in ("worse", "unknown") for finding in others)
@@ -165,23 +196,43 @@ def advice(result: GateResult) -> Iterator[str]:
     """What to do about code that never ran, a regression, or a cost that has grown and stays undecided."""
     if result.lacks_coverage:
         yield "The gate passes only code that it ran. Call each such function from a test in `tests/paxos_impl/`."
-    costs = {one.metric for comparison in result.comparisons for one in comparison.findings if one.scenario}
-    undecided = [metric for metric in result.undecided if metric in costs]
-    if undecided and result.exit_code == 3:
-        yield (
-            f"{undecided[0].capitalize()} has grown with some seeds, by more than the base varies. If that is "
-            f"intended, pass `--accept {shlex.quote(undecided[0])}`."
-        )
-    if result.broken or not result.worse or result.reach is None:
+    if result.broken:
         return
-    if functions := result.reach.functions:
+    if result.worse and result.reach and (functions := result.reach.functions):
         more = f" and {len(functions) - MAX_FUNCTIONS} more" if len(functions) > MAX_FUNCTIONS else ""
         yield f"The change affects {', '.join(functions[:MAX_FUNCTIONS])}{more}."
-    metric, _, _ = result.worse[0].partition(" (")
-    if result.change is not None and result.change.base is not None:
-        yield f"To accept a cost, add a line like `Gate-Accept: {metric}` to the commit message."
-    else:
-        yield "If this cost is intended, renew the baseline (`--write-baseline`, or `make baseline`) and commit it."
+    for line in result.accepted:
+        if parse(line) is None:
+            yield f"The line `{TRAILER}: {shown(line, 100)}` accepts nothing; {SYNTAX}."
+    yield from _how_to_accept(result)
+
+
+def _how_to_accept(result: GateResult) -> Iterator[str]:
+    if not _has_base_commit(result):
+        if result.reach is not None and (result.worse or result.undecided) and proposed_lines(result):
+            yield "If this cost is intended, renew the baseline (`--write-baseline`, or `make baseline`) and commit it."
+        return
+    if not lines_to_paste(result):
+        return
+    if not result.worse and not result.undecided:
+        yield "A line without a number accepts any increase. Replace it with:"
+        return
+    if not result.worse:
+        yield f"{result.undecided[0].capitalize()} has grown with some seeds, by more than the base varies."
+    keep = ", and keep the lines that you have" if result.accepted else ""
+    yield f"If that is intended, add this to the commit message{keep}:"
+
+
+def _has_base_commit(result: GateResult) -> bool:
+    change = result.change
+    return change is not None and change.base is not None and change.base.short == result.base
+
+
+def lines_to_paste(result: GateResult) -> list[str]:
+    """The lines for a commit message, which the last sentence of ``advice`` introduces."""
+    if result.broken or result.interrupted or not _has_base_commit(result):
+        return []
+    return [f"{TRAILER}: {line}" for line in proposed_lines(result)]
 
 
 def markdown(result: GateResult) -> str:
@@ -210,40 +261,43 @@ def _blocks(result: GateResult) -> Iterator[str]:
         yield table(ARM_COLUMNS, rows)
     for unknown in result.unknown:
         yield f"- {VERDICT_SIGNS['INCONCLUSIVE']} {text(unknown, 400)}"
-    for comparison in result.comparisons:
-        yield from _comparison_blocks(comparison)
+    for comparison, accepted in result.judged:
+        yield from _comparison_blocks(comparison, accepted)
     for note in result.notes:
         yield f"Note: {text(note, 400)}."
     for sentence in advice(result):
         parts = sentence.split("`")
         yield "".join(code(part, 400) if index % 2 else text(part, 600) for index, part in enumerate(parts))
+    if trailers := lines_to_paste(result):
+        yield "\n".join(["```", *trailers, "```"])
 
 
-def _comparison_blocks(comparison: Comparison) -> Iterator[str]:
-    findings = notable(comparison)
+def _comparison_blocks(comparison: Comparison, accepted: Sequence[str]) -> Iterator[str]:
+    findings = notable(comparison, accepted)
     yield f"### {text(title(comparison), 80)}"
-    yield table(("", "metric", "base", "head", "change"), [_markdown_row(finding) for finding in findings])
+    if rows := [_markdown_row(finding, accepted) for finding in findings]:
+        yield table(("", "metric", comparison.against or "base", "head", "change"), rows)
     items = [f"{text(one.metric, 80)} grew in {code(cause, 200)}" for one in findings for cause in one.causes]
-    items += [text(note, 300) for note in notes_of(comparison)]
+    items += [text(note, 300) for note in notes_of(comparison, accepted)]
     if items:
         yield "\n".join(f"- {item}" for item in items)
 
 
-def _markdown_row(finding: Finding) -> tuple[str, ...]:
+def _markdown_row(finding: Finding, accepted: Sequence[str]) -> tuple[str, ...]:
     return (
-        sign(finding),
+        sign(finding, accepted),
         text(finding.metric, 80),
         text(finding.base, 30),
         text(finding.head, 30),
-        text(judgement(finding), 200),
+        text(judgement(finding, accepted), 200),
     )
 
 
 def junit_xml(result: GateResult) -> str:
     """One case for safety and one for each metric. A regression in an advisory metric is reported, but passes."""
     cases = [Case("gate.safety", "no rule is broken", _safety(result))]
-    for comparison in result.comparisons:
-        cases += [_case(comparison, finding, result.accepted) for finding in comparison.findings]
+    for comparison, accepted in result.judged:
+        cases += [_case(comparison, finding, accepted) for finding in comparison.findings]
     for number, why in enumerate(result.unknown, 1):
         cases.append(Case("gate", f"comparison {number}", CaseOutcome("error", why, "cannot tell")))
     if result.lacks_coverage:
@@ -268,11 +322,12 @@ def _safety(result: GateResult) -> CaseOutcome | None:
 def _case(comparison: Comparison, finding: Finding, accepted: Sequence[str]) -> Case:
     message = f"{finding.base} to {finding.head}: {DECISION_WORDS[finding.decision]}: {finding.sentence}"
     message = "; ".join([message, *finding.causes])
-    counts = comparison.hard and not is_accepted(finding.metric, accepted)
+    counts = comparison.hard and not finding.is_accepted_by(accepted)
     if finding.decision == "worse" and counts:
         outcome = CaseOutcome("failure", message, "regression")
     elif finding.decision == "unknown" and counts and not finding.within_noise:
         outcome = CaseOutcome("error", message, "cannot tell")
     else:
         outcome = CaseOutcome("system-out", text=shown(message, 500))
-    return Case(f"gate.{comparison.kind.replace(' ', '-')}", finding.metric, outcome)
+    suite = "gate.drift" if comparison.against else "gate"
+    return Case(f"{suite}.{comparison.kind.replace(' ', '-')}", finding.metric, outcome)

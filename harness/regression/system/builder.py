@@ -1,15 +1,15 @@
 """Builds the two sides of a change to a user's system."""
 
+import dataclasses
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from harness.regression.build_files import is_binary
 from harness.regression.builds import BuildWorkers, Place, PrivateTree, run_build
-from harness.regression.change import Change
+from harness.regression.change import Change, Reference
 from harness.regression.provenance import Provenance
 from harness.regression.repository import Commit, Repository
 from harness.regression.system.stages import Build, Settings
@@ -18,7 +18,7 @@ from harness.runs.system_plan import PlanOptions, system_used
 WORKING_TREE = "the working tree"
 
 
-@dataclass(frozen=True)
+@dataclasses.dataclass(frozen=True)
 class Builder:
     """Entering a build raises BuildFailed if the command fails."""
 
@@ -35,6 +35,10 @@ class Builder:
 
     def commit(self, commit: Commit) -> AbstractContextManager[Build]:
         return self._private(commit, commit.short, self._log(commit.short))
+
+    def reference(self, reference: Reference) -> AbstractContextManager[Build]:
+        since_reference = replace(self.change, files=reference.files)
+        return dataclasses.replace(self, change=since_reference).commit(reference.commit)
 
     def copy_of_working_tree(self) -> AbstractContextManager[Build]:
         """Build a private copy of the working tree, with the user's edits but without the products of earlier builds."""

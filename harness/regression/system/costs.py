@@ -65,8 +65,8 @@ class CostRun(NamedTuple):
     directory: str = ""
     """The kept run, if it broke a rule."""
     coverage: Coverage = Coverage()
-    opened: frozenset[str] = frozenset()
-    """The hashes of the files that it used."""
+    opened: Mapping[str, str] = {}
+    """Path -> hash of the files that it used."""
 
 
 def measure_costs(
@@ -92,7 +92,7 @@ def measure_costs(
         usage = results.environment.get("usage", ())
         sample = costs_of(done.directory, *usage) if len(usage) == 2 else {}
         sentence = "" if sample else f"virtual time observed no successful operation: {results.sentence}"
-        opened = frozenset(opened_in(results.environment).values())
+        opened = opened_in(results.environment)
         return CostRun(sample, sentence, coverage=read_coverage(done.directory), opened=opened)
 
 

@@ -11,6 +11,7 @@ from harness.errors import UserError
 from harness.regression.build_files import DOCUMENTS
 from harness.regression.builds import BuildFailed, BuildWorkers, Place
 from harness.regression.change import Change, find_change
+from harness.regression.drift import without_release
 from harness.regression.gate import Baseline
 from harness.regression.provenance import OtherBuildRan, StaleBuild
 from harness.regression.repository import Repository
@@ -54,7 +55,7 @@ def judge_change(request: Request, command: str, base: str | None, head: str | N
     )
     if not change.files:
         return replace(result, unaffected=True)
-    result = replace(result, seed=_seed(request, repository, change))
+    result = replace(result, seed=_seed(request, repository, change), notes=without_release(change))
     changed = changed_numbers(repository, change)
     builder = Builder(repository, change, command, request.asked, request.settings, request.jobs)
     with ExitStack() as stack:
@@ -65,13 +66,13 @@ def judge_change(request: Request, command: str, base: str | None, head: str | N
         except BuildFailed as failure:
             result = replace(result, unknown=(*result.unknown, f"the base cannot be compared: {failure}"))
         try:
-            return Stages(newer, older, changed, request.settings, result).run()
+            return Stages(newer, older, changed, request.settings, result, builder.reference).run()
         except StaleBuild as stale:
             note = f"{stale}, so a clean build of the working tree was judged; rebuild yours before you replay a run"
             result = replace(result, notes=(*result.notes, note))
             try:
                 newer = _must_build(builder.copy_of_working_tree(), name, stack)
-                return Stages(newer, older, changed, request.settings, result).run()
+                return Stages(newer, older, changed, request.settings, result, builder.reference).run()
             except OtherBuildRan:
                 raise
             except UserError as error:

@@ -21,7 +21,7 @@ from harness.regression.builds import BuildWorkers
 from harness.regression.changed_lines import Line
 from harness.regression.driver import MAX_STRETCH
 from harness.regression.provenance import Provenance
-from harness.regression.result import Broken, Reach
+from harness.regression.result import Broken, Reach, functions_never_run
 from harness.regression.system.changed_functions import Aimed, all_but, executed_lines
 from harness.regression.system.evidence import keep_run
 from harness.runs.scheduling import known_sites
@@ -38,6 +38,7 @@ class _Run(NamedTuple):
     undecided: str
     """Why it has no verdict; empty if it has one."""
     broken: Broken | None
+    opened: dict[str, str]
 
 
 class Search:
@@ -66,6 +67,8 @@ class Search:
         self._real_s = 0.0
         self.runs = 0
         self.undecided: list[str] = []
+        self.opened: dict[str, str] = {}
+        """Path -> hash of the files that the runs have used."""
 
     def run(self, until_s: float, progress: Callable[[float], None]) -> Broken | None:
         """Search until each job has used so much processor time in all, or a run breaks a rule."""
@@ -87,6 +90,7 @@ class Search:
 
     def _count(self, run: _Run) -> Broken | None:
         self.runs += 1
+        self.opened |= run.opened
         self._memory.add(run.learned)
         self._executed |= run.executed
         self._runs_on_change += any(line.changed for line in run.executed)
@@ -100,7 +104,8 @@ class Search:
         changed = {one.line for one in self._aimed if one.line.changed}
         functions = tuple(dict.fromkeys(line.function for line in sorted(changed)))
         missed = tuple(sorted(changed - self._executed))
-        return Reach(self.runs, self._runs_on_change, 0, len(changed), missed, functions)
+        never_ran = functions_never_run(changed, self._executed)
+        return Reach(self.runs, self._runs_on_change, 0, len(changed), missed, functions, never_ran=never_ran)
 
 
 def _search_run(
@@ -130,7 +135,8 @@ def _search_run(
                 broken = Broken(f"seed {seed}", failure.symptom.rule, failure.sentence, keep_run(plan, record, store))
                 break
     undecided = attempt.sentence if attempt.verdict in (Verdict.ERROR, Verdict.INCONCLUSIVE) else ""
-    return _Run(learned, executed, time.process_time() - began_s + attempt.backend_processor_s, undecided, broken)
+    processor_s = time.process_time() - began_s + attempt.backend_processor_s
+    return _Run(learned, executed, processor_s, undecided, broken, attempt.programs)
 
 
 def _is_known(plan: Plan, attempt: Attempt, failure: Failure, known: Sequence[Signature]) -> bool:

@@ -1,6 +1,7 @@
 """The stages of the gate for a user's system. The base is another build, or what a baseline has stored of one."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -10,17 +11,21 @@ from msgspec.structs import replace
 from harness.backends.lines.coverage import Coverage
 from harness.errors import HarnessFault, UserError
 from harness.findings.signature import Signature
-from harness.regression.builds import BuildWorkers
+from harness.record.figures import Figures
+from harness.regression.builds import BuildFailed, BuildWorkers
+from harness.regression.change import Reference
+from harness.regression.drift import Drift, Meters, not_compared
 from harness.regression.driver import PlanPair, RecoveryRounds, confirm_costs, cost_comparisons
 from harness.regression.gate import Measurement, broken_runs
 from harness.regression.measure import Measured
 from harness.regression.provenance import OtherBuildRan, Provenance
-from harness.regression.result import Broken, GateResult
+from harness.regression.result import Broken, GateResult, Reach
 from harness.regression.samples import FIRST_SEED, USUAL_PAIRS, Scenario
 from harness.regression.system.changed_functions import ChangedNumbers, lines_to_aim_at
 from harness.regression.system.costs import COSTS, SCENARIOS, Amounts, CostRun, measure_costs
 from harness.regression.system.recovery import measure_plan, numbered_plan
 from harness.regression.system.search import Search
+from harness.regression.system.sides import Sides
 from harness.regression.system_plans import PLANS
 from harness.runs.system_plan import PlanOptions
 
@@ -50,6 +55,13 @@ class Build(NamedTuple):
     def under_faults(self, numbers: Sequence[int], duration_ns: int) -> list[Measured]:
         return self.workers.map(partial(measure_plan, self.provenance, self.asked, duration_ns=duration_ns), numbers)
 
+    def samples(self, runs: Sequence[tuple[str, int]]) -> list[Amounts | None]:
+        measured = self.workers.map(partial(measure_costs, self.provenance, self.asked, None), runs)
+        return [run.sample or None for run in measured]
+
+    def figures(self, duration_ns: int, numbers: Sequence[int]) -> list[Figures | None]:
+        return [None if run.rule else run.figures for run in self.under_faults(numbers, duration_ns)]
+
 
 class Settings(NamedTuple):
     store: Path
@@ -71,8 +83,15 @@ class Stages:
     """``result`` is what is known before any of them."""
 
     def __init__(
-        self, head: Build, base: Build | StoredCosts, changed: ChangedNumbers, settings: Settings, result: GateResult
+        self,
+        head: Build,
+        base: Build | StoredCosts,
+        changed: ChangedNumbers,
+        settings: Settings,
+        result: GateResult,
+        build_reference: Callable[[Reference], AbstractContextManager[Build]] | None = None,
     ) -> None:
+        self._build_reference = build_reference
         self._head = head
         self._base = base
         self._changed = changed
@@ -83,7 +102,10 @@ class Stages:
         self._coverage = Coverage()
         self._search: Search | None = None
         self._runs = 0
-        self._ran_same_files: list[bool] = []
+        self._plans: Mapping[int, tuple[Figures, Figures]] = {}
+        self._sides: Sides | None = None
+        if isinstance(base, Build) and base.provenance and head.provenance:
+            self._sides = Sides(base.provenance, head.provenance)
         self._unknown: list[str] = []
 
     def run(self) -> GateResult:
@@ -100,7 +122,7 @@ class Stages:
         settings = self._settings
         for name in SCENARIOS:
             self._compare_costs(name)
-        if isinstance(self._base, Build) and self._ran_same_files and all(self._ran_same_files):
+        if self._sides and self._sides.ran_identical_files({}):
             self._note(
                 "without faults, both versions opened identical files, so their costs say nothing about the change"
             )
@@ -114,6 +136,8 @@ class Stages:
         self._search_until(FIRST_SEARCH_SHARE)
         if isinstance(self._base, Build) and not self._result_so_far().worse:
             self._compare_recovery(self._base)
+        if isinstance(self._base, Build) and not self._result_so_far().worse:
+            self._compare_with_reference()
         if self._result_so_far().worse:
             self._note("the gate ended early, because of the regression")
         else:
@@ -133,14 +157,22 @@ class Stages:
             seed = self._seed if isinstance(self._base, Build) else 0  # a baseline has stored the first seeds only
             confirm_costs([scenario], self._add_pairs, seed, self._result.accepted)
 
-    def _add_pairs(self, scenario: Scenario, seeds: Sequence[int]) -> bool:
-        what = f"scenario {scenario.name!r}"
-        heads = self._head.costs(scenario.name, seeds, self._settings.store)
+    def _head_costs(self, scenario: str, seeds: Sequence[int]) -> list[CostRun]:
+        """Raises Violated."""
+        heads = self._head.costs(scenario, seeds, self._settings.store)
         self._runs += len(heads)
         for head in heads:
             self._coverage = self._coverage.merge(head.coverage)
             if head.rule:
-                raise Violated(Broken(what, head.rule, head.sentence, head.directory))
+                raise Violated(Broken(f"scenario {scenario!r}", head.rule, head.sentence, head.directory))
+        return heads
+
+    def _head_samples(self, scenario: str, seeds: Sequence[int]) -> list[Amounts | None]:
+        return [run.sample or None for run in self._head_costs(scenario, seeds)]
+
+    def _add_pairs(self, scenario: Scenario, seeds: Sequence[int]) -> bool:
+        what = f"scenario {scenario.name!r}"
+        heads = self._head_costs(scenario.name, seeds)
         bases = self._base_costs(scenario.name, seeds)
         for side, runs in (("measured", heads), ("measured on the base", bases)):
             if failed := next((run for run in runs if not run.sample), None):
@@ -148,7 +180,9 @@ class Stages:
                 return False
         if scenario.base and len(bases) != len(heads):
             return False
-        self._ran_same_files += [base.opened == head.opened for base, head in zip(bases, heads, strict=False)]
+        if self._sides is not None:
+            for base, head in zip(bases, heads, strict=False):
+                self._sides.add(base, head)
         scenario.head += [run.sample for run in heads]
         scenario.base += [run.sample for run in bases]
         return True
@@ -170,8 +204,9 @@ class Stages:
 
     def _compare_recovery(self, base: Build) -> None:
         self._settings.show("measuring recovery from faults")
-        rounds = RecoveryRounds(partial(self._run_plans, base))
+        rounds = RecoveryRounds(partial(self._run_plans, base), self._result.accepted)
         rounds.run(ROUNDS)
+        self._plans = rounds.pairs
         if rounds.comparison is None:
             self._unknown.append("the base breaks a rule in every plan with faults, so recovery was not compared")
         else:
@@ -191,6 +226,36 @@ class Stages:
         bases = base.under_faults(numbers, settings.duration_ns)
         for number, before, after in zip(numbers, bases, heads, strict=True):
             yield number, None if before.rule or after.rule else (before.figures, after.figures)
+
+    # -- the last release
+
+    def _compare_with_reference(self) -> None:
+        """A release that can no longer be built or run is no fault of the change, so it only gets a note."""
+        reference = self._result.change.reference if self._result.change else None
+        if reference is None or self._build_reference is None:
+            return
+        try:
+            with self._build_reference(reference) as older:
+                self._settings.show(f"comparing with {reference.why}")
+                figures = partial(older.figures, self._settings.duration_ns)
+                meters = Meters(self._head_samples, older.samples, figures, older.workers.jobs)
+                drift = Drift(self._result, meters).compare(self._scenarios, self._plans)
+        except (BuildFailed, UserError, HarnessFault) as error:
+            self._note(not_compared(reference, error))
+            return
+        self._result = replace(self._result, drift=drift)
+        if not drift:
+            self._note(not_compared(reference, "all of its runs failed"))
+
+    # -- the search
+
+    def _reach(self, search: Search) -> Reach:
+        reach = search.reach
+        if reach.lines or self._sides is None:
+            return reach
+        if self._sides.ran_identical_files(search.opened):
+            return replace(reach, doubt="the change never ran: both versions used identical files")
+        return replace(reach, doubt="the gate cannot see whether the changed lines ran")
 
     def _search_until(self, share: float) -> None:
         search = self._search
@@ -214,7 +279,7 @@ class Stages:
             schedules=result.schedules + self._runs + (search.runs if search else 0),
             comparisons=(*result.comparisons, *cost_comparisons(self._scenarios)),
             unknown=tuple(unknown),
-            reach=search.reach if search else None,
+            reach=self._reach(search) if search else None,
         )
 
 

@@ -94,6 +94,25 @@ def test_bisection_refuses_an_installed_program_and_leaves_it_alone(torture, tmp
     assert program.read_bytes() == before
 
 
+@pytest.mark.parametrize(
+    ("build", "exit_code"),
+    [
+        ("cd {link} && cc -o store-server store.c", 2),
+        pytest.param("cc -g -o store-server {link}/store.c", 2, marks=pytest.mark.nightly),
+        pytest.param("cd {top} && cc -o store-server store.c", 4, marks=pytest.mark.nightly),
+    ],
+)
+def test_build_that_names_the_working_tree_does_not_pass(torture, tmp_path, monkeypatch, build, exit_code):
+    repository, _ = write_history(Path.cwd(), 0, {})
+    commit(repository, {"tiny.py": system_running('"store-server"')})
+    (tmp_path / "link").symlink_to(Path.cwd())
+    monkeypatch.setenv("PATH", str(Path.cwd()), prepend=":")
+    Path("store.c").write_text(source(["second sync"]))
+    result = torture(*GATE, "--build", build.format(link=tmp_path / "link", top=Path.cwd()))
+    assert result["exit_code"] == exit_code
+    assert exit_code == 4 or "ran one build" in result["error"]
+
+
 def test_gate_finds_the_bug_behind_a_stale_binary(torture):
     write_history(Path.cwd(), 0, {})
     subprocess.run(BUILD, shell=True, check=True)

@@ -3,6 +3,7 @@
 import os
 import py_compile
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -116,3 +117,9 @@ def test_bytecode_that_hides_an_edit_is_stale(build, mode):
         os.utime(source, (1, 1))
     with pytest.raises(StaleBuild):
         check(build, f"tree/{source.name}", edited_ns={source: 0})
+
+
+@pytest.mark.parametrize("command", ["cd {0} && make", "make -C {0}", "cd '{0}';cc -I{0} {0}/a.c /my/app2 /my/app.old"])
+def test_only_paths_into_the_working_tree_are_redirected(command):
+    place = Place(Path("/my/app"), Path("/copy"), Path("/copy"))
+    assert place.relocated(command.format("/my/app")) == command.format("/copy")

@@ -11,11 +11,12 @@ from harness.backends.lines.table import Function, Line, Outline
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.cli import main
 from harness.regression.change import find_change
+from harness.regression.repository import Repository
 from harness.regression.system.changed_functions import all_but, changed_numbers, executed_lines, lines_to_aim_at
 from nemesis.storm.episode import Episode, Opening
 from nemesis.storm.memory import BASELINE, Memory
 from nemesis.storm.selection import preference
-from tests.harness.regression.repositories import commit, new_repository
+from tests.harness.regression.repositories import commit, git, new_repository
 
 needs_programs = pytest.mark.skipif(
     bool(why_no_virtual_time()) or not shutil.which("cc"), reason="needs virtual time and a C compiler"
@@ -57,8 +58,8 @@ def test_search_prefers_episodes_that_reach_the_change():
 
 @pytest.fixture
 def gate(tmp_path, monkeypatch, capsys):
-    def run(edits, *words):
-        (tmp_path / "store.c").write_text(source(edits))
+    def run(edits, *words, text=None):
+        (tmp_path / "store.c").write_text(text or source(edits))
         with pytest.raises(SystemExit):
             main(["gate", "--system", "tiny.py", "--build", BUILD, "--budget", "1ms", "--jobs", "1", "--json", *words])
         return json.loads(capsys.readouterr().out)
@@ -81,6 +82,45 @@ def test_second_sync_fails_the_gate_and_names_the_file(gate):
     assert syncs["causes"][0].startswith("file log")
     assert findings["bytes sent per command (steady load)"]["decision"] == "same"
     assert result["reach"]["functions"] == ["serve"]
+
+
+def with_extra_syncs(percent):
+    call = "        append(key, value);\n"
+    extra = f"static int debt; debt += {percent}; if (debt >= 100) {{ debt -= 100; fsync(log_file); }}\n"
+    return source([]).replace(call, call + extra)
+
+
+@pytest.fixture
+def only_costs(monkeypatch):
+    monkeypatch.setattr("harness.regression.system.stages.Stages._compare_recovery", lambda *_: None)
+    monkeypatch.setattr("harness.regression.system.stages.Stages._search_until", lambda *_: None)
+
+
+@pytest.mark.slow
+@needs_programs
+@pytest.mark.usefixtures("only_costs")
+def test_two_small_increases_fail_against_the_release(gate, tmp_path):
+    repository = Repository(tmp_path)
+    git(repository, "tag", "v1")
+    commit(repository, {"store.c": with_extra_syncs(4)})
+    result = gate([], "--base", "HEAD", "--seed", "1", text=with_extra_syncs(8))
+    assert result["exit_code"] == 4
+    assert "(v1), in syncs per command" in result["sentence"]
+
+
+@needs_programs
+@pytest.mark.usefixtures("only_costs")
+@pytest.mark.parametrize(
+    ("added", "build"),
+    [
+        pytest.param("void unused(void) { exit(1); }", BUILD, marks=pytest.mark.slow),
+        pytest.param("#define UNUSED", BUILD.replace("-g", ""), marks=pytest.mark.nightly),
+    ],
+)
+def test_verdict_says_that_the_change_never_ran(gate, added, build):
+    result = gate([], "--build", build, text=f"{source([])}{added}\n")
+    assert result["exit_code"] == 0
+    assert "never ran" in result["sentence"]
 
 
 @pytest.mark.nightly
