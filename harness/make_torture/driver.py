@@ -19,6 +19,7 @@ from harness.commands import run, simulate
 from harness.commands.display import DISPLAY
 from harness.commands.output import emit, print_styled
 from harness.commands.wrapping import terminal_columns
+from harness.make_torture.leader_costs import leader_costs
 from harness.make_torture.outcome import ERROR, FAILED, Outcome, outcome_of_campaign, outcome_of_run, worst_exit_code
 from harness.make_torture.page import PAGE, write_summary
 from harness.make_torture.parts import Part, configured_parts
@@ -26,7 +27,7 @@ from harness.make_torture.progress import PartProgress
 from harness.make_torture.screen import COLUMNS, brief, result_screen
 from harness.record.results import EXIT_INTERRUPTED
 from harness.runs.result import RunResult
-from harness.workers.interrupt import INTERRUPTS
+from harness.workers.interrupt import INTERRUPTS, deferred_interrupts
 
 if TYPE_CHECKING:
     from harness.campaigns.tally import CampaignResult
@@ -77,6 +78,7 @@ def run_parts(parts: Sequence[Part]) -> list[Outcome]:
             progress.step(f"{part.title}: {brief(outcome)}\n")
             if is_interrupted:
                 break
+            _add_leader_costs(outcome)
     return outcomes + [Outcome(part.title, EXIT_INTERRUPTED, "skipped") for part in parts[len(outcomes) :]]
 
 
@@ -84,12 +86,6 @@ def _run_part(part: Part, progress: PartProgress) -> tuple[Outcome, bool]:
     """Also returns whether the part was interrupted, which a failure's exit code does not show."""
     try:
         result = _perform(part, progress)
-        if isinstance(result, RunResult):
-            outcome = outcome_of_run(part.title, result)
-            is_interrupted = result.results.interrupted
-        else:
-            outcome = outcome_of_campaign(part.title, result)
-            is_interrupted = result.interrupted
     except BrokenPipeError:
         raise
     except (Exception, KeyboardInterrupt) as error:
@@ -97,10 +93,29 @@ def _run_part(part: Part, progress: PartProgress) -> tuple[Outcome, bool]:
             return _failure_before_interrupt(part, progress.recorded) or _interrupted(part), True
         return _outcome_of_error(part, error), False
 
+    if isinstance(result, RunResult):
+        outcome = outcome_of_run(part.title, result)
+        is_interrupted = result.results.interrupted
+    else:
+        outcome = outcome_of_campaign(part.title, result)
+        is_interrupted = result.interrupted
     if is_interrupted and outcome.exit_code != FAILED:
         outcome = _interrupted(part, outcome)
     outcome.warnings += progress.warnings
     return outcome, is_interrupted
+
+
+def _add_leader_costs(outcome: Outcome) -> None:
+    """Like a report, these figures cannot change the verdict, so an error is only a warning."""
+    if outcome.run is None:
+        return
+    with deferred_interrupts():  # the import of pandas turns an interrupt into another error
+        try:
+            from reports.loading import load
+
+            outcome.leader_costs = leader_costs(load(outcome.run), RunResult(outcome.run).plan)
+        except Exception as error:
+            outcome.warnings.append(f"the leader faults could not be measured: {type(error).__name__}: {error}")
 
 
 def _perform(part: Part, progress: PartProgress) -> RunResult | CampaignResult:

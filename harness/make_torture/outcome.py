@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from harness.make_torture.leader_costs import Cost, Miss, leader_costs
+from harness.make_torture.leader_costs import Cost, Miss
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Verdict
 from harness.record.store import LATEST
 from reports.wording import count
@@ -67,7 +67,6 @@ def leading_outcome(outcomes: Sequence[Outcome]) -> Outcome:
 
 def outcome_of_run(title: str, run: RunResult) -> Outcome:
     from reports import failure
-    from reports.loading import load
 
     results = run.results
     outcome = Outcome(
@@ -81,7 +80,6 @@ def outcome_of_run(title: str, run: RunResult) -> Outcome:
         report=_report_in(run.directory),
         warnings=_excuse_warnings(results),
         run=run.directory,
-        leader_costs=leader_costs(load(run.directory), run.plan),
     )
     agreement = next((check for check in results.checks if check.name == "agreement"), None)
     if agreement is not None and agreement.verdict is Verdict.PASS:

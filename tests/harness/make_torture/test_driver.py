@@ -54,6 +54,20 @@ def test_error_in_one_part_is_kept_and_the_next_part_runs(tmp_path, monkeypatch)
     assert simulated.agreed == json.loads((tmp_path / "store/campaign/latest/campaign.json").read_text())["slots"] > 0
 
 
+@pytest.mark.parametrize(("error", "exit_codes"), [(SystemError, [1, 1]), (KeyboardInterrupt, [1, 130])])
+def test_trouble_while_measuring_the_leader_faults_keeps_the_verdict(error, exit_codes, tmp_path, monkeypatch):
+    def broken(_):
+        raise error
+
+    monkeypatch.setattr("reports.loading.load", broken)
+    monkeypatch.setattr(driver, "_run_part", lambda part, _: (Outcome(part.title, 1, run=tmp_path), False))
+
+    outcomes = driver.run_parts(configured_parts(1, words())[1:3])
+
+    assert [outcome.exit_code for outcome in outcomes] == exit_codes
+    assert bool(outcomes[0].warnings) == (error is SystemError)
+
+
 def test_page_that_cannot_be_written_leaves_the_verdict_and_the_reports(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "store/summary.html").mkdir(parents=True)
