@@ -55,6 +55,8 @@ class Service(NamedTuple):
     due: int
     latencies_ns: list[int]
     """The latencies of those that succeeded, in ascending order."""
+    per_second: float
+    """The rate of successes in the period, including those of the backlog."""
 
     @property
     def served_share(self) -> float:
@@ -72,8 +74,10 @@ class Service(NamedTuple):
         return ""
 
     def __str__(self) -> str:
-        served = f"{len(self.latencies_ns):,} of {self.due:,} operations succeeded"
-        return f"{served} (p75 {self.latency_ns(0.75) / 1e6:,.1f} ms)" if self.latencies_ns else served
+        details = f"{len(self.latencies_ns):,} of the {self.due:,} due then"
+        if self.latencies_ns:
+            details += f", p75 {self.latency_ns(0.75) / 1e6:,.1f} ms"
+        return f"{self.per_second:,.0f} operations/s succeeded ({details})"
 
 
 class Demand:
@@ -85,12 +89,15 @@ class Demand:
         )
         served = (call for call in case.calls if call.type == "ok")
         self._served = sorted((call.intended_ns or call.call_ns, call.ret_ns or 0) for call in served)
+        self._answered_ns = sorted(answered_ns for _, answered_ns in self._served)
 
     def service(self, period: Period) -> Service:
         begin_ns, end_ns = period
         due = bisect_left(self._due_ns, end_ns) - bisect_left(self._due_ns, begin_ns)
         served = self._served[bisect_left(self._served, (begin_ns,)) : bisect_left(self._served, (end_ns,))]
-        return Service(period, due, sorted(answered_ns - due_ns for due_ns, answered_ns in served))
+        latencies_ns = sorted(answered_ns - due_ns for due_ns, answered_ns in served)
+        answered = bisect_left(self._answered_ns, end_ns) - bisect_left(self._answered_ns, begin_ns)
+        return Service(period, due, latencies_ns, per_second=1e9 * answered / (end_ns - begin_ns))
 
 
 class Phase(NamedTuple):
