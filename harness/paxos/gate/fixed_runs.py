@@ -52,9 +52,10 @@ def _test_files(tree: Path, scope: Scope) -> dict[str, str]:
     names = {name for path in scope.files for name in Path(path).with_suffix("").parts}
     names.update(name for line in scope.lines for name in line.function.split("."))
 
-    def relevance(path: str) -> tuple[bool, int]:
+    def relevance(path: str) -> tuple[bool, bool, int]:
         is_about_library = Path(path).parent != Path(TESTS)
         mentions = sum(name in texts[path] or name in path for name in names)
-        return is_about_library == scope.is_in_library, mentions
+        runs_campaigns = "virtual_time" in texts[path]  # which takes as long as dozens of other tests
+        return not runs_campaigns, is_about_library == scope.is_in_library, mentions
 
     return {path: texts[path] for path in sorted(paths, key=relevance, reverse=True)}

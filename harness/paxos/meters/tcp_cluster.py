@@ -1,5 +1,6 @@
 """Three of the library's TCP servers on the loopback interface, behind the interface of ``paxos_impl.Cluster``."""
 
+import fcntl
 import multiprocessing
 import os
 import signal
@@ -71,6 +72,7 @@ class TcpCluster:
         process = self.processes[name]
         process.kill()
         process.join()
+        _wait_until_unlocked(self._directory / name)
         if process.exitcode not in (0, -signal.SIGKILL):
             *_, last_words = ["", *self._log_of(name).read_text(errors="replace").strip().splitlines()]
             self._failures.append(f"the TCP server {name} has exited after printing {last_words!r}")
@@ -118,6 +120,14 @@ def _serve(log: Path, *arguments: Any, **options: Any) -> None:
         for descriptor in (sys.stdout.fileno(), sys.stderr.fileno(), *_sockets_of(os.getpid())):
             os.dup2(file.fileno(), descriptor)
     paxos_impl.serve(*arguments, **options)
+
+
+def _wait_until_unlocked(directory: Path) -> None:
+    """A process that a killed server has just forked holds its lock and its port for a moment."""
+    with suppress(FileNotFoundError):
+        descriptor = os.open(directory, os.O_RDONLY)
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        os.close(descriptor)
 
 
 def _sockets_of(pid: int | None) -> list[int]:
