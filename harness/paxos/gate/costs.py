@@ -7,6 +7,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.paxos.gate.arms import scenario_check
+from harness.paxos.gate.revision import Revision
 from harness.paxos.gate.scenarios import CostScenario, LibraryScenario
 from harness.paxos.gate.session import Session
 from harness.paxos.meters.requests import ALLOCATED, Failed, Sample
@@ -55,6 +56,21 @@ class CostStage:
         allocating = [self._scenarios[samples.name] for samples in self.samples if samples.has_grown(ALLOCATED)]
         if allocating and isinstance(allocating[0], CostScenario):
             self._find_allocating_functions(allocating[0])
+
+    def sample(self, revision: Revision, name: str, seed: int) -> Sample | None:
+        """One run outside the comparison with the base; None if it has failed. Raises Violated."""
+        session = self._session
+        scenario = self._scenarios[name]
+        began_s = time.monotonic()
+        answer = revision.ask(scenario.request(seed, self._store))
+        if self._store:
+            session.extra_s += max(0.0, time.monotonic() - began_s - answer.processor_s)
+        sample: Sample | Failed = answer.value
+        if not isinstance(sample, Failed):
+            return sample
+        if revision is session.head:
+            self._explain_failure(_Pair(scenario, seed), sample)
+        return None
 
     def _find_allocating_functions(self, scenario: CostScenario) -> None:
         session = self._session

@@ -7,9 +7,10 @@ left out. The first violation ends the gate at once, and a regression ends it af
 
 import shutil
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -36,15 +37,18 @@ from harness.paxos.gate.search import Search
 from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Moment, Session, Violated
 from harness.paxos.gate.sources import Scope
 from harness.paxos.meters.requests import Check, Failed, MeasureLibrary
+from harness.record.figures import Figures
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.base import NO_HISTORY
 from harness.regression.change import Change, find_change
 from harness.regression.checkout import check_out
+from harness.regression.drift import Drift, Meters, not_compared, without_release
 from harness.regression.driver import cost_comparisons
 from harness.regression.gate import BASELINE, read_baseline
 from harness.regression.preconditions import without_base
 from harness.regression.repository import Repository
 from harness.regression.result import Broken, Comparison, GateResult
+from harness.regression.samples import Sample
 from harness.regression.seeds import seed_of
 from harness.temporary import TemporaryDirectory, remove_leftovers
 from reports.wording import count, joined
@@ -60,6 +64,8 @@ SLOW_LIBRARY_TESTS_SHARE = 0.25
 COSTS_UNTIL = 0.34
 REAL_COSTS_UNTIL = 0.4
 RECOVERY_UNTIL = 1 - SEARCH_SHARE
+DRIFT_SHARE = 0.1
+"""The share that those measurements give up if there is a release to compare with."""
 TREES = "lib/python"
 """Virtual time lets a program read compiled modules, which hold the probes, only below a folder of this name."""
 
@@ -83,12 +89,12 @@ def judge(options: Options, listener: Listener, root: Path = PACKAGE_ROOT) -> Ga
     if repository is not None and repository.top != root.resolve():
         repository = None  # the project is installed inside another repository
     if repository is None and (options.base or options.head):
-        raise UserError(f"--base and --head need a git clone of this project, but it runs from {root}")
+        raise UserError(f"--base and --head need a git clone of this project, but {_why_no_clone(root)}")
     change = find_change(repository, sources.matters, options.base, options.head) if repository else None
     if change is not None and change.base is None and change.why != NO_HISTORY:
         return without_base(change)
     changed = sources.changed_code(repository, change) if repository and change else {}
-    result = _without_runs(change, options)
+    result = _without_runs(change, options, root)
     if change is not None and change.base is not None and not changed:
         return replace(result, unaffected=True)
     seed = options.seed
@@ -108,10 +114,15 @@ def judge(options: Options, listener: Listener, root: Path = PACKAGE_ROOT) -> Ga
     return gate.result
 
 
-def _without_runs(change: Change | None, options: Options) -> GateResult:
+def _why_no_clone(root: Path) -> str:
+    refusal = Repository.why_none(root) if (root / ".git").exists() else ""
+    return refusal or f"{root} is not a git clone"
+
+
+def _without_runs(change: Change | None, options: Options, root: Path) -> GateResult:
     result = GateResult("", "this code", 0, (), (), accepted=options.accepted)
     if change is None:
-        return _against_baseline(result, "this is not a git clone")
+        return _against_baseline(result, _why_no_clone(root))
     head = "the working tree" if change.edited else change.head.short
     result = replace(result, head=head, change=change, accepted=(*options.accepted, *change.accepted))
     if change.base is None:
@@ -144,9 +155,13 @@ def _prepare_trees(
         copy_if_present(root, trees / "probed", fixed_runs.NEEDED_BY_TESTS)
     add_probes(trees / "probed", scope.lines)
     if repository and change and change.base:
-        check_out(repository, change.base, trees / "base", sources.PACKAGES)
-        borrow_compiled(trees / "base", root)
-        add_meters(trees / "base")
+        older = {"base": change.base}
+        if change.reference is not None:
+            older["reference"] = change.reference.commit
+        for name, commit in older.items():
+            check_out(repository, commit, trees / name, sources.PACKAGES)
+            borrow_compiled(trees / name, root)
+            add_meters(trees / name)
     return scope
 
 
@@ -158,12 +173,25 @@ def _session(
     head = Revision(trees / "head")
     probed = Revision(trees / "probed", probes)
     base = Revision(trees / "base") if (trees / "base").exists() else None
+    reference = Revision(trees / "reference") if (trees / "reference").exists() else None
     with ExitStack() as stack:
         # Beyond the jobs, threads wait for runs in real time, and one for the base to start.
         threads = stack.enter_context(ThreadPoolExecutor(options.jobs * (1 + WAITING_RUNS_PER_JOB) + 1))
-        for revision in filter(None, (head, probed, base)):
+        for revision in filter(None, (head, probed, base, reference)):
             stack.callback(revision.close)
-        yield Session(head, probed, base, scratch, options.jobs, options.budget_s, listener, threads, began, seed)
+        yield Session(
+            head,
+            probed,
+            base,
+            scratch,
+            options.jobs,
+            options.budget_s,
+            listener,
+            threads,
+            began,
+            seed,
+            reference=reference,
+        )
 
 
 def _library_scenarios(scope: Scope) -> list[scenarios.LibraryScenario]:
@@ -177,6 +205,16 @@ def _library_scenarios(scope: Scope) -> list[scenarios.LibraryScenario]:
     return [one for one in scenarios.LIBRARY if is_wanted(one.load)] if scope.is_in_library else []
 
 
+def _why_cannot_run(revision: Revision | None) -> str:
+    if revision is None:
+        return ""
+    try:
+        answer = revision.ask(Check("portfolio")).value
+    except CannotRun as error:
+        return str(error)
+    return answer.sentence if isinstance(answer, Failed) else ""
+
+
 class _Gate:
     def __init__(self, session: Session, scope: Scope, result: GateResult) -> None:
         self._session = session
@@ -186,6 +224,7 @@ class _Gate:
         self._costs = CostStage(session, scenarios.SIMULATED, scenarios.SIMULATED_COSTS)
         self._real_costs = CostStage(session, scenarios.REAL, scenarios.REAL_COSTS, real=True)
         self._library_costs = CostStage(session, _library_scenarios(scope), scenarios.LIBRARY_COSTS, real=True)
+        self._cost_stages = (self._costs, self._real_costs, self._library_costs)
         self._recovery: RecoveryStage | None = None
         self._unmeasured: list[str] = []
         self._uncharged_s = 0.0
@@ -210,13 +249,13 @@ class _Gate:
         search.run(session.spent() + ORDERS_SHARE, only=[arms.ORDERS])
         for revision in filter(None, (session.head, session.base)):
             add_counters(revision.tree)  # this takes seconds, which the first stage does not wait for
-        trying_base = session.threads.submit(self._why_base_cannot_run)
+        trying_base = session.threads.submit(_why_cannot_run, session.base)
         search.run(FIRST_SEARCH_UNTIL)
         if why := trying_base.result():
             session.base = None
             self._result = _against_baseline(self._result, f"the base {self._result.base} cannot be run: {why}")
         self._run_quick_tests()
-        for measure in (self._measure_costs, self._measure_real_costs, self._measure_recovery):
+        for measure in (self._measure_costs, self._measure_real_costs, self._measure_recovery, self._measure_drift):
             measure()
             if self.result.worse:
                 search.finish()
@@ -257,6 +296,12 @@ class _Gate:
         """The share of the budget that the search has had."""
         return (self._search.charged_s() - self._uncharged_s) / (self._session.jobs * self._session.budget_s)
 
+    def _deadline(self, until: float) -> float:
+        """When a measurement against the base must end, as a share of the whole budget."""
+        if self._result.change and self._result.change.reference:
+            until *= 1 - DRIFT_SHARE / RECOVERY_UNTIL
+        return self._searched() + until
+
     def _can_affect(self, arm: arms.Arm, what: str) -> bool:
         can_affect = self._scope.can_affect(arm.can_run)
         if not can_affect:
@@ -271,7 +316,7 @@ class _Gate:
         if unaffected:
             some = f"{len(unaffected)} of {count(len(scenarios.SIMULATED), 'cost scenario')}"
             self._session.notes.append(f"{some} entered no changed function, and so were not measured")
-        self._costs.run(self._searched() + COSTS_UNTIL, self._result.accepted, without=unaffected)
+        self._costs.run(self._deadline(COSTS_UNTIL), self._result.accepted, without=unaffected)
         self._search.collect_finished()
 
     def _measure_real_costs(self) -> None:
@@ -280,29 +325,62 @@ class _Gate:
             return
         self._search.finish()
         if self._can_affect(arms.PROCESSES, "the costs of real processes"):
-            self._real_costs.run(self._searched() + REAL_COSTS_UNTIL, self._result.accepted)
+            self._real_costs.run(self._deadline(REAL_COSTS_UNTIL), self._result.accepted)
         if not self.result.worse:
-            self._library_costs.run(self._searched() + REAL_COSTS_UNTIL, self._result.accepted)
+            self._library_costs.run(self._deadline(REAL_COSTS_UNTIL), self._result.accepted)
 
     def _measure_recovery(self) -> None:
         if self._can_affect(arms.SIMULATOR, "the metrics under faults"):
-            self._recovery = RecoveryStage(self._session, self._scope.is_confined, self._searched() + RECOVERY_UNTIL)
+            until = self._deadline(RECOVERY_UNTIL)
+            self._recovery = RecoveryStage(self._session, self._scope.is_confined, until, self._result.accepted)
             self._recovery.run()
 
-    def _why_base_cannot_run(self) -> str:
-        if self._session.base is None:
-            return ""
-        try:
-            answer = self._session.base.ask(Check("portfolio")).value
-        except CannotRun as error:
-            return str(error)
-        return answer.sentence if isinstance(answer, Failed) else ""
+    def _measure_drift(self) -> None:
+        session = self._session
+        change = self._result.change
+        if change is None or session.base is None:
+            return
+        session.notes += without_release(change)
+        measured = [scenario for stage in self._cost_stages for scenario in stage.samples if scenario.base]
+        plans = self._recovery.rounds.pairs if self._recovery else {}
+        if change.reference is None or session.reference is None or not (measured or plans):
+            return
+        meters = self._drift_meters(session.reference)
+        add_counters(session.reference.tree)
+        why = _why_cannot_run(session.reference)
+        if not why:
+            self._result = replace(self._result, drift=Drift(self._result, meters).compare(measured, plans))
+        if not self._result.drift:
+            session.notes.append(not_compared(change.reference, why or "all of its runs failed"))
+
+    def _drift_meters(self, reference: Revision) -> Meters:
+        session = self._session
+        stages = {scenario.name: stage for stage in self._cost_stages for scenario in stage.samples}
+        activity = "adding up small increases"
+        began = session.spent()
+
+        def costs(run: tuple[str, int]) -> Sample | None:
+            name, seed = run
+            return stages[name].sample(reference, name, seed)
+
+        def figures(index: int) -> Figures | None:
+            return self._recovery.figures(reference, index) if self._recovery else None
+
+        def head_costs(name: str, seeds: Sequence[int]) -> list[Sample | None]:
+            return session.in_order(partial(stages[name].sample, session.head, name), seeds, activity)
+
+        return Meters(
+            head_costs=head_costs,
+            reference_costs=lambda runs: session.in_order(costs, runs, activity),
+            reference_figures=lambda indexes: session.in_order(figures, indexes, activity),
+            jobs=session.jobs,
+            spent=lambda: (session.spent() - began) / DRIFT_SHARE,
+        )
 
     @property
     def result(self) -> GateResult:
         comparisons: list[Comparison] = []
-        cost_stages = (self._costs, self._real_costs, self._library_costs)
-        unknown = [sentence for stage in (*cost_stages, self._search) for sentence in stage.unknown]
+        unknown = [sentence for stage in (*self._cost_stages, self._search) for sentence in stage.unknown]
         notes = [*self._search.notes, *self._session.notes]
         if self._unmeasured:
             notes.append(f"not measured, because their runs use no changed file: {joined(self._unmeasured)}")
@@ -311,7 +389,7 @@ class _Gate:
             comparisons += filter(None, [self._recovery.rounds.comparison])
             unknown += self._recovery.unknown
             first_round = self._recovery.rounds.first_round
-        comparisons += cost_comparisons([samples for stage in cost_stages for samples in stage.samples])
+        comparisons += cost_comparisons([samples for stage in self._cost_stages for samples in stage.samples])
         return replace(
             self._result,
             schedules=self._session.runs,

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from harness.paxos.gate.figures import figures_from
+from harness.paxos.gate.revision import Revision
 from harness.paxos.gate.session import Session
 from harness.paxos.meters.requests import Check, Checked, Failed
 from harness.record.figures import Figures, pooled
@@ -25,14 +26,14 @@ Outcomes = list[tuple[Check, Checked | Failed]]
 class RecoveryStage:
     """Without a base, it compares with the stored baseline. For ``is_confined``, see ``Scope``."""
 
-    def __init__(self, session: Session, is_confined: bool, until: float) -> None:
+    def __init__(self, session: Session, is_confined: bool, until: float, accepted: Sequence[str] = ()) -> None:
         self._until = until
         self._is_confined = is_confined
         self._unaffected = 0
         self._session = session
         self._plans = PLANS.read_bytes().splitlines()
         self._baseline = None if session.base else read_baseline(BASELINE)
-        self.rounds = RecoveryRounds(self._run_plans)
+        self.rounds = RecoveryRounds(self._run_plans, accepted)
         self.unknown: list[str] = []
 
     def run(self) -> None:
@@ -45,6 +46,15 @@ class RecoveryStage:
         if self._unaffected:
             some = f"{self._unaffected} of {count(len(self.rounds.pairs), 'stored plan')}"
             self._session.notes.append(f"{some} entered no changed function, and so were not run on the base")
+
+    def figures(self, revision: Revision, index: int) -> Figures | None:
+        """Run one plan on a third revision. None if the result cannot be compared with the head's."""
+        request = self._request(index)
+        run = (request, revision.ask(request).value)
+        return _figures([run]) if _notes_unstarted(run) else None
+
+    def _request(self, index: int) -> Check:
+        return Check(plan=self._plans[index], observe=True, as_released=True)
 
     def _run_plans(self, indexes: Sequence[int], at_least: int) -> Iterator[tuple[int, PlanPair]]:
         session = self._session
@@ -59,7 +69,7 @@ class RecoveryStage:
 
     def _run(self, index: int) -> tuple[Outcomes, Outcomes]:
         salts = self._baseline.salts if self._baseline else 1
-        request = Check(plan=self._plans[index], observe=True, as_released=True)
+        request = self._request(index)
         requests = [replace(request, salt=salt * SALT_SEED_STEP) for salt in range(salts)]
         answers = [self._session.probed.ask(one) for one in requests]
         self._session.executed.update(*(answer.executed for answer in answers))

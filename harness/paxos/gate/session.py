@@ -1,7 +1,7 @@
 """What the stages of one gate share: the revisions, the workers, the clock, and the violations found."""
 
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from itertools import islice
@@ -61,10 +61,13 @@ class Session:
     """What the budget is charged besides the processor time of the revisions: waiting, and other processes."""
     executed: set[int] = field(default_factory=set)
     """The indexes of the probed lines that a run with a verdict has executed."""
+    reference: Revision | None = None
+    """The second commit to compare with, usually the last release."""
 
     def spent(self) -> float:
         """The share of the budget that is used up. It counts processor time, so a busy machine checks no less."""
-        workers_s = sum(revision.processor_s for revision in (self.head, self.probed, self.base) if revision)
+        revisions = (self.head, self.probed, self.base, self.reference)
+        workers_s = sum(revision.processor_s for revision in revisions if revision)
         workers_s += self.extra_s
         per_job_s = (workers_s + time.process_time() - self.began.processor_s) / self.jobs
         real_s = time.monotonic() - self.began.real_s
@@ -87,6 +90,10 @@ class Session:
             done, _ = wait(running, timeout=1.0, return_when=FIRST_COMPLETED)
             for future in done:
                 yield running.pop(future), future.result()
+
+    def in_order(self, work: Callable[[Item], Result], items: Sequence[Item], stage: str) -> list[Result]:
+        results = dict(self.each(work, items, stage))
+        return [results[item] for item in items]
 
     def until(self, share: float, items: Iterable[Item], at_least: int = 0) -> Iterator[Item]:
         """The items, until that share of the budget is spent."""
