@@ -25,7 +25,7 @@ class _Pair(NamedTuple):
 
 def _named(scenarios: Sequence[str]) -> str:
     if len(scenarios) > 3:
-        return f"the last {count(len(scenarios), 'cost scenario')}, from {scenarios[0]!r} on"
+        return f"{count(len(scenarios), 'cost scenario')}, such as {scenarios[0]!r}"
     return f"the costs of {joined([repr(name) for name in scenarios])}"
 
 

@@ -221,13 +221,15 @@ class _Gate:
         self._scope = scope
         self._result = result
         self._search = Search(session, scope)
-        self._costs = CostStage(session, scenarios.SIMULATED, scenarios.SIMULATED_COSTS)
+        self._costs = CostStage(session, scenarios.simulated_in_order(session.seed), scenarios.SIMULATED_COSTS)
         self._real_costs = CostStage(session, scenarios.REAL, scenarios.REAL_COSTS, real=True)
         self._library_costs = CostStage(session, _library_scenarios(scope), scenarios.LIBRARY_COSTS, real=True)
         self._cost_stages = (self._costs, self._real_costs, self._library_costs)
         self._recovery: RecoveryStage | None = None
         self._unmeasured: list[str] = []
         self._uncharged_s = 0.0
+        self._preparation = 0.0
+        """The share of the budget that checking out and compiling took. It would leave a short one no measurements."""
 
     def run(self, code: Path, store: Path) -> None:
         try:
@@ -255,6 +257,7 @@ class _Gate:
             session.base = None
             self._result = _against_baseline(self._result, f"the base {self._result.base} cannot be run: {why}")
         self._run_quick_tests()
+        self._preparation = max(0.0, session.spent() - self._searched())
         for measure in (self._measure_costs, self._measure_real_costs, self._measure_recovery, self._measure_drift):
             measure()
             if self.result.worse:
@@ -300,7 +303,7 @@ class _Gate:
         """When a measurement against the base must end, as a share of the whole budget."""
         if self._result.change and self._result.change.reference:
             until *= 1 - DRIFT_SHARE / RECOVERY_UNTIL
-        return self._searched() + until
+        return self._preparation + self._searched() + until
 
     def _can_affect(self, arm: arms.Arm, what: str) -> bool:
         can_affect = self._scope.can_affect(arm.can_run)

@@ -3,6 +3,7 @@
 A plan names only what its scenario is about. Everything else, above all the timeouts, is each revision's own default.
 """
 
+from random import Random
 from typing import Any, NamedTuple
 
 import msgspec
@@ -265,6 +266,14 @@ SIMULATED = (
     _slow_later("a follower's disk becomes slow", "slow_sync", "follower", delay_ns=60 * MILLISECOND),
 )
 """The most telling scenarios come first, because a short budget may not reach the last ones."""
+ALWAYS_FIRST = 9
+
+
+def simulated_in_order(seed: int) -> list[CostScenario]:
+    """The later scenarios are shuffled, so that the budget does not leave out the same ones for every change."""
+    later = SIMULATED[ALWAYS_FIRST:]
+    return [*SIMULATED[:ALWAYS_FIRST], *Random(seed).sample(later, len(later))]
+
 
 _REAL_TIMING = {
     "heartbeat_ns": 50 * MILLISECOND,

@@ -360,7 +360,7 @@ def test_new_function_needs_a_passing_test_however_short_the_budget_is(claim, ex
     monkeypatch.setattr(search, "_why_unavailable", lambda arm: "" if arm is arms.TESTS else "it is slow")
     monkeypatch.setattr(scenarios, "LIBRARY", ())
     monkeypatch.setattr("harness.paxos.gate.judge.add_counters", lambda tree: None)
-    monkeypatch.setattr("harness.paxos.gate.judge._Gate._why_base_cannot_run", lambda gate: "")
+    monkeypatch.setattr("harness.paxos.gate.judge._why_cannot_run", lambda revision: "")
     test = NEW_TEST.format(claim)
     commit(project, {"paxos_impl/process/tcp/numbers.py": NEW_MODULE, f"{fixed_runs.TESTS}/test_numbers.py": test})
     result = judged(project, 0.01, base="HEAD~")
