@@ -9,7 +9,9 @@ Rules
   cannot duplicate requests. In all other cases without an answer the operation ends in ``info``: it may have happened,
   or may happen later.
 * **Searching** (``ClientConfig.adaptive``): once an attempt has failed, the client waits only briefly for each server,
-  so that a dead one does not hide a new leader. A server that has not answered is asked again only after the usual time.
+  so that a dead one does not hide a new leader.
+* **Backoff** (``ClientConfig.adaptive``): retries must not keep a slow leader slow. So the time before a retry follows the
+  latency of the last operations, and doubles with each attempt that a server leaves unanswered.
 
 A session is opened by a separate command before the first operation, which costs one slot for each client. After a
 session has expired the next operation opens another one.
@@ -44,10 +46,16 @@ LOCAL_READ = "local-read"
 """A client-side operation: read the state of any learner, but never an older state than this client has seen."""
 _OPEN_SEQ = 0
 """The seq of the command that opens a session. Operations are numbered from 1."""
-_QUICK_REDIRECTS = 2
+QUICK_REDIRECTS = 2
 """How many refusals are followed without a pause. After more, servers may be redirecting to each other."""
+_EAGER_REFUSALS = 16
+"""After more refusals than this, an adaptive client pauses twice as long."""
 _SEARCHES_PER_RETRY = 4
 """While it searches for the leader, a client asks this many servers in the time of one retry."""
+_DOUBLINGS_MAX = 2
+"""A silent server may only have been down, so it is not left alone for long."""
+_LONGEST_RETRIES = 16
+"""Backoff lengthens the time before a retry by at most this factor."""
 
 OutcomeType = Literal["ok", "fail", "info"]
 
@@ -110,6 +118,13 @@ class ClientSession:
         """While searching: each server that has not answered its attempt, and when it may be asked again."""
         self._named = NO_NODE
         """While searching: the leader that the latest refusal named."""
+        self._retry_ns = config.retry_ns
+        self._latency_ns = 0
+        """The latency of the last operation, if it was slow."""
+        self.asked_ns = 0
+        """When the leader was first asked for the current operation."""
+        self._repeats: dict[int, int] = {}
+        """While searching: how often each server has been asked since it last answered."""
 
     @property
     def busy(self) -> bool:
@@ -139,13 +154,13 @@ class ClientSession:
         if reply.seq == _OPEN_SEQ and not self.session and reply.status == OK:
             self.session = reply.result
             self._operation = msgspec.structs.replace(operation, session=self.session)
-            self._prefer(source)
+            self._on_success(source, reply, now_ns)
             self._first_attempt(now_ns)
             return None
         if not self.answers(reply, operation):
             return None
         if reply.status == OK:
-            self._prefer(source)
+            self._on_success(source, reply, now_ns)
             if reply.seq != EPOCH_QUERY_SEQ:
                 return self._finish("ok", reply.result, source, None)
             self.epoch = reply.result
@@ -163,13 +178,31 @@ class ClientSession:
             self._on_refusal(now_ns, source, reply, operation)
         return None
 
-    def _prefer(self, source: int) -> None:
-        """Keep asking the agent that has answered, unless it is a separate learner, which takes no requests."""
+    def _on_success(self, source: int, reply: Reply, now_ns: int) -> None:
+        """Keep asking the agent that has answered. A separate learner takes no requests, but may name the leader."""
         if source in self.config.servers:
             self.server = source
-        elif self._is_searching and self._named != NO_NODE:
-            self.server = self._named
-        self._is_searching = False
+        elif reply.leader in self.config.servers:
+            self.server = reply.leader
+        if self._is_searching or self._latency_ns:
+            self._adapt_retry(latency_ns=now_ns - self.asked_ns)
+            self._is_searching = False
+
+    def _adapt_retry(self, latency_ns: int) -> None:
+        """One long wait may have been an outage. It counts only if it was a wait for the leader that the others named."""
+        was_for_leader = self._is_searching and self.server == self._named
+        believed_ns = max(self._latency_ns, self._backoff_ns() if was_for_leader else 0)
+        self._retry_ns = self._bounded_ns(2 * min(latency_ns, believed_ns))
+        self._latency_ns = latency_ns if 2 * latency_ns > self.config.retry_ns else 0
+
+    def _backoff_ns(self) -> int:
+        """How long to wait before asking the current server again."""
+        return self._bounded_ns(self._retry_ns << min(self._repeats.get(self.server, 0), _DOUBLINGS_MAX))
+
+    def _bounded_ns(self, retry_ns: int) -> int:
+        """A quarter of the operation's time is left for finding another leader."""
+        config = self.config
+        return max(config.retry_ns, min(retry_ns, _LONGEST_RETRIES * config.retry_ns, config.timeout_ns * 3 // 4))
 
     def _on_refusal(self, now_ns: int, source: int, reply: Reply, operation: Command) -> None:
         """Choose the next server, and when to ask it."""
@@ -180,16 +213,27 @@ class ClientSession:
         self._redirected = True
         if self.config.adaptive and operation.f != LOCAL_READ:
             self._is_searching = True
-            self._named = reply.leader if names_leader else NO_NODE
+            self._note_named(reply.leader if names_leader else NO_NODE, now_ns)
             self._silent_until_ns.pop(source, None)
+            self._repeats.pop(source, None)
             if names_leader and self._is_awaited(reply.leader, now_ns):
                 return  # that attempt may still succeed
         elif self._unanswered > self._refused:
             return  # another attempt may still succeed, so the retry keeps its time
-        if names_leader and self._refused <= _QUICK_REDIRECTS:
+        if names_leader and self._refused <= QUICK_REDIRECTS:
             self.deadline_ns = now_ns
+        elif self.config.adaptive and self._refused > _EAGER_REFUSALS:
+            self.deadline_ns = now_ns + 2 * self.config.pause_ns
         else:
             self.deadline_ns = now_ns + self.config.pause_ns
+
+    def _note_named(self, leader: int, now_ns: int) -> None:
+        """When the leader is in doubt or has changed, the wait so far says nothing about its speed."""
+        if leader == NO_NODE or self._named not in (NO_NODE, leader):
+            self.asked_ns = now_ns
+        if leader != self._named and leader in self._silent_until_ns:  # it may have been down until now
+            self._silent_until_ns[leader] = min(self._silent_until_ns[leader], now_ns + self._retry_ns)
+        self._named = leader
 
     def answers(self, reply: Reply, operation: Command) -> bool:
         """Whether the reply is for the current operation (or the opening of the session), not an earlier one."""
@@ -281,8 +325,10 @@ class ClientSession:
 
     def _first_attempt(self, now_ns: int) -> None:
         self._unanswered = self._refused = 0
+        self.asked_ns = now_ns
         if self._silent_until_ns:
             self._silent_until_ns = {}
+            self._repeats = {}
         self._attempt(now_ns)
 
     def _attempt(self, now_ns: int) -> None:
@@ -303,9 +349,10 @@ class ClientSession:
         self._unanswered += 1
         self._redirected = False
         self.outbox.append((self.server, Request(command)))
-        wait_ns = self.config.retry_ns
+        wait_ns = self._retry_ns
         if self._is_searching:
-            self._silent_until_ns[self.server] = now_ns + wait_ns
+            self._repeats[self.server] = self._repeats.get(self.server, 0) + 1
+            self._silent_until_ns[self.server] = now_ns + self._backoff_ns()
             wait_ns //= _SEARCHES_PER_RETRY
         self.deadline_ns = min(self._give_up_ns, now_ns + wait_ns)
 

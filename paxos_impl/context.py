@@ -44,7 +44,7 @@ class Context:
         self.local = LocalRoles()
         self.planted: Mapping[Any, Any] = {}
         """Component class -> the subclass with a planted bug to use in its place (``parts.py``)."""
-        self.ask_for_detours: Callable[[list[int]], None] = lambda peers: None
+        self.ask_for_detours: Callable[[list[int], set[int]], bool] = lambda silent, heard: False
         """Set by ``Node`` if there can be detours (``detours.py``)."""
         self.now_ns = 0
         self.syncs = SyncTimes(config.election_timeout_ns)

@@ -28,6 +28,7 @@ from paxos_impl.log import AnyRecord, Checkpoint
 from paxos_impl.messages import (
     BUSY,
     MALFORMED,
+    NO_BALLOT,
     NO_CLIENT,
     Applied,
     Ballot,
@@ -38,6 +39,7 @@ from paxos_impl.messages import (
     Learn,
     LocalRead,
     LocalValue,
+    Probe,
     Reply,
     SnapshotPage,
     StateChecksum,
@@ -51,6 +53,7 @@ from paxos_impl.tally import QuorumTest, Tally
 
 SCAN_SLOTS = 256
 """How many slots after the first missing one are compared with this node's votes in one step."""
+REPORT_SLOTS = 32
 
 
 class Learner(Agent):
@@ -78,9 +81,18 @@ class Learner(Agent):
             SnapshotPage: self.on_snapshot_page,
             StateChecksum: self.on_state_checksum,
         }
+        if not self.config.collapsed:
+            self.handlers[Probe] = lambda source, message: self._send_position()
+        self._reported_slot = 0
+        self._leader_ballot = NO_BALLOT
         self.on_timer("position", self.report_position)
         self.on_timer("kept", self.on_peers_silent)
         self.on_timer("rebuild", self.on_rebuild_due)
+
+    def start(self) -> None:
+        """A restart has lost the slots after the last snapshot, so earlier reports are too high."""
+        if self.config.adaptive and not self.config.collapsed:
+            self._send_position()
 
     def applied_slot(self) -> int:
         return self.applier.applied
@@ -109,18 +121,27 @@ class Learner(Agent):
         if not self.config.collapsed:
             applied, durable = self.applier.applied, self.snapshots.durable_slot
             self.send(source, HeartbeatReply(message.ballot, message.beat, applied, durable))
+            if self.config.adaptive and message.ballot > self._leader_ballot:
+                self._leader_ballot = message.ballot
+                self.applier.leader = source
             if "position" not in self.context.timers:
                 self.report_position()
 
     def report_position(self) -> None:
-        """With separate roles and a large state, report the applied slot.
+        """With separate roles, report the applied slot, so that the next phase 1 can start after it.
 
-        That way, the next phase 1 can start after it.
+        With a large state that happens at the rate of heartbeats. Otherwise an adaptive learner reports every few slots.
         """
         if self.snapshots.is_large():
-            for proposer in self.config.proposers:
-                self.send(proposer, Applied(self.applier.applied, self.scans.summing is not None))
+            self._send_position()
             self.set_timer("position", self.config.heartbeat_ns)
+        elif self.config.adaptive and self.applier.applied - self._reported_slot >= REPORT_SLOTS:
+            self._send_position()
+
+    def _send_position(self) -> None:
+        self._reported_slot = self.applier.applied
+        for proposer in self.config.proposers:
+            self.send(proposer, Applied(self.applier.applied, self.scans.summing is not None))
 
     def note_commit(self, source: int, ballot: Ballot, commit: int) -> None:
         """The leader of ``ballot`` says that all slots up to ``commit`` are chosen."""

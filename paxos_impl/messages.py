@@ -182,7 +182,7 @@ class HeartbeatReply(Message, frozen=True, tag=6):
 
 
 class Probe(Message, frozen=True, tag=40):
-    """Asks an acceptor for a ``ProbeReply``, to measure the round trip."""
+    """Asks an acceptor for a ``ProbeReply``, to measure the round trip. A separate learner answers ``Applied``."""
 
     number: int
 
@@ -206,7 +206,7 @@ class Pace(Message, frozen=True, tag=42):
 
 
 class PaceReply(Message, frozen=True, tag=43):
-    """The sender's pace was never better than ``best_ns``, so it needs no reports of a similar one."""
+    """The sender could do no better than the pace ``best_ns``, so it needs no reports of a similar one."""
 
     best_ns: int
 
@@ -218,7 +218,13 @@ class Resign(Message, frozen=True, tag=44):
 
 
 class Detour(Message, frozen=True, tag=45):
-    """No quorum answers the sender directly, so it asks for copies through other nodes."""
+    """Tests the links between two nodes. It travels both directly and through other nodes."""
+
+    relay: int = NO_NODE
+    """If the sender does not hear the receiver directly: the node through which it wants copies."""
+    is_answer: bool = False
+    number: int = 0
+    """It is the same in all copies of one test."""
 
 
 class Relayed(Message, frozen=True, tag=46):

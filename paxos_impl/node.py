@@ -181,7 +181,8 @@ class Node:
         if self.gate.loopback:
             self._loop_back()
         self.agent.flush()
-        self.settle()
+        if self.gate.loopback or self.log.pending:
+            self.settle()
 
     def fail_sync(self, error: OSError) -> None:
         self.log.on_failed_sync(error)

@@ -13,12 +13,14 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from paxos_impl.messages import Ballot, PastVote, Promise, value_bytes
+from paxos_impl.backoff import Backoff
+from paxos_impl.messages import Ballot, PastVote, Prepare, Promise, value_bytes
 
 AFTER_ALL_SLOTS = 1 << 62
 """The end of a last page, which covers all further slots."""
 _VOTE_OVERHEAD_BYTES = 32
 """The estimated size of a ``PastVote`` without its value."""
+_SHORT_BYTES = 1 << 12
 
 
 def pages_of_votes(
@@ -41,6 +43,27 @@ def pages_of_votes(
     yield start, tuple(page), True
 
 
+class RepeatedPromises:
+    """A long answer to a repeated Prepare is sent less and less often, because the first may still be on its way."""
+
+    def __init__(self, election_timeout_ns: int) -> None:
+        self.timeout_ns = election_timeout_ns
+        self.latest: dict[int, tuple[Prepare, Backoff]] = {}
+        """Candidate -> its latest request that had a long answer."""
+
+    def permit(self, candidate: int, request: Prepare, pages: list[Promise], now_ns: int) -> bool:
+        if sum(value_bytes(vote.value) for page in pages for vote in page.votes) <= _SHORT_BYTES:
+            return True
+        earlier, backoff = self.latest.get(candidate, (None, None))
+        if backoff is None or earlier != request:
+            backoff = Backoff(self.timeout_ns // 2, 2 * self.timeout_ns)
+            self.latest[candidate] = (request, backoff)
+        if not backoff.is_due(now_ns):
+            return False
+        backoff.note_attempt(now_ns)
+        return True
+
+
 class PromiseBook:
     """The promises of one ballot, by sender: which slots their pages cover, and the votes that they report."""
 
@@ -55,6 +78,8 @@ class PromiseBook:
         """Senders whose promise is complete: a cache for ``complete``."""
         self.votes: dict[int, list[PastVote]] = {}
         """Slot -> the votes that all senders have reported for it."""
+        self.voters: dict[tuple[int, Ballot], set[int]] = {}
+        """(slot, ballot) -> the senders that have reported that vote."""
         self.floors: dict[int, int] = {}
         """Sender -> the slot up to which it has compacted its log."""
 
@@ -70,6 +95,7 @@ class PromiseBook:
         self.floors[source] = max(self.floors.get(source, 0), message.floor)
         for vote in message.votes:
             self.votes.setdefault(vote.slot, []).append(vote)
+            self.voters.setdefault((vote.slot, vote.ballot), set()).add(source)
 
     def forget(self, source: int) -> None:
         """Drop an acceptor's pages, so that it must report everything again. The votes that it reported are kept."""

@@ -115,6 +115,7 @@ class Proposer(Agent):
         self.leadership.recover(checkpoint, records)
 
     def start(self) -> None:
+        self.learners.ask_for_positions()
         self.election.start()
 
     def on_clock_set_back(self, by_ns: int) -> None:
@@ -209,32 +210,39 @@ class Proposer(Agent):
             self.requests.enqueue(command)
 
     def flush(self) -> None:
-        leadership = self.leadership
-        if leadership.state == LEADING and self.config.by_decree:
-            self.check_next_members()  # it may step down
-        if leadership.state == LEADING:
-            if self.requests.queue or self.slots.inherited or self.config.by_decree:
-                self.pump()
-            if self.read_only.waiting:
-                self.read_only.answer_reads()
-                if self.read_only.needs_heartbeat():
-                    self.send_heartbeat()
-        if not self.config.collapsed and leadership.is_log_long():
-            leadership.compact_log()
+        if self.leadership.state == LEADING:
+            self._flush_as_leader()
+        if not self.config.collapsed and self.leadership.is_log_long():
+            self.leadership.compact_log()
+
+    def _flush_as_leader(self) -> None:
+        if self.config.by_decree:
+            self.check_next_members()
+            if self.leadership.state != LEADING:
+                return
+        if self.requests.queue or self.slots.inherited or self.config.by_decree:
+            self.pump()
+        if self.read_only.waiting:
+            self.read_only.answer_reads()
+            if self.read_only.needs_heartbeat():
+                self.send_heartbeat()
 
     def pump(self) -> None:
         """Propose as much as the window allows."""
         self.phases.fill_window()
         if self.config.by_decree and not self.slots.inherited and not self.requests.queue:
             self.fill_to_new_members()
-        if self.config.adaptive and self.slots.proposals and "overdue" not in self.context.timers:
+        if self.phases.resends.guesses and self.slots.proposals and "overdue" not in self.context.timers:
             self.set_timer("overdue", self.round_trips.overdue_after_ns())
 
     def on_votes_overdue(self) -> None:
-        if self.slots.proposals:
-            overdue_ns = self.round_trips.overdue_after_ns()
-            self.phases.retransmit_early(overdue_ns)
-            self.set_timer("overdue", overdue_ns)
+        resends = self.phases.resends
+        resends.overdue_ns = min(self.round_trips.overdue_after_ns(), self.config.retransmit_ns)
+        self.phases.retransmit()
+        if resends.suspects:
+            self.set_timer("overdue", resends.grace_ns)
+        elif resends.guesses and self.slots.proposals:
+            self.set_timer("overdue", resends.overdue_ns)
 
     def on_accepted(self, source: int, message: Accepted) -> None:
         if self.phases.counts_accepted(message):
@@ -246,11 +254,14 @@ class Proposer(Agent):
     def on_retransmit_due(self) -> None:
         if self.leadership.state == PREPARING:
             if self.config.adaptive:
-                self.round_trips.check_links()
+                self.round_trips.check_links({})
             self.collector.retransmit(self.quorums.electors())
             self.set_timer("retransmit", self.prepare_interval_ns())
         elif self.leadership.state == LEADING:
-            self.phases.retransmit()
+            if not self.config.adaptive:
+                self.phases.retransmit()
+            elif self.slots.proposals:
+                self.on_votes_overdue()
             self.set_timer("retransmit", self.config.retransmit_ns)
 
     # -- heartbeats ---------------------------------------------------------------------------------------------------
@@ -271,12 +282,13 @@ class Proposer(Agent):
         """The report goes first, because a congested link drops the end of a burst."""
         beat = self.followers.beat + 1
         self.round_trips.begin(beat, self.heartbeat_due_ns)
-        self.takeover.report(beat, self.slots.commit)
+        self.takeover.report(beat, self.slots.commit, has_backlog=self.phases.held_back_slot > self.slots.commit)
         self.send_heartbeat()
-        self.round_trips.check_links()
+        self.round_trips.check_links(self.followers.heard_ns)
 
     def send_heartbeat(self) -> None:
         self.begin_beat()
+        self.phases.resends.beat = self.followers.beat
         if not self.config.collapsed:
             self.count_stable_of_reachable()
         message = Heartbeat(
@@ -306,7 +318,10 @@ class Proposer(Agent):
     def on_heartbeat_reply(self, source: int, message: HeartbeatReply) -> None:
         if self.followers.is_sign_of_life(source, message):
             self.followers.hear(source)
-            self.round_trips.note_answer(source, message.beat)
+            if message.beat in self.round_trips.open:
+                self.round_trips.note_answer(source, message.beat)
+            if self.slots.proposals and self.config.adaptive and self.phases.resends.note_answer(source, message.beat):
+                self.on_votes_overdue()
         if self.config.reads != IN_LOG or self.config.by_decree:
             self.confirm_reads(source, message)
         if self.config.by_decree:

@@ -18,7 +18,7 @@ class Settings:
     election_timeout_s: float = defaults.REAL_ELECTION_TIMEOUT_NS / 1e9
     """A leader that is silent for this long is replaced. Slow links, disks and commands lengthen the wait."""
     heartbeat_s: float = defaults.REAL_HEARTBEAT_NS / 1e9
-    """The time between a leader's heartbeats. A lost message is sent again after twice this time."""
+    """The time between a leader's heartbeats. A lost proposal is sent again after about this time."""
     snapshot_every: int = 5000
     """How many slots (batches of commands) lie between two snapshots. A large state is saved less often."""
     accept_replay: str = ""

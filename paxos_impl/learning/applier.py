@@ -23,6 +23,8 @@ class Applier(Component):
         super().__init__(context)
         self.machine = machine
         self.applied = 0
+        self.leader = self.node
+        """The node that replies name. An adaptive separate learner names the proposer that clients should ask."""
         self.outcomes = 0
         """A checksum over the results of all commands so far. Equal logs give equal checksums."""
 
@@ -51,7 +53,7 @@ class Applier(Component):
         """A client is answered only when its command is chosen and applied."""
         if (outcome.status == EXPIRED and outcome.how == DUPLICATE) or command.f in DECREES:
             return
-        reply = Reply(command.client, command.seq, outcome.status, outcome.result, self.node)
+        reply = Reply(command.client, command.seq, outcome.status, outcome.result, self.leader)
         self.send(client_address(command.client), reply)
 
     def state_digest(self) -> int | None:

@@ -2,7 +2,8 @@
 
 Rules (Paxos Made Live, section 4.2)
 * Heartbeats carry the commit index, so a learner notices when it misses even **the last value**.
-* It requests missing values at a limited rate, from one peer after the other.
+* It requests missing values at a limited rate, from one peer after the other. With ``Config.adaptive``, it waits
+  longer each time that no peer has answered, because the answers may be filling slow links.
 """
 
 from paxos_impl.component import Component
@@ -10,6 +11,8 @@ from paxos_impl.context import Context
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.fetcher import SnapshotFetcher
 from paxos_impl.messages import NO_NODE, CatchUp, Learn
+
+DOUBLINGS_MAX = 2
 
 
 class CatchUpClient(Component):
@@ -23,6 +26,8 @@ class CatchUpClient(Component):
         self.asked = 0
         """The number of requests made in the current rotation through the peers. It selects the next peer."""
         self.learned_when_asked = 0
+        self.unanswered = 0
+        """The requests since the last progress."""
         self.pages_received = 0
         """Pages of chosen values received since the last request."""
         self.progress_ns = 0
@@ -52,6 +57,7 @@ class CatchUpClient(Component):
 
     def note_progress(self) -> None:
         self.progress_ns = self.context.now_ns
+        self.unanswered = 0
 
     def on_catch_up_due(self) -> None:
         """Ask one peer after the other, one per retransmission interval, until nothing is missing."""
@@ -67,6 +73,7 @@ class CatchUpClient(Component):
         learned = self.chosen.learned
         if learned > self.learned_when_asked and self.config.collapsed and self.node not in self.local.members().latest:
             self.asked = 0
+        self.unanswered = 0 if learned > self.learned_when_asked else self.unanswered + 1
         self.learned_when_asked = learned
         self.asked += 1
         self.ask_for_values(self.catch_up_peer())
@@ -86,7 +93,8 @@ class CatchUpClient(Component):
 
     def send_request(self, peer: int) -> None:
         self.send(peer, CatchUp(self.chosen.learned + 1))
-        self.set_timer("catch_up", self.config.retransmit_ns)
+        rotations = self.unanswered // len(self.config.learners) if self.config.adaptive else 0
+        self.set_timer("catch_up", self.config.retransmit_ns << min(rotations, DOUBLINGS_MAX))
 
     def count_if_out_of_order(self, message: Learn) -> None:
         """A page after a gap brings no progress yet, but it is one of the pages that the request waits for."""

@@ -39,9 +39,14 @@ class SnapshotSchedule(Component):
         snapshots = self.snapshots
         if not self.config.collapsed:
             snapshots.applied_bytes += value_bytes(self.chosen.decided[slot])
+        due = self.wants_snapshot(slot)
+        if due or snapshots.logged_bytes() >= LONGEST_LOG_BYTES:
+            self._consider_snapshot(slot, due)
+
+    def _consider_snapshot(self, slot: int, due: bool) -> None:
+        snapshots = self.snapshots
         if self.chosen.recovering and snapshots.is_large():
             return  # a checkpoint taken now would have to include the rest of the log being replayed
-        due = self.wants_snapshot(slot)
         if due and snapshots.is_large():
             if self.config.checksum_every and self.is_outgrown():
                 self.turns_waited += 1

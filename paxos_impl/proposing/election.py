@@ -18,13 +18,14 @@ With ``Config.adaptive``
 * Each wait grows by an **allowance** for slow links and disks (``round_trips.py``).
 * Little of the timeout is random, because votes cannot split: of several candidates, the highest ballot wins.
 * A pre-vote disrupts nobody, so a node asks at once when it starts or the leader **resigns**, and then repeats it at the
-  rate of heartbeats.
+  rate of heartbeats. After a while without success it halves that rate.
 * A node that has promised a candidate's ballot gives that candidate a whole wait to become leader.
 """
 
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from paxos_impl.backoff import Backoff
 from paxos_impl.component import Component
 from paxos_impl.leases import BY_LEASE
 from paxos_impl.messages import NO_BALLOT, NO_NODE, UNKNOWN_SLOT, Ballot, Nack, PreVote, PreVoteReply, Resign
@@ -37,6 +38,8 @@ MAX_BACKOFF = 4
 
 A wait lasts under twice this many election timeouts, so ten fault-free ones elect a leader.
 """
+EAGER_TIMEOUTS = 2
+"""For this many election timeouts, an adaptive node asks for pre-votes at the rate of heartbeats."""
 _MAX_FAILURES = 6
 """Failed elections in a row are counted up to this."""
 
@@ -62,8 +65,11 @@ class Election(Component):
         self.waiting_since_ns: int | None = None
         """When the current wait began; None if it gets no allowance."""
         self.polling_since_ns = 0
+        self.polls = 0
+        """The polls since this node last followed or prepared. An adaptive one lasts an election timeout."""
         self.resigned = NO_BALLOT
         """The ballot of the latest leader that has resigned. Its late messages are no sign of life."""
+        self.resignations = Backoff(self.config.heartbeat_ns, self.config.election_timeout_ns)
         self.on_timer("election", self.on_election_timeout)
 
     # -- following ----------------------------------------------------------------------------------------------------
@@ -108,15 +114,13 @@ class Election(Component):
         Called for every Heartbeat, and with co-located roles for every Accept.
         """
         leadership = self.leadership
-        if ballot == self.resigned:
-            return
-        if ballot == leadership.leader_ballot:
+        if ballot == leadership.leader_ballot != self.resigned:
             if leadership.state == FOLLOWING:
                 self.restart_timer()
             elif leadership.state == POLLING:
                 self.step_down("the leader lives")
             return
-        if leadership.precedes(ballot, leadership.leader_ballot):
+        if ballot == self.resigned or leadership.precedes(ballot, leadership.leader_ballot):
             return
         _, leader = ballot
         if leadership.state != FOLLOWING and leader != self.node:
@@ -175,7 +179,7 @@ class Election(Component):
     def wait_longer(self, left_ns: int) -> None:
         """Keep measuring during a long allowance, because the cluster may have become fast again."""
         if left_ns > self.config.heartbeat_ns:
-            self.round_trips.probe()
+            self.round_trips.probe(unless_within_ns=self.config.election_timeout_ns // 2)
         self.set_timer("election", min(left_ns, self.config.heartbeat_ns))
 
     def take_over(self) -> None:
@@ -206,15 +210,17 @@ class Election(Component):
         if not self._continues_poll():
             self._begin_poll()
         if self.config.adaptive:
-            self.round_trips.check_links()
-            if self.leadership.leader_ballot == self.resigned == self.leadership.ballot != NO_BALLOT:
+            self.round_trips.check_links({})
+            has_resigned = self.leadership.leader_ballot == self.resigned == self.leadership.ballot != NO_BALLOT
+            if has_resigned and self.polls == 1 and self.resignations.is_due(self.context.now_ns):
                 self._announce_resignation()  # the last one may have been lost
         for acceptor in self.quorums.electors():
             if acceptor not in self.pre_votes:
                 self.send(acceptor, PreVote(self.polled, self.position()))
         if self.config.adaptive:
             self.waiting_since_ns = None
-            self.set_timer("election", self.config.heartbeat_ns)
+            heartbeats = 1 if self.polls <= EAGER_TIMEOUTS else 2
+            self.set_timer("election", heartbeats * self.config.heartbeat_ns)
         else:
             self.await_leader()
 
@@ -225,11 +231,12 @@ class Election(Component):
         return self.config.adaptive and is_recent and is_same
 
     def _begin_poll(self) -> None:
+        self.polls = self.polls + 1 if self.leadership.state == POLLING else 1
         self.leadership.state = POLLING
         self.pre_votes = set()
         self.polled = self.leadership.next_ballot()
         self.polling_since_ns = self.context.now_ns
-        if self.config.adaptive:
+        if self.config.adaptive and not self.round_trips.needs_detours:  # each request for detours has a probe
             self.round_trips.probe()  # phase 1 needs the allowance
 
     def position(self) -> int:
@@ -290,10 +297,12 @@ class Election(Component):
         self.step_down(reason)
         if self.config.adaptive:
             self.resigned = self.leadership.ballot
+            self.resignations.reset()
             self._announce_resignation()
             self.campaign_soon()
 
     def _announce_resignation(self) -> None:
+        self.resignations.note_attempt(self.context.now_ns)
         message = Resign(self.resigned)
         for agent in range(len(self.config.names)):
             self.send(agent, message)

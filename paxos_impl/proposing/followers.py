@@ -53,9 +53,7 @@ class Followers(Component):
 
     def is_recent(self, heard_ns: int) -> bool:
         overdue_ns = self.context.now_ns - heard_ns - self.config.election_timeout_ns
-        if overdue_ns <= 0:
-            return True
-        return self.config.adaptive and overdue_ns <= self.round_trips.allowance_ns(heard_ns)
+        return overdue_ns <= 0 or (self.config.adaptive and overdue_ns <= self.round_trips.allowance_ns(heard_ns))
 
     def note_answer(self, source: int, beat: int) -> None:
         self.beat_answered[source] = max(beat, self.beat_answered.get(source, 0))

@@ -8,6 +8,7 @@ Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
   back.
 * Snapshots of a large state are rare, and a new leader would fetch and propose again everything chosen since the last
   one. So its phase 1 **skips the slots that a learner has applied**, if that learner has just reported them.
+  With ``Config.adaptive`` that holds for any state, and for the latest report however old: an outage blocks new ones.
 * That learner may restart, or be gone. If a learner **cannot get such a slot from any peer**, the leader begins phase 1
   again, for all slots that are not stable.
 """
@@ -16,7 +17,7 @@ from typing import NamedTuple
 
 from paxos_impl.component import Component
 from paxos_impl.context import Context
-from paxos_impl.messages import Applied, Ballot, Learn, Value, page_of_values
+from paxos_impl.messages import Applied, Ballot, Learn, Probe, Value, page_of_values
 from paxos_impl.promises import AFTER_ALL_SLOTS
 from paxos_impl.proposing.slots import Slots
 
@@ -40,7 +41,7 @@ class LearnerWatch(Component):
         self.heard_ns: dict[int, int] = {}
         """Learner -> when it was heard last, or when this leadership began."""
         self.applied: dict[int, TimedSlot] = {}
-        """Learner with a large state -> (applied slot, time of the report)."""
+        """Learner -> (applied slot, time of the report)."""
         self.summing: set[int] = set()
         """The learners that were computing a checksum at their last report."""
         self.missed: dict[int, TimedSlot] = {}
@@ -116,6 +117,12 @@ class LearnerWatch(Component):
 
     # -- applied slots ------------------------------------------------------------------------------------------------
 
+    def ask_for_positions(self) -> None:
+        """A proposer that has just started has no reports yet."""
+        if self.config.adaptive and not self.config.collapsed:
+            for learner in self.config.learners:
+                self.send(learner, Probe(0))
+
     def on_applied(self, source: int, message: Applied) -> None:
         self.applied[source] = TimedSlot(message.slot, self.context.now_ns)
         self.summing = self.summing | {source} if message.summing else self.summing - {source}
@@ -127,9 +134,10 @@ class LearnerWatch(Component):
         return any(self.applied[one].at_ns >= since_ns for one in self.summing if one in self.applied)
 
     def applied_by_a_learner(self) -> int:
-        """The highest slot that a learner has reported within an election timeout. Its peers can fetch it."""
+        """The highest slot that a learner has reported lately. Its peers can fetch it."""
         since_ns = self.context.now_ns - self.config.election_timeout_ns
-        return max((slot for slot, at_ns in self.applied.values() if at_ns >= since_ns), default=0)
+        reported = [slot for slot, at_ns in self.applied.values() if at_ns >= since_ns or self.config.adaptive]
+        return max(reported, default=0)
 
     def note_request(self, learner: int, slot: int) -> None:
         earlier = self.missed.get(learner)

@@ -8,22 +8,24 @@ Rules (Paxos Made Simple, sections 2.2 to 3; The Part-Time Parliament, section 3
 * **Gaps** below the highest reported slot are closed with no-ops before anything new is proposed after them.
 * A new command takes the next slot above everything known, at most ``window`` slots beyond the commit index.
 * Proposals in flight, inherited ones included, are also bounded **in bytes**, because heartbeats queue behind them.
+  With ``Config.adaptive``, ``flight_limit.py`` fits that bound to the links.
 * A slot is **chosen** when a quorum of acceptors, counted by sender, has accepted it in this ballot.
 * **Retransmission** repeats the same value in the same slot and ballot.
-  If values are large, only the first few slots are resent. With ``Config.adaptive``, the first one is resent as soon as
-  its votes are overdue by the measured round trip.
+  If values are large, only the first few slots are resent. With ``Config.adaptive``, ``resends.py`` says when.
 """
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from paxos_impl.component import Component
-from paxos_impl.messages import NO_OP, Accept, Accepted, PastVote, Promise, Value
+from paxos_impl.messages import NO_OP, Accept, Accepted, PastVote, Promise, Value, value_bytes
 from paxos_impl.proposing.collector import PromiseCollector
+from paxos_impl.proposing.flight_limit import FlightLimit
 from paxos_impl.proposing.leadership import LEADING, PREPARING, Leadership
 from paxos_impl.proposing.learner_watch import LearnerWatch
 from paxos_impl.proposing.quorums import Quorums
 from paxos_impl.proposing.requests import Requests
+from paxos_impl.proposing.resends import Resends
 from paxos_impl.proposing.slots import Proposal, Slots
 
 RECOVERY_WINDOW = 64
@@ -35,8 +37,6 @@ FLIGHT_BYTES = 1 << 18
 """No new slot is started while the values in flight have this many bytes."""
 REPEATED_BYTES = 1 << 16
 """The approximate number of bytes that are resent per retransmission interval."""
-EARLY_BYTES = 1 << 10
-"""A larger value is not resent early: it suggests load rather than loss."""
 
 
 @dataclass(eq=False, repr=False)
@@ -50,6 +50,14 @@ class Phases(Component):
     learners: LearnerWatch
     requests: Requests
     next_batch: Callable[[], Value]
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self.resends = Resends(self.context, self.slots)
+        self.flight = FlightLimit(FLIGHT_BYTES, self.config.heartbeat_ns)
+        self.limit_flight(self.flight.limit_bytes if self.config.adaptive else FLIGHT_BYTES)
+        self.held_back_slot = 0
+        """The slot that last had to wait for room."""
 
     # -- phase 1 ------------------------------------------------------------------------------------------------------
 
@@ -85,10 +93,28 @@ class Phases(Component):
             chosen = next((vote.value for vote in votes if vote.chosen), None)
             if chosen is not None and self.local.learn(slot, None, chosen):
                 slots.chosen_above.add(slot)
+            elif slot <= top - self.config.window and (vote := self.vote_of_quorum(votes)) is not None:
+                slots.chosen_above.add(slot)
+                self.learners.deliver(slot, vote.ballot, vote.value)
             else:
                 slots.inherited.append((slot, self.value_to_propose(slot, votes)))
         slots.next_slot = top + 1
         slots.advance_commit()
+
+    def vote_of_quorum(self, votes: list[PastVote]) -> PastVote | None:
+        """A vote that a quorum reports with the same ballot is chosen (Paxos Made Simple, section 2.2).
+
+        Separate acceptors do not know what is chosen. Learners fetch such values in pages, which takes far fewer
+        messages than proposing each again. Proposing is quicker for the last few slots, and if a page holds few values.
+        """
+        if self.config.collapsed or not self.config.adaptive:
+            return None
+        for vote in votes:
+            voters = self.collector.book.voters.get((vote.slot, vote.ballot), ())
+            if self.quorums.is_quorum(voters, self.quorums.fixed_size):
+                fetched_bytes = self.config.page_bytes * self.config.pages_at_once
+                return vote if RECOVERY_WINDOW * value_bytes(vote.value) <= fetched_bytes else None
+        return None
 
     def top_slot(self, reported: dict[int, list[PastVote]]) -> int:
         """New commands go above every slot that is chosen or for which a vote was reported."""
@@ -138,12 +164,21 @@ class Phases(Component):
         size = 0
         for proposal in self.slots.proposals.values():
             size += proposal.size_bytes
-        return size < FLIGHT_BYTES
+        if size < self.flight_bytes:
+            return True
+        self.held_back_slot = self.slots.next_to_propose()
+        return False
+
+    def limit_flight(self, limit_bytes: int) -> None:
+        self.flight_bytes = limit_bytes
+        if self.config.adaptive:
+            self.requests.batch_bytes = min(self.config.batch_bytes, limit_bytes // 2)
 
     def propose(self, slot: int, value: Value) -> None:
         """Phase 2a: ask the acceptors to accept the value."""
         ballot = self.leadership.ballot
         proposal = self.slots.proposals[slot] = self.quorums.make_proposal(slot, value)
+        proposal.beat = self.resends.beat
         self.trace("propose", ballot, slot, value)
         message = Accept(ballot, slot, value, self.slots.commit)
         for acceptor in self.quorums.acceptors_of(proposal):
@@ -167,7 +202,11 @@ class Phases(Component):
         return (message.slot,)
 
     def on_chosen(self, slot: int, value: Value) -> None:
-        del self.slots.proposals[slot]
+        proposal = self.slots.proposals.pop(slot)
+        if slot < self.held_back_slot and self.config.adaptive:
+            took_ns = self.context.now_ns - proposal.sent_ns
+            self.flight.note_chosen(proposal.size_bytes, took_ns, self.context.syncs.latest_ns)
+            self.limit_flight(self.flight.limit_bytes)
         self.slots.chosen_above.add(slot)
         self.requests.finish(value)
         self.learn_chosen(slot, value)
@@ -187,21 +226,22 @@ class Phases(Component):
 
         Large values are more often delayed than lost, and resending all of them would delay them further.
         """
-        before_ns = self.context.now_ns - self.config.retransmit_ns
         room = REPEATED_BYTES
-        for slot, proposal in self.slots.proposals.items():
-            if proposal.sent_ns <= before_ns and room > 0:
+        for slot in self.slots_to_repeat():
+            if room > 0:
+                proposal = self.slots.proposals[slot]
                 room -= proposal.size_bytes
                 self.resend(slot, proposal)
 
-    def retransmit_early(self, overdue_ns: int) -> None:
-        """Repeat the first open slot if it is that old, because all later ones wait for it. More could congest a link."""
-        slot, proposal = next(iter(self.slots.proposals.items()))
-        if proposal.size_bytes <= EARLY_BYTES and proposal.sent_ns <= self.context.now_ns - overdue_ns:
-            self.resend(slot, proposal)
+    def slots_to_repeat(self) -> list[int]:
+        if self.config.adaptive:
+            return self.resends.take_due()
+        before_ns = self.context.now_ns - self.config.retransmit_ns
+        return [slot for slot, proposal in self.slots.proposals.items() if proposal.sent_ns <= before_ns]
 
     def resend(self, slot: int, proposal: Proposal) -> None:
         proposal.sent_ns = self.context.now_ns
+        proposal.beat = self.resends.beat
         value = self.value_to_retransmit(slot, proposal)
         message = Accept(self.leadership.ballot, slot, value, self.slots.commit)
         for acceptor in self.quorums.acceptors_of(proposal):

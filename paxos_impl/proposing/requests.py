@@ -34,6 +34,8 @@ class Requests(Component):
         super().__init__(context)
         self.leadership = leadership
         self.queue: deque[Command] = deque()
+        self.batch_bytes = self.config.batch_bytes
+        """``Phases`` lowers this on slow links."""
         self.in_progress: dict[int, int] = {}
         """Client -> the sequence number of its latest command that is queued or in flight."""
 
@@ -91,7 +93,7 @@ class Requests(Component):
         """Waiting commands are proposed in order of arrival, up to the size of a batch."""
         batch: list[Command] = []
         size = 0
-        while self.queue and len(batch) < self.config.batch_commands and size < self.config.batch_bytes:
+        while self.queue and len(batch) < self.config.batch_commands and size < self.batch_bytes:
             command = self.queue.popleft()
             batch.append(command)
             size += command_bytes(command)

@@ -6,12 +6,15 @@ Rules
 * A *round* is complete when a quorum has answered it. One slow or dead node therefore does not count.
 * **Allowance**: every wait for a leader, for promises or for a quorum is an election timeout plus the latest round trip,
   two syncs and a slow command. The first two follow the latest measurement, so they fall when the cluster is fast again.
-* **Pace**: the mean time from when a round was due until it or a later one was complete, plus a sync. It includes lost
-  messages and the pauses of this process, as a client's latency does.
+* **Pace**: the mean time that recent rounds lost to missing messages and to pauses of this process, plus their shortest
+  round trip, plus a sync. A queue that keeps emptying does not count: it comes with the load, which any leader would have.
+* **Detours** are for silence, not for lateness. Late answers may come from full links, and copies would fill them further.
 """
 
 from collections import deque
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from operator import attrgetter
 
 from paxos_impl.component import Component
 from paxos_impl.context import Context
@@ -26,6 +29,7 @@ WINDOW_TIMEOUTS = 2 / 3
 """The pace is a mean over this many election timeouts. ``takeover.py`` waits for longer, to ignore a single pause."""
 GAP_TIMEOUTS = 1.5
 """A leader that is silent for longer is replaced by an election, so its reports are at most this far apart."""
+_UNKNOWN_NS = 1 << 62
 
 
 @dataclass(slots=True)
@@ -37,6 +41,18 @@ class _Round:
     """The longest sync that the answers have reported."""
 
 
+@dataclass(slots=True)
+class _Sample:
+    ended_ns: int
+    wasted_ns: int
+    """From when the round was due until the round that completed it was sent."""
+    round_trip_ns: int
+
+
+_round_trip_of: Callable[[_Sample], int] = attrgetter("round_trip_ns")
+_wasted_of: Callable[[_Sample], int] = attrgetter("wasted_ns")
+
+
 class RoundTrips(Component):
     def __init__(self, context: Context, quorums: Quorums) -> None:
         super().__init__(context)
@@ -46,16 +62,20 @@ class RoundTrips(Component):
         self.probes = 0
         self.probed_ns: int | None = None
         self.needs_detours = False
-        """No quorum has answered a probe since a round was overdue."""
-        self.asked_ns = 0
-        """When this node last asked for detours."""
+        """No quorum has answered a probe since a quorum fell silent."""
+        self.heard_directly: set[int] = set()
+        """The nodes that are known to answer without a detour."""
         self.quorum_sync_ns = 0
         """How long the syncs of separate acceptors take, according to the latest complete round of probes."""
         self.latest_ns = 0
         """The round trip of the latest complete round."""
         self.completed_ns = 0
-        self.samples: deque[tuple[int, int]] = deque()
-        """(when it ended, how long it took) for the rounds that ended within the window."""
+        self.samples: deque[_Sample] = deque()
+        """The rounds that ended within the window."""
+        self.best_ns = _UNKNOWN_NS
+        """The best pace so far."""
+        self._window_ns = int(WINDOW_TIMEOUTS * self.config.election_timeout_ns)
+        self._gap_ns = int(GAP_TIMEOUTS * self.config.election_timeout_ns)
 
     # -- measuring ----------------------------------------------------------------------------------------------------
 
@@ -72,6 +92,7 @@ class RoundTrips(Component):
             self.send(acceptor, message)
 
     def on_probe_reply(self, source: int, message: ProbeReply) -> None:
+        self.heard_directly.add(source)
         if (round_ := self.open.get(-message.number)) is not None:
             round_.sync_ns = max(round_.sync_ns, message.sync_ns)
             self.note_answer(source, -message.number)
@@ -82,51 +103,58 @@ class RoundTrips(Component):
         self.open[key] = _Round(due_ns, self.context.now_ns)
 
     def note_answer(self, source: int, key: int) -> None:
-        round_ = self.open.get(key)
-        if round_ is not None:
-            round_.answered.add(source)
-            if self.quorums.could_elect(round_.answered):
-                self._complete(key)
+        """The round must be open."""
+        answered = self.open[key].answered
+        answered.add(source)
+        if self.quorums.could_elect(answered):
+            self._complete(key)
 
     def _complete(self, key: int) -> None:
         """The rounds before this one were lost or overtaken, and end with it."""
-        now_ns = self.context.now_ns
-        for earlier in list(self.open):
-            round_ = self.open.pop(earlier)
-            took_ns = now_ns - round_.due_ns
-            if earlier == key:
-                self.samples.append((now_ns, took_ns))
-                self.latest_ns = now_ns - round_.sent_ns
-                self.completed_ns = now_ns
-                if key < 0:
-                    self.needs_detours = False  # a probe is never relayed
-                    self.quorum_sync_ns = round_.sync_ns
-                break
-            if took_ns <= self.config.election_timeout_ns:  # an older one belongs to an earlier outage
-                self.samples.append((now_ns, took_ns))
-        self._drop_old_samples()
+        self.completed_ns = now_ns = self.context.now_ns
+        round_ = self.open[key]
+        self.latest_ns = now_ns - round_.sent_ns
+        while key in self.open:
+            oldest = self.open.pop(next(iter(self.open)))
+            if oldest is round_ or now_ns - oldest.due_ns <= self.config.election_timeout_ns:  # else an earlier outage
+                self.samples.append(_Sample(now_ns, round_.sent_ns - oldest.due_ns, self.latest_ns))
+        if key < 0:
+            self.needs_detours = False  # a probe is never relayed
+            self.quorum_sync_ns = round_.sync_ns
+            self._drop_old_samples()  # a leader does that with each heartbeat, in ``pace_ns``
 
     def _drop_old_samples(self) -> None:
         """The latest sample stays longer, because a leader that keeps pausing reports rarely."""
-        timeout_ns = self.config.election_timeout_ns
         while self.samples:
-            ended_ns, _ = self.samples[0]
-            kept_timeouts = GAP_TIMEOUTS if len(self.samples) == 1 else WINDOW_TIMEOUTS
-            if self.context.now_ns - ended_ns <= kept_timeouts * timeout_ns:
+            kept_ns = self._gap_ns if len(self.samples) == 1 else self._window_ns
+            if self.context.now_ns - self.samples[0].ended_ns <= kept_ns:
                 return
             self.samples.popleft()
 
-    def check_links(self) -> None:
-        """Ask for detours (``detours.py``) from when a round is overdue until a probe succeeds without them."""
-        open_ns = self._longest_open_ns()
-        if open_ns > 2 * self.config.heartbeat_ns + self.allowance_ns(self.context.now_ns - open_ns):
-            self.needs_detours = True
+    def check_links(self, heard_ns: Mapping[int, int]) -> None:
+        """Ask for detours (``detours.py``) from when a quorum falls silent until a probe succeeds without them.
+
+        ``heard_ns``: when a leader last got a vote or an answer from each acceptor.
+        """
         if self.quorum_sync_ns > self.config.heartbeat_ns:
             self.probe(unless_within_ns=self.config.election_timeout_ns)  # to notice when the disks are fast again
-        if self.needs_detours and not 0 <= self.context.now_ns - self.asked_ns < self.config.election_timeout_ns // 4:
-            self.asked_ns = self.context.now_ns
-            self.probe()
-            self.context.ask_for_detours([node for node in self.quorums.electors() if node != self.node])
+        if not self.needs_detours and self._longest_open_ns() > 2 * self.config.heartbeat_ns:
+            self._check_silence(heard_ns)
+        if self.needs_detours:
+            silent = [node for node in self.quorums.electors() if node != self.node and node not in self.heard_directly]
+            if self.context.ask_for_detours(silent, self.heard_directly):
+                self.heard_directly = set()
+                self.probe(unless_within_ns=self.config.heartbeat_ns)
+
+    def _check_silence(self, heard_ns: Mapping[int, int]) -> None:
+        oldest = next(iter(self.open.values()))
+        since_ns = self.context.now_ns - 2 * self.config.heartbeat_ns - self.allowance_ns(oldest.due_ns)
+        if max(oldest.sent_ns, self.completed_ns) >= since_ns:
+            return
+        heard = oldest.answered | {node for node, at_ns in heard_ns.items() if at_ns >= since_ns}
+        if not self.quorums.could_elect(heard):
+            self.needs_detours = True
+            self.heard_directly = heard
 
     # -- results ------------------------------------------------------------------------------------------------------
 
@@ -145,18 +173,19 @@ class RoundTrips(Component):
 
     def overdue_after_ns(self) -> int:
         """When an answer that needs a sync is probably lost: after twice the best time that it has taken lately."""
-        best_ns = min((took_ns for _, took_ns in self.samples), default=self.latest_ns)
+        best_ns = min(map(_round_trip_of, self.samples), default=self.latest_ns)
         expected_ns = best_ns + self.context.syncs.latest_ns
         return max(2 * expected_ns, self.config.heartbeat_ns // RESENDS_PER_HEARTBEAT)
 
     def pace_ns(self) -> int | None:
         """How long this node would take to get a value chosen; None if it has not measured that lately."""
         self._drop_old_samples()
-        if not self.samples and not self.open:
-            return None
-        mean_ns = sum(took_ns for _, took_ns in self.samples) // max(1, len(self.samples))
         sync_ns = self.context.syncs.usual_ns() if self.config.collapsed else 0  # a separate proposer logs no votes
-        return max(mean_ns, self._longest_open_ns()) + sync_ns
+        if not self.samples:
+            return self._longest_open_ns() + sync_ns if self.open else None
+        round_ns = sum(map(_wasted_of, self.samples)) // len(self.samples) + min(map(_round_trip_of, self.samples))
+        self.best_ns = min(self.best_ns, round_ns + sync_ns)
+        return max(round_ns, self._longest_open_ns()) + sync_ns
 
     def sync_wait_ns(self) -> int:
         """How long a message may wait for a sync of an acceptor, in a healthy cluster under load."""

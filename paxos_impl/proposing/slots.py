@@ -14,12 +14,14 @@ from paxos_impl.messages import Command, Value, wire_bytes
 class Proposal:
     """A slot in flight. ``members`` is set only if the membership can change."""
 
-    __slots__ = ("accepted_by", "members", "sent_ns", "size_bytes", "value")
+    __slots__ = ("accepted_by", "beat", "members", "sent_ns", "size_bytes", "value")
 
     def __init__(self, value: Value, sent_ns: int, members: Membership | None = None) -> None:
         self.value = value
         self.size_bytes = wire_bytes(value)
         self.sent_ns = sent_ns
+        self.beat = 0
+        """The number of the last heartbeat before it was sent."""
         self.members = members
         self.accepted_by: set[int] = set()
 

@@ -8,10 +8,11 @@ Rules
   three if the leader's pace is below a heartbeat interval. A single pause of the leader is forgotten sooner.
 * It begins phase 1 at once: its probes have done the work of the pre-vote.
 * The share of its time that the leader spends on requests is **excused**, because the next leader would have them too.
-* **A takeover that does not help is not repeated.** The new leader reports nothing until it is twice as slow as the old
-  one was. That ends when it has been much faster for a while, which shows that the old one was at fault.
-  That while doubles with each takeover in a row, because overload builds up slowly.
-* A healthy cluster sends none of these messages, because each follower tells the leader the best pace that it ever had.
+  For a while, so is the queue that a backlog of large values causes on its links.
+* **A takeover that does not help is not repeated soon.** For a while, the new leader reports nothing unless it is twice
+  as slow as the old one was. That ends early if it is much faster, which shows that the old one was at fault.
+  That proof takes twice as long with each takeover in a row, up to a limit, because overload builds up slowly.
+* A follower that is not much faster replies with its own pace, which stops the reports (``pace_reports.py``).
 """
 
 from collections.abc import Callable
@@ -20,16 +21,21 @@ from dataclasses import dataclass
 from paxos_impl.component import Component
 from paxos_impl.messages import NO_BALLOT, Ballot, Pace, PaceReply
 from paxos_impl.proposing.leadership import FOLLOWING, Leadership
+from paxos_impl.proposing.pace_reports import PaceReports, is_much_slower
 from paxos_impl.proposing.round_trips import GAP_TIMEOUTS, RoundTrips
 
 MILD_TIMEOUTS = 3
 PROOF_FACTOR = 4
 PROOF_TIMEOUTS = 3
 """A takeover has helped if the new leader stays ``PROOF_FACTOR`` times faster for this many election timeouts."""
+TOLERATED_TIMEOUTS = 100
+"""A leader that is no better than the one it replaced is tolerated for this many election timeouts."""
+BACKLOG_HEARTBEATS = 3
+"""A backlog may delay heartbeats by about this many of their intervals (``flight_limit.py``)."""
+DOUBLINGS_MAX = 5
 SETTLED_TIMEOUTS = 200
-"""After this long without a takeover, the earlier ones are forgotten, unless this leader is no better."""
-GAIN_PER_HEARTBEAT = 10
-"""A gain below the heartbeat interval divided by this is noise, however large the ratio."""
+"""After this long without a takeover, the earlier ones are forgotten."""
+PROBES_PER_TIMEOUT = 2
 REQUEST_NS = 100_000
 """The time that a leader may spend on each request without counting as slow."""
 
@@ -48,15 +54,15 @@ class Takeover(Component):
         self.requests = 0
         """The requests received since the last report."""
         self.reported_ns = 0
-        self.best_of: dict[int, int] = {}
-        """Follower -> the best pace that it has ever had."""
+        self.reports = PaceReports(self.context)
         self.tolerated_ns = 0
-        """The pace of the leader that this one replaced, until the takeover is known to have helped."""
+        """The pace of the leader that this one replaced, for as long as it excuses this one."""
+        self.drained_ns = 0
+        """When no proposal last had to wait for room."""
         self.takeovers = 0
         self.leading_since_ns = 0
         self.fast_since_ns = 0
         # As a follower.
-        self.best_ns: int | None = None
         self.latest_report: tuple[Ballot, int] = (NO_BALLOT, 0)
         """The ballot and the heartbeat of the latest report."""
         self.faster_since_ns = 0
@@ -65,29 +71,28 @@ class Takeover(Component):
         self.replaced: dict[Ballot, Pace] = {}
         """The ballot of this node's latest takeover -> the last report of the leader that it replaced."""
 
-    def is_much_slower(self, pace_ns: int, than_ns: int) -> bool:
-        return pace_ns > 2 * than_ns + self.config.heartbeat_ns // GAIN_PER_HEARTBEAT
-
     # -- the leader ---------------------------------------------------------------------------------------------------
 
     def on_leading(self) -> None:
         replaced = self.replaced.get(self.leadership.ballot)
         self.tolerated_ns = 0 if replaced is None else replaced.pace_ns
         self.takeovers = 0 if replaced is None else replaced.takeovers + 1
-        self.best_of = {}
+        self.reports = PaceReports(self.context)
         self.requests = 0
-        self.reported_ns = self.leading_since_ns = self.fast_since_ns = self.context.now_ns
+        self.reported_ns = self.leading_since_ns = self.fast_since_ns = self.drained_ns = self.context.now_ns
 
-    def report(self, beat: int, commit: int) -> None:
+    def report(self, beat: int, commit: int, has_backlog: bool = False) -> None:
         """Send this leader's pace to the followers that might be much faster."""
         pace_ns = self.unexcused_ns(self.round_trips.pace_ns() or 0)
+        if not has_backlog:
+            self.drained_ns = self.context.now_ns
+        elif self.context.now_ns - self.drained_ns < TOLERATED_TIMEOUTS * self.config.election_timeout_ns:
+            pace_ns -= BACKLOG_HEARTBEATS * self.config.heartbeat_ns
         if self.takeovers:
             self._check_gain(pace_ns)
-        message = Pace(self.leadership.ballot, beat, commit, pace_ns, self.takeovers)
-        for proposer in self.config.proposers:
-            rival_ns = max(self.best_of.get(proposer, 0), self.tolerated_ns)
-            if proposer != self.node and self.is_much_slower(pace_ns, rival_ns):
-                self.send(proposer, message)
+        if is_much_slower(self.config, pace_ns, self.tolerated_ns):
+            for follower in self.reports.recipients(pace_ns):
+                self.send(follower, Pace(self.leadership.ballot, beat, commit, pace_ns, self.takeovers))
 
     def unexcused_ns(self, pace_ns: int) -> int:
         """Scale the pace by the share of the time since the last report that requests do not account for."""
@@ -100,16 +105,18 @@ class Takeover(Component):
     def _check_gain(self, pace_ns: int) -> None:
         now_ns = self.context.now_ns
         timeout_ns = self.config.election_timeout_ns
+        doubled_ns = timeout_ns << min(self.takeovers - 1, DOUBLINGS_MAX)
+        led_ns = now_ns - self.leading_since_ns
         if PROOF_FACTOR * pace_ns > self.tolerated_ns:
             self.fast_since_ns = now_ns
-        elif now_ns - self.fast_since_ns >= (PROOF_TIMEOUTS * timeout_ns) << (self.takeovers - 1):
+        has_helped = now_ns - self.fast_since_ns >= PROOF_TIMEOUTS * doubled_ns
+        if has_helped or led_ns >= TOLERATED_TIMEOUTS * timeout_ns:
             self.tolerated_ns = 0
-        is_settled = now_ns - self.leading_since_ns >= SETTLED_TIMEOUTS * timeout_ns
-        if is_settled and not 0 < self.tolerated_ns < 2 * pace_ns:
-            self.takeovers = self.tolerated_ns = 0
+        if led_ns >= SETTLED_TIMEOUTS * timeout_ns:
+            self.takeovers = 0
 
     def on_pace_reply(self, source: int, message: PaceReply) -> None:
-        self.best_of[source] = message.best_ns
+        self.reports.note_reply(source, message.best_ns, self.round_trips.best_ns)
 
     # -- a follower ---------------------------------------------------------------------------------------------------
 
@@ -121,17 +128,16 @@ class Takeover(Component):
             self.faster_ns = None  # that comparison was with another leader
         self.latest_report = (message.ballot, message.beat)
         own_ns = self.round_trips.pace_ns()
-        if own_ns is not None and self.round_trips.samples:
-            own_ns += self.round_trips.sync_wait_ns()  # its probes may have fallen between syncs by luck
-            self.best_ns = own_ns if self.best_ns is None else min(self.best_ns, own_ns)
-            if self.is_much_slower(message.pace_ns, own_ns):
-                self._on_faster(message)
-                return
-        self.faster_ns = None
-        if self.best_ns is None or self.is_much_slower(message.pace_ns, self.best_ns):
+        if own_ns is None or not self.round_trips.samples:
+            self.faster_ns = None
             self.round_trips.probe(unless_within_ns=self.config.election_timeout_ns // 2)
+            return
+        own_ns += self.round_trips.sync_wait_ns()  # its probes may have fallen between syncs by luck
+        if is_much_slower(self.config, message.pace_ns, own_ns):
+            self._on_faster(message)
         else:
-            self.send(source, PaceReply(self.best_ns))
+            self.faster_ns = None
+            self.send(source, PaceReply(own_ns))
 
     def _is_news(self, message: Pace) -> bool:
         """Whether the report is the latest one of the leader that this node follows."""
@@ -151,7 +157,7 @@ class Takeover(Component):
             self.replaced = {self.leadership.next_ballot(): message}
             self.take_over()
         else:
-            self.round_trips.probe()
+            self.round_trips.probe(unless_within_ns=timeout_ns // PROBES_PER_TIMEOUT)
 
     def is_caught_up(self, commit: int) -> bool:
         """A lagging replica would keep all clients waiting while it catches up."""
@@ -165,5 +171,6 @@ class Takeover(Component):
     def on_clock_set_back(self, by_ns: int) -> None:
         self.faster_ns = None
         self.reported_ns -= by_ns
+        self.drained_ns -= by_ns
         self.leading_since_ns -= by_ns
         self.fast_since_ns -= by_ns

@@ -79,6 +79,7 @@ class OnlineOracles:
         checksums: tuple[int, int] = (0, 0),
         epochs: bool = False,
         malformed: bool = False,
+        adaptive: bool = False,
     ) -> None:
         """Create the oracles that apply to this cluster. A limit of 0 disables the rules that need it.
 
@@ -90,7 +91,7 @@ class OnlineOracles:
         * ``window``: how many slots a leader may have in flight.
         * ``decree_slots``: after how many slots a membership change takes effect (default: ``window``).
         * ``lag_slots``: how far a candidate may lag behind its voters.
-        * ``election_timeout_ns``, ``retransmit_ns``, ``reads``: as in the plan.
+        * ``election_timeout_ns``, ``retransmit_ns``, ``adaptive``, ``reads``: as in the plan.
         * ``blocked_ns``: the longest time for which an ordinary sync blocks an agent.
         * ``lease_ns``: the shortest time that a lease lasts.
         * ``checksums``: the plan's limits (``checksum_every``, ``window``).
@@ -118,7 +119,7 @@ class OnlineOracles:
                 elections,
                 answers,
             )
-            self._add_message_oracles(learners, election_timeout_ns, retransmit_ns, blocked_ns)
+            self._add_message_oracles(learners, election_timeout_ns, retransmit_ns, blocked_ns, adaptive)
             if reads != "log":
                 self._add_oracles(Reads(sink, self._decisions, answers, self._members))
             if reads == "lease":
@@ -163,7 +164,7 @@ class OnlineOracles:
         )
 
     def _add_message_oracles(
-        self, learners: Sequence[int], timeout_ns: int, retransmit_ns: int, blocked_ns: int
+        self, learners: Sequence[int], timeout_ns: int, retransmit_ns: int, blocked_ns: int, adaptive: bool
     ) -> None:
         """Whether agents act only on the messages that they received and on what is durable."""
         sink = self._sink
@@ -175,7 +176,7 @@ class OnlineOracles:
             CountedPromises(sink),
             counted_votes,
             CatchUps(sink, decisions, learners, timeout_ns),
-            Retransmissions(sink, counted_votes, decisions, retransmit_ns, blocked_ns, self.wanted),
+            Retransmissions(sink, counted_votes, decisions, retransmit_ns, blocked_ns, self.wanted, adaptive),
             Confirmations(sink, self._memory),
             Floors(sink),
         )

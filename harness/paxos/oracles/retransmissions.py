@@ -4,12 +4,16 @@ Rule
 * proposal/not-repeated: a leader repeats its Accept of the lowest open slot to every acceptor that has not answered, as
   long as it leads (Paxos Made Simple 2.2: messages may be lost, so progress requires resending them). Skipping an
   acceptor is wrong, since the others may be down permanently. All later slots wait for the lowest one.
+  With adaptive timeouts, the time counts from when the leader can know of the loss: the acceptor has answered a later
+  heartbeat. Until then the Accept may be waiting in a full link.
 
 Assumptions about the events
 * Nothing is checked unless sent heartbeats and Accepts (``told_*``) and received votes (``heard_vote``) are reported.
   ``told_accept`` is reported only after this oracle has added it to the set ``wanted``.
 * ``told_heartbeat`` carries the commit index and the reachable acceptors. The latter is None if a clock fault, a pause
   or a slow disk may delay the leader; such periods do not count.
+* ``heard_confirmation`` is the answer to a heartbeat. It has the heartbeat's number as its value, and the sender as
+  ``extra``.
 * Once per retransmission interval, a leader resends the Accepts that are at least an interval old.
   A pending sync postpones the resend.
 * ``CountedVotes`` and ``Decisions`` handle each event before this oracle does.
@@ -39,6 +43,10 @@ class _OpenSlot(msgspec.Struct):
     """When the oracle began to watch it."""
     sent_ns: dict[int, int] = {}
     """Acceptor -> when the Accept was last sent to it."""
+    later_beat: dict[int, int] = {}
+    """Acceptor -> the first heartbeat that left clearly after that."""
+    lost_ns: dict[int, int] = {}
+    """Acceptor -> when the leader first got its answer to such a heartbeat."""
 
 
 class Retransmissions(BaseOracle):
@@ -50,6 +58,7 @@ class Retransmissions(BaseOracle):
         retransmit_ns: int,
         blocked_ns: int,
         wanted: set[str],
+        adaptive: bool = False,
     ) -> None:
         """``retransmit_ns``: 0 disables the check.
 
@@ -64,6 +73,10 @@ class Retransmissions(BaseOracle):
         self.turns_ns = len(self.votes.voters) * retransmit_ns
         """The further time that a leader needs if it resends to one acceptor per interval."""
         self.wanted = wanted
+        self.adaptive = adaptive
+        self.held_ns = retransmit_ns + blocked_ns
+        """A heartbeat that leaves this soon after an Accept may be older, because only heartbeats wait for syncs."""
+        self.ballots: dict[int, Ballot] = {}
         self.open: dict[int, dict[int, int]] = {}
         """Leader -> slot -> when it was proposed. Chosen slots are removed lazily."""
         self.watched: dict[int, _OpenSlot] = {}
@@ -71,6 +84,7 @@ class Retransmissions(BaseOracle):
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
         self.open[agent] = {}
+        self.ballots[agent] = ballot
         self.watched.pop(agent, None)
 
     def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
@@ -88,6 +102,18 @@ class Retransmissions(BaseOracle):
         if watched is not None and watched.slot == slot:
             acceptor, _commit_index = extra
             watched.sent_ns[acceptor] = time_ns
+            watched.later_beat.pop(acceptor, None)
+            watched.lost_ns.pop(acceptor, None)
+
+    def on_heard_confirmation(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        watched = self.watched.get(agent)
+        if watched is None or ballot != self.ballots[agent]:
+            return
+        beat, acceptor = value, extra
+        if acceptor in watched.later_beat and beat >= watched.later_beat[acceptor]:
+            watched.lost_ns.setdefault(acceptor, time_ns)
 
     def on_told_heartbeat(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
@@ -107,6 +133,8 @@ class Retransmissions(BaseOracle):
         elif watched is None or watched.slot != overdue_slot:
             self.watched[agent] = _OpenSlot(overdue_slot, time_ns)
             self.wanted.add("told_accept")
+        elif self.adaptive:
+            self._check_losses_repeated(agent, time_ns, ballot, watched, beat=value)
         else:
             self._check_repeated(agent, time_ns, ballot, watched)
 
@@ -137,6 +165,19 @@ class Retransmissions(BaseOracle):
             if time_ns - sent_ns > self.deadline_ns + self.turns_ns:
                 who = self.sink.name(acceptor)
                 self._not_repeated(agent, time_ns, ballot, slot, sent_ns, who, f"{who} has not answered")
+                return
+
+    def _check_losses_repeated(self, agent: int, time_ns: int, ballot: Ballot, watched: _OpenSlot, beat: int) -> None:
+        for acceptor in self._silent(agent, ballot, watched.slot):
+            sent_ns = watched.sent_ns.get(acceptor, watched.since_ns)
+            if time_ns - sent_ns > self.held_ns:
+                watched.later_beat.setdefault(acceptor, beat)
+            has_resent_any = bool(watched.sent_ns)
+            allowed_ns = self.deadline_ns + (self.turns_ns if has_resent_any else 0)
+            if time_ns - watched.lost_ns.get(acceptor, time_ns) > allowed_ns:
+                who = self.sink.name(acceptor)
+                why = f"{who} has answered a later heartbeat without voting"
+                self._not_repeated(agent, time_ns, ballot, watched.slot, sent_ns, who, why)
                 return
 
     def _is_chosen(self, agent: int, ballot: Ballot, slot: int) -> bool:

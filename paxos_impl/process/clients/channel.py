@@ -12,6 +12,7 @@ from paxos_impl.client import ClientConfig, Finished
 from paxos_impl.errors import CallError, NotExecuted, OutcomeUnknown
 from paxos_impl.library.calls import CALL
 from paxos_impl.messages import CLIENT_SERIAL_BITS, OK, AnyMessage, Reply
+from paxos_impl.process.clients.retries import Retries
 from paxos_impl.process.clients.session import CallSession
 from paxos_impl.process.network import ClientNetwork
 
@@ -34,6 +35,10 @@ def _error_of(finished: Finished, reason: str | None) -> CallError:
     return OutcomeUnknown(f"the command may have been executed, or may still be: {reason}")
 
 
+def _is_due(session: CallSession, now_ns: int) -> bool:
+    return session.deadline_ns is not None and session.deadline_ns <= now_ns
+
+
 class Channel:
     def __init__(self, network: ClientNetwork, timeout_ns: int) -> None:
         self.network = network
@@ -49,8 +54,9 @@ class Channel:
         self._outbox: list[tuple[int, AnyMessage]] = []
         """All sessions write to this list."""
         self._leader = network.servers[0]
+        self._retries = Retries(quiet_ns=RETRY_NS // 2)
         self._wake_ns = 0
-        """No session's deadline is earlier than this."""
+        """When to look at the sessions' deadlines next."""
 
     def start(self, ticket: Any, operation: str, arguments: bytes, waited_ns: int = 0) -> CallSession:
         """Begin a command, which the next ``step`` sends. ``waited_ns`` of its timeout have already passed."""
@@ -94,7 +100,10 @@ class Channel:
                     continue
                 session = running[reply.client]
                 if reply.status == OK:
+                    self._retries.note_success(session, reply, now_ns)
                     finished = session.on_reply(now_ns, source, reply)
+                    if finished is not None or source == session.server:
+                        self._leader = session.server
                 else:
                     finished = session.on_unsuccessful_reply(now_ns, source, reply)
                 if finished is None:
@@ -135,7 +144,9 @@ class Channel:
         if self._outbox and not self.running:
             self._outbox.clear()
         self._idle.append(session)
-        self._leader = session.server
+        if session in self._retries.scouts:
+            self._retries.scouts.remove(session)
+            self._leader = session.server  # even after a failure, so that the next command continues the search
         ticket = session.ticket
         session.ticket = None
         return ticket, finished.result if finished.type == "ok" else _error_of(finished, reason)
@@ -144,14 +155,15 @@ class Channel:
         answers = []
         reason = ""
         self._wake_ns = now_ns + RETRY_NS
-        for session in list(self.running.values()):
-            is_due = session.deadline_ns is not None and session.deadline_ns <= now_ns
-            finished = session.on_time(now_ns) if is_due else None
-            if finished is None:
-                self._note_deadline(session)
-            else:
+        for session in list(reversed(self.running.values())):
+            finished = self._retries.on_due(session, self._leader, now_ns) if _is_due(session, now_ns) else None
+            if finished is not None:
                 reason = reason or self._explain_timeout()
                 answers.append(self._finish(session, finished, reason))
+            elif _is_due(session, now_ns):  # it waits for a scout
+                self._wake_ns = min(self._wake_ns, now_ns + PAUSE_NS)
+            else:
+                self._note_deadline(session)
         return answers
 
     def _explain_timeout(self) -> str:

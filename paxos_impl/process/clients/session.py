@@ -4,7 +4,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from paxos_impl.client import ClientSession, Finished
+from paxos_impl.client import QUICK_REDIRECTS, ClientSession, Finished
 from paxos_impl.messages import EXPIRED, NO_NODE, Command, Reply, Request
 from paxos_impl.sessions import CLOSE
 
@@ -12,6 +12,28 @@ from paxos_impl.sessions import CLOSE
 class CallSession(ClientSession):
     ticket: Any = None
     """What the caller knows the current command by."""
+    retried_ns = 0
+    """When a request was last repeated."""
+
+    def has_timed_out(self, now_ns: int) -> bool:
+        return now_ns >= self._give_up_ns
+
+    def is_answered_by(self, reply: Reply) -> bool:
+        return self._operation is not None and self.answers(reply, self._operation)
+
+    def awaits(self, server: int) -> bool:
+        """Whether that server has been sent the request, and has not refused it."""
+        return server in self._silent_until_ns or (server == self.server and self._unanswered > self._refused)
+
+    def is_redirected(self) -> bool:
+        """Whether its first few attempts were all refused, so that the next one is no copy."""
+        return self._unanswered == self._refused <= QUICK_REDIRECTS
+
+    def retry_at(self, leader: int, now_ns: int) -> None:
+        self.server = leader
+        self.retried_ns = now_ns
+        self._is_searching = False
+        self._attempt(now_ns)
 
     def shorten_timeout(self, waited_ns: int) -> None:
         """Count the time that the command has waited before it was invoked."""

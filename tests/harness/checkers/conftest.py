@@ -149,6 +149,7 @@ class Trace:
         election_timeout_ns: int = 0,
         retransmit_ns: int = 0,
         blocked_ns: int = 0,
+        adaptive: bool = False,
     ) -> None:
         self.oracles = OnlineOracles(
             frozenset(range(voters)),
@@ -158,6 +159,7 @@ class Trace:
             election_timeout_ns=election_timeout_ns,
             retransmit_ns=retransmit_ns,
             blocked_ns=blocked_ns,
+            adaptive=adaptive,
         )
         self.voters = voters
         self.time = 0

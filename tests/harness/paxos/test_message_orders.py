@@ -128,9 +128,10 @@ def test_relayed_messages_arrive_only_in_steps_with_detours(detours: bool) -> No
     unanswered = Step("elect", "r0")
     run = play(unanswered, Step("elect", "r0", ALL, rounds=9, detours=detours), timing=Timing(adaptive=True))
     assert run.recording is not None
-    relayed = [row.extra for row in run.recording.events[NETWORK] if row.extra["name"] == "Relayed"]
-    assert relayed
-    assert any(message["fate"] == "delivered" for message in relayed) == detours
+    messages = [row.extra for row in run.recording.events[NETWORK] if row.extra["name"] in ("Detour", "Relayed")]
+    assert messages
+    delivered = {message["name"] for message in messages if message["fate"] == "delivered"}
+    assert delivered == ({"Detour", "Relayed"} if detours else set())
 
 
 def test_generated_plans_pass_and_use_every_feature() -> None:

@@ -85,6 +85,7 @@ def _make_oracles(
         checksums=(plan.limits.checksum_every, plan.limits.window),
         epochs=plan.workload.bound > 0,
         malformed=plan.workload.malformed > 0,
+        adaptive=plan.timing.adaptive,
     )
 
 

@@ -370,6 +370,8 @@ class SeenMessages:
         source, _ = sender
         if self.adaptive is not None:
             self.adaptive.received_heartbeat_reply(process, message)
+            if "told_accept" in self._wanted and self._is_current_incarnation(sender):
+                self._report("heard_confirmation", process, message.ballot, value=message.beat, extra=source)
         if self._hears_snapshots and source in self._learners and self._is_current_incarnation(sender):
             self._report("heard_snapshot", process, slot=message.durable, extra=source)
 

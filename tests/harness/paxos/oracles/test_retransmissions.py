@@ -18,8 +18,8 @@ def trace() -> Trace:
     return leading(ALL)
 
 
-def leading(learners: tuple[int, ...], blocked_ns: int = 0) -> Trace:
-    trace = Trace(learners=learners, retransmit_ns=RETRANSMIT_NS, blocked_ns=blocked_ns)
+def leading(learners: tuple[int, ...], blocked_ns: int = 0, adaptive: bool = False) -> Trace:
+    trace = Trace(learners=learners, retransmit_ns=RETRANSMIT_NS, blocked_ns=blocked_ns, adaptive=adaptive)
     for agent in {*ALL, *learners}:
         trace(agent, "started", None, 0, None, {"role": "any", "commit": 0})
     for agent in ALL:
@@ -201,3 +201,18 @@ def test_separate_proposer_that_never_retransmits_is_a_violation() -> None:
     for _ in range(100):
         trace(4, "told_heartbeat", ballot, 0, None, [0, [0, 1, 2]])
     assert set(trace.rules[before:]) == {"proposal/not-repeated"}
+
+
+@pytest.mark.parametrize(
+    ("answers", "resends", "rules"),
+    [(False, False, set()), (True, True, set()), (True, False, {"proposal/not-repeated"})],
+)
+def test_adaptive_leader_must_resend_once_a_later_heartbeat_is_answered(answers, resends, rules) -> None:
+    trace = leading(ALL, adaptive=True)
+    for number in range(100):
+        trace(0, "told_heartbeat", B, 0, number, [0, [1, 2]])
+        if answers:
+            trace(0, "heard_confirmation", B, 0, number, 1)
+        if resends and number % 10 == 0:
+            ask(trace)
+    assert set(trace.rules) == rules

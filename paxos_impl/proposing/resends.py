@@ -1,0 +1,93 @@
+"""Resends: when a leader repeats an Accept. Used only with ``Config.adaptive``.
+
+A vote may be late because a link, a disk or a processor is full. Repeating the Accept would then make it later still.
+
+Rules
+* An Accept is **lost** if an acceptor has answered a later heartbeat, but has not voted. It is then repeated, so
+  each copy takes the place of one that has left the network. (A leader whose heartbeats get no answers steps down.)
+* Losses rarely come alone, so each one buys **guesses** for a few slots: the first open slot, which all others wait for, is
+  repeated as soon as its votes are overdue. A guess buys no further ones.
+* Without guesses, a small first slot is still repeated after each retransmission interval without any progress.
+"""
+
+from paxos_impl.component import Component
+from paxos_impl.context import Context
+from paxos_impl.proposing.slots import Proposal, Slots
+
+GUESSES_PER_LOSS = 16
+GUESSED_BYTES_MAX = 1 << 10
+GRACES_PER_HEARTBEAT = 5
+LOSSY_TIMEOUTS = 10
+"""Unused guesses expire this many election timeouts after the last loss."""
+
+
+class Resends(Component):
+    def __init__(self, context: Context, slots: Slots) -> None:
+        super().__init__(context)
+        self.slots = slots
+        self.beat = 0
+        """The number of the latest heartbeat."""
+        self.answered: dict[int, int] = {}
+        """Acceptor -> the heartbeat that it answered last while a slot was open."""
+        self.overdue_ns = 0
+        """A younger Accept is never repeated."""
+        self.suspects: dict[Proposal, int] = {}
+        """The proposals that seem lost, and since when. An answer may overtake a vote, so they get a little longer."""
+        self.grace_ns = self.config.heartbeat_ns // GRACES_PER_HEARTBEAT
+        self.guesses = 0
+        """For how many more slots this leader may guess."""
+        self.waiting_slot = 0
+        """The first open slot, when that was last overdue."""
+        self.waiting_since_ns = 0
+        self.lost_ns = 0
+
+    def note_answer(self, source: int, beat: int) -> bool:
+        """Returns whether that acceptor seems to have missed the first open slot."""
+        self.answered[source] = beat
+        first = next(iter(self.slots.proposals.values()))
+        return beat > first.beat and source not in first.accepted_by
+
+    def take_due(self) -> list[int]:
+        """The slots to repeat now."""
+        now_ns = self.context.now_ns
+        proposals = self.slots.proposals
+        overdue = [slot for slot, proposal in proposals.items() if now_ns - proposal.sent_ns >= self.overdue_ns]
+        if lost := self._take_lost(overdue):
+            self.guesses = GUESSES_PER_LOSS
+            self.lost_ns = now_ns
+            return lost
+        if abs(now_ns - self.lost_ns) > LOSSY_TIMEOUTS * self.config.election_timeout_ns:  # the clock may be set back
+            self.guesses = 0
+        if not overdue:
+            return []
+        return [slot for slot in self._guess(overdue) if proposals[slot].size_bytes <= GUESSED_BYTES_MAX]
+
+    def _guess(self, overdue: list[int]) -> list[int]:
+        now_ns = self.context.now_ns
+        first, proposal = next(iter(self.slots.proposals.items()))
+        if first not in overdue:
+            return []
+        if first != self.waiting_slot:
+            self.waiting_slot = first
+            self.waiting_since_ns = now_ns
+            self.guesses = max(0, self.guesses - 1)
+        is_stalled = now_ns - max(self.waiting_since_ns, proposal.sent_ns) >= self.config.retransmit_ns
+        return [first] if self.guesses or is_stalled else []
+
+    def _take_lost(self, overdue: list[int]) -> list[int]:
+        now_ns = self.context.now_ns
+        earlier = self.suspects
+        self.suspects = {}
+        lost = []
+        for slot in overdue:
+            proposal = self.slots.proposals[slot]
+            if self._seems_lost(proposal):
+                since_ns = earlier.get(proposal, now_ns)
+                if 0 <= now_ns - since_ns < self.grace_ns:
+                    self.suspects[proposal] = since_ns
+                else:
+                    lost.append(slot)
+        return lost
+
+    def _seems_lost(self, proposal: Proposal) -> bool:
+        return any(beat > proposal.beat and node not in proposal.accepted_by for node, beat in self.answered.items())

@@ -1,0 +1,110 @@
+"""Resends, detours and retries need evidence or back off, so that they cannot keep a busy cluster overloaded."""
+
+from collections import Counter
+
+import pytest
+
+from harness.paxos.backends.simulated.simulation import Simulation
+from nemesis.plan import MILLISECOND, SECOND
+from paxos_impl.backoff import Backoff
+from paxos_impl.client import ClientConfig, ClientSession
+from paxos_impl.messages import NOT_LEADER, OK, Accept, Command, Detour, PastVote, Prepare, Promise, Relayed, Reply
+from paxos_impl.promises import RepeatedPromises
+from paxos_impl.proposing.flight_limit import SMALLEST_BYTES, FlightLimit
+from tests.paxos_impl.test_adaptive_elections import TIMEOUT_NS, Run, fault, plan_of
+
+LARGE_WRITES = {"rate": 60, "settle_rate": 0.25, "clients": 4, "mix": {"write": 1}, "value_bytes": 2000}
+
+
+def messages_in(plan):
+    """Returns (target, message) for all that were sent."""
+    simulation = Simulation(plan)
+    sent = []
+    simulation.cluster.network.on_message = lambda source, target, message, arrivals: sent.append((target, message))
+    assert not simulation.run().violations
+    return sent
+
+
+def most_copies_of_an_accept(plan):
+    accepts = [(target, one.ballot, one.slot) for target, one in messages_in(plan) if isinstance(one, Accept)]
+    return max(Counter(accepts).values())
+
+
+def test_accept_is_repeated_if_it_is_lost_but_not_if_it_is_late():
+    late = fault("delay", "all", delay_ns=35 * MILLISECOND)
+    assert most_copies_of_an_accept(plan_of(late | {"at_ns": 0}, workload=LARGE_WRITES | {"operations": 20})) == 1
+    assert most_copies_of_an_accept(plan_of(fault("drop", "all", 0.5, probability=1), workload=LARGE_WRITES)) == 2
+
+
+@pytest.mark.parametrize(
+    "silence",
+    [fault("kill", "others", 4), fault("delay", "all", delay_ns=TIMEOUT_NS), fault("drop", "all", 4, probability=1)],
+    ids=["dead peers", "slow links", "no links"],
+)
+def test_nothing_is_copied_unless_only_a_relay_works(silence):
+    sent = [message for _, message in messages_in(plan_of(silence))]
+    assert any(isinstance(message, Detour) for message in sent)
+    assert {type(message.message) for message in sent if isinstance(message, Relayed)} <= {Detour}
+
+
+@pytest.mark.slow
+def test_half_used_links_recover_from_a_moment_of_loss():
+    limit = fault("throttle", "all", per_second=220, queue_ns=2 * SECOND)
+    run = Run(limit, fault("drop", "all", 2, after=8, probability=1), timeouts=30, cluster={"nodes": 5})
+    latencies_ns = run.latencies_ns(run.plan.duration_ns - SECOND, run.plan.duration_ns)
+    assert len(latencies_ns) >= 55
+    assert max(latencies_ns) < 50 * MILLISECOND
+
+
+@pytest.mark.parametrize("target", ["leader", "all"])
+def test_new_separate_proposer_does_not_propose_the_whole_log_again(target):
+    run = Run(fault("kill", target, 2, after=15), timeouts=20, cluster={"deployment": "classic"})
+    proposals = Counter(row.slot for rows in run.recording.events.values() for row in rows if row.kind == "propose")
+    assert run.events("leader")
+    assert proposals.total() - len(proposals) <= run.plan.limits.window
+
+
+@pytest.mark.parametrize("round_trip_ms", [1, 200])
+@pytest.mark.parametrize(("bytes_per_ms", "lowest", "highest"), [(100, SMALLEST_BYTES, 16_000), (10**6, 10**6, 10**6)])
+def test_bytes_in_flight_follow_the_bandwidth(round_trip_ms, bytes_per_ms, lowest, highest):
+    flight = FlightLimit(largest_bytes=10**6, heartbeat_ns=50 * MILLISECOND)
+    for _ in range(2000):
+        took_ms = round_trip_ms + flight.limit_bytes // bytes_per_ms
+        flight.note_chosen(1000, took_ms * MILLISECOND, sync_ns=0)
+    assert lowest <= flight.limit_bytes <= highest
+
+
+@pytest.mark.parametrize(("value_bytes", "answered_ms"), [(10, list(range(0, 400, 25))), (5000, [0, 50, 150, 350])])
+def test_only_a_long_promise_is_repeated_with_backoff(value_bytes, answered_ms):
+    ballot = (2, 1)
+    vote = PastVote(1, (1, 0), (Command(1, 1, 1, "write", "key", "v" * value_bytes),), chosen=False)
+    pages = [Promise(ballot, 1, last=True, floor=0, votes=(vote,))]
+    repeats = RepeatedPromises(TIMEOUT_NS)
+    permitted = [ms for ms in range(0, 400, 25) if repeats.permit(1, Prepare(ballot, 1), pages, ms * MILLISECOND)]
+    assert permitted == answered_ms
+
+
+def test_backoff_ends_when_the_clock_is_set_back():
+    backoff = Backoff(10, 40)
+    backoff.note_attempt(100)
+    assert [backoff.is_due(now_ns) for now_ns in (109, 110, 99)] == [False, True, True]
+
+
+def test_client_stops_retrying_at_a_leader_that_is_always_slow():
+    session = ClientSession(1, ClientConfig((0, 1, 2), timeout_ns=5 * SECOND, adaptive=True), draw=lambda: 0.0)
+    session.session = 1
+    now_ns = 0
+    attempts = []
+    for _ in range(3):
+        seq = session.invoke(now_ns, "write", "key")
+        answered_ns = now_ns + 300 * MILLISECOND
+        while session.deadline_ns < answered_ns:
+            now_ns = session.deadline_ns
+            session.on_time(now_ns)
+            if session.server != 0:
+                session.on_reply(now_ns, session.server, Reply(1, seq, NOT_LEADER, None, 0))
+        now_ns = answered_ns
+        assert session.on_reply(now_ns, 0, Reply(1, seq, OK, None, 0)).type == "ok"
+        attempts.append(sum(target == 0 for target, _ in session.outbox))
+        session.outbox.clear()
+    assert attempts == [3, 1, 1]
