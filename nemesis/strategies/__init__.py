@@ -19,7 +19,7 @@ from nemesis.strategies.names import descriptive, released
 from nemesis.strategies.read_modes import with_reads
 from nemesis.suggest import did_you_mean
 
-ADAPTIVE_SHARE = 0.5
+ADAPTIVE_SHARE = 0.75
 
 
 class Strategy(msgspec.Struct, frozen=True):

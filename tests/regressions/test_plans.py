@@ -19,7 +19,7 @@ from paxos_impl.proposer import Proposer
 from paxos_impl.proposing.election import MAX_BACKOFF, Election
 from paxos_impl.proposing.leadership import LEADING
 from paxos_impl.proposing.requests import Requests
-from tests.regressions.violations import violations_of
+from tests.regressions.violations import in_both_modes, in_mode, violations_of
 
 WHAT_WENT_WRONG = {
     "empty-replica-without-a-link-to-the-leader": "A replica was expected to rejoin while its link to the leader stayed cut.",
@@ -102,8 +102,9 @@ PLANS = sorted(Path(__file__).parent.glob("*.json"))
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("path", [pytest.param(path, id=path.stem, marks=MARKS.get(path.stem, ())) for path in PLANS])
-def test_plan_that_once_failed_now_passes(path: Path) -> None:
-    assert violations_of(load_plan(path)) == [], WHAT_WENT_WRONG[path.stem]
+@in_both_modes
+def test_plan_that_once_failed_now_passes(path: Path, adaptive: bool) -> None:
+    assert violations_of(in_mode(load_plan(path), adaptive)) == [], WHAT_WENT_WRONG[path.stem]
 
 
 def test_each_regression_plan_has_a_description_of_its_bug() -> None:

@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from nemesis.plan import Plan, Plant, load_plan
-from tests.regressions.violations import violations_of
+from tests.regressions.violations import in_both_modes, in_mode, violations_of
 
 SIZES = Path(__file__).parent / "sizes"
 TWO_VALUES = "decision/two-values"
@@ -57,13 +57,15 @@ def broken(plan: Plan, rules: str) -> set[str]:
 
 
 @pytest.mark.parametrize("name", [pytest.param(name, marks=MARKS.get(name, ())) for name in MENDED], ids=list(MENDED))
-def test_stored_plans_with_large_values_and_states_have_no_violation(name: str) -> None:
-    assert broken(plan_of(name), "") == set(), MENDED[name]
+@in_both_modes
+def test_stored_plans_with_large_values_and_states_have_no_violation(name: str, adaptive: bool) -> None:
+    assert broken(in_mode(plan_of(name), adaptive), "") == set(), MENDED[name]
 
 
 @pytest.mark.parametrize("name", FORGOTTEN)
-def test_stored_plans_in_which_a_replica_loses_data_have_no_violation(name: str) -> None:
-    assert broken(plan_of(name), "") == set(), FORGOTTEN[name]
+@in_both_modes
+def test_stored_plans_in_which_a_replica_loses_data_have_no_violation(name: str, adaptive: bool) -> None:
+    assert broken(in_mode(plan_of(name), adaptive), "") == set(), FORGOTTEN[name]
 
 
 @pytest.mark.parametrize(("name", "bug"), [("a-lost-disk-votes-again", "S04"), ("a-damaged-vote-is-cast-again", "M10")])

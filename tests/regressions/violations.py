@@ -2,7 +2,16 @@
 
 from types import SimpleNamespace
 
+import pytest
+from msgspec.structs import replace
+
 from harness.paxos.backends.simulated.simulation import Simulation
+
+in_both_modes = pytest.mark.parametrize("adaptive", [False, True], ids=["fixed timeouts", "adaptive"])
+
+
+def in_mode(plan, adaptive):
+    return replace(plan, timing=replace(plan.timing, adaptive=adaptive))
 
 
 def violations_of(plan):
