@@ -1,11 +1,11 @@
 """One short fault in the simulator."""
 
-from benchmarks.recovery import near_capacity
 from benchmarks.recovery.trial import BACK, Trial, judge
 from benchmarks.recovery.utilization import Utilization
 from harness.checkers.outages.service_return import HIGHEST_UTILIZATION, compare_service, goal_for
 from harness.paxos.backends.simulated.observer import Stopped
 from harness.paxos.backends.simulated.simulation import Simulation
+from harness.paxos.strategies import near_capacity
 from nemesis.plan import MILLISECOND, Plan, playing, validate
 from nemesis.strategies.frame import Frame
 

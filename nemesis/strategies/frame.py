@@ -67,6 +67,8 @@ class Frame(msgspec.Struct, frozen=True):
     """Applies only if the roles are co-located."""
     real_time: bool = False
     """The plan is for real processes."""
+    is_extended: bool = False
+    """The caller adds load or faults, so the plan must leave capacity for them."""
 
     def with_load(self, plan: Plan, **changes: Any) -> Plan:
         """Change the plan's workload, unless the caller has fixed it.

@@ -7,11 +7,10 @@ Everything is healed at the end, because only a majority can determine whose sta
 from msgspec.structs import replace
 
 from harness.paxos.strategies.members import can_change, with_changes
-from harness.paxos.strategies.script import inject, insert_before_last
+from harness.paxos.strategies.script import base_plan, inject, insert_before_last
 from nemesis.draws import Draw, between, choice, stream
 from nemesis.faults import Fault
 from nemesis.plan import Heal, Plan, playing
-from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.moves import timeouts
 from nemesis.triggers import ordinal
@@ -31,10 +30,10 @@ _TRIGGER_EVENTS = ("applied", "applied", "chosen", "snapshot", "checksum")
 
 def generate(seed: int, frame: Frame) -> Plan:
     """The portfolio's plan for this seed, with checksums if the plan and the caller's choices (``frame``) allow it."""
-    plan = generate_by_name("portfolio", seed, frame)
+    plan = base_plan(seed, frame)
     if not can_compare(plan) and frame.deployment is None:
         # With co-located roles every node is a learner, so there may be enough of them.
-        plan = generate_by_name("portfolio", seed, replace(frame, deployment="collapsed"))
+        plan = base_plan(seed, replace(frame, deployment="collapsed"))
     has_checksums = bool(plan.limits.checksum_every)
     if not has_checksums and frame.limits is None and can_compare(plan):
         draw = stream(f"{seed}/other judges")  # the text is only a seed; changing it changes the plans

@@ -6,12 +6,11 @@ are down, so some plans arrange that.
 
 from msgspec.structs import replace
 
-from harness.paxos.strategies.script import Faults, Params, inject, insert_before_last
+from harness.paxos.strategies.script import Faults, Params, base_plan, inject, insert_before_last
 from harness.paxos.system import may_forget
 from nemesis.draws import Draw, choice, sample, stream
 from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
-from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame, spread
 from nemesis.strategies.moves import DOWN_NS, agents, timeout_ns, timeouts
 from nemesis.strategies.names import released
@@ -30,7 +29,7 @@ _MOMENTS_OF_LEADERS = ("leader", "propose")
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    plan = generate_by_name("portfolio", seed, frame)
+    plan = base_plan(seed, frame)
     if not may_forget(plan) and can_forget(plan):
         plan = with_lost_memory(plan)
     return replace(plan, strategy=released("damaged-disk"))

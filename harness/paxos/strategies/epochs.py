@@ -6,9 +6,9 @@ Each new leader begins a new epoch. A bound operation must be refused if the lea
 from msgspec.structs import replace
 
 from harness.paxos.strategies.multi_ops import MIX
+from harness.paxos.strategies.script import base_plan
 from nemesis.draws import choice, stream
 from nemesis.plan import Plan
-from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
 
 SHARE = 0.02
@@ -16,7 +16,7 @@ SHARE = 0.02
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    plan = generate_by_name("portfolio", seed, frame)
+    plan = base_plan(seed, frame)
     if frame.workload is None:
         plan = with_epochs(plan)
     return replace(plan, strategy="epochs")

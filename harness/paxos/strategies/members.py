@@ -8,11 +8,10 @@ removal, and changes follow each other as soon as allowed.
 from msgspec.structs import replace
 
 from harness.paxos.strategies.elections import campaign_first
-from harness.paxos.strategies.script import Faults, Params, inject
+from harness.paxos.strategies.script import Faults, Params, base_plan, inject
 from nemesis.draws import Draw, between, choice, stream, weighted
 from nemesis.faults import Fault
 from nemesis.plan import Plan, changes_members, playing
-from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame, spread
 from nemesis.strategies.moves import before_end, hop, hops, nth, perhaps_short_logs, timeout_ns, timeouts
 from nemesis.triggers import ordinal
@@ -30,7 +29,7 @@ _WIPED = 0.2
 def generate(seed: int, frame: Frame) -> Plan:
     if frame.deployment is None:
         frame = replace(frame, deployment="collapsed")
-    plan = generate_by_name("portfolio", seed, frame)
+    plan = base_plan(seed, frame)
     if not changes_members(plan) and can_change(plan):
         plan = with_changes(plan, frame)
     return replace(plan, strategy="members")

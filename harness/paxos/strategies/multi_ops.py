@@ -2,9 +2,9 @@
 
 from msgspec.structs import replace
 
+from harness.paxos.strategies.script import base_plan
 from nemesis.draws import stream
 from nemesis.plan import Plan
-from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
 
 MIX = {"txn": 0.25, "bank": 0.25, "guarded": 0.5}
@@ -13,7 +13,7 @@ SHARE = 0.05
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    plan = generate_by_name("portfolio", seed, frame)
+    plan = base_plan(seed, frame)
     return replace(with_multi_ops(plan) if frame.workload is None else plan, strategy="multi_ops")
 
 

@@ -8,7 +8,7 @@ clocks also jump ahead to force an election. With leases, clocks stay within the
 from msgspec.structs import asdict, replace
 
 from harness.paxos.strategies.elections import jump_past_timeout
-from harness.paxos.strategies.script import Faults, Params, inject, insert_before_last, random_times
+from harness.paxos.strategies.script import Faults, Params, base_plan, inject, insert_before_last, random_times
 from nemesis.draws import Draw, choice, stream
 from nemesis.faults import Fault
 from nemesis.faults.fault import UNTIL_THE_END
@@ -48,7 +48,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     if way == "index" and draw() < _BEHIND_COMPACTION:
         plan = _read_heavy(generate_by_name("leader-behind-compaction", seed, frame), draw, frame)
     else:
-        plan = generate_by_name("portfolio", seed, frame)
+        plan = base_plan(seed, frame)
     return replace(plan, strategy="reads")
 
 

@@ -15,6 +15,8 @@ from msgspec.structs import replace
 from nemesis.draws import Draw, choice, sample
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import Plan
+from nemesis.strategies import generate
+from nemesis.strategies.frame import Frame
 from nemesis.strategies.moves import timeouts
 from nemesis.strategies.permanent_faults import permanent_fault
 
@@ -52,6 +54,11 @@ def pick_nodes(draw: Draw, names: Sequence[str], count: int) -> list[str]:
     """Exactly ``count`` random nodes. They are all different, unless the cluster is too small for that."""
     different = sample(draw, names, count)
     return [different[index % len(different)] for index in range(count)]
+
+
+def base_plan(seed: int, frame: Frame) -> Plan:
+    """A plan of the portfolio, to which the caller adds its own load or faults."""
+    return generate("portfolio", seed, replace(frame, is_extended=True))
 
 
 def insert_before_last(faults: Sequence[Fault], added: Faults) -> tuple[Fault, ...]:

@@ -10,9 +10,9 @@ import math
 
 from msgspec.structs import replace
 
+from harness.paxos.strategies.script import base_plan
 from nemesis.draws import choice, stream
 from nemesis.plan import SECOND, Costs, Plan, Workload
-from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame, settle_share
 
 SHARE = 0.12
@@ -41,7 +41,7 @@ _LARGE_RATES = (400.0, 1000.0)
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    plan = generate_by_name("portfolio", seed, frame)
+    plan = base_plan(seed, frame)
     sized = plan if plan.costs is not None else with_sizes(plan, frame)
     draw = stream(f"{seed}/sizes/large")
     if frame.workload is None and draw() < _LARGE:

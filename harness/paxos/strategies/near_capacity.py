@@ -21,6 +21,8 @@ from nemesis.strategies.frame import VALUES_PER_PAGE, Frame, framed, stepped
 from nemesis.strategies.moves import KINDS_AND_WEIGHTS, random_params, timeout_ns, timeouts
 from paxos_impl import defaults
 
+SHARE = 0.02
+"""The share of the portfolio's plans. They count as a variant of ``slow-everything``, and each costs several others."""
 LIBRARY_TIMING = Timing(
     heartbeat_ns=defaults.REAL_HEARTBEAT_NS,
     election_timeout_ns=defaults.REAL_ELECTION_TIMEOUT_NS,
@@ -31,6 +33,7 @@ LIBRARY_TIMING = Timing(
 )
 _READS: tuple[Reads, ...] = ("log", "log", "index", "lease")
 _FAULTS = KINDS_AND_WEIGHTS | {"drop": 6.0}
+_RESTARTING = ("kill", "power", "disk_full", "sync_error")
 _TARGETS = ("leader", "leader", "all", "all", "one", "minority", "others")
 _FEWEST_VALUES_PER_TIMEOUT = 12
 _MESSAGE_BYTES = 60
@@ -48,6 +51,27 @@ def generate(seed: int, frame: Frame) -> Plan:
     drained_ns = (fault.at_ns or 0) + outage_ns + drain_ns(outage_ns, HIGHEST_UTILIZATION)
     duration_ns = drained_ns + goal.grace_ns + 2 * goal.window_ns + 2 * timeout_ns(plan)
     return replace(plan, faults=(*plan.faults, fault), duration_ns=stepped(duration_ns))
+
+
+def is_drawn(seed: int, frame: Frame) -> bool:
+    """Whether the portfolio has such a plan for this seed. It never has if the caller fixes what the plan must tune."""
+    if frame.workload or frame.limits or frame.duration_ns or frame.base.timing != Timing():
+        return False
+    if frame.real_time or frame.is_extended:
+        return False
+    return stream(f"{seed}/near-capacity/picked")() < SHARE and not _replays_over_full_links(seed, frame)
+
+
+def _replays_over_full_links(seed: int, frame: Frame) -> bool:
+    """Whether the plan meets a documented limitation. The benchmark runs such plans too, and counts their misses.
+
+    A separate learner keeps no log. After a restart it fetches all values since its last snapshot, so the length of
+    that log, and not of the fault, decides when the service returns.
+    """
+    plan = generate(seed, frame)
+    fault = plan.faults[-1]
+    may_restart_learner = fault.kind in _RESTARTING and fault.target != "leader"
+    return resource_of(seed) == "bytes" and plan.cluster.deployment == "classic" and may_restart_learner
 
 
 def resource_of(seed: int) -> str:
