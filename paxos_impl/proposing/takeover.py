@@ -35,6 +35,8 @@ BACKLOG_HEARTBEATS = 3
 DOUBLINGS_MAX = 5
 SETTLED_TIMEOUTS = 200
 """After this long without a takeover, the earlier ones are forgotten."""
+SUCCESSION_TIMEOUTS = 10
+"""Rival takeovers can end in an election. A leader that is elected this soon after a slow one has taken over too."""
 PROBES_PER_TIMEOUT = 2
 REQUEST_NS = 100_000
 """The time that a leader may spend on each request without counting as slow."""
@@ -68,13 +70,16 @@ class Takeover(Component):
         self.faster_since_ns = 0
         self.faster_ns: int | None = None
         """When this node was last found to be faster; None if the latest comparison said otherwise."""
-        self.replaced: dict[Ballot, Pace] = {}
-        """The ballot of this node's latest takeover -> the last report of the leader that it replaced."""
+        self.slower_leader: Pace | None = None
+        """The last report of a leader that was much slower than this node."""
+        self.compared_ns = 0
 
     # -- the leader ---------------------------------------------------------------------------------------------------
 
     def on_leading(self) -> None:
-        replaced = self.replaced.get(self.leadership.ballot)
+        since_comparison_ns = abs(self.context.now_ns - self.compared_ns)  # the clock may be set back
+        is_successor = since_comparison_ns < SUCCESSION_TIMEOUTS * self.config.election_timeout_ns
+        replaced = self.slower_leader if is_successor else None
         self.tolerated_ns = 0 if replaced is None else replaced.pace_ns
         self.takeovers = 0 if replaced is None else replaced.takeovers + 1
         self.reports = PaceReports(self.context)
@@ -149,12 +154,12 @@ class Takeover(Component):
         timeout_ns = self.config.election_timeout_ns
         if self.faster_ns is None or now_ns - self.faster_ns > GAP_TIMEOUTS * timeout_ns:
             self.faster_since_ns = now_ns
-        self.faster_ns = now_ns
+        self.faster_ns = self.compared_ns = now_ns
+        self.slower_leader = message
         is_mild = message.pace_ns < self.config.heartbeat_ns
         needed_ns = MILD_TIMEOUTS * timeout_ns if is_mild else timeout_ns
         if now_ns - self.faster_since_ns >= needed_ns and self.is_caught_up(message.commit):
             self.faster_ns = None
-            self.replaced = {self.leadership.next_ballot(): message}
             self.take_over()
         else:
             self.round_trips.probe(unless_within_ns=timeout_ns // PROBES_PER_TIMEOUT)

@@ -83,3 +83,12 @@ def test_slow_leader_is_replaced_whatever_came_before(seed):
     workload = {"rate": 20, "settle_rate": 0.5, "clients": 4, "mix": {"write": 1}}
     run = Run(*faults, fault(kind, "leader", after=after, **params), timeouts=latest + 20, seed=seed, workload=workload)
     assert run.is_normal_after(latest)
+
+
+@pytest.mark.parametrize(("timeouts", "tolerated_ns"), [(3, TIMEOUT_NS), (30, 0)])
+def test_leader_that_is_elected_soon_after_a_slow_one_may_be_as_slow(timeouts, tolerated_ns):
+    follower = FastFollower()
+    follower.follow_slow_leader((1, 1), heartbeats=3)
+    follower.context.now_ns += timeouts * TIMEOUT_NS
+    follower.takeover.on_leading()
+    assert follower.takeover.tolerated_ns == tolerated_ns
