@@ -121,9 +121,10 @@ class Learner(Agent):
         if not self.config.collapsed:
             applied, durable = self.applier.applied, self.snapshots.durable_slot
             self.send(source, HeartbeatReply(message.ballot, message.beat, applied, durable))
-            if self.config.adaptive and message.ballot > self._leader_ballot:
+            if self.config.adaptive and message.ballot >= self._leader_ballot:
                 self._leader_ballot = message.ballot
                 self.applier.leader = source
+                self.catch_up.commit_source = source  # an old leader serves nothing, whatever it has committed
             if "position" not in self.context.timers:
                 self.report_position()
 

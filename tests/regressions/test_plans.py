@@ -93,6 +93,9 @@ WHAT_WENT_WRONG = {
     "a-fault-begins-during-the-heal": (
         "The heal resumed a node, which fired the corruption of its disk. With the node that stayed down, no majority was left."
     ),
+    "learners-keep-asking-the-old-leader": (
+        "A late heartbeat reached restarted learners. The new leader had no higher commit index, so they never asked it."
+    ),
     "one-slot-a-page-and-a-slow-disk": "A checker did not allow a learner the syncs between its pages.",
 }
 SLOW = ("values-kept-for-a-peer-that-asks-no-more", "copies-of-promises-multiply", "no-checksum-in-a-replicas-turn")
