@@ -56,7 +56,12 @@ class Reads(BaseOracle):
         """Ballot -> (acceptor, the first slot in which it may vote) -> when it last confirmed the ballot."""
 
     def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        self.first_copy[agent] = {}
+        """Earlier requests were refused, but those in the batch of the last promise may not be handled yet."""
+        self.first_copy[agent] = {
+            key: arrival
+            for (receiver, key), arrival in self.latest_copy.items()
+            if receiver == agent and arrival.time_ns == time_ns
+        }
         self.first_new[agent] = slot
 
     def on_followed(
