@@ -153,7 +153,9 @@ def _check_accepted(lines: tuple[str, ...]) -> None:
 
     for line in lines:
         if parse(line) is None:
-            raise click.UsageError(f"--accept needs words from the name of a metric, and got {line!r}; {SYNTAX}")
+            raise click.UsageError(
+                f"--accept needs words from the name of a metric and a ceiling, but cannot read {line!r}; {SYNTAX}"
+            )
 
 
 def _refuse_with_baseline(for_baseline: list[str], *, searches: bool) -> None:

@@ -201,10 +201,24 @@ def advice(result: GateResult) -> Iterator[str]:
     if result.worse and result.reach and (functions := result.reach.functions):
         more = f" and {len(functions) - MAX_FUNCTIONS} more" if len(functions) > MAX_FUNCTIONS else ""
         yield f"The change affects {', '.join(functions[:MAX_FUNCTIONS])}{more}."
-    for line in result.accepted:
-        if parse(line) is None:
-            yield f"The line `{TRAILER}: {shown(line, 100)}` accepts nothing; {SYNTAX}."
+    yield from _lines_without_effect(result)
     yield from _how_to_accept(result)
+
+
+def _lines_without_effect(result: GateResult) -> Iterator[str]:
+    """A passing gate does not list lines that match nothing: most name a scenario that it had no reason to measure."""
+    findings = [finding for comparison, _ in result.judged for finding in comparison.findings]
+    for line in result.accepted:
+        acceptance = parse(line)
+        subject = f"The line `{TRAILER}: {shown(line, 100)}`"
+        if acceptance is None:
+            yield f"{subject} accepts nothing; {SYNTAX}."
+        elif any(acceptance.names(one.metric, one.unit) for one in findings):
+            continue
+        elif any(acceptance.words in one.metric.casefold() for one in findings):
+            yield f"{subject} accepts nothing; give its ceiling in the unit that the metric is shown in."
+        elif result.worse or result.undecided:
+            yield f"{subject} names no metric that was measured; check its spelling."
 
 
 def _how_to_accept(result: GateResult) -> Iterator[str]:
@@ -219,7 +233,7 @@ def _how_to_accept(result: GateResult) -> Iterator[str]:
         return
     if not result.worse:
         yield f"{result.undecided[0].capitalize()} has grown with some seeds, by more than the base varies."
-    keep = ", and keep the lines that you have" if result.accepted else ""
+    keep = ", on top of the lines and `--accept` values that you have" if result.accepted else ""
     yield f"If that is intended, add this to the commit message{keep}:"
 
 

@@ -13,7 +13,7 @@ from harness.regression.driver import confirm_costs, cost_comparisons
 from harness.regression.repository import Commit
 from harness.regression.result import GateResult
 from harness.regression.samples import FIRST_SEED, Cost, Scenario
-from harness.regression.text import junit_xml, lines, markdown
+from harness.regression.text import advice, junit_xml, lines, markdown
 from tests.harness.regression.test_decision import plan_figures, with_more
 
 RELEASE, BASE, HEAD = (Commit(letter * 40, "", 0) for letter in "abc")
@@ -154,3 +154,12 @@ def test_malformed_line_accepts_nothing_and_is_quoted(line):
 
 def test_limit_in_another_unit_accepts_nothing():
     assert gate(*idle(100, 100, 120), ("work <= 5 s",)).exit_code == 4
+
+
+@pytest.mark.parametrize(
+    ("line", "hint"), [("wrok per command +60%", "spelling"), ("work per command <= 2 ms", "unit")]
+)
+def test_failing_gate_names_a_line_that_matches_no_metric(line, hint):
+    result = gate({"idle": 100}, {"idle": 100}, {"idle": 150}, accepted=(line,))
+    assert result.exit_code == 4
+    assert any(line in sentence and hint in sentence for sentence in advice(result))
