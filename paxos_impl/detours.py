@@ -39,7 +39,6 @@ from paxos_impl.messages import (
 
 RELAYS_PER_TEST = 2
 COPIED_BYTES_MAX = 1 << 14
-_NUMBER_BITS = 24
 _COPIED = frozenset({Heartbeat, HeartbeatReply, PreVote, PreVoteReply, Prepare, Promise, Accept, Accepted, Nack})
 
 
@@ -60,9 +59,9 @@ class Detours(Component):
         """Peer -> the relay that delivered its latest test, if that did not arrive directly."""
         self.direct_ns: dict[int, int] = {}
         """Peer -> when one of its tests last arrived directly."""
-        self.direct_number: dict[int, int] = {}
-        """Peer -> the number of that test. On slow links, its relayed copies come much later."""
-        self.numbers = count(context.incarnation << _NUMBER_BITS)
+        self.direct_test: dict[int, tuple[int, int]] = {}
+        """Peer -> the incarnation and the number of that test. On slow links, its relayed copies come much later."""
+        self.numbers = count()
         self.answered_ns: dict[int, int] = {}
         timeout_ns = self.config.election_timeout_ns
         self.tests = Backoff(timeout_ns // 2, 2 * timeout_ns)
@@ -90,11 +89,11 @@ class Detours(Component):
             self._send_test(peer, Detour(self.heard_through.pop(peer, NO_NODE), number=next(self.numbers)), relays)
         return True
 
-    def on_detour(self, source: int, message: Detour, through: int = NO_NODE) -> None:
-        if through == NO_NODE:
-            self.direct_number[source] = message.number
-        elif message.number <= self.direct_number.get(source, -1):
-            return
+    def on_detour(self, source: int, message: Detour) -> None:
+        self.direct_test[source] = (self.agent.incarnations[source], message.number)
+        self._on_test(source, message, through=NO_NODE)
+
+    def _on_test(self, source: int, message: Detour, through: int) -> None:
         now_ns = self.context.now_ns
         if message.relay != NO_NODE:
             self.routes[source] = _Route(now_ns, message.relay)
@@ -166,7 +165,8 @@ class Detours(Component):
         if message.target != self.node:
             self.send(message.target, message)
         elif isinstance(message.message, Detour):
-            self.on_detour(message.source, message.message, through=source)
+            if (message.incarnation, message.message.number) > self.direct_test.get(message.source, (0, -1)):
+                self._on_test(message.source, message.message, through=source)
         else:
             self.agent.receive(message.source, message.incarnation, message.message)
 

@@ -2,16 +2,20 @@
 
 from collections import Counter
 
+import msgspec
 import pytest
 
 from harness.paxos.backends.simulated.simulation import Simulation
 from nemesis.plan import MILLISECOND, SECOND
+from paxos_impl.agent import Agent
 from paxos_impl.backoff import Backoff
 from paxos_impl.client import ClientConfig, ClientSession
+from paxos_impl.detours import Detours
 from paxos_impl.messages import NOT_LEADER, OK, Accept, Command, Detour, PastVote, Prepare, Promise, Relayed, Reply
 from paxos_impl.promises import RepeatedPromises
 from paxos_impl.proposing.flight_limit import SMALLEST_BYTES, FlightLimit
 from tests.paxos_impl.test_adaptive_elections import TIMEOUT_NS, Run, fault, plan_of
+from tests.paxos_impl.test_parts import make_context
 
 LARGE_WRITES = {"rate": 60, "settle_rate": 0.25, "clients": 4, "mix": {"write": 1}, "value_bytes": 2000}
 
@@ -82,6 +86,13 @@ def test_only_a_long_promise_is_repeated_with_backoff(value_bytes, answered_ms):
     repeats = RepeatedPromises(TIMEOUT_NS)
     permitted = [ms for ms in range(0, 400, 25) if repeats.permit(1, Prepare(ballot, 1), pages, ms * MILLISECOND)]
     assert permitted == answered_ms
+
+
+def test_node_with_the_largest_incarnation_can_test_its_links():
+    context = make_context(adaptive=True)
+    context.incarnation = 2**63 - 1
+    Detours(context, Agent(context)).ask(silent=[1], heard=[2])
+    assert [target for target, _ in msgspec.msgpack.decode(msgspec.msgpack.encode(context.sent))] == [1, 2]
 
 
 def test_backoff_ends_when_the_clock_is_set_back():
