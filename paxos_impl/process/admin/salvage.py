@@ -63,14 +63,18 @@ def _find_nodes(directories: list[Path]) -> dict[Path, Identity]:
     if not identities:
         raise SetupError("the list of directories is empty")
     for (path, one), (other_path, other) in combinations(identities.items(), 2):
-        is_named_alike = (one.cluster, one.agents, one.origin or "") == (
-            other.cluster,
-            other.agents,
-            other.origin or "",
-        )
+        is_named_alike = (one.cluster, one.agents) == (other.cluster, other.agents) and _have_one_origin(one, other)
         if not is_named_alike or are_strangers(one.founding_disks(), other.founding_disks()):
             raise SetupError(f"{path} and {other_path} belong to different clusters; leave one of them out")
     return identities
+
+
+def _have_one_origin(one: Identity, other: Identity) -> bool:
+    """A replaced directory of a ``Cluster`` does not learn its origin, but its peers know its disk."""
+    for node, witness in ((one, other), (other, one)):
+        if node.origin is None and witness.peer_disks.get(node.agent) == node.disk:
+            return True
+    return (one.origin or "") == (other.origin or "")
 
 
 def _read_log(directory: Path) -> tuple[Checkpoint, list[AnyRecord]]:
