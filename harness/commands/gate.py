@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from harness.runs.system_plan import PlanOptions
 
 
-BUDGET_S = 210.0
+BUDGET_S = 170.0
 """With checking out and the reports, a whole gate then stays below five minutes."""
 SECTIONS = {
     "The change": "--base --head --budget --seed --accept",
@@ -58,7 +58,7 @@ EXAMPLES = {
     "--budget",
     type=Duration(),
     help="The processor time of each job. Confirming a regression may take longer. "
-    "With --system: that of the search alone.  [default: 210s; --system: 90s]",
+    "With --system: that of the search alone.  [default: 170s; --system: 90s]",
 )
 @click.option(
     "--seed",
