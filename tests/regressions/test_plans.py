@@ -97,6 +97,7 @@ WHAT_WENT_WRONG = {
         "A late heartbeat reached restarted learners. The new leader had no higher commit index, so they never asked it."
     ),
     "a-read-arrives-with-the-last-promise": "A checker forgot that copy, and judged its answer by the arrival of a retry.",
+    "a-node-gives-way-to-one-candidate-after-another": "A checker called that node idle, although elections were going on.",
     "one-slot-a-page-and-a-slow-disk": "A checker did not allow a learner the syncs between its pages.",
 }
 SLOW = ("values-kept-for-a-peer-that-asks-no-more", "copies-of-promises-multiply", "no-checksum-in-a-replicas-turn")

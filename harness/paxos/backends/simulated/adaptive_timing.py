@@ -10,7 +10,7 @@ from harness.paxos.backends.simulated.loop import EventLoop
 from harness.paxos.backends.simulated.network import Sender
 from harness.paxos.backends.simulated.process import LONG_AGO_NS, SimulatedProcess
 from nemesis.plan import Plan
-from paxos_impl.messages import NO_BALLOT, Accept, Ballot, Heartbeat, HeartbeatReply, Probe, ProbeReply, Resign
+from paxos_impl.messages import NO_BALLOT, Accept, Ballot, Heartbeat, HeartbeatReply, Prepare, Probe, ProbeReply, Resign
 from paxos_impl.slow_work import REMEMBERED_TIMEOUTS
 
 EXCUSED_LENGTHS = 3
@@ -30,6 +30,10 @@ class AdaptiveTiming:
         """(incarnation, what it waits for, its number) -> when that began."""
         self.latest: dict[tuple[int, type], tuple[Ballot, int]] = {}
         """(receiver, type of message) -> the highest ballot and heartbeat number or slot that it has received."""
+        self.candidates: dict[Sender, Ballot] = {}
+        """Incarnation -> the highest ballot that it has been asked to promise."""
+        self.gave_way_ns: defaultdict[int, int] = defaultdict(lambda: LONG_AGO_NS)
+        """Agent -> when it last heard of a new candidate, which gets a whole wait to become leader."""
         self.resigned: set[tuple[int, Ballot]] = set()
         """(receiver, ballot)"""
 
@@ -73,6 +77,11 @@ class AdaptiveTiming:
         """The agent measures with its own clock, so a jump counts as a delay."""
         now_ns = self.loop.now_ns
         return now_ns if process.clock_is_true else process.clock.read_ns(now_ns)
+
+    def received_prepare(self, process: SimulatedProcess, sender: Sender, message: Prepare) -> None:
+        if message.ballot > self.candidates.get(process.sender, NO_BALLOT):
+            self.candidates[process.sender] = message.ballot
+            self.gave_way_ns[process.id] = self.loop.now_ns
 
     def received_resignation(self, process: SimulatedProcess, sender: Sender, message: Resign) -> None:
         self.resigned.add((process.id, message.ballot))

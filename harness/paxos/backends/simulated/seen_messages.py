@@ -178,6 +178,7 @@ class SeenMessages:
         self.on_send[Probe] = adaptive.sent_probe
         self._on_receive |= {
             ProbeReply: adaptive.received_probe_reply,
+            Prepare: adaptive.received_prepare,
             Resign: adaptive.received_resignation,
             Pace: self._received_pace,
             Relayed: self._received_relayed,
@@ -266,6 +267,8 @@ class SeenMessages:
 
     def _sent_pre_vote(self, process: SimulatedProcess, target: int, message: PreVote) -> None:
         heard_ns = max(process.led_ns, process.held_until_ns, self._excused_until_ns(process))
+        if self.adaptive is not None:
+            heard_ns = max(heard_ns, self.adaptive.gave_way_ns[process.id])
         self._report("told_pre_vote", process, message.ballot, extra=heard_ns if self._is_on_time(process) else None)
 
     def _sent_pre_vote_reply(self, process: SimulatedProcess, target: int, message: PreVoteReply) -> None:
