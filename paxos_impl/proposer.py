@@ -434,6 +434,9 @@ class Proposer(Agent):
         """
         self.send_heartbeat()
         self.election.abdicate(f"it is no member from slot {slot} on")
+        if self.config.adaptive:
+            # If a later change adds this node again, it may campaign. Its leases must end first, or it would always win.
+            self.set_timer("election", 2 * self.config.election_timeout_ns)
 
     def fill_to_new_members(self) -> None:
         """Propose no-ops up to the first slot of the new membership.
