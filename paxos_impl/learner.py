@@ -122,6 +122,8 @@ class Learner(Agent):
             applied, durable = self.applier.applied, self.snapshots.durable_slot
             self.send(source, HeartbeatReply(message.ballot, message.beat, applied, durable))
             if self.config.adaptive and message.ballot >= self._leader_ballot:
+                if message.ballot > self._leader_ballot:
+                    self.catch_up.on_new_leader()
                 self._leader_ballot = message.ballot
                 self.applier.leader = source
                 self.catch_up.commit_source = source  # an old leader serves nothing, whatever it has committed

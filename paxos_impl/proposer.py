@@ -291,6 +291,8 @@ class Proposer(Agent):
         self.phases.resends.beat = self.followers.beat
         if not self.config.collapsed:
             self.count_stable_of_reachable()
+            if self.requests.unapplied and self.learners.are_all_gone():
+                self.requests.finish_up_to(self.slots.commit)  # they may still reach the clients
         message = Heartbeat(
             self.leadership.ballot, self.followers.beat, self.slots.commit_index(), self.learners.stable
         )
@@ -326,6 +328,8 @@ class Proposer(Agent):
             self.confirm_reads(source, message)
         if self.config.by_decree:
             self.changes.note_heartbeat_reply(source, message)
+        if self.requests.unapplied and source in self.config.learners:
+            self.requests.finish_up_to(message.applied)
         if self.learners.note_durable(source, message.durable):
             self.count_stable(self.learners.stable_slot())
 

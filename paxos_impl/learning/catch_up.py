@@ -55,6 +55,13 @@ class CatchUpClient(Component):
             self.note_progress()
             self.set_timer("catch_up", 0)
 
+    def on_new_leader(self) -> None:
+        """Its phase 1 may have found values that no peer had, so the backoff ends, and it is asked next."""
+        has_backed_off = self.unanswered >= len(self.config.learners)
+        self.asked = self.unanswered = 0
+        if has_backed_off and self.is_behind():
+            self.set_timer("catch_up", self.config.retransmit_ns)
+
     def note_progress(self) -> None:
         self.progress_ns = self.context.now_ns
         self.unanswered = 0

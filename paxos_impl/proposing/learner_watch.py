@@ -63,6 +63,10 @@ class LearnerWatch(Component):
         learned = self.local.learned()
         return max(self.stable, self.applied_by_a_learner()) if learned is None else learned
 
+    def are_all_gone(self) -> bool:
+        since_ns = self.context.now_ns - GONE_TIMEOUTS * self.config.election_timeout_ns
+        return all(self.heard_ns[one] <= since_ns for one in self.config.learners)
+
     # -- stable slots -------------------------------------------------------------------------------------------------
 
     # The proposer raises ``stable`` from two counts. ``stable_slot`` counts all learners, whenever one reports a new

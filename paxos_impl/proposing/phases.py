@@ -208,7 +208,7 @@ class Phases(Component):
             self.flight.note_chosen(proposal.size_bytes, took_ns, self.context.syncs.latest_ns)
             self.limit_flight(self.flight.limit_bytes)
         self.slots.chosen_above.add(slot)
-        self.requests.finish(value)
+        self.requests.on_chosen(slot, value)
         self.learn_chosen(slot, value)
         self.slots.advance_commit()
 

@@ -3,7 +3,8 @@
 Rules (Paxos Made Simple, section 3)
 * A command is refused ("not leader") only if this leader never proposed it. A command that the store cannot execute is
   refused by every leader.
-* A retry of a queued or in-flight command is ignored.
+* A retry of a queued or in-flight command is ignored. With separate roles and ``Config.adaptive``, so is a retry of a
+  chosen command that no learner has applied yet: a second copy would only add to the learners' backlog.
 * Waiting commands are proposed in batches, in their order of arrival.
 """
 
@@ -38,6 +39,9 @@ class Requests(Component):
         """``Phases`` lowers this on slow links."""
         self.in_progress: dict[int, int] = {}
         """Client -> the sequence number of its latest command that is queued or in flight."""
+        self.awaits_learners = self.config.adaptive and not self.config.collapsed
+        self.unapplied: deque[tuple[int, Value]] = deque()
+        """The chosen slots and values that separate learners have yet to apply and answer."""
 
     def screen(self, source: int, command: Command) -> bool:
         """Answer a command that is invalid, misdirected or already executed. Returns whether it is new work."""
@@ -99,6 +103,18 @@ class Requests(Component):
             size += command_bytes(command)
         return tuple(batch)
 
+    def on_chosen(self, slot: int, value: Value) -> None:
+        if self.awaits_learners:
+            self.unapplied.append((slot, value))
+        else:
+            self.finish(value)
+
+    def finish_up_to(self, slot: int) -> None:
+        """No more answers are expected for the slots up to this one, so a retry needs a new slot."""
+        while self.unapplied and self.unapplied[0][0] <= slot:
+            _, value = self.unapplied.popleft()
+            self.finish(value)
+
     def finish(self, value: Value) -> None:
         """The commands of this value are no longer in progress. A later retry is answered from the sessions."""
         for command in value:
@@ -111,3 +127,4 @@ class Requests(Component):
         for command in waiting:
             self.refuse(command)
         self.in_progress = {}
+        self.unapplied.clear()

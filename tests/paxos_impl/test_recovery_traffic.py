@@ -1,6 +1,6 @@
 """Resends, detours and retries need evidence or back off, so that they cannot keep a busy cluster overloaded."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 
 import msgspec
 import pytest
@@ -11,9 +11,25 @@ from paxos_impl.agent import Agent
 from paxos_impl.backoff import Backoff
 from paxos_impl.client import ClientConfig, ClientSession
 from paxos_impl.detours import Detours
-from paxos_impl.messages import NOT_LEADER, OK, Accept, Command, Detour, PastVote, Prepare, Promise, Relayed, Reply
+from paxos_impl.learning.catch_up import CatchUpClient
+from paxos_impl.learning.chosen import ChosenValues
+from paxos_impl.learning.fetcher import SnapshotFetcher
+from paxos_impl.messages import (
+    NOT_LEADER,
+    OK,
+    Accept,
+    CatchUp,
+    Command,
+    Detour,
+    PastVote,
+    Prepare,
+    Promise,
+    Relayed,
+    Reply,
+)
 from paxos_impl.promises import RepeatedPromises
 from paxos_impl.proposing.flight_limit import SMALLEST_BYTES, FlightLimit
+from paxos_impl.tally import Tally
 from tests.paxos_impl.test_adaptive_elections import TIMEOUT_NS, Run, fault, plan_of
 from tests.paxos_impl.test_parts import make_context
 
@@ -119,3 +135,34 @@ def test_client_stops_retrying_at_a_leader_that_is_always_slow():
         attempts.append(sum(target == 0 for target, _ in session.outbox))
         session.outbox.clear()
     assert attempts == [3, 1, 1]
+
+
+def slots_for_each_command(*faults):
+    plan = plan_of(*faults, timeouts=24, cluster={"deployment": "classic", "learners": 1})
+    slots = defaultdict(set)
+    for _, message in messages_in(plan):
+        for command in message.value if isinstance(message, Accept) else ():
+            slots[command.client, command.seq].add(message.slot)
+    return {len(numbers) for numbers in slots.values()}
+
+
+def test_retry_gets_no_new_slot_while_the_learners_lag():
+    assert slots_for_each_command(fault("pause", "agent:l0", 4)) == {1}
+
+
+def test_retry_gets_a_new_slot_when_no_learner_has_reported_for_long():
+    assert max(slots_for_each_command(fault("pause", "agent:l0", 20))) > 1
+
+
+def test_new_leader_ends_a_learners_backoff():
+    context = make_context(adaptive=True)
+    chosen = ChosenValues(context, Tally(lambda *voters: False))
+    catch_up = CatchUpClient(context, chosen, SnapshotFetcher(context, chosen))
+    catch_up.raise_commit(source=2, commit=5)
+    for _ in range(7):
+        catch_up.on_catch_up_due()
+    assert context.timers["catch_up"] == 4 * context.config.retransmit_ns
+    catch_up.on_new_leader()
+    assert context.timers["catch_up"] == context.config.retransmit_ns
+    catch_up.on_catch_up_due()
+    assert context.sent[-1] == (2, CatchUp(1))
