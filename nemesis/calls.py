@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from nemesis.faults import Trait, kinds_with
 from nemesis.suggest import did_you_mean
 
 RESULT = "<result>"
@@ -17,7 +18,7 @@ SKIPPED_CALLS = "skipped_calls"
 """The note in a run's record that lists the calls which were not made, by their indexes."""
 MAX_CALLS = 5000
 MAX_CLIENTS = 200
-KINDS_WITH_OWN_LOAD = ("surge", "verify", "client_pause")
+KINDS_WITH_OWN_LOAD = kinds_with(Trait.ADDS_REQUESTS | Trait.PAUSES_CLIENTS)
 """These kinds of fault send generated requests, or act on the clients that do."""
 
 

@@ -4,13 +4,14 @@ That is as safe as exiting. The harness acts as their operator: it kills such a 
 that has exited. Without an injected error, the line is ignored, and the node must go on serving.
 """
 
+from nemesis.faults import Trait, kinds_with
 from nemesis.plan import SECOND
 from nemesis.triggers import SAID
 
 NEEDS_RESTART = "needs_restart"
 """The name of the log event, and of the note in the fault log."""
 EVENT = SAID + NEEDS_RESTART
-DISK_ERRORS = ("io_error", "sync_error", "disk_full")
+DISK_ERRORS = kinds_with(Trait.FAILS_DISK_CALLS)
 NOTICED_WITHIN_NS = 5 * SECOND
 """A node may log the line this long after the fault has ended."""
 

@@ -27,9 +27,17 @@ from nemesis.port import Evidence, LinkRule
 
 UNTOUCHED = (0,)
 LOST: tuple[int, ...] = ()
-_ON_MESSAGES = {kind.name: kind.on_messages for kind in KINDS.values() if kind.on_messages is not None}
-EFFECTS = tuple(dict.fromkeys(one.effect for one in _ON_MESSAGES.values()))
-"""Counts in the evidence of a link fault that show an effect. If all are zero, the fault affected no message."""
+
+
+def effect_names() -> list[str]:
+    """Counts in the evidence of a link fault that show an effect. If all are zero, it affected no message."""
+    return list(dict.fromkeys(kind.on_messages.effect for kind in KINDS.values() if kind.on_messages is not None))
+
+
+def _on_messages(kind: str) -> type[OnMessages]:
+    on_messages = KINDS[kind].on_messages
+    assert on_messages is not None, f"{kind} is not a link fault"
+    return on_messages
 
 
 def evidence_of(kind: str, tally: Tally) -> Evidence:
@@ -38,7 +46,8 @@ def evidence_of(kind: str, tally: Tally) -> Evidence:
     It has its non-zero counts, the count of its intended effect, and why it had no effect, if so.
     """
     shown: Evidence = {"links": tally.links, "messages": tally.seen}
-    shown |= {name: tally.effects[name] for name in EFFECTS if tally.effects[name] or name == _ON_MESSAGES[kind].effect}
+    intended = _on_messages(kind).effect
+    shown |= {name: tally.effects[name] for name in effect_names() if tally.effects[name] or name == intended}
     if tally.dropped_earlier:
         shown |= {"taken_first": sum(tally.dropped_earlier.values()), "taken_by": sorted(tally.dropped_earlier)}
     if not tally.affected:
@@ -50,7 +59,7 @@ def _why_untouched(kind: str, tally: Tally) -> str:
     by = sorted(tally.dropped_earlier)
     earlier = f"fault{'s' if len(by) > 1 else ''} {' and '.join(map(str, by))}"
     if tally.seen:
-        spared = _ON_MESSAGES[kind].no_effect_reason.format(count=tally.seen)
+        spared = _on_messages(kind).no_effect_reason.format(count=tally.seen)
         if by:
             return f"{spared}; {earlier} had already dropped {sum(tally.dropped_earlier.values())} more"
         return spared
@@ -84,7 +93,7 @@ class Links:
             fault = self._faults.setdefault(rule.fault, _LinkFault(rule.kind, Tally(), set()))
             link = (rule.source, rule.target)
             key = f"{self.seed}/link/{rule.source}>{rule.target}/{rule.stream}"
-            active = _ON_MESSAGES[rule.kind](rule, fault.tally, key)
+            active = _on_messages(rule.kind)(rule, fault.tally, key)
             fault.links.add(link)
             fault.tally.links = len(fault.links)
             self.by_link[link] = tuple(sorted((*self.by_link.get(link, ()), active), key=lambda other: other.stage))

@@ -3,81 +3,25 @@
 from collections.abc import Iterable, Sequence
 
 from nemesis.children import process_in_words
-from nemesis.faults import Fault, ignores_target
+from nemesis.faults import Fault, ignores_target, words_for
 from nemesis.faults.interleave import named_places
 from nemesis.faults.verify import VERIFY
 from nemesis.phases import split_anchor
 from nemesis.sites import CODE, FILE, LOG
 from nemesis.triggers import SAID, event_of
 
-PAST_TENSE = {
-    "kill": "{who} {was} killed",
-    "terminate": "{who} {was} shut down",
-    "upgrade": "{who} {was} upgraded",
-    "pause": "{who} {was} paused",
-    "stutter": "{who} ran in short bursts",
-    "hog": "{who} {was} short of processor time",
-    "starve": "a thread was starved on {who}",
-    "stall": "{who} stalled",
-    "interleave": "threads were held briefly on {who}",
-    "power": "{who} lost power",
-    "partition": "{who} {was} cut off",
-    "delay": "the messages of {who} were delayed",
-    "drop": "some messages of {who} were lost",
-    "duplicate": "some messages of {who} were duplicated",
-    "reorder": "some messages of {who} were reordered",
-    "throttle": "the links of {who} were throttled",
-    "reset": "a connection of {who} was reset",
-    "hold": "a connection of {who} was held up",
-    "withhold": "messages to {who} arrived late",
-    "sever": "a connection to {who} broke amid a message",
-    "corrupt": "stored data was corrupted on {who}",
-    "wipe": "the disk was wiped on {who}",
-    "disk_full": "{who} ran out of disk space",
-    "sync_error": "a sync failed on {who}",
-    "slow_sync": "the disk synced slowly on {who}",
-    "io_error": "the disk returned I/O errors on {who}",
-    "clock_jump": "the clock jumped on {who}",
-    "clock_drift": "the clock drifted on {who}",
-    "rot": "an entry was corrupted in the memory of {who}",
-    "members": "a membership change was requested for {who}",
-    "action": "`{action}` was called for {who}",
-    "client_pause": "the clients of {who} were paused",
-    "client_partition": "{who} {was} cut off from the clients",
-    "client_reset": "replies of {who} were lost to connection resets",
-    "surge": "{who} got a surge of requests",
-    VERIFY: "{who} {was} checked for recovery",
-}
-"""Kind of fault -> what it did. Every message about a fault that has happened takes its words from here."""
 MOST_PLACES = 3
 _SILENCED = "open connections to {who} went silent"
-_OTHER_KIND = "{who} had a fault ({kind})"
-_NOUNS = {
-    "power": "power cut",
-    "terminate": "shutdown",
-    "hog": "processor shortage",
-    "starve": "starved thread",
-    "interleave": "interleaving",
-    "drop": "message loss",
-    "duplicate": "duplication",
-    "reorder": "reordering",
-    "reset": "connection reset",
-    "client_reset": "loss of replies",
-    "hold": "held connection",
-    "withhold": "blocked delivery",
-    "sever": "broken connection",
-    "corrupt": "disk corruption",
-    "disk_full": "full disk",
-    "sync_error": "failed sync",
-    "io_error": "I/O error",
-    "rot": "memory corruption",
-    "members": "membership change",
-}
 
 
 def noun(kind: str) -> str:
     """What a fault of this kind is called in a sentence, such as "failed sync"."""
-    return _NOUNS.get(kind, kind.replace("_", " "))
+    return words_for(kind).noun or kind.replace("_", " ")
+
+
+def plain_noun(kind: str) -> str:
+    """A name that needs no glossary, such as "disk error". Similar kinds share one."""
+    return words_for(kind).plain_noun or noun(kind)
 
 
 def silences_connections(fault: Fault) -> bool:
@@ -94,7 +38,7 @@ def what_happened(
     """
     if kind == "partition" and not nodes:
         return "the network was partitioned"
-    template = _SILENCED if silences else PAST_TENSE.get(kind, _OTHER_KIND)
+    template = _SILENCED if silences else words_for(kind).past
     return template.format(
         who="all nodes" if everywhere else _names(nodes),
         was="were" if len(nodes) > 1 else "was",

@@ -21,6 +21,8 @@ from nemesis.faults import (
     Fault,
     Parameter,
     ParameterSpec,
+    Trait,
+    kinds_with,
 )
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan_data import Plan
@@ -49,7 +51,7 @@ LONGEST_NS = 7 * 24 * 3600 * 1_000_000_000
 """A week. Anything longer is assumed to be a mistake."""
 MAX_MESSAGE_BYTES = 131_072
 """The size limit of a message: one frame of the link proxy."""
-KINDS_WHILE_FORMING = ("kill", "power", "pause", "partition")
+KINDS_WHILE_FORMING = kinds_with(Trait.CRASHES | Trait.ISOLATES)
 
 _MAY_BE_ZERO = (
     *("settle_ns", "cluster.spares", "limits.snapshot_every", "limits.keep_slots", "limits.checksum_every"),

@@ -12,7 +12,7 @@ import msgspec
 from nemesis.damage import minority_of, was_replaced
 from nemesis.deadline import Deadline
 from nemesis.evidence import took_effect
-from nemesis.faults import KINDS
+from nemesis.faults import KINDS, Trait, has_trait, kinds_with
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.disks import DiskDamage
 from nemesis.faults.steps import Active, Nodes
@@ -33,9 +33,9 @@ DEAD_CONNECTIONS = "dead_connections"
 """In the evidence of a verification during a ``withhold``: the targets of that fault."""
 STREAM = "stream"
 """In place of a kind of operation: an open watch has not delivered a change."""
-CLOSES_CONNECTIONS = ("kill", "terminate", "upgrade", "reset", "client_reset", "disk_full", "sync_error", "io_error")
+CLOSES_CONNECTIONS = kinds_with(Trait.RESTARTS | Trait.RESETS_CLIENTS | Trait.FAILS_DISK_CALLS)
 """These faults can end the connections of their targets' clients."""
-CUTS_SILENTLY = ("power", "corrupt", "wipe", "client_partition")
+CUTS_SILENTLY = kinds_with(Trait.CUTS_POWER | Trait.CUTS_OFF_CLIENTS)
 """After these faults, a client that only listens may never learn that its connection has ended."""
 
 
@@ -121,7 +121,7 @@ class Verification:
             self._hit[kind] = sorted({*self._hit.get(kind, ()), *active.targets})
         if self._first_fault_ns is None or active.begun_ns < self._first_fault_ns:
             self._first_fault_ns = active.begun_ns
-        if kind in ("partition", "drop"):
+        if has_trait(kind, Trait.LOSES_PACKETS):
             now_ns = self._nodes.backend.now_ns()
             backoff_ns = min(now_ns - active.begun_ns, MAX_TCP_BACKOFF_NS)
             self._retransmitted_by_ns = max(self._retransmitted_by_ns, now_ns + backoff_ns)
@@ -153,7 +153,7 @@ class Verification:
     def _disconnected_by(self, active: Active) -> list[int]:
         """The nodes whose clients may have lost their connections."""
         kind = active.fault.kind
-        if kind in CUTS_SILENTLY or (self._nodes.client_links and kind in ("partition", "drop")):
+        if kind in CUTS_SILENTLY or (self._nodes.client_links and has_trait(kind, Trait.LOSES_PACKETS)):
             # The client of one node may have followed a redirect to another.
             return [view.id for view in self._nodes.backend.agents()]
         return active.targets if kind in CLOSES_CONNECTIONS else []

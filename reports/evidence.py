@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from nemesis.links import EFFECTS
+from nemesis.links import effect_names
 from reports.wording import count, joined, shown, span
 
 MAX_NAMES = 8
@@ -67,7 +67,7 @@ def _take_count(evidence: dict[str, Any], key: str) -> int | None:
 
 def _messages(evidence: dict[str, Any]) -> str:
     """Describe the counters of a link fault, and remove them from ``evidence``."""
-    counts = {effect: _take_count(evidence, effect) for effect in EFFECTS}
+    counts = {effect: _take_count(evidence, effect) for effect in effect_names()}
     effects = joined([f"{effect} {number:,}" for effect, number in counts.items() if number])
     seen = _take_count(evidence, "messages")
     earlier = _take_count(evidence, "taken_first")

@@ -108,6 +108,7 @@ NAMES: dict[str, dict[str, str]] = {
         "WithLoad": "harness._compat.backends:WithLoad",
     },
     "harness.backends.maelstrom.backend": {
+        "UNSUPPORTED": "harness._compat.retired:UNSUPPORTED",
         "Family": "ProcessGroup",
         "LOOK_S": "POLL_S",
         "MaelstromWorld": "MaelstromBackend",
@@ -858,6 +859,7 @@ NAMES: dict[str, dict[str, str]] = {
     "nemesis.faults.disks": {"MET": "AFFECTED_CALLS"},
     "nemesis.faults.fault": {"Kind": "nemesis.faults.kind:Kind"},
     "nemesis.links": {
+        "EFFECTS": "harness._compat.retired:EFFECTS",
         "STAGES": "harness._compat.retired:STAGES",
         "CLIENTS": "nemesis.faults.messages:CLIENTS",
         "touched": "nemesis.faults.messages:touched",

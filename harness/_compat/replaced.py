@@ -16,7 +16,7 @@ from harness.record.results import FaultResult
 from harness.workloads.workload import Workload
 from nemesis.draws import Draw
 from nemesis.faults import KINDS, Parameter
-from nemesis.links import _ON_MESSAGES
+from nemesis.links import _on_messages
 from nemesis.port import AgentView, LinkRule
 from reports.lanes import MAX_LANES, Bar, Lane, _fault_bar, _rows
 from reports.model import device
@@ -80,7 +80,7 @@ def link_rules(
 
     ``clients``: links between agents and clients are affected too. ``draw`` is the fault's own stream.
     """
-    links, groups = _ON_MESSAGES[kind].links(params, agents, targets, leader=leader, draw=draw, clients=clients)
+    links, groups = _on_messages(kind).links(params, agents, targets, leader=leader, draw=draw, clients=clients)
     return [LinkRule(fault, kind, source, target, params, stream_key) for source, target in links], groups
 
 

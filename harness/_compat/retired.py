@@ -13,6 +13,7 @@ import click
 
 from harness.api.listener import Listener
 from harness.backends.isolation.private_files import boot_id, make_private
+from harness.backends.maelstrom.backend import MaelstromBackend
 from harness.checkers.histories.events import TYPES, FormatError
 from harness.checkers.roster import Roster
 from harness.checkers.transactions import uncommitted
@@ -26,9 +27,9 @@ from harness.paxos.strategies.elections import bare_quorum, force_election
 from harness.record.figures import Figures
 from harness.systems.system import System
 from nemesis.draws import Draw
-from nemesis.faults import Fault
+from nemesis.faults import KINDS, Fault
 from nemesis.faults.messages import Tally
-from nemesis.links import _ON_MESSAGES, evidence_of
+from nemesis.links import effect_names, evidence_of
 from nemesis.plan import Plan
 from nemesis.port import Evidence
 from paxos_impl.context import Context
@@ -64,6 +65,9 @@ NOT_ROOT = ("unshare", "--user", "--map-user=1000", "--map-group=1000")
 
 It is kept for system files written before ``refuses_root`` existed.
 """
+UNSUPPORTED = MaelstromBackend.unsupported_kinds()
+EFFECTS = tuple(effect_names())
+_ON_MESSAGES = {kind.name: kind.on_messages for kind in KINDS.values() if kind.on_messages is not None}
 STAGES = tuple(sorted(_ON_MESSAGES, key=lambda name: _ON_MESSAGES[name].stage))
 """Kinds of link fault, in the order in which they act on one link."""
 STAYS_BROKEN = frozenset({"kill", "power", "pause", "partition"})

@@ -8,17 +8,19 @@ import msgspec
 
 from harness.backends.contract import Backend
 from harness.backends.probe.abilities import require_linux
-from nemesis.faults import KINDS
+from nemesis.faults import KindsWhere
 from nemesis.plan import Plan
 
-ONLY_FOR_SYSTEMS = {
-    kind.name: "the built-in Paxos has no such fault; use --system"
-    for kind in KINDS.values()
-    if kind.device in ("clients", "lifecycle", "simulation")
-}
-NOT_SIMULATED = ONLY_FOR_SYSTEMS | {
-    "io_error": "the built-in Paxos's simulated disk has no such fault; use sync_error or disk_full"
-}
+
+def beyond_built_in_paxos() -> dict[str, str]:
+    """Kind -> reason, for the faults that no backend of the built-in Paxos can inject."""
+    kinds = KindsWhere(lambda kind: kind.device in ("clients", "lifecycle", "simulation"))
+    return dict.fromkeys(kinds, "the built-in Paxos has no such fault; use --system")
+
+
+def _not_simulated() -> dict[str, str]:
+    reason = "the built-in Paxos's simulated disk has no such fault; use sync_error or disk_full"
+    return beyond_built_in_paxos() | {"io_error": reason}
 
 
 class BackendEntry(msgspec.Struct, frozen=True):
@@ -58,4 +60,4 @@ class BackendEntry(msgspec.Struct, frozen=True):
 
     def unsupported_kinds(self) -> Mapping[str, str]:
         """Fault kind -> why this backend cannot inject it on this machine."""
-        return NOT_SIMULATED if self.own_loop else self.load().unsupported_kinds()
+        return _not_simulated() if self.own_loop else self.load().unsupported_kinds()

@@ -14,9 +14,8 @@ from collections.abc import Iterable
 import msgspec
 
 from harness.findings.symptoms import is_same, is_similar, is_specific
-from nemesis.faults import Fault
+from nemesis.faults import Fault, Trait, has_trait, kinds_with
 from nemesis.faults.interleave import named_places
-from nemesis.faults.verify import VERIFY
 from nemesis.phases import split_anchor
 from nemesis.reproducer import Symptom
 from nemesis.sites import FILE, LINE, PREFIXES
@@ -28,19 +27,18 @@ RESTART = "restart"
 POWER_LOSS = "power loss"
 DISK_ERROR = "disk error"
 WRONG_CLOCK = "wrong clock"
+_PAUSING = Trait.FREEZES | Trait.HOLDS_THREADS | Trait.INTERRUPTS | Trait.SLOWS_DISK
 _EFFECTS = {
-    "power": {POWER_LOSS, RESTART, DISRUPTION},
-    **{kind: {RESTART, DISRUPTION} for kind in ("kill", "terminate")},
-    **{kind: {kind, RESTART, DISRUPTION} for kind in ("upgrade", "wipe", "corrupt")},
-    **{kind: {PAUSE, DISRUPTION} for kind in ("pause", "stall", "interleave", "stutter", "slow_sync")},
-    **{kind: {DISK_ERROR} for kind in ("sync_error", "io_error", "disk_full")},
-    **{kind: {WRONG_CLOCK} for kind in ("clock_jump", "clock_drift")},
-    **{kind: {kind} for kind in ("members", "rot")},
+    POWER_LOSS: kinds_with(Trait.CUTS_POWER, without=Trait.DAMAGES_DATA),
+    RESTART: kinds_with(Trait.RESTARTS),
+    PAUSE: kinds_with(_PAUSING),
+    DISRUPTION: kinds_with(Trait.RESTARTS | _PAUSING),
+    DISK_ERROR: kinds_with(Trait.FAILS_DISK_CALLS),
+    WRONG_CLOCK: kinds_with(Trait.SHIFTS_CLOCK),
 }
-"""Fault kind -> what it does to a node. Any other kind is only a disruption."""
 _DEVICES = {DISK_ERROR, WRONG_CLOCK}
 _TIMING = {DISRUPTION, PAUSE}
-_LOAD = (VERIFY, "surge")
+_LOAD = kinds_with(Trait.ADDS_REQUESTS)
 
 
 class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -52,6 +50,14 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
 
 
 Cause = tuple[Step, ...]
+
+
+def _effects_of_kind(kind: str) -> set[str]:
+    """What the fault does to a node. Each irreversible kind is an effect of its own."""
+    effects = {effect for effect, kinds in _EFFECTS.items() if kind in kinds}
+    if has_trait(kind, Trait.IRREVERSIBLE):
+        effects.add(kind)
+    return effects or {DISRUPTION}
 
 
 def cause_of(faults: Iterable[Fault]) -> Cause:
@@ -131,7 +137,7 @@ def _effects(cause: Cause) -> set[str]:
         if step.action:
             effects.add(f"action {step.action}")
         elif step.fault not in _LOAD:
-            effects |= _EFFECTS.get(step.fault, {DISRUPTION})
+            effects |= _effects_of_kind(step.fault)
     return effects
 
 
@@ -146,7 +152,7 @@ def _crash_sites(cause: Cause) -> set[str]:
     for step in cause:
         if step.site.startswith(LINE):
             sites.add(re.sub(r":\d+$", "", step.site))
-        elif step.site and RESTART in _EFFECTS.get(step.fault, ()):
+        elif step.site and has_trait(step.fault, Trait.RESTARTS):
             sites.add(split_anchor(step.site)[0])
     return sites
 

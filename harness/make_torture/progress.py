@@ -12,10 +12,10 @@ from msgspec.structs import replace
 from harness.commands.control_characters import one_line
 from harness.commands.display import View, can_redraw
 from harness.commands.progress import Terminal
-from harness.make_torture.fault_words import fault_noun
 from harness.make_torture.outcome import FAILED, Outcome
 from harness.make_torture.parts import Part
 from harness.make_torture.screen import STATUSES, TITLE_COLUMNS, brief
+from nemesis.narrative import plain_noun
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -68,7 +68,7 @@ class PartProgress(Terminal):
             super().step(text)
 
     def run_progress(self, status: Status) -> None:
-        super().run_progress(replace(status, active=tuple(map(fault_noun, status.active))))
+        super().run_progress(replace(status, active=tuple(map(plain_noun, status.active))))
 
     def _show(self, view: View, *, first_at_once: bool = False) -> None:
         super()._show(PartsView(self._parts, self._finished, view), first_at_once=first_at_once)

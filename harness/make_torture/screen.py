@@ -13,11 +13,11 @@ from typing import NamedTuple
 
 from harness.commands.output import MARKS, MAX_SENTENCE
 from harness.commands.wrapping import wrapped_to
-from harness.make_torture.fault_words import fault_noun
 from harness.make_torture.leader_costs import VERBS, Cost, Miss
 from harness.make_torture.outcome import ERROR, FAILED, INCONCLUSIVE, PASSED, Outcome, leading_outcome
 from harness.record.outage_causes import LABELS
 from harness.record.results import EXIT_INTERRUPTED, EXIT_USAGE
+from nemesis.narrative import plain_noun
 from reports.wording import count, printed, share, shown, span
 
 COLUMNS = 80
@@ -204,7 +204,7 @@ def _seconds(ns: int) -> str:
 
 
 def _faults(outcomes: Sequence[Outcome], columns: int) -> list[Line]:
-    nouns = Counter(fault_noun(kind) for outcome in outcomes for kind in outcome.faults)
+    nouns = Counter(plain_noun(kind) for outcome in outcomes for kind in outcome.faults)
     if not nouns:
         return []
     heading = f"{'faults':{LABEL_COLUMNS}}{nouns.total()} on real processes:"

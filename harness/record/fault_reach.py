@@ -11,14 +11,15 @@ from typing import Any, Literal, NamedTuple
 from harness.record.periods import Period
 from harness.record.rows import AgentEvent, FaultEvent, joint_evidence, with_final_restart
 from nemesis.evidence import NOT_LANDED
-from nemesis.faults import ALL_CLIENTS, KINDS, Parameter, fault_params
+from nemesis.faults import ALL_CLIENTS, KINDS, KindsWhere, Parameter, Trait, fault_params, has_trait, kinds_with
+from nemesis.faults.messages import WHICH_LINKS
 from nemesis.faults.partition import CUT_LINKS
 from nemesis.plan import Plan, members
 
 CLIENTS = ALL_CLIENTS
 """The clients, as one end of a link."""
-_DISK_ERRORS = ("disk_full", "sync_error", "io_error")
-_DISK_DAMAGE = ("corrupt", "wipe")
+_DISK_ERRORS = kinds_with(Trait.FAILS_DISK_CALLS)
+_DISK_DAMAGE = kinds_with(Trait.DAMAGES_DATA)
 Link = tuple[str, str]
 
 
@@ -43,8 +44,12 @@ Effect = Literal[
     "stalled",
     "stalled long",
 ]
-_SLOW_NODES: dict[str, Effect] = {"slow_sync": "slow disk", "stutter": "throttled", "hog": "hogged"}
-_SLOW_LINKS = ("delay", "drop", "reorder", "throttle")
+_SLOW_NODES: dict[Trait, Effect] = {
+    Trait.SLOWS_DISK: "slow disk",
+    Trait.INTERRUPTS: "throttled",
+    Trait.TAKES_PROCESSOR: "hogged",
+}
+_SLOW_LINKS = KindsWhere(lambda kind: kind.has(Trait.DELAYS_MESSAGES) and WHICH_LINKS.keys() <= kind.params.keys())
 _DELAYS = ("delay_ns", "jitter_ns", "queue_ns")
 """The parameters that add up to the longest time for which a fault holds a message or a sync."""
 
@@ -89,9 +94,10 @@ def slowdowns(plan: Plan, rows: Sequence[FaultEvent], end_ns: int) -> Iterator[t
     names = [name for name, _ in members(plan.cluster)]
     for fault in _injected(plan, rows, end_ns):
         period = (fault.begin_ns, fault.end_ns + sum(int(fault.params.get(name, 0)) for name in _DELAYS))
-        if fault.kind in _SLOW_NODES:
-            yield from ((period, Obstacle(_SLOW_NODES[fault.kind], node)) for node in fault.targets)
-        elif fault.kind in _SLOW_LINKS:
+        for trait, effect in _SLOW_NODES.items():
+            if has_trait(fault.kind, trait):
+                yield from ((period, Obstacle(effect, node)) for node in fault.targets)
+        if fault.kind in _SLOW_LINKS:
             yield from ((period, Obstacle("slow link", *link)) for link in _shaped_links(fault, plan, names))
 
 
@@ -134,16 +140,20 @@ def _on_node(
         # Taking a node down ends its pause.
         killed_ns = [begin_ns for begin_ns, _ in takedowns if begin_ns >= fault.begin_ns]
         yield (fault.begin_ns, min([fault.end_ns, *killed_ns])), down
-    elif fault.kind == "disk_full" or (fault.kind == "io_error" and not fault.params["operations"]):
+    elif fault.kind in _DISK_ERRORS and not _fails_few_calls(fault):
         yield (fault.begin_ns, fault.end_ns), Obstacle("cannot vote", node)
 
     # Stopping is a correct reaction to a bad disk, and the harness decides when the node restarts.
-    if fault.kind in (*_DISK_ERRORS, *_DISK_DAMAGE):
+    if fault.kind in _DISK_ERRORS or fault.kind in _DISK_DAMAGE:
         last_ns = fault.end_ns if fault.kind in _DISK_ERRORS else run_end_ns
         for exit_ns in exits:
             if fault.begin_ns <= exit_ns < last_ns:
                 restarts_ns = [end_ns for begin_ns, end_ns in takedowns if begin_ns > exit_ns]
                 yield (exit_ns, min([last_ns, *restarts_ns])), down
+
+
+def _fails_few_calls(fault: _Injected) -> bool:
+    return has_trait(fault.kind, Trait.STRIKES_ONCE) or bool(fault.params.get("operations"))
 
 
 def _memory_losses(
@@ -164,7 +174,7 @@ def _memory_losses(
 def _cut_links(fault: _Injected, plan: Plan, names: Sequence[str]) -> list[Link]:
     if fault.kind == "partition":
         return _partitioned(fault, names, _link_ends(plan, names))
-    if fault.kind in ("client_partition", "client_pause"):
+    if has_trait(fault.kind, Trait.CUTS_OFF_CLIENTS | Trait.PAUSES_CLIENTS):
         return _links(fault.targets, [CLIENTS], "both")
     if fault.kind == "withhold":
         return _links(fault.targets, names, "in")

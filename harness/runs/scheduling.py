@@ -23,7 +23,7 @@ from harness.workloads.catalogue import specified_workload
 from nemesis.adaptive_scheduler import AdaptiveScheduler
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.children import CHILD, ChildHost, is_child
-from nemesis.faults import KINDS, KINDS_ON_CHILD
+from nemesis.faults import KINDS, KINDS_ON_CHILD, KindsWhere, Trait, has_trait, kinds_with
 from nemesis.faults.processes import ProcessHost
 from nemesis.faults.verify import VERIFY
 from nemesis.phases import split_anchor
@@ -37,7 +37,6 @@ from nemesis.storm.offer import Offer
 from nemesis.storm.scheduler import StormScheduler
 from nemesis.suggest import did_you_mean
 from nemesis.triggers import ROLES, event_of
-from nemesis.validation import KINDS_WHILE_FORMING
 
 _KNOWN_SITES: ContextVar[Callable[[], Memory | None]] = ContextVar("known_sites", default=lambda: None)
 
@@ -126,11 +125,12 @@ def unavailable_kinds(plan: Plan, system: System, unsupported: Mapping[str, str]
 def excluded_kinds(system: System) -> tuple[str, ...]:
     """Return the fault kinds that the system excludes, and those that have the same effects."""
     excluded = tuple(system.excluded_faults)
-    if {"sync_error", "disk_full"} & set(excluded):
-        excluded += ("io_error",)
+    specific_errors = Trait.FILLS_DISK | Trait.STRIKES_ONCE
+    if any(has_trait(kind, specific_errors) for kind in excluded):
+        excluded += tuple(kinds_with(Trait.FAILS_DISK_CALLS, without=specific_errors))
     if "reset" in excluded:
-        excluded += ("sever", "client_reset")
-    return excluded
+        excluded += tuple(kinds_with(Trait.RESETS_PEERS | Trait.RESETS_CLIENTS))
+    return tuple(dict.fromkeys(excluded))
 
 
 def impossible_kinds(system: System, nodes: int, unsupported: Mapping[str, str]) -> dict[str, str]:
@@ -142,7 +142,9 @@ def impossible_kinds(system: System, nodes: int, unsupported: Mapping[str, str])
     if not system.actions:
         why["action"] = "the system declares no `actions`"
     if "drop" in unsupported:
-        why |= dict.fromkeys(("client_partition", "client_reset"), unsupported["drop"])
+        why |= dict.fromkeys(
+            kinds_with(Trait.CUTS_OFF_CLIENTS | Trait.RESETS_CLIENTS, without=Trait.RESETS_PEERS), unsupported["drop"]
+        )
     return why | dict(unsupported)
 
 
@@ -152,7 +154,7 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
     unsupported = backend.unsupported_kinds()
     impossible = impossible_kinds(system, len(backend.agents()), unsupported)
     if not isinstance(backend, ProcessHost):
-        impossible |= dict.fromkeys(("terminate", "upgrade"), "")
+        impossible |= dict.fromkeys(KindsWhere(lambda kind: kind.device == "lifecycle"), "")
     cluster = cast(BlackBoxBackend, backend).cluster
     named = process_names(system, cluster) if isinstance(backend, ProcessHost) else {}
     is_specified = specified_workload(system_used(plan).workload) is not None
@@ -192,8 +194,8 @@ def _forming_kinds(system: System, cluster: Cluster) -> tuple[str, ...]:
         return commands_of(system, node, cluster), system.environment(node, cluster)
 
     if all(launch(node) == launch(replace(node, incarnation=2)) for node in cluster.nodes):
-        return KINDS_WHILE_FORMING
-    return ("pause", "partition")
+        return (*kinds_with(Trait.CRASHES), *kinds_with(Trait.ISOLATES))
+    return tuple(kinds_with(Trait.ISOLATES))
 
 
 def _child_kinds(system: System) -> tuple[str, ...]:

@@ -4,19 +4,20 @@ A fault is a record: kind, target, a time *or* a trigger, a length, parameters. 
 Each kind is a file in this folder, with its inject and heal steps (``steps.py``), and a word in ``_MODULES``.
 """
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Set
 from importlib import import_module
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from nemesis.children import is_child
 from nemesis.faults.disks import DiskCondition, DiskSteps
 from nemesis.faults.fault import Device, Fault, ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import ALL_CLIENTS
 from nemesis.faults.steps import Steps
+from nemesis.faults.traits import Trait
 from nemesis.port import NotSupported, Parameter
 
-__all__ = ["ALL_CLIENTS", "KINDS", "TARGETS", "Device", "Fault", "Kind", "Parameter", "ParameterSpec"]
+__all__ = ["ALL_CLIENTS", "KINDS", "TARGETS", "Device", "Fault", "Kind", "Parameter", "ParameterSpec", "Trait"]
 
 _MODULES = (
     "kill", "pause", "stutter", "hog", "power", "partition", "delay", "drop", "duplicate", "reorder", "throttle",
@@ -33,9 +34,44 @@ def _kinds_in(module_name: str) -> list[Kind]:
 KINDS: dict[str, Kind] = {kind.name: kind for module in _MODULES for kind in _kinds_in(module)}
 """All kinds, in the order of their definition. Generated plans depend on this order."""
 
-KINDS_ON_PROCESS = [kind.name for kind in KINDS.values() if kind.on_process]
-KINDS_ON_CHILD = [kind.name for kind in KINDS.values() if kind.on_child]
-DISK_COUNTERS = [kind.steps.counter for kind in KINDS.values() if isinstance(kind.steps, DiskCondition)]
+
+class KindsWhere(Set[str]):
+    """The names of the kinds that meet a condition. It is a view of ``KINDS``, so it includes kinds added later."""
+
+    def __init__(self, condition: Callable[[Kind], bool]) -> None:
+        self._condition = condition
+
+    def __contains__(self, name: object) -> bool:
+        return isinstance(name, str) and name in KINDS and self._condition(KINDS[name])
+
+    def __iter__(self) -> Iterator[str]:
+        return (name for name, kind in KINDS.items() if self._condition(kind))
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+    @classmethod
+    def _from_iterable(cls, names: Iterable[Any]) -> frozenset[Any]:
+        """The result of a set operator is an ordinary set, and no view."""
+        return frozenset(names)
+
+
+def kinds_with(traits: Trait, *, without: Trait = Trait.NONE) -> KindsWhere:
+    """The kinds that have at least one of ``traits``, and none of ``without``."""
+    return KindsWhere(lambda kind: kind.has(traits) and not kind.has(without))
+
+
+def has_trait(kind: str, traits: Trait) -> bool:
+    """Whether the kind has at least one of these traits. False for other names, such as the notes of a fault log."""
+    return kind in KINDS and KINDS[kind].has(traits)
+
+
+def words_for(kind: str) -> Words:
+    return KINDS[kind].words if kind in KINDS else Words()
+
+
+KINDS_ON_PROCESS = KindsWhere(lambda kind: kind.on_process is not None)
+KINDS_ON_CHILD = KindsWhere(lambda kind: kind.on_child is not None)
 
 TARGETS: dict[str, str] = {
     "one": "one random node",
@@ -79,6 +115,18 @@ def beyond_disks(operations: Collection[str]) -> dict[str, str]:
         for kind in KINDS.values()
         if isinstance(kind.steps, DiskSteps) and kind.steps.operation not in operations
     }
+
+
+def fault_counts(counts: Mapping[str, int], kinds: Iterable[str] = KINDS) -> dict[str, int]:
+    """Those of a disk's counters that count the calls which these kinds have affected."""
+    all_steps = (KINDS[kind].steps for kind in kinds)
+    counters = (steps.counter for steps in all_steps if isinstance(steps, DiskCondition))
+    return {name: counts[name] for name in counters if name in counts}
+
+
+def injected_errors(counts: Mapping[str, int]) -> int:
+    """The number of calls that faults have made fail, given a disk's counters."""
+    return sum(fault_counts(counts, kinds_with(Trait.FAILS_DISK_CALLS)).values())
 
 
 def fault_params(fault: Fault) -> dict[str, Parameter]:

@@ -5,9 +5,10 @@ from collections.abc import Mapping, Sequence
 from nemesis.draws import Draw
 from nemesis.faults.clients import client_host
 from nemesis.faults.fault import ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import CLIENTS, Link, OnLinks, OnMessages
 from nemesis.faults.steps import Active, Nodes
+from nemesis.faults.traits import Trait
 from nemesis.port import AgentView, Evidence, Parameter
 
 
@@ -56,4 +57,6 @@ KIND = Kind(
     },
     on_messages=ClientReset,
     steps=_Steps(ClientReset),
+    traits=Trait.RESETS_CLIENTS | Trait.DELAYS_MESSAGES,
+    words=Words("replies of {who} were lost to connection resets", noun="loss of replies"),
 )

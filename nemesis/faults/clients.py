@@ -7,9 +7,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Protocol, runtime_checkable
 
 from nemesis.faults.fault import ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import CLIENTS
 from nemesis.faults.steps import Active, Nodes, Steps
+from nemesis.faults.traits import Trait
 from nemesis.port import Evidence, LinkRule, NotSupported, Parameter
 
 RUNNING, DONE = "running", "done"
@@ -137,6 +138,8 @@ ACTION = Kind(
     "{name} {targets}",
     {"name": ParameterSpec("", about="one of the system's `actions`")},
     steps=RunAction(),
+    traits=Trait.RUNS_ACTION,
+    words=Words("`{action}` was called for {who}", shows_parameters=False),
 )
 CLIENT_PAUSE = Kind(
     "client_pause",
@@ -145,6 +148,8 @@ CLIENT_PAUSE = Kind(
     "Background threads of its library keep running. With `--system` only.",
     "pause the clients of {targets}",
     steps=PauseClients(),
+    traits=Trait.PAUSES_CLIENTS | Trait.ONLY_TIMING | Trait.MILD,
+    words=Words("the clients of {who} were paused"),
 )
 CLIENT_PARTITION = Kind(
     "client_partition",
@@ -152,6 +157,8 @@ CLIENT_PARTITION = Kind(
     "Cuts the target off from all clients, so that their sessions and leases there expire. With `--system` only.",
     "cut the clients off from {targets}",
     steps=CutClients(),
+    traits=Trait.CUTS_OFF_CLIENTS | Trait.MILD,
+    words=Words("{who} {was} cut off from the clients"),
 )
 SURGE = Kind(
     "surge",
@@ -168,4 +175,6 @@ SURGE = Kind(
         "trial": ParameterSpec(0, 0, 1, about="1: only write one such value to a new key, and note if it reads back"),
     },
     steps=Surge(),
+    traits=Trait.ADDS_REQUESTS | Trait.ONLY_TIMING | Trait.MILD | Trait.BACKGROUND,
+    words=Words("{who} got a surge of requests", shows_parameters=False),
 )

@@ -2,8 +2,9 @@
 
 from nemesis.dates import YEAR_NS
 from nemesis.faults.fault import ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import OnClock
+from nemesis.faults.traits import Trait
 
 FARTHEST_NS = 200 * YEAR_NS
 
@@ -18,4 +19,6 @@ KIND = Kind(
         )
     },
     steps=OnClock(),
+    traits=Trait.SHIFTS_CLOCK | Trait.BACKGROUND,
+    words=Words("the clock jumped on {who}"),
 )

@@ -2,7 +2,8 @@
 
 from nemesis.faults.disks import DiskDamage
 from nemesis.faults.fault import ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
+from nemesis.faults.traits import Trait
 
 DAMAGE = ParameterSpec(
     "bit",
@@ -29,4 +30,6 @@ KIND = Kind(
     lasts=False,
     leaves="down",
     steps=DiskDamage("corrupt"),
+    traits=Trait.CUTS_POWER | Trait.DAMAGES_DATA | Trait.IRREVERSIBLE,
+    words=Words("stored data was corrupted on {who}", noun="disk corruption", plain_noun="damaged file"),
 )

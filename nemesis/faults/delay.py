@@ -1,8 +1,9 @@
 """Messages arrive later."""
 
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import JITTER, WHICH_MESSAGES, OnMessages
+from nemesis.faults.traits import Trait
 from nemesis.port import Parameter
 
 
@@ -31,4 +32,6 @@ KIND = Kind(
         **WHICH_MESSAGES,
     },
     on_messages=Delay,
+    traits=Trait.DELAYS_MESSAGES,
+    words=Words("the messages of {who} were delayed", plain_noun="slow link"),
 )

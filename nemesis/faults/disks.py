@@ -12,11 +12,6 @@ DISK_ERRORS = "disk_errors"
 """In the evidence of an exit: how many injected errors the node's disk has returned since that process started."""
 
 
-def injected_errors(counts: Mapping[str, int]) -> int:
-    """The number of calls that faults have made fail, given a disk's counters."""
-    return counts["appends_refused"] + counts["syncs_failed"] + counts["operations_failed"]
-
-
 class DiskSteps(Steps):
     operation: str
 

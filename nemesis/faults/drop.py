@@ -1,8 +1,9 @@
 """Messages are lost at random."""
 
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnLinks, OnMessages
 from nemesis.faults.steps import Active, Nodes
+from nemesis.faults.traits import Trait
 
 
 class Drop(OnMessages):
@@ -47,4 +48,6 @@ KIND = Kind(
     {"probability": PROBABILITY, **WHICH_MESSAGES},
     on_messages=Drop,
     steps=_Steps(Drop),
+    traits=Trait.LOSES_PACKETS | Trait.DELAYS_MESSAGES,
+    words=Words("some messages of {who} were lost", noun="message loss", plain_noun="unreliable link"),
 )

@@ -1,7 +1,8 @@
 """Messages arrive twice."""
 
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import JITTER, PROBABILITY, WHICH_MESSAGES, OnMessages
+from nemesis.faults.traits import Trait
 
 
 class Duplicate(OnMessages):
@@ -22,4 +23,6 @@ KIND = Kind(
     "duplicate {probability:.0%} of the messages of {targets}, the copy up to {jitter_ns} later,",
     {"probability": PROBABILITY, "jitter_ns": JITTER, **WHICH_MESSAGES},
     on_messages=Duplicate,
+    traits=Trait.MILD,
+    words=Words("some messages of {who} were duplicated", noun="duplication", plain_noun="unreliable link"),
 )

@@ -6,8 +6,9 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from nemesis.faults.fault import ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Slowdown
+from nemesis.faults.traits import Trait
 from nemesis.port import Evidence, Parameter
 
 if TYPE_CHECKING:
@@ -34,4 +35,6 @@ KIND = Kind(
     "make {targets} share a core with {hogs} busy loops",
     {"hogs": ParameterSpec(2, 1, 16, about="the number of busy loops")},
     steps=Hog(),
+    traits=Trait.TAKES_PROCESSOR | Trait.ONLY_TIMING | Trait.MILD,
+    words=Words("{who} {was} short of processor time", noun="processor shortage", plain_noun="CPU slowdown"),
 )

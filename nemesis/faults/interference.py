@@ -7,8 +7,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Protocol, runtime_checkable
 
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Active, Nodes, Steps
+from nemesis.faults.traits import Trait
 from nemesis.port import Evidence, NotSupported, Parameter
 from nemesis.triggers import event_of
 
@@ -88,6 +89,9 @@ RESET = Kind(
     "reset a connection of {targets}",
     lasts=False,
     steps=Interference(),
+    traits=Trait.RESETS_PEERS | Trait.RESETS_CLIENTS | Trait.DELAYS_MESSAGES,
+    words=Words("a connection of {who} was reset", noun="connection reset"),
+    milder=("partition",),
 )
 HOLD = Kind(
     "hold",
@@ -96,6 +100,9 @@ HOLD = Kind(
     "connections work. In virtual time only.",
     "hold a connection of {targets}",
     steps=Interference(),
+    traits=Trait.DELAYS_MESSAGES,
+    words=Words("a connection of {who} was held up", noun="held connection"),
+    milder=("partition",),
 )
 STARVE = Kind(
     "starve",
@@ -103,6 +110,9 @@ STARVE = Kind(
     "One of the target's busiest threads does not run, while its other threads do. In virtual time only.",
     "starve a thread of {targets}",
     steps=Interference(),
+    traits=Trait.STARVES_THREAD,
+    words=Words("a thread was starved on {who}", noun="starved thread"),
+    milder=("pause",),
 )
 STALL = Kind(
     "stall",
@@ -111,6 +121,9 @@ STALL = Kind(
     "threads run. It needs a trigger and the target `it`. In virtual time only.",
     "stall a thread of {targets}",
     steps=Stall(),
+    traits=Trait.HOLDS_THREADS | Trait.ONLY_TIMING,
+    words=Words("{who} stalled"),
+    milder=("pause",),
 )
 WITHHOLD = Kind(
     "withhold",
@@ -133,6 +146,8 @@ WITHHOLD = Kind(
         ),
     },
     steps=Withhold(),
+    traits=Trait.DELAYS_MESSAGES,
+    words=Words("messages to {who} arrived late", noun="blocked delivery"),
 )
 SEVER = Kind(
     "sever",
@@ -149,4 +164,6 @@ SEVER = Kind(
         ),
     },
     steps=Sever(),
+    traits=Trait.RESETS_PEERS | Trait.DELAYS_MESSAGES,
+    words=Words("a connection to {who} broke amid a message", noun="broken connection"),
 )

@@ -8,7 +8,8 @@ from typing import Any
 
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.interference import Interference
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
+from nemesis.faults.traits import Trait
 from nemesis.port import Parameter
 
 CALL = "call:"
@@ -49,4 +50,6 @@ INTERLEAVE = Kind(
         "at": ParameterSpec("", about="use only these places, such as `line:store.go:170 call:futex`"),
     },
     steps=Interleave(),
+    traits=Trait.HOLDS_THREADS | Trait.ONLY_TIMING | Trait.BACKGROUND,
+    words=Words("threads were held briefly on {who}", noun="interleaving", shows_parameters=False),
 )

@@ -4,7 +4,8 @@ from collections.abc import Mapping
 
 from nemesis.faults.disks import DiskCondition
 from nemesis.faults.fault import ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
+from nemesis.faults.traits import Trait
 from nemesis.port import Parameter
 
 ALL_OPERATIONS = 10**12
@@ -23,4 +24,6 @@ KIND = Kind(
     "fail the disk operations of {targets}",
     {"operations": ParameterSpec(0, 0, 10**6, about="only this many operations fail; 0: all, until the fault ends")},
     steps=FailOperations("fail_operations", "operations_failed"),
+    traits=Trait.FAILS_DISK_CALLS | Trait.MILD,
+    words=Words("the disk returned I/O errors on {who}", noun="I/O error", plain_noun="disk error"),
 )

@@ -1,9 +1,10 @@
 """The process is killed."""
 
 from nemesis.faults.children import KillChild
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.processes import KillProcess
 from nemesis.faults.steps import Crash
+from nemesis.faults.traits import Trait
 
 KIND = Kind(
     "kill",
@@ -15,4 +16,7 @@ KIND = Kind(
     steps=Crash(),
     on_process=KillProcess(),
     on_child=KillChild(),
+    traits=Trait.CRASHES,
+    words=Words("{who} {was} killed"),
+    milder=("partition",),
 )

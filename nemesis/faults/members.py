@@ -4,8 +4,9 @@ from collections.abc import Mapping, Sequence
 
 from nemesis.draws import Draw, sample
 from nemesis.faults.fault import ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Active, Nodes, Steps
+from nemesis.faults.traits import Trait
 from nemesis.port import AgentView, Evidence, MemberChange, Parameter
 
 
@@ -45,6 +46,8 @@ KIND = Kind(
         ),
     },
     steps=ChangeMembers(),
+    traits=Trait.IRREVERSIBLE,
+    words=Words("a membership change was requested for {who}", noun="membership change"),
 )
 
 

@@ -8,9 +8,10 @@ from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, sample
 from nemesis.faults.fault import Fault, ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import CLIENTS, Link, OnLinks, OnMessages
 from nemesis.faults.steps import Active, Nodes
+from nemesis.faults.traits import Trait
 from nemesis.port import AgentView, Evidence, Parameter
 from nemesis.targets import majority_size, minority_size, voters
 
@@ -91,6 +92,8 @@ KIND = Kind(
     },
     on_messages=Cut,
     steps=_Steps(Cut),
+    traits=Trait.ISOLATES | Trait.LOSES_PACKETS | Trait.DELAYS_MESSAGES,
+    words=Words("{who} {was} cut off", plain_noun="network partition", shows_parameters=False),
 )
 
 

@@ -1,9 +1,10 @@
 """The process is stopped for a while."""
 
 from nemesis.faults.children import PauseChild
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.processes import PauseProcess
 from nemesis.faults.steps import Active, Nodes, Steps, held_only_by
+from nemesis.faults.traits import Trait
 from nemesis.port import Evidence
 
 
@@ -42,4 +43,7 @@ KIND = Kind(
     steps=Pause(),
     on_process=PauseProcess(),
     on_child=PauseChild(),
+    traits=Trait.ISOLATES,
+    words=Words("{who} {was} paused"),
+    milder=("partition",),
 )

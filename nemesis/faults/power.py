@@ -4,8 +4,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from nemesis.faults.fault import ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Active, Crash, Nodes
+from nemesis.faults.traits import Trait
 from nemesis.port import Evidence
 
 UNSYNCED = ParameterSpec(
@@ -45,4 +46,7 @@ KIND = Kind(
     lasts=False,
     leaves="down",
     steps=PowerCut(),
+    traits=Trait.CRASHES | Trait.CUTS_POWER,
+    words=Words("{who} lost power", noun="power cut"),
+    milder=("partition", "kill"),
 )

@@ -5,8 +5,9 @@ from typing import Protocol, runtime_checkable
 from msgspec.structs import replace
 
 from nemesis.faults.fault import ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Active, Crash, Nodes, ProcessState, Steps
+from nemesis.faults.traits import Trait
 from nemesis.port import Evidence, NotSupported
 
 
@@ -138,6 +139,9 @@ TERMINATE = Kind(
     leaves="down",
     steps=Terminate(),
     on_process=TerminateProcess(),
+    traits=Trait.RESTARTS,
+    words=Words("{who} {was} shut down", noun="shutdown"),
+    milder=("partition", "kill"),
 )
 UPGRADE = replace(
     TERMINATE,
@@ -145,4 +149,7 @@ UPGRADE = replace(
     about="Like `terminate`, but also increments `node.upgrades`, which `command` can use to choose the version. With "
     "`--system` only.",
     sentence="upgrade {targets}",
+    traits=Trait.RESTARTS | Trait.IRREVERSIBLE,
+    words=Words("{who} {was} upgraded"),
+    milder=(),
 )

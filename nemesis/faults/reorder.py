@@ -1,8 +1,9 @@
 """Some messages are overtaken by later ones."""
 
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnMessages
+from nemesis.faults.traits import Trait
 
 
 class Reorder(OnMessages):
@@ -27,4 +28,6 @@ KIND = Kind(
         **WHICH_MESSAGES,
     },
     on_messages=Reorder,
+    traits=Trait.DELAYS_MESSAGES,
+    words=Words("some messages of {who} were reordered", noun="reordering", plain_noun="unreliable link"),
 )

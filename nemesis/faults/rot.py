@@ -1,8 +1,9 @@
 """The fault ``rot``: one entry of a node's state is corrupted in memory."""
 
 from nemesis.faults.fault import ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Active, Nodes, Steps
+from nemesis.faults.traits import Trait
 from nemesis.port import Evidence
 
 
@@ -26,4 +27,6 @@ KIND = Kind(
     },
     lasts=False,
     steps=Rot(),
+    traits=Trait.IRREVERSIBLE,
+    words=Words("an entry was corrupted in the memory of {who}", noun="memory corruption", plain_noun="memory error"),
 )

@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 
 from nemesis.faults.children import StutterChild, StutterProcess
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Slowdown
+from nemesis.faults.traits import Trait
 from nemesis.port import Evidence, Parameter
 
 if TYPE_CHECKING:
@@ -42,4 +43,6 @@ KIND = Kind(
     steps=Stutter(),
     on_process=StutterProcess(),
     on_child=StutterChild(),
+    traits=Trait.INTERRUPTS,
+    words=Words("{who} ran in short bursts", plain_noun="CPU slowdown"),
 )

@@ -5,8 +5,9 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from nemesis.faults.fault import LONGEST_NS, Fault, ParameterSpec
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import WHICH_LINKS, OnLinks, OnMessages
+from nemesis.faults.traits import Trait
 from nemesis.port import Parameter
 
 
@@ -65,4 +66,6 @@ KIND = Kind(
     },
     on_messages=Throttle,
     steps=_Steps(Throttle),
+    traits=Trait.DELAYS_MESSAGES,
+    words=Words("the links of {who} were throttled", plain_noun="slow link"),
 )

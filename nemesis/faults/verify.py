@@ -4,8 +4,9 @@ from collections.abc import Iterable
 
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.fault import Fault
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Active, Nodes, Steps
+from nemesis.faults.traits import Trait
 from nemesis.port import Evidence, NotSupported
 
 VERIFY = "verify"
@@ -37,4 +38,6 @@ KIND = Kind(
     "verify that the system works at {targets}",
     lasts=False,
     steps=Verify(),
+    traits=Trait.ADDS_REQUESTS | Trait.ONLY_TIMING,
+    words=Words("{who} {was} checked for recovery"),
 )

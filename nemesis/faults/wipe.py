@@ -1,7 +1,8 @@
 """The disk is lost."""
 
 from nemesis.faults.disks import DiskDamage
-from nemesis.faults.kind import Kind
+from nemesis.faults.kind import Kind, Words
+from nemesis.faults.traits import Trait
 
 KIND = Kind(
     "wipe",
@@ -12,4 +13,6 @@ KIND = Kind(
     lasts=False,
     leaves="down",
     steps=DiskDamage("wipe"),
+    traits=Trait.CUTS_POWER | Trait.DAMAGES_DATA | Trait.EMPTIES_DISK | Trait.IRREVERSIBLE,
+    words=Words("the disk was wiped on {who}", plain_noun="lost disk"),
 )

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, weighted
-from nemesis.faults import KINDS, Fault, Parameter
+from nemesis.faults import KINDS, Fault, Parameter, Trait, has_trait
 from nemesis.plan import MILLISECOND, SECOND, Network, Plan, Timing, playing
 from nemesis.strategies.frame import Frame, slowest_slot_ns, spread, stepped
 from nemesis.triggers import ordinal
@@ -150,7 +150,7 @@ def random_length(plan: Plan, draw: Draw, kind: str, longest: float = 3.0) -> in
     scale = choice(draw, (0.3, 1.0, 1.0, longest))
     shortest = max(0.1 * scale, 0.3) if KINDS[kind].device == "link" else 0.1 * scale
     length = timeouts(plan, draw, shortest, max(scale, shortest))
-    return 0 if draw() < 0.15 and kind in ("kill", "power") else length
+    return 0 if draw() < 0.15 and has_trait(kind, Trait.CRASHES) else length
 
 
 def random_params(plan: Plan, draw: Draw, kind: str) -> dict[str, Parameter]:

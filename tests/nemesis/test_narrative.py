@@ -1,11 +1,12 @@
 """Faults in plain words."""
 
 from nemesis.faults import KINDS, Fault
-from nemesis.narrative import PAST_TENSE, narrative, what_happened
+from nemesis.faults.kind import Words
+from nemesis.narrative import narrative, what_happened
 
 
 def test_every_kind_has_its_own_words_and_names_the_node():
-    assert PAST_TENSE.keys() == KINDS.keys()
+    assert [kind.name for kind in KINDS.values() if kind.words.past == Words().past] == []
     clauses = {what_happened(kind, ["n3"]) for kind in KINDS}
     assert len(clauses) == len(KINDS)
     assert all("n3" in clause and "_" not in clause for clause in clauses)

@@ -10,8 +10,8 @@ from contextlib import contextmanager
 
 from harness.backends.boxes.disk.control import CLOSE_S, MOMENTS, DiskControl, DiskGone
 from harness.backends.contract import WatchedEvent
-from nemesis.faults import DISK_COUNTERS, Parameter
-from nemesis.faults.disks import DISK_ERRORS, Conditions, DiskCondition, DiskSteps, injected_errors
+from nemesis.faults import Parameter, fault_counts, injected_errors
+from nemesis.faults.disks import DISK_ERRORS, Conditions, DiskCondition, DiskSteps
 from nemesis.port import Evidence
 from nemesis.sites import FILE, Sighting
 
@@ -137,7 +137,7 @@ class Disks:
         if operation:
             disk.ask(operation, conditions.total(operation))
         counts = disk.counts()
-        return {name: counts[name] for name in DISK_COUNTERS if name in counts}
+        return fault_counts(counts)
 
     def active_faults(self) -> list[tuple[int, int]]:
         """Return (node, fault) pairs."""

@@ -35,7 +35,7 @@ from harness.systems.maelstrom import CLIENTS
 from harness.systems.resolve import system_of
 from harness.systems.system import Cluster, Node, System, functions_of
 from harness.temporary import TemporaryDirectory
-from nemesis.faults import KINDS, Parameter
+from nemesis.faults import KindsWhere, Parameter, Trait, kinds_with
 from nemesis.plan import Plan, encode_plan, members
 from nemesis.port import Evidence, NotSupported
 from nemesis.processes import Tree
@@ -54,11 +54,8 @@ The original Maelstrom applies this limit even to busy programs.
 START_MAX_S = 300.0
 """How long a busy program may take to answer ``init``: 25 JVMs on a small machine need minutes."""
 NO_DEVICE_FAULTS = "Maelstrom nodes are ordinary processes: the harness does not control their disks, clocks or memory"
-UNSUPPORTED = {
-    kind.name: NO_DEVICE_FAULTS
-    for kind in KINDS.values()
-    if kind.device in ("disk", "clock", "memory", "members", "lifecycle", "simulation") or kind.name == "power"
-} | {"client_reset": "Maelstrom's clients have no connections"}
+_UNCONTROLLED_DEVICES = ("disk", "clock", "memory", "members", "lifecycle", "simulation")
+_DEVICE_FAULTS = KindsWhere(lambda kind: kind.device in _UNCONTROLLED_DEVICES or kind.has(Trait.CUTS_POWER))
 NO_BUSY_LOOPS = "in virtual time, a busy loop would stop the whole run; use stutter, or run in real time"
 SILENT = "it has not answered init with init_ok"
 """A node's first state in ``clients.nodes``. It changes to "ready", or to the reason why the node cannot get ready."""
@@ -107,7 +104,8 @@ class MaelstromBackend(RealTimeBackend[Member]):
 
     @staticmethod
     def unsupported_kinds() -> dict[str, str]:
-        return UNSUPPORTED
+        resets = dict.fromkeys(kinds_with(Trait.RESETS_CLIENTS), "Maelstrom's clients have no connections")
+        return resets | dict.fromkeys(_DEVICE_FAULTS, NO_DEVICE_FAULTS)
 
     def _runs_host_files(self, node: Member) -> bool:
         return True
@@ -346,7 +344,7 @@ class NestedMaelstromBackend(MaelstromBackend):
 
     @staticmethod
     def unsupported_kinds() -> dict[str, str]:
-        return UNSUPPORTED | {"hog": NO_BUSY_LOOPS}
+        return MaelstromBackend.unsupported_kinds() | dict.fromkeys(kinds_with(Trait.TAKES_PROCESSOR), NO_BUSY_LOOPS)
 
     def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
         if kind == "hog":

@@ -27,8 +27,8 @@ from harness.systems.container import Container
 from harness.systems.containers.images.signals import signal_name
 from harness.systems.incarnation import Incarnation, Process, incarnation, source_name
 from harness.systems.system import Cluster, Node, System
-from nemesis.faults import DISK_COUNTERS, Parameter, steps_as
-from nemesis.faults.disks import DISK_ERRORS, Conditions, DiskCondition, DiskSteps, injected_errors
+from nemesis.faults import Parameter, fault_counts, injected_errors, steps_as
+from nemesis.faults.disks import DISK_ERRORS, Conditions, DiskCondition, DiskSteps
 from nemesis.port import Evidence
 
 if TYPE_CHECKING:
@@ -236,7 +236,7 @@ class MachineControl:
         if operation:
             self._apply_condition(operation)
         counts = self._simulation.disk_counts(self.number)
-        return {name: counts[name] for name in DISK_COUNTERS if name in counts}
+        return fault_counts(counts)
 
     def expect_end(self, process: str) -> None:
         """Record that a fault stops these programs, so that their exits are not reported as crashes."""

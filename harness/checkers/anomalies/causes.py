@@ -16,12 +16,12 @@ from harness.checkers.recording import InjectedFault, Op, Recording, listed, sec
 from harness.record.results import Reruns
 from harness.record.rows import UNPLANNED
 from nemesis.describe import human_ns
-from nemesis.faults import Fault, aftermath_ns
+from nemesis.faults import Fault, Trait, aftermath_ns, has_trait, kinds_with
 from nemesis.narrative import noun
 
-CRASHES = frozenset({"wipe", "corrupt", "power", "sync_error", "io_error", "kill", "terminate", "upgrade"})
+CRASHES = kinds_with(Trait.RESTARTS | Trait.FAILS_DISK_CALLS, without=Trait.FILLS_DISK)
 """Faults that can destroy a write."""
-ISOLATING = ("partition", "pause")
+ISOLATING = kinds_with(Trait.ISOLATES)
 MAX_DESCRIBED = 5
 """Further faults are only counted, by kind."""
 JUST_ENDED_NS = 1_000_000_000
@@ -174,6 +174,6 @@ def _kind_name(fault: InjectedFault) -> str:
 
 
 def with_times(fault: InjectedFault) -> str:
-    if fault.kind in ("power", "kill", "action") or fault.start_ns == fault.end_ns:
+    if has_trait(fault.kind, Trait.CRASHES | Trait.RUNS_ACTION) or fault.start_ns == fault.end_ns:
         return f"{fault} at {seconds(fault.start_ns)}"
     return f"{fault} from {seconds(fault.start_ns)} to {seconds(fault.end_ns)}"

@@ -326,7 +326,8 @@ class Explainer:
         """
         run = self._run
         newer_ns = miss.newer.op.start_ns
-        changes_ns = [fault.end_ns for fault in run.faults if fault.kind in (*causes.CRASHES, *causes.ISOLATING)]
+        outages = causes.CRASHES | causes.ISOLATING
+        changes_ns = [fault.end_ns for fault in run.faults if fault.kind in outages]
         changes_ns += [time_ns for time_ns, _ in run.leaders]
         for read in (later.read.op for later in key.later_misses(miss)):
             since_ns = max([newer_ns, *(time_ns for time_ns in changes_ns if time_ns <= read.start_ns)])

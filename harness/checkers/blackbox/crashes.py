@@ -44,6 +44,7 @@ from harness.findings.symptoms import LAST_ERROR
 from harness.record.excuses import Excuse, notable
 from harness.record.log_lines import LogLine
 from harness.record.results import CheckResult, Violation
+from nemesis.faults import Trait, has_trait
 
 NAME = "crashes"
 ABOUT = "No node panics, fails an assertion, exits on its own or fails to restart, unless its disk was made to fail."
@@ -255,7 +256,7 @@ def _failed_restart(case: Case, run: Recording, exits: list[Exit]) -> Violation 
 def _cannot_restart(case: Case, run: Recording, failed: list[Exit]) -> Violation:
     first = failed[0]
     node = node_of(first.node)
-    crashes = (fault for fault in run.faults if fault.kind in ("kill", "power") and fault.hit(node))
+    crashes = (fault for fault in run.faults if has_trait(fault.kind, Trait.CRASHES) and fault.hit(node))
     cause = [fault for fault in crashes if fault.start_ns <= first.time_ns][-1:]
     times = "" if len(failed) == 1 else f" ({len(failed)} attempts)"
     when = f"while starting at {seconds(first.time_ns)}{times}"

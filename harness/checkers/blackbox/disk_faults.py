@@ -12,6 +12,7 @@ from harness.checkers.blackbox.facts import IO_ERRORS, LOSES_DATA, hits, node_of
 from harness.checkers.case import Case
 from harness.record.rows import FaultEvent, joint_evidence
 from nemesis.evidence import NOT_LANDED
+from nemesis.faults import Trait, has_trait
 from nemesis.faults.disks import AFFECTED_CALLS, DISK_ERRORS
 
 DISK_ERROR = re.compile(r"input/output error|i/o error|no space left on device|\bEIO\b|\bENOSPC\b", re.IGNORECASE)
@@ -89,7 +90,7 @@ def changed_files(case: Case, name: str, since_ns: int, until_ns: float) -> bool
     for row in case.faults:
         if row.edge != "begin" or not since_ns <= row.time_ns < until_ns or not hits(row, name):
             continue
-        if row.kind == "wipe":
+        if has_trait(row.kind, Trait.EMPTIES_DISK):
             return True
         if row.kind == "power" and any(row.evidence.get(node_of(name), {}).get(key) for key in _LOSSES):
             return True

@@ -174,7 +174,7 @@ def _may_hinder_start(begin: FaultEvent, stop: Stop) -> bool:
     I/O errors do not count, because they have their own rule. Nor does a fault that took this process down: the process
     can only have started after it.
     """
-    if begin.kind in (*IO_ERRORS, "surge") or begin.time_ns >= stop.time_ns:
+    if begin.kind in IO_ERRORS or begin.kind == "surge" or begin.time_ns >= stop.time_ns:
         return False
     return KINDS[begin.kind].leaves != "down" or not hits(begin, stop.process)
 

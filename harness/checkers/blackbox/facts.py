@@ -18,15 +18,15 @@ from harness.record.rows import FaultEvent
 from harness.systems.declared import NOTE, Declared
 from harness.workloads.answers import is_unreadable
 from nemesis.children import HIT
-from nemesis.faults import KINDS
+from nemesis.faults import KINDS, Trait, kinds_with
 from nemesis.faults.disks import DiskCondition
 from nemesis.faults.verify import VERIFY
 
-FINAL_FAULTS = ("power", "kill")
+FINAL_FAULTS = kinds_with(Trait.CRASHES)
 """The kinds of the fault that ends a run: power loss on all nodes, or a kill where the backend cannot cut the power."""
-LOSES_DATA = ("corrupt", "wipe")
+LOSES_DATA = kinds_with(Trait.DAMAGES_DATA)
 """Faults that damage what a node had made durable."""
-IO_ERRORS = ("disk_full", "sync_error", "io_error")
+IO_ERRORS = kinds_with(Trait.FAILS_DISK_CALLS)
 
 
 class FinalFault(NamedTuple):

@@ -20,11 +20,12 @@ from harness.checkers.linearizability.history import freeze
 from harness.checkers.linearizability.models.bank import balances
 from harness.checkers.recording import Recording
 from harness.record.results import Coverage, Violation
+from nemesis.faults import Trait, kinds_with
 
 UNIT = "acknowledged transfers"
 STANDSTILL = 20
 """Unknown outcomes do not cancel this many transfers by chance, with as many reads among them."""
-LOSES_PACKETS = ("partition", "drop", "client_partition")
+LOSES_PACKETS = kinds_with(Trait.LOSES_PACKETS | Trait.CUTS_OFF_CLIENTS)
 _NO_FUNDS = re.compile(r"fund|balance|overdra|insufficient|negative|enough|money|constraint", re.IGNORECASE)
 Balances = dict[str, Any]
 

@@ -15,13 +15,14 @@ from harness.checkers.case import Case
 from harness.record.results import CheckResult, Coverage, Verdict
 from harness.record.rows import TIMED_OUT
 from nemesis.dates import CERTIFICATE_DATE, certificate_advice
+from nemesis.faults import KindsWhere, Trait
 
 NAME = "set-up"
 ABOUT = "Clients are served, and the program keeps its files in the folder that power cuts affect."
 MIN_FAILURES = 10
 """A function (such as read) that never succeeded counts as broken only if it was tried at least this often."""
 NO_ANSWER = "the client did not return in time"
-DISK_FAULTS = ("power", "corrupt", "wipe", "disk_full", "sync_error", "io_error", "slow_sync")
+DISK_FAULTS = KindsWhere(lambda kind: kind.device == "disk" or kind.has(Trait.CUTS_POWER))
 
 
 def check(case: Case) -> CheckResult:

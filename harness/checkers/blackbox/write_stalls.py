@@ -10,8 +10,9 @@ from typing import NamedTuple
 from harness.checkers.recording import InjectedFault, Op, Recording
 from harness.record.availability import kind_of
 from harness.record.rows import UNPLANNED
+from nemesis.faults import Trait, kinds_with
 
-OUTAGES = ("kill", "power", "pause", "partition", "terminate")
+OUTAGES = kinds_with(Trait.RESTARTS | Trait.ISOLATES, without=Trait.IRREVERSIBLE)
 STALL_NS = 200_000_000
 """The shortest gap between two successful writes that counts as a stall."""
 

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from harness.checkers.case import Case
 from harness.record.periods import Period
 from harness.record.unstarted import unstarted_times_ns
-from nemesis.faults import Fault, fault_params
+from nemesis.faults import Fault, Trait, fault_params, kinds_with
 from nemesis.faults.verify import VERIFY
 
 GRACE_TIMEOUTS = 10
@@ -22,7 +22,7 @@ WINDOW_TIMEOUTS = 10
 HIGHEST_UTILIZATION = 0.8
 MIN_OPERATIONS = 30
 """A window with fewer operations says too little."""
-IRREVERSIBLE = ("wipe", "corrupt", "rot", "members", "action", "upgrade")
+IRREVERSIBLE = kinds_with(Trait.IRREVERSIBLE | Trait.RUNS_ACTION)
 """After one of these faults, the cluster need not be what it was."""
 KEY = "service_return"
 """The key of the conclusion in a check's stats, and in the simulator's last note."""

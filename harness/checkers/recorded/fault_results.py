@@ -11,7 +11,7 @@ from harness.record.results import FaultResult
 from harness.record.rows import FaultEvent, joint_evidence
 from nemesis.describe import describe
 from nemesis.evidence import MISSED, NOT_LANDED, took_effect
-from nemesis.faults import KINDS, Fault
+from nemesis.faults import KINDS, Fault, Trait, kinds_with
 from nemesis.faults.verify import VERIFY
 
 MIN_WINDOW_NS = 50_000_000
@@ -19,7 +19,7 @@ MIN_WINDOW_NS = 50_000_000
 
 It applies even if the fault is undone at once (kill, then restart).
 """
-DISABLING_KINDS = frozenset(kind.name for kind in KINDS.values() if kind.leaves != "running")
+DISABLING_KINDS = kinds_with(Trait.RESTARTS | Trait.FREEZES)
 
 
 class Facts(msgspec.Struct, frozen=True):

@@ -37,7 +37,7 @@ From the roots to the lines:
     clues.py      a candidate line, and its weight
     walk.py       follows the dependences
     faults.py     the faults that have acted on those events; trials.py tests them in reruns
-                  fault_traits.py classifies their kinds, and fault_lines.py describes them
+                  fault_lines.py describes them
     selection.py  folds repeats, and cuts off the rest
     stacks.py     takes the stacks of the chosen lines; sources.py finds the source lines around them
     phrasing.py   observations as sentences; quoting.py shortens log lines

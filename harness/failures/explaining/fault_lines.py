@@ -6,14 +6,13 @@ from msgspec.structs import replace
 
 from harness.checkers.recording import InjectedFault, listed, seconds
 from harness.failures.explaining.clues import CERTAIN, Clue
-from harness.failures.explaining.fault_traits import traits_of
 from harness.failures.explaining.faults import Suspect
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.subject import Subject
 from harness.record.explanation import Event
 from harness.record.rows import RecordedRun
 from nemesis.describe import parameters_in_words
-from nemesis.faults import Fault
+from nemesis.faults import Fault, Trait, has_trait, kinds_with, words_for
 from nemesis.faults.interleave import INTERLEAVE, places_held
 from nemesis.narrative import place_in_words
 from reports.wording import count
@@ -63,19 +62,19 @@ class FaultLines:
 
     def _length(self, fault: InjectedFault) -> str:
         end = seconds(fault.end_ns)
-        if traits_of(fault.kind).waits_for_call:
+        if fault.kind in kinds_with(Trait.FAILS_DISK_CALLS, without=Trait.FILLS_DISK):
             return f", between now and {end}"
         if fault.kind == "action" or fault.end_ns <= fault.start_ns:
             return ""
-        if traits_of(fault.kind).stops_node and not fault.process:
+        if has_trait(fault.kind, Trait.RESTARTS) and not fault.process:
             return f", down until {end}" if fault.end_ns <= self._subject.until_ns else ""
         return f", until {end}"
 
 
 def _details(planned: Fault) -> str:
     """Such as the line at which a thread stalled, or the direction and size of a clock's jump."""
-    traits = traits_of(planned.kind)
-    is_exact_moment = not planned.after_ns and traits.has_place
+    has_place = has_trait(planned.kind, Trait.RESTARTS | Trait.FREEZES | Trait.HOLDS_THREADS)
+    is_exact_moment = not planned.after_ns and has_place
     text = place_in_words(planned) if is_exact_moment else ""
-    parameters = parameters_in_words(planned) if traits.shows_parameters else ""
+    parameters = parameters_in_words(planned) if words_for(planned.kind).shows_parameters else ""
     return f"{text} ({parameters})" if parameters else text

@@ -5,22 +5,13 @@ from typing import NamedTuple
 
 from harness.checkers.recording import InjectedFault
 from harness.failures.explaining.clues import DIRECT, LIKELY, POSSIBLE, STRONG, WEAK, Clue, State
-from harness.failures.explaining.fault_traits import traits_of
 from harness.failures.explaining.file_history import is_damage
 from harness.failures.explaining.holdups import LONG_NS
 from harness.failures.explaining.phrasing import is_late
 from harness.failures.explaining.subject import Subject
 from harness.record.explanation import Event
-from harness.record.observations import (
-    CopyChange,
-    FailedCall,
-    FileCall,
-    FileCorrupted,
-    FileUndone,
-    Lifecycle,
-    Message,
-)
-from nemesis.faults import KINDS
+from harness.record.observations import CopyChange, FailedCall, FileCall, FileCorrupted, FileUndone, Lifecycle, Message
+from nemesis.faults import KINDS, Trait, has_trait
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND
 
@@ -66,7 +57,7 @@ def _is_decisive(effect: Clue) -> bool:
 
 def without_harmless_restarts(clues: Iterable[Clue], weighted: Sequence[Suspect]) -> list[Clue]:
     """What only a harmless fault has caused, and what its node printed while it started again, weighs little."""
-    harmless = [one.fault for one in weighted if one.is_harmless and traits_of(one.fault.kind).stops_node]
+    harmless = [one.fault for one in weighted if one.is_harmless and has_trait(one.fault.kind, Trait.RESTARTS)]
 
     def is_harmless(event: Event) -> bool:
         during = (fault for fault in harmless if fault.start_ns <= event.time_ns <= fault.end_ns + AFTERMATH_NS)
@@ -83,14 +74,14 @@ def _has_caused(fault: InjectedFault, clue: Clue) -> bool:
         case Message():
             return _has_delayed(fault, fact)
         case Lifecycle():
-            is_possible_cause = traits_of(fault.kind).stops_node
+            is_possible_cause = has_trait(fault.kind, Trait.RESTARTS)
         case FileUndone() | CopyChange():
             cause = str(fact.cause)
             is_possible_cause = fault.kind == ("corrupt" if cause == "corruption" else cause)
         case FileCorrupted():
             is_possible_cause = fault.kind == "corrupt"
         case FileCall() | FailedCall() if is_damage(fact):
-            is_possible_cause = traits_of(fault.kind).fails_disk_calls
+            is_possible_cause = has_trait(fault.kind, Trait.FAILS_DISK_CALLS)
         case FileCall(operation="sync", ended_ns=int(ended_ns)) if ended_ns - fact.time_ns >= LONG_NS:
             is_possible_cause = fault.kind == "slow_sync"
         case _:
@@ -99,7 +90,7 @@ def _has_caused(fault: InjectedFault, clue: Clue) -> bool:
 
 
 def _has_delayed(fault: InjectedFault, message: Message) -> bool:
-    if not traits_of(fault.kind).delays_messages or not is_late(message):
+    if not has_trait(fault.kind, Trait.DELAYS_MESSAGES) or not is_late(message):
         return False
     is_in_force = fault.start_ns - MILLISECOND <= message.time_ns <= fault.end_ns
     return is_in_force and (fault.hit(message.node) or fault.hit(message.peer))
@@ -109,11 +100,11 @@ def _influence(fault: InjectedFault, moment: State, subject: Subject) -> float:
     """How likely it is that a fault has changed what a node did at that moment."""
     if fault.start_ns > moment.time_ns:
         return 0
-    traits = traits_of(fault.kind)
+    removes_node = has_trait(fault.kind, Trait.RESTARTS | Trait.ISOLATES)
     is_hit = fault.hit(moment.node)
     is_active = moment.time_ns <= fault.end_ns + AFTERMATH_NS
     is_recent = fault.end_ns >= subject.since_ns
-    if traits.is_mild:
+    if has_trait(fault.kind, Trait.MILD):
         return WEAK if is_active and is_hit else 0
     if fault.kind == "action":  # it changes the cluster for good
         if is_recent:
@@ -125,8 +116,8 @@ def _influence(fault: InjectedFault, moment: State, subject: Subject) -> float:
         return DIRECT
     if is_hit and is_recent:  # most faults leave nothing behind but the changes that are among the events anyway
         return LIKELY if KINDS[fault.kind].device == "clock" else WEAK
-    is_global = traits.removes_node or KINDS[fault.kind].device == "link"
+    is_global = removes_node or KINDS[fault.kind].device == "link"
     if is_global and is_active:
         return LIKELY
     has_just_ended = is_recent and moment.time_ns <= fault.end_ns + REACTION_NS
-    return POSSIBLE if traits.removes_node and has_just_ended else 0
+    return POSSIBLE if removes_node and has_just_ended else 0

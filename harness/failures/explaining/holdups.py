@@ -9,13 +9,14 @@ from harness.failures.explaining.file_history import is_completed_sync
 from harness.failures.explaining.scene import Scene
 from harness.record.log_lines import LogLine
 from harness.record.observations import FileCall
+from nemesis.faults import Trait, kinds_with
 from nemesis.plan import SECOND
 from reports.wording import span
 
 LONG_NS = SECOND // 2
 RECENT_NS = 2 * SECOND
 """A holdup counts only if it has ended within this time before the answer."""
-_HOLDING_FAULTS = ("pause", "stall")
+_HOLDING_FAULTS = kinds_with(Trait.FREEZES | Trait.HOLDS_THREADS, without=Trait.BACKGROUND)
 
 
 class _Holdup(NamedTuple):

@@ -17,7 +17,7 @@ from harness.failures.reproducing.shrinking.excerpt import is_throughout, moved,
 from harness.failures.reproducing.trials import missed_faults
 from harness.findings.symptoms import CRASH, DISAGREEMENT, WRONG_DATA
 from harness.systems.resolve import system_of
-from nemesis.faults import Fault
+from nemesis.faults import Fault, Trait, kinds_with
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.removed_nodes import REMOVES_NODE
@@ -37,7 +37,7 @@ MAX_MEASURED_PASSES = 4
 """Packs that pass more often than this save too little, and are expensive to measure."""
 EPISODE_NUMBERS = 10_000_000
 """The distance between the numbers of a pack's variations, so that no two packs share one."""
-LASTING_KINDS = frozenset({"wipe", "corrupt", "rot", "members", "upgrade"})
+LASTING_KINDS = kinds_with(Trait.IRREVERSIBLE)
 """Their effects outlast an episode. Several of them could break a correct system."""
 
 

@@ -17,7 +17,7 @@ from harness.workers.dask_cluster import DaskExecutor
 from harness.workers.own_process import call_in_own_process
 from harness.workers.pool import Pool, WorkerDied, local_executor
 from harness.workers.transfer import archived, code_hash, extracted, must_have_code
-from nemesis.faults import KINDS, Fault
+from nemesis.faults import KINDS, Fault, Trait
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
 
@@ -135,5 +135,7 @@ def _was_reached(fault: Fault, index: int, attempt: Attempt) -> bool:
         return False
     # A failing disk tests nothing until the node uses it, and neither does an action that the system refuses,
     # or an interleaving whose places do not run.
-    needs_effect = KINDS[fault.kind].device == "disk" or fault.kind in ("action", "interleave")
+    kind = KINDS[fault.kind]
+    interleaves = kind.has(Trait.HOLDS_THREADS) and kind.has(Trait.BACKGROUND)
+    needs_effect = kind.device == "disk" or kind.has(Trait.RUNS_ACTION) or interleaves
     return attempt.begun[index].landed or not needs_effect

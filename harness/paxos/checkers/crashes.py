@@ -27,12 +27,16 @@ from harness.paxos.checkers.last_members import electorate_of
 from harness.paxos.checkers.positions import final_positions
 from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Verdict, Violation
+from nemesis.faults import Trait, kinds_with
 
 NAME = "crashes"
 ABOUT = "No node exits on its own, unless a planned fault broke its disk."
 NOT_SIMULATED = "the simulator reports a crash when it happens"
 
-_CAUSES = {"LogCorrupted": ("corrupt",), "StorageFault": ("disk_full", "sync_error", "corrupt")}
+_CAUSES = {
+    "LogCorrupted": kinds_with(Trait.DAMAGES_DATA, without=Trait.EMPTIES_DISK),
+    "StorageFault": kinds_with(Trait.FAILS_DISK_CALLS | Trait.DAMAGES_DATA, without=Trait.EMPTIES_DISK),
+}
 """Exception -> the kinds of fault that excuse it."""
 _RULES = {"LogCorrupted": "log-corrupted", "StorageFault": "storage", "ProtocolViolation": "protocol-violation"}
 
@@ -90,7 +94,7 @@ def without_memory(case: Case) -> set[str]:
         events = [row.kind for row in case.trace[name, incarnation] if row.kind in ("memory_lost", "rejoined")]
         if events and events[-1] == "memory_lost":
             lost.add(name)
-    return lost & hit_by(case, "wipe", "corrupt")
+    return lost & hit_by(case, *kinds_with(Trait.DAMAGES_DATA))
 
 
 def _with_unreadable_log(case: Case) -> set[str]:

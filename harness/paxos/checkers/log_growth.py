@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from harness.checkers.case import Case
 from harness.paxos.checkers.crashes import hit_by, without_memory
 from harness.record.results import Violation
+from nemesis.faults import Trait, kinds_with
 
 SLOTS_IN_FLIGHT = 100
 """Slots that may be applied while a snapshot is written to disk."""
@@ -21,7 +22,8 @@ def uncompacted_logs(case: Case, left_broken: set[str]) -> Iterator[Violation]:
     limits = case.plan.limits
     if not limits.snapshot_every or not case.positions_before_cut:
         return
-    had_disk_fault = hit_by(case, "corrupt", "disk_full", "sync_error")  # that delays compaction by a snapshot
+    disk_faults = kinds_with(Trait.FAILS_DISK_CALLS | Trait.DAMAGES_DATA, without=Trait.EMPTIES_DISK)
+    had_disk_fault = hit_by(case, *disk_faults)  # that delays compaction by a snapshot
     exempt = had_disk_fault | left_broken | without_memory(case)
     # Allow for the slots that are kept for lagging learners, and for snapshots that are not durable yet.
     allowed_lag = 2 * (limits.keep_slots + 2 * limits.snapshot_every) + SLOTS_IN_FLIGHT

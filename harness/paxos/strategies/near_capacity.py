@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from harness.checkers.outages.service_return import HIGHEST_UTILIZATION, drain_ns, goal_for, lingering_ns
 from harness.paxos.strategies.script import inject
 from nemesis.draws import Draw, choice, stream, weighted
-from nemesis.faults import KINDS, Fault
+from nemesis.faults import KINDS, Fault, Trait, kinds_with
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import SECOND, Costs, Disk, Limits, Network, Plan, Reads, Timing, Workload, playing
 from nemesis.strategies.frame import VALUES_PER_PAGE, Frame, framed, stepped
@@ -33,7 +33,7 @@ LIBRARY_TIMING = Timing(
 )
 _READS: tuple[Reads, ...] = ("log", "log", "index", "lease")
 _FAULTS = KINDS_AND_WEIGHTS | {"drop": 6.0}
-_RESTARTING = ("kill", "power", "disk_full", "sync_error")
+_RESTARTING = kinds_with(Trait.CRASHES | Trait.FAILS_DISK_CALLS)
 _TARGETS = ("leader", "leader", "all", "all", "one", "minority", "others")
 _FEWEST_VALUES_PER_TIMEOUT = 12
 _MESSAGE_BYTES = 60

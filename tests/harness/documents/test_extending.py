@@ -63,15 +63,16 @@ def test_example_fault_and_checker_from_the_extension_guide_work(extended: Path)
     assert "patience/too-late" in run_python(["-m", "harness", "replay", "plan.json"], extended, extended)
 
 
-@pytest.mark.nightly
-def test_example_disk_fault_and_checker_work_with_a_users_system(extended: Path) -> None:
+@pytest.mark.slow
+def test_correct_system_passes_with_the_example_disk_fault(extended: Path) -> None:
     if why := BACKENDS["boxes"].unsupported_kinds().get("disk_full"):
         pytest.skip(why)
-    words = ["run", "--system", "harness/examples/my_store.py", "--faults", "write_error", "--duration", "6s"]
+    words = ["run", "--system", "raft_kv", "--faults", "write_error", "--duration", "4s"]
+    words += ["--seed", "1"]
     script = "import sys; from harness.cli import main\ntry: main(sys.argv[1:])\nexcept SystemExit: pass"
     run_python(["-c", script, *words], extended, extended)
     results = json.loads((extended / "store/latest/results.json").read_text())
-    assert results["verdict"] != "ERROR", results["sentence"]
+    assert results["verdict"] == "PASS", results["sentence"]
     assert "patience" in [check["name"] for check in results["checks"]]
     seen = [one for fault in results["faults"] for one in fault["evidence"].values() if isinstance(one, dict)]
     assert any(one.get("writes_failed") for one in seen)

@@ -10,7 +10,7 @@ from harness.failures.reproducing.causes import suspected_cause
 from harness.failures.reproducing.shrinking import rewrites
 from harness.failures.reproducing.shrinking.excerpt import FailedRun
 from harness.findings.signature import Signature
-from nemesis.faults import Fault
+from nemesis.faults import KINDS, Fault
 from nemesis.plan import Plan
 from nemesis.storm.kinds import STALL
 
@@ -39,6 +39,6 @@ def _allowed_form(run: FailedRun, index: int, finding: Signature) -> Fault | Non
         if fault.kind == STALL:  # it cannot do without its site
             return None
         fault = run.timed(index)
-    closest_first = reversed(rewrites.MILDER_KINDS.get(fault.kind, ()))
+    closest_first = reversed(KINDS[fault.kind].milder)
     milder = [rewrites.as_kind(kind, fault) for kind in closest_first if rewrites.may_add(run.plan, kind)]
     return next(filter(finding.allows, [fault, *milder]), None)

@@ -14,7 +14,7 @@ from harness.failures.reproducing.shrinking.amplifiers import is_slow_disk
 from harness.failures.reproducing.shrinking.excerpt import GAP_NS, FailedRun, start_ns
 from harness.failures.reproducing.shrinking.moves import with_fault
 from harness.plugins.registry import plugin_for
-from nemesis.faults import KINDS, Fault, Parameter, fault_params
+from nemesis.faults import KINDS, Fault, Parameter, Trait, fault_params, has_trait, kinds_with
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.verify import VERIFY, count_faults
 from nemesis.plan import MILLISECOND, SECOND, Plan
@@ -24,28 +24,15 @@ from nemesis.triggers import ENDED, FAULT, event_of
 FEW_FAULTS = 4
 """A plan of this size is easy to understand, so its failure rate matters more than another removal."""
 SURGE = "surge"
-CONDITIONS = (SURGE, "slow_sync", "clock_jump", "clock_drift", "interleave")
+CONDITIONS = kinds_with(Trait.BACKGROUND)
 """Kinds whose exact start rarely matters."""
+_ON_ONE_NODE = kinds_with(Trait.RUNS_ACTION | Trait.HOLDS_THREADS, without=Trait.BACKGROUND)
 BUSY_RATE = 50.0
 HEAVY_RATE = 150.0
 """A higher steady load would cost more time than its failures save."""
 SLOW_SYNC_NS = 20 * MILLISECOND
 AT_ONCE_NS = 50 * MILLISECOND
 BUSY_CLIENTS = 8
-MILDER_KINDS = {
-    "power": ("partition", "kill"),
-    "terminate": ("partition", "kill"),
-    "kill": ("partition",),
-    "pause": ("partition",),
-    "stall": ("pause",),
-    "starve": ("pause",),
-    "hold": ("partition",),
-    "reset": ("partition",),
-}
-"""Kinds that do less to a node, or that boxes can inject too, the mildest first.
-
-If none will do, the kind is part of the cause.
-"""
 
 
 def busier(plan: Plan, rate: float = BUSY_RATE) -> Plan:
@@ -58,7 +45,7 @@ def busier(plan: Plan, rate: float = BUSY_RATE) -> Plan:
 
 def on_plain_machines(plan: Plan) -> Plan:
     """The plan with one processor for each node, and whole messages. It is simpler, and runs faster."""
-    if any(fault.kind in ("stall", "interleave") for fault in plan.faults):  # one processor runs nothing meanwhile
+    if any(has_trait(fault.kind, Trait.HOLDS_THREADS) for fault in plan.faults):  # one processor runs nothing meanwhile
         return plan
     return replace(plan, virtual=replace(plan.virtual, processors=1, split_share=0.0, socket_buffer_bytes=0))
 
@@ -84,7 +71,7 @@ def merged_plans(run: FailedRun) -> Iterator[Plan]:
     similar: dict[tuple[object, ...], list[int]] = {}
     for index in run.suspects:
         fault = run.plan.faults[index]
-        if KINDS[fault.kind].device != "link" and fault.kind not in ("action", "stall"):
+        if KINDS[fault.kind].device != "link" and fault.kind not in _ON_ONE_NODE:
             similar.setdefault((fault.kind, fault.from_ns), []).append(index)
     for first, *others in similar.values():
         if others:
@@ -114,17 +101,17 @@ def simpler_plans(run: FailedRun) -> Iterator[Move]:
 
 def harshness(kind: str) -> int:
     """0 for a kind that has no milder form, and otherwise more than for any of those."""
-    return max((1 + harshness(milder) for milder in MILDER_KINDS.get(kind, ())), default=0)
+    return max((1 + harshness(milder) for milder in KINDS[kind].milder), default=0)
 
 
 def mildest_kind(kind: str) -> str:
-    return MILDER_KINDS.get(kind, (kind,))[0]
+    return next(iter(KINDS[kind].milder), kind)
 
 
 def _milder_kinds(fault: Fault) -> tuple[str, ...]:
     if fault.kind == "stall" and event_of(fault.trigger).startswith(FILE):
         return ("slow_sync", "pause")
-    return MILDER_KINDS.get(fault.kind, ())
+    return KINDS[fault.kind].milder
 
 
 def as_kind(kind: str, fault: Fault) -> Fault:

@@ -23,7 +23,7 @@ from typing import Any, Self
 import psutil
 
 from harness.backends.contract import Backend, BackendError, Note, WatchedEvent
-from harness.backends.entry import ONLY_FOR_SYSTEMS
+from harness.backends.entry import beyond_built_in_paxos
 from harness.backends.exits import check_not_killed
 from harness.backends.link_proxy import ProxyConnection
 from harness.backends.real_time import NO_MEMORY, RealTimeBackend, Step
@@ -98,7 +98,7 @@ class ProcessesBackend(RealTimeBackend[ProcessNode]):
     @staticmethod
     def unsupported_kinds() -> dict[str, str]:
         of_memory = {kind.name: NO_MEMORY for kind in KINDS.values() if kind.device == "memory"}
-        return ONLY_FOR_SYSTEMS | beyond_disks(DISK_OPERATIONS) | of_memory
+        return beyond_built_in_paxos() | beyond_disks(DISK_OPERATIONS) | of_memory
 
     def _root_pid(self) -> int | None:
         launcher = self._launcher

@@ -164,10 +164,10 @@ def _candidate(timeline: Timeline, hypothesis: Hypothesis, contradicted: Sequenc
     since = max(one.call for one in (*hypothesis.blamed, *contradicted))
     kinds = {fault.kind for fault in _faults_between(timeline, since, timeline.wrong.ret)}
     cost = hypothesis.cost + sum(timeline.may_change(one) and one not in timeline.idle for one in contradicted)
-    has_cause = not kinds.isdisjoint(RESTARTS)
+    has_cause = not RESTARTS.isdisjoint(kinds)
     if hypothesis.kind is Kind.LOST:
         has_cause = bool(kinds - BREAKS_CONNECTIONS)
-        if kinds.isdisjoint(LOSES_DATA):
+        if LOSES_DATA.isdisjoint(kinds):
             cost += 0.8 if kinds & RESTARTS else 1.6
     elif hypothesis.kind in (Kind.TWICE, Kind.REFUSED, Kind.PARTIAL) and not contradicted:
         has_cause |= hypothesis.kind is Kind.REFUSED or "duplicate" in kinds

@@ -7,11 +7,12 @@ from typing import Any
 from harness.checkers.linearizability.history import UNKNOWN
 from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.workloads.specified.calls import show_value
+from nemesis.faults import Trait, kinds_with
 
-LOSES_DATA = frozenset({"power", "wipe", "corrupt", "sync_error", "io_error", "disk_full"})
-RESTARTS = frozenset({"power", "wipe", "corrupt", "kill", "terminate", "upgrade"})
-BREAKS_CONNECTIONS = frozenset({"reset", "sever", "client_reset", "client_partition"})
-LEAVES_STATE_ALONE = frozenset({"surge", "verify", "slow_sync", "hog", "stall", "interleave", "client_pause"})
+LOSES_DATA = kinds_with(Trait.CUTS_POWER | Trait.DAMAGES_DATA | Trait.FAILS_DISK_CALLS)
+RESTARTS = kinds_with(Trait.RESTARTS)
+BREAKS_CONNECTIONS = kinds_with(Trait.RESETS_PEERS | Trait.RESETS_CLIENTS | Trait.CUTS_OFF_CLIENTS)
+LEAVES_STATE_ALONE = kinds_with(Trait.ONLY_TIMING)
 """These faults change only the timing, so they explain a race, but no loss."""
 
 

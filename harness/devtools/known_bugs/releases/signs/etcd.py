@@ -9,8 +9,9 @@ from pathlib import Path
 
 from harness.record.results import Violation, read_results, times_ns
 from harness.record.rows import RecordedRun
+from nemesis.faults import Trait, kinds_with
 
-CRASHES = ("kill", "power", "terminate")
+CRASHES = kinds_with(Trait.RESTARTS, without=Trait.IRREVERSIBLE)
 STATES_DIFFER = "agreement/states-differ"
 TWO_VERSIONS = "linearizability/two-versions"
 UNCOMMITTED_S = 1.0

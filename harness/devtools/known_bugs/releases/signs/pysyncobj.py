@@ -7,11 +7,12 @@ from harness.devtools.known_bugs.trial import seen_ns
 from harness.record.log_lines import LogLine, Logs
 from harness.record.results import Violation, read_results
 from harness.record.rows import RecordedRun
+from nemesis.faults import Trait, kinds_with
 
 _ELECTED = r"^became leader in term (\d+)"
 _DOES_NOT_FIT = "mmap slice assignment is wrong size"
 _MEMBERS = re.compile(r"(\d+) members")
-_RESTARTS = ("kill", "terminate", "power")
+_RESTARTS = kinds_with(Trait.RESTARTS, without=Trait.IRREVERSIBLE)
 _DIVERGENCE = "agreement/states-differ"
 
 

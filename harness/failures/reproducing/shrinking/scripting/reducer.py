@@ -237,7 +237,7 @@ class CallReducer:
     def _with_milder_fault(self, index: int) -> Iterator[Draft]:
         draft = self._draft
         fault = draft.base.faults[index]
-        for kind in rewrites.MILDER_KINDS.get(fault.kind, ()):
+        for kind in KINDS[fault.kind].milder:
             has_links = draft.base.cluster.nodes > 1 or KINDS[kind].device != "link"
             if has_links and rewrites.may_add(draft.base, kind):
                 yield changed(draft, base=with_fault(draft.base, index, rewrites.as_kind(kind, fault)))
