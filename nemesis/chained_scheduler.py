@@ -26,7 +26,7 @@ from nemesis.plan import MILLISECOND, Plan
 from nemesis.port import UNPLANNED, Evidence, FaultHost
 from nemesis.scheduler import BEGIN, END, Edge, Record, Scheduler
 from nemesis.timetable import Timetable
-from nemesis.triggers import ENDED, FAILOVER, FAULT, SERVED, VERIFIED, Triggers, event_of, parse_trigger
+from nemesis.triggers import ENDED, FAILOVER, FAULT, SERVED, VERIFIED, event_of, parse_trigger
 from nemesis.verification import DEAD_CONNECTION_NS, DEAD_CONNECTIONS, Verification
 
 GRID_NS = 50 * MILLISECOND
@@ -66,7 +66,7 @@ class ChainedScheduler(Scheduler):
         self.verification = Verification(self.nodes, plan.settle_ns)
         self._verifying: int | None = None
         """The index of the active ``verify`` step, or of the fault that waits for ``verified``."""
-        self._end_triggers = Triggers({}, {view.id: view.name for view in backend.agents()})
+        self._end_triggers = self._new_triggers({})
         """The ``until`` triggers of the active faults."""
         self._windows = Timetable()
         """When to ``BIND``, ``ARM``, ``EXPIRE`` and ``ARM_END``."""

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from nemesis.children import process_in_words
 from nemesis.dates import DAY_NS, YEAR_NS
 from nemesis.faults import KINDS, Fault, Parameter, fault_params, ignores_target
+from nemesis.faults.disk_full import SHORT_WRITE, THIS_CALL
 from nemesis.faults.verify import VERIFY
 
 _UNITS = (
@@ -96,6 +97,8 @@ def _parameter_in_words(name: str, value: Parameter) -> str:
         return ""
     if name == "offset_ns":
         return f"{human_ns(abs(int(value)))} {'back' if int(value) < 0 else 'ahead'}"
+    if name == "calls":
+        return {THIS_CALL: "for one call", SHORT_WRITE: "as a short write"}.get(str(value), "")
     if name == "way":
         return "only incoming" if value == "in" else "only outgoing"
     template = _PARAMETER_PHRASES.get(name, name.removesuffix("_ns").replace("_", " ") + " {}")

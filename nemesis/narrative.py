@@ -7,7 +7,7 @@ from nemesis.faults import Fault, ignores_target, words_for
 from nemesis.faults.interleave import named_places
 from nemesis.faults.verify import VERIFY
 from nemesis.phases import split_anchor
-from nemesis.sites import CODE, FILE, LOG
+from nemesis.sites import BEFORE, CODE, FILE, LOG
 from nemesis.triggers import SAID, event_of
 
 MOST_PLACES = 3
@@ -105,6 +105,8 @@ def _site(event: str) -> str:
     step, anchor = split_anchor(event)
     if anchor:
         return f"{_site(step)} (following `{anchor.partition(':')[2]}`)"
+    if event.startswith(BEFORE):
+        return f" at `{place}`"
     if event.startswith(FILE):
         return f" after `{place}`"
     if event.startswith(LOG):

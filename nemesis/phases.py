@@ -20,7 +20,7 @@ ROUTINE_INTERVAL_NS = 2_000_000_000
 """A site is *routine*, and no anchor, while a node has reached it more than once per interval, plus those visits."""
 MOST_COUNTS = 20_000
 """Limit on the (node, site) pairs that are counted, in case masking fails."""
-_STEP = re.compile(rf"(file:.*?){FOLLOWING}((?:log|file):.*)")
+_STEP = re.compile(rf"((?:before (?:\w+ )?)?file:.*?){FOLLOWING}((?:log|file):.*)")
 _DIRECTORY_CHANGES = ("file:create ", "file:rename ", "file:remove ", "file:truncate ")
 
 

@@ -20,15 +20,17 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Literal
 
+from nemesis.aim import CALL, StepHost
 from nemesis.draws import Draw, stream
 from nemesis.evidence import LEADER, MISSED
 from nemesis.faults import KINDS, Fault, fault_params, ignores_target, steps_of
 from nemesis.faults.steps import Active, Nodes
 from nemesis.plan import Plan, fault_key
 from nemesis.port import EndsTheRun, Evidence, FaultHost, NotSupported
+from nemesis.sites import operation_of
 from nemesis.targets import LEADING_ROLES, VOTING_ROLES, depends_on_leader, resolve
 from nemesis.timetable import Timetable
-from nemesis.triggers import Triggers
+from nemesis.triggers import Triggers, event_of
 
 Edge = Literal["begin", "end", "note"]
 Record = Callable[[Edge, int, str, tuple[str, ...], Evidence], None]
@@ -60,14 +62,17 @@ class Scheduler:
         self._triggered_by: dict[int, int] = {}
         """Index of a fault that has yet to begin -> the node that triggered it."""
         self._active: dict[int, Active] = {}
-        self._triggers = Triggers(
-            {index: fault.trigger for index, fault in self._own_faults() if fault.trigger is not None},
-            {view.id: view.name for view in backend.agents()},
+        self._triggers = self._new_triggers(
+            {index: fault.trigger for index, fault in self._own_faults() if fault.trigger is not None}
         )
         self.nodes = Nodes(backend, plan.client_links_faulty, self._triggers.on_restart)
         for index, fault in self._own_faults():
             if fault.at_ns is not None:
                 self._due.add(fault.at_ns, BEGIN, index)
+
+    def _new_triggers(self, triggers: dict[int, str]) -> Triggers:
+        views = self.backend.agents()
+        return Triggers(triggers, {view.id: view.name for view in views}, {view.id: view.system_role for view in views})
 
     def _own_faults(self) -> list[tuple[int, Fault]]:
         faults = enumerate(self.plan.faults)
@@ -200,6 +205,13 @@ class Scheduler:
             return {MISSED: "no leader was known, so a random node took its place"}
         return {LEADER: candidates[leader]}
 
+    def _call_evidence(self, fault: Fault, trigger_node: int) -> Evidence:
+        event = event_of(fault.trigger)
+        if fault.after_ns or not operation_of(event) or not isinstance(self.backend, StepHost):
+            return {}
+        call = self.backend.call_at(trigger_node, event)
+        return {CALL: call} if call else {}
+
     def _begin(self, index: int, now_ns: int, trigger_node: int | None) -> None:
         """Inject the fault, record it, and schedule its end. ``trigger_node`` is the node that fired its trigger."""
         fault = self._fault(index)
@@ -222,6 +234,7 @@ class Scheduler:
         evidence: Evidence = {} if fault.trigger is None else {"trigger": fault.trigger}
         if trigger_node is not None:
             evidence["triggered_by"] = name_of[trigger_node]
+            evidence |= self._call_evidence(fault, trigger_node)
         if targets:
             evidence |= self._aim(index, trigger_node)
         elif not ignores_target(fault):

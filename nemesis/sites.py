@@ -5,17 +5,20 @@
     line:txn.go:55                    a thread is about to execute this source line
     function:wal.Repair               a thread has entered this function
     file:sync wal following log:voted the operation, soon after the node has reached another site (``phases.py``)
+    before file:write wal/#.log       a thread is about to make this call, so a fault can fail it (``aim.py``)
 
-``*`` stands for any text. The search learns file and log sites by masking the numbers and ids in what it observes,
-so one site covers all occurrences of the same step.
+``*`` stands for any text, and ``#`` in a path for a number or id (``file_names.py``). The search learns file and log
+sites by masking the numbers and ids in what it observes, so one site covers all occurrences of the same step.
 """
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from functools import lru_cache
+from itertools import chain, product
 from typing import NamedTuple, Protocol, runtime_checkable
 
 from nemesis.disk_risks import RISKS
+from nemesis.file_names import NUMBER, shape_of
 from nemesis.phases import PHASE_NS, Phases, split_anchor
 from nemesis.suggest import did_you_mean
 
@@ -25,8 +28,16 @@ LINE = "line:"
 FUNCTION = "function:"
 
 CODE = (LINE, FUNCTION)
-PREFIXES = (FILE, LOG, *CODE)
-OPERATIONS = ("create", "write", "sync", "truncate", "rename", "remove", *RISKS)
+BEFORE = "before "
+BEFORE_GROWING = "before growing "
+"""Only the calls that need new space."""
+BEFORE_DIVISIBLE = "before divisible "
+"""Only the writes that a lack of space can cut short."""
+PREFIXES = (FILE, LOG, *CODE, BEFORE)
+CALLS = ("create", "write", "sync", "truncate", "rename", "remove", "allocate", "read")
+OPERATIONS = (*CALLS[:-1], *RISKS)
+"""What a trigger can wait for without ``before``."""
+_CALLS_AT = {BEFORE_GROWING: ("create", "write", "rename", "allocate"), BEFORE_DIVISIBLE: ("write",), BEFORE: CALLS}
 RENAMED_TO = " -> "
 SIGHTINGS_MAX = 2000
 """Limit on distinct (node, site) pairs between two calls of ``sites_seen``, in case masking fails."""
@@ -47,7 +58,6 @@ _UNPRINTABLE = re.compile(r"\x1b\[[\d;]*m|[\x00-\x1f\x7f-\x9f\ufffd]")
 _WILDCARDS = re.compile(r"\*(?:[\W_]*\*)+")
 _DIGITS_TO_ZERO = str.maketrans("123456789", "000000000")
 """Masking hides all digits anyway, and most lines then find their template in the cache."""
-_RANDOM_NAME = re.compile(r"(?<=tmp)[^/.]{6,}")
 
 
 class Sighting(NamedTuple):
@@ -62,11 +72,40 @@ class SiteHost(Protocol):
         """Return the sites that the nodes have reached since the previous call. The first call starts counting."""
 
 
+def moment_of(event: str) -> str:
+    """``BEFORE`` or one of its variants if the event begins with it, and otherwise ""."""
+    return next((moment for moment in _CALLS_AT if event.startswith(moment)), "")
+
+
+def step_of(event: str) -> str:
+    """The event without ``before`` and its condition."""
+    return event.removeprefix(moment_of(event))
+
+
+def operation_of(event: str) -> str:
+    """The operation of a file site, and "" for any other event."""
+    step = step_of(event)
+    return step.removeprefix(FILE).partition(" ")[0] if step.startswith(FILE) else ""
+
+
+def _call_problem(site: str) -> str:
+    moment = moment_of(site)
+    allowed = _CALLS_AT[moment]
+    if operation_of(site) in allowed:
+        return ""
+    calls = ", ".join(FILE + call for call in allowed)
+    return f"{moment.strip()!r} must be followed by one of {calls}{did_you_mean(operation_of(site), allowed)}"
+
+
 def site_problem(site: str) -> str:
     """Return an error message for an invalid site, or "". The site starts with one of ``PREFIXES``."""
     step, anchor = split_anchor(site)
     if anchor:
         return site_problem(step) or site_problem(anchor)
+    if moment_of(site):
+        return _call_problem(site)
+    if operation_of(site) == "read":
+        return f"a fault can begin only before a read; write '{BEFORE}{site}'"
     prefix, _, rest = site.partition(":")
     if not rest.strip("* "):
         return f"{prefix}: must be followed by what to wait for"
@@ -107,8 +146,13 @@ def _log_template(line: str) -> str:
 @lru_cache(maxsize=4096)
 def file_site(operation: str, paths: tuple[str, ...]) -> str:
     """The site of a file operation. ``paths`` holds the file's path, or the old and the new path for a rename."""
-    patterns = ("/".join(map(_masked, _RANDOM_NAME.sub("*", path).split("/"))) for path in paths)
-    return " ".join(f"{FILE}{operation} {RENAMED_TO.join(patterns)}".split())
+    return " ".join(f"{FILE}{operation} {RENAMED_TO.join(map(_path_pattern, paths))}".split())
+
+
+def _path_pattern(path: str) -> str:
+    shape = shape_of(path)
+    pattern = "/".join(_WILDCARDS.sub("*", name) for name in shape.replace(NUMBER, "*").split("/"))
+    return pattern if pattern.strip("*/") else shape  # or it would match every file
 
 
 def matches(pattern: str, text: str) -> bool:
@@ -130,12 +174,22 @@ class _FilePattern(NamedTuple):
     operation: str
     pattern: str
     anchor: str
+    moment: str
+
+    def fits(self, paths: tuple[str, ...]) -> bool:
+        """A rename fits by either name or both."""
+        spellings = [{" ".join(path.split())} for path in paths]
+        if NUMBER in self.pattern:
+            for spelled, path in zip(spellings, paths, strict=True):
+                spelled.add(shape_of(path))
+        names = {*map(RENAMED_TO.join, product(*spellings)), *chain(*spellings)}
+        return any(matches(self.pattern, name) for name in names)
 
 
 def _file_pattern(site: str) -> _FilePattern:
     step, anchor = split_anchor(site)
-    operation, _, pattern = step.removeprefix(FILE).partition(" ")
-    return _FilePattern(site, operation, pattern or "*", anchor)
+    operation, _, pattern = step_of(step).removeprefix(FILE).partition(" ")
+    return _FilePattern(site, operation, pattern or "*", anchor, moment_of(site))
 
 
 class SiteWatcher:
@@ -153,6 +207,8 @@ class SiteWatcher:
         self._logs: list[tuple[str, str]] = []
         """(site, pattern) of the watched log sites and anchors."""
         self._files: list[_FilePattern] = []
+        self.watches_calls = False
+        """Whether a trigger waits ``before`` a call."""
         self._anchors: frozenset[str] = frozenset()
         self._anchored_ns: dict[int, dict[str, int]] = {}
         """Node -> watched anchor -> when the node last reached it."""
@@ -169,7 +225,8 @@ class SiteWatcher:
         self._anchors = frozenset(split_anchor(site)[1] for site in watched) - {""}
         sites = sorted(watched | self._anchors)
         self._logs = [(site, f"*{site.removeprefix(LOG)}*") for site in sites if site.startswith(LOG)]
-        self._files = [_file_pattern(site) for site in sites if site.startswith(FILE)]
+        self._files = [_file_pattern(site) for site in sites if operation_of(site)]
+        self.watches_calls = any(watched.moment for watched in self._files)
 
     def note_start(self, node: int) -> None:
         """A new process does not continue the phase of its predecessor."""
@@ -190,15 +247,18 @@ class SiteWatcher:
         return self._note_anchors(node, reached)
 
     def file_operation(self, node: int, operation: str, *paths: str) -> list[str]:
-        """Return the watched sites that this operation matches. A rename matches by either name or both."""
+        """Return the watched sites that this operation matches."""
         if self._seen is not None:
             self._count_operation(node, operation, paths)
+        return self.file_call(node, ("",), operation, paths)
+
+    def file_call(self, node: int, moments: Collection[str], operation: str, paths: tuple[str, ...]) -> list[str]:
+        """Return the watched sites that match a call at one of these moments. The moment "" is after the call."""
         reached = []
         for watched in self._files:
-            if watched.operation == operation and self._is_in_phase(node, watched.anchor):
-                names = (RENAMED_TO.join(paths), *paths)
-                if any(matches(watched.pattern, " ".join(name.split())) for name in names):
-                    reached.append(watched.site)
+            is_awaited = watched.operation == operation and watched.moment in moments
+            if is_awaited and self._is_in_phase(node, watched.anchor) and watched.fits(paths):
+                reached.append(watched.site)
         return self._note_anchors(node, reached)
 
     def _note_anchors(self, node: int, reached: list[str]) -> list[str]:

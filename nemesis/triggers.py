@@ -4,7 +4,7 @@ Grammar (words are separated by spaces; parts in brackets are optional)::
 
     trigger = [which] [who] what ["slot" NUMBER] ["in a life"]
     which   = "first" | "1st" | "2nd" | "3rd" | "4th" …          default: first
-    who     = "any" | "agent" NAME | a role                      default: any
+    who     = "any" | "agent" NAME | "role" NAME | a Paxos role  default: any
     what    = a kind of event, see WATCHABLE; said:NAME; fault:NAME; or a site, see sites.py
 
     first leader                     the first time any node becomes leader
@@ -13,6 +13,7 @@ Grammar (words are separated by spaces; parts in brackets are optional)::
     3rd agent r0 appended            r0 has appended for the third time and has not synced yet
     3rd agent r0 appended in a life  the same, counted from r0's latest start
     2nd agent n1 file:sync wal/*     a site may contain spaces, so nothing follows it
+    role db before file:sync wal/*   a node with the system's role `db` is about to sync such a file
 
 A replica plays every role. ``which`` counts the events that match the rest of the trigger, from the start of the run,
 or per incarnation with "in a life". Each trigger fires once.
@@ -27,8 +28,9 @@ from collections.abc import Mapping
 from functools import lru_cache
 
 import msgspec
+from msgspec.structs import replace
 
-from nemesis.sites import PREFIXES, site_problem
+from nemesis.sites import BEFORE, PREFIXES, site_problem
 from nemesis.suggest import did_you_mean
 
 ROLES = ("replica", "proposer", "acceptor", "learner")
@@ -124,6 +126,8 @@ class Trigger(msgspec.Struct, frozen=True):
     slot: int | None = None
     in_a_life: bool = False
     """Events are counted per incarnation of each node."""
+    system_role: str = ""
+    """One of the ``roles`` of a system file."""
 
 
 @lru_cache(maxsize=4096)
@@ -131,6 +135,11 @@ def split_site(text: str) -> tuple[str, str]:
     """Split a trigger into the words before its site, and the site, which is empty if there is none."""
     words = text.split()
     start = next((place for place, word in enumerate(words) if word.startswith(PREFIXES)), len(words))
+    for place, word in enumerate(words[:start]):
+        is_name = place > 0 and words[place - 1] in ("agent", "role")
+        if word == BEFORE.strip() and not is_name and words[place + 1 :]:
+            start = place
+            break
     return " ".join(words[:start]), " ".join(words[start:])
 
 
@@ -166,15 +175,22 @@ def parse_trigger(text: str) -> Trigger:
     nth = _pop_ordinal(words)
     if nth < 1:
         raise TriggerError(f"trigger {text!r}: counting starts at 1st")
+    return _with_nodes(Trigger(kind, nth, slot=slot, in_a_life=in_a_life), words, text)
+
+
+def _with_nodes(trigger: Trigger, words: list[str], text: str) -> Trigger:
+    """Restrict the trigger to the nodes that the words name."""
     if words in ([], ["any"]):
-        return Trigger(kind, nth, slot=slot, in_a_life=in_a_life)
+        return trigger
+    if len(words) == 2 and words[0] == "role":
+        return replace(trigger, system_role=words[1])
     if len(words) == 2 and words[0] == "agent":
-        return Trigger(kind, nth, agent=words[1], slot=slot, in_a_life=in_a_life)
+        return replace(trigger, agent=words[1])
     if len(words) == 1 and words[0] in ROLES:
-        return Trigger(kind, nth, role=words[0], slot=slot, in_a_life=in_a_life)
+        return replace(trigger, role=words[0])
     raise TriggerError(
-        f"trigger {text!r}: cannot read {' '.join(words)!r} before {kind!r};"
-        f" allowed: [first | 2nd | 3rd …] [any | agent NAME | {' | '.join(ROLES)}]"
+        f"trigger {text!r}: cannot read {' '.join(words)!r} before {trigger.kind!r};"
+        f" allowed: [first | 2nd | 3rd …] [any | agent NAME | role NAME | {' | '.join(ROLES)}]"
     )
 
 
@@ -197,8 +213,11 @@ def ordinal(number: int) -> str:
 class Triggers:
     """The triggers of one run. Only events whose kind is in ``watched_kinds`` need to be reported."""
 
-    def __init__(self, triggers: Mapping[int, str], names: Mapping[int, str]) -> None:
-        """``triggers``: fault index -> trigger. ``names``: node id -> name. Raises TriggerError."""
+    def __init__(
+        self, triggers: Mapping[int, str], names: Mapping[int, str], system_roles: Mapping[int, str] | None = None
+    ) -> None:
+        """``triggers``: fault index -> trigger. The others are keyed by node id. Raises TriggerError."""
+        self._system_roles = dict(system_roles or {})
         self._names = dict(names)
         self._waiting: dict[str, dict[int, Trigger]] = {}
         self._left: dict[int, int] = {}
@@ -228,6 +247,8 @@ class Triggers:
             if trigger.role and role not in (trigger.role, "replica"):
                 continue
             if trigger.agent and trigger.agent != self._names.get(agent):
+                continue
+            if trigger.system_role and trigger.system_role != self._system_roles.get(agent):
                 continue
             if trigger.in_a_life:
                 counts = self._incarnation_counts.setdefault(agent, Counter())

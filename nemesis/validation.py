@@ -24,9 +24,10 @@ from nemesis.faults import (
     Trait,
     kinds_with,
 )
+from nemesis.faults.disk_full import SHORT_WRITE, THIS_CALL
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan_data import Plan
-from nemesis.sites import PREFIXES
+from nemesis.sites import BEFORE_DIVISIBLE, BEFORE_GROWING, PREFIXES, moment_of
 from nemesis.steps import CLIENTS, step_problems
 from nemesis.suggest import did_you_mean, unknown_name
 from nemesis.triggers import (
@@ -115,6 +116,7 @@ def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator
         with_names = _without_aliases(fault, members)
         yield from _process(where, fault, plan)
         yield from _damage(where, fault, plan)
+        yield from _single_call(where, fault)
         yield from _while_forming(where, fault, plan)
         yield from _chained(where, fault, plan, members)
         yield from _fault(where, with_names, plan, members)
@@ -445,6 +447,21 @@ def _target(where: str, fault: Fault, members: Members, has_own_roles: bool) -> 
         )
 
 
+def _single_call(where: str, fault: Fault) -> Iterator[str]:
+    calls = fault.params.get("calls")
+    if calls not in (THIS_CALL, SHORT_WRITE):
+        return
+    moment = BEFORE_GROWING if calls == THIS_CALL else BEFORE_DIVISIBLE
+    head, site = split_site(fault.trigger or "")
+    _, _, node = head.partition("agent ")
+    hits_caller = fault.target in ("it", f"agent:{node}")
+    if moment_of(site) not in (moment, BEFORE_DIVISIBLE) or fault.after_ns or not hits_caller:
+        yield (
+            f"{where}.params.calls: {calls!r} hits the call at which the trigger fires; give a trigger such as "
+            f"'{moment}file:write wal/*', the target 'it', and no after_ns"
+        )
+
+
 def _trigger(where: str, text: str, members: Members) -> Iterator[str]:
     try:
         trigger = parse_trigger(text)
@@ -466,6 +483,8 @@ def _observable(where: str, text: str | None, black_box: bool) -> Iterator[str]:
     if black_box and kind in WATCHABLE and kind not in BLACK_BOX_EVENTS:
         seen = _list([*sorted(BLACK_BOX_EVENTS), "said:NAME", "fault:NAME", *(f"{prefix}…" for prefix in PREFIXES)])
         yield f"{where}: {kind!r} cannot be observed in a --system; observable events are: {seen}"
+    elif not black_box and text and parse_trigger(text).system_role:
+        yield f"{where}: 'role NAME' needs a plan with a system; for the built-in Paxos, leave out the word 'role'"
     elif not black_box and kind == FAILOVER:
         yield f"{where}: {kind!r} needs a plan with a system; for the built-in Paxos, use '2nd leader'"
     elif not black_box and (kind in BLACK_BOX_ONLY or kind.startswith((FAULT, *PREFIXES))):

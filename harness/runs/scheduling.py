@@ -29,14 +29,14 @@ from nemesis.faults.verify import VERIFY
 from nemesis.phases import split_anchor
 from nemesis.plan import SECOND, Plan
 from nemesis.scheduler import Record
-from nemesis.sites import CODE
+from nemesis.sites import BEFORE, CODE, operation_of
 from nemesis.storage import reordering_modes
 from nemesis.storm.kinds import ONLY_ON_REQUEST
 from nemesis.storm.memory import Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.scheduler import StormScheduler
 from nemesis.suggest import did_you_mean
-from nemesis.triggers import ROLES, event_of
+from nemesis.triggers import ROLES, event_of, parse_trigger
 
 _KNOWN_SITES: ContextVar[Callable[[], Memory | None]] = ContextVar("known_sites", default=lambda: None)
 
@@ -83,7 +83,8 @@ def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
             raise UserError(f"faults[{index}]: while_forming needs virtual time; use torture simulate --system")
         for event in (event_of(fault.trigger), event_of(fault.until)):
             is_written_step = bool(split_anchor(event)[1]) and not fault.scenario
-            if (event.startswith(CODE) or is_written_step) and not sees_code:
+            is_call = event.startswith(BEFORE) or operation_of(event) == "allocate"
+            if (event.startswith(CODE) or is_call or is_written_step) and not sees_code:
                 raise UserError(
                     f"faults[{index}]: only virtual time can wait for {event}; use torture simulate --system"
                 )
@@ -101,6 +102,10 @@ def check_targets(plan: Plan, system: System, cluster: Cluster) -> None:
         roles = list(dict.fromkeys(node.role for node in cluster.nodes if node.role))
         if fault.target.startswith("role:") and role not in (roles or ROLES):
             raise UserError(f"faults[{index}].target: {_unknown('role', role, roles)}")
+        for field, text in (("trigger", fault.trigger), ("until", fault.until)):
+            named = parse_trigger(text).system_role if text else ""
+            if named and named not in roles:
+                raise UserError(f"faults[{index}].{field}: {_unknown('role', named, roles)}")
         if fault.process and not is_child(fault.process):
             names = list(dict.fromkeys(chain.from_iterable(process_names(system, cluster).values())))
             if fault.process not in names:

@@ -20,6 +20,7 @@ KIND = Kind(
     "io_error",
     "disk",
     "Writes, syncs, creations, renames, truncations and removals fail with EIO. "
+    "So do reads, if the trigger is `before file:read`. "
     "If the node exits, it restarts when the fault ends.",
     "fail the disk operations of {targets}",
     {"operations": ParameterSpec(0, 0, 10**6, about="only this many operations fail; 0: all, until the fault ends")},

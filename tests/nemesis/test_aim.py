@@ -1,37 +1,92 @@
-"""The scheduler records whether it knew the leader when it chose a fault's targets."""
+"""The names of steps, and the triggers that aim at them."""
+
+import random
+import uuid
 
 import pytest
+from msgspec.structs import replace
 
-from nemesis.chained_scheduler import ChainedScheduler
-from nemesis.faults import Fault
-from nemesis.plan import Cluster, Plan
-from tests.nemesis.test_scheduler import ToyWorld
+from nemesis.aim import WAYS, aimed, cell_of
+from nemesis.file_names import FileNames, shape_of
+from nemesis.plan import Plan, PlanError, validate
+from nemesis.sites import BEFORE, SiteWatcher, file_site, matches
+from nemesis.triggers import TriggerError, Triggers, parse_trigger
 
-BY_ROLE = [
-    *(Fault("kill", target, at_ns=0) for target in ("leader", "leaders", "others", "others:r0")),
-    *(Fault("kill", f"agent:{alias}", at_ns=0, from_ns=0) for alias in ("@leader", "@follower1", "@followers")),
-    Fault("drop", "all", at_ns=0, from_ns=0, params={"peer": "@leader"}),
-    Fault("partition", "leader", at_ns=0),
-]
-
-
-def evidence_of(fault, leader, nodes=3):
-    plan = Plan(cluster=Cluster(nodes=nodes), faults=(fault,))
-    backend = ToyWorld(plan.cluster)
-    backend.lead = leader
-    recorded = []
-    ChainedScheduler(plan, backend, lambda *row: recorded.append(row[-1])).advance(0)
-    return recorded[0]
+SERIES = (
+    lambda dice: f"db/{dice.randrange(10**6):06}.log",
+    lambda dice: f"wal/{dice.getrandbits(64):016x}-{dice.randrange(99):016x}.wal",
+    lambda dice: f"open-{dice.randrange(999)}",
+    lambda dice: f"segment{dice.randrange(999)}",
+    lambda dice: f"{dice.randrange(999)}",
+    lambda dice: f"parts/{uuid.UUID(int=dice.getrandbits(128))}/data",
+)
 
 
-@pytest.mark.parametrize("fault", BY_ROLE)
-def test_fault_aimed_by_role_misses_only_without_a_leader(fault):
-    assert "missed" in evidence_of(fault, leader=None)
-    known = evidence_of(fault, leader=2)
-    assert known["leader"] == "r2"
-    assert "missed" not in known
+def fires(step, path):
+    watcher = SiteWatcher()
+    watcher.watch([f"before file:sync {step}"])
+    return bool(watcher.file_call(0, [BEFORE], "sync", (path,)))
 
 
-@pytest.mark.parametrize(("target", "nodes"), [("one", 3), ("agent:r1", 3), ("leader", 1)])
-def test_other_faults_need_no_leader(target, nodes):
-    assert "missed" not in evidence_of(Fault("kill", target, at_ns=0, from_ns=0), leader=None, nodes=nodes)
+def after_saving(paths):
+    names = FileNames()
+    for path in paths:
+        names.observe("write", path)
+        names.observe("sync", path)
+    return names
+
+
+def test_a_step_fits_its_series_under_any_seed_and_no_other_file():
+    dice = random.Random(1)
+    for series in SERIES:
+        paths = [series(dice) for _ in range(4)]
+        (step,) = set(map(after_saving(paths).name, paths))
+        for other in SERIES * 50:
+            assert fires(step, other(dice)) == (other is series)
+        assert not fires(step, "metadata1")
+
+
+def test_any_path_fits_its_own_step():
+    dice = random.Random(2)
+    for _ in range(500):
+        path = "x" + "".join(dice.choices("aZ09é#*-_./ \n\ufffd", k=dice.randrange(12)))
+        trigger = parse_trigger(aimed(f"file:sync {shape_of(path)}", "eio-once").trigger)
+        assert fires(trigger.kind.removeprefix("before file:sync "), path)
+
+
+@pytest.mark.parametrize("stem", ["metadata", "log-"])
+def test_use_decides_whether_numbered_files_are_one_step(stem):
+    first, second, third = (f"{stem}{number}" for number in (1, 2, 3))
+    side_by_side = after_saving([first, second] * 4)
+    assert [side_by_side.name(first), side_by_side.name(second)] == [first, second]
+    sealed_late = after_saving([first, first, second, first, second, third, second, third])
+    assert {sealed_late.name(path) for path in (first, second, third)} == {f"{stem}#"}
+
+
+def test_a_learned_site_does_not_match_every_file():
+    for path in ("metadata1", "17"):
+        assert not matches(file_site("sync", (path,)), "file:sync open-7")
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_a_fault_gives_back_its_cell(way):
+    fault = aimed("file:write my log/#", way, "role before", nth=3)
+    assert cell_of(fault) == ("file:write my log/#", way)
+    assert cell_of(replace(fault, after_ns=1)) is None
+
+
+@pytest.mark.parametrize("text", ["before log:x", "before synced", "before growing file:sync x", "file:read x"])
+def test_impossible_moments_are_refused(text):
+    with pytest.raises(TriggerError, match="before"):
+        parse_trigger(text)
+
+
+def test_a_fault_for_one_call_needs_a_trigger_that_holds_it():
+    fault = aimed("file:write x", "short-write", trigger="synced", duration_ns=1)
+    with pytest.raises(PlanError, match="before divisible"):
+        validate(Plan(faults=(fault,)))
+
+
+def test_a_trigger_counts_only_the_nodes_of_its_role():
+    triggers = Triggers({7: "2nd role db synced"}, {0: "n1", 1: "n2"}, {0: "web", 1: "db"})
+    assert [triggers.observe(node, "replica", "synced", 0) for node in (0, 1, 0, 1)] == [[], [], [], [7]]

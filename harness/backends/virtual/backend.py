@@ -56,6 +56,8 @@ from nemesis.faults.messages import CLIENTS
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.port import AgentView, Evidence, MemberChange, NotSupported
 from nemesis.processes import Tree
+from nemesis.sites import operation_of
+from nemesis.triggers import event_of
 
 GRID_NS = 50 * MILLISECOND
 
@@ -142,6 +144,8 @@ class VirtualBackend:
         self.links_so_far = simulation.network.links.so_far
         self.network = simulation.traffic
         self.sites_seen = simulation.sites_seen
+        self.steps_seen = simulation.steps_seen
+        self.call_at = simulation.call_at
         self.node_calls = simulation.node_calls
         self.sync_disks = simulation.sync_disks
 
@@ -195,7 +199,12 @@ class VirtualBackend:
             roots={control.name: control.container.root for control in self._controls if control.container},
             hostnames={machine.name: hostnames(self.system, machine) for machine in self.machines},
             secrets=secrets_of(self.plan),
+            sees_reads=self._may_aim_at_reads(),
         )
+
+    def _may_aim_at_reads(self) -> bool:
+        events = (event_of(text) for fault in self.plan.faults for text in (fault.trigger, fault.until))
+        return self.plan.storm is not None or "read" in map(operation_of, events)
 
     def _clients_directory(self) -> str:
         """The clients' working directory. A replay from another directory keeps that of the original run."""

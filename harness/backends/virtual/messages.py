@@ -75,6 +75,8 @@ class Setup(NamedTuple):
     trace_all: bool = False
     watch: Watch | None = None
     """If set, the run is observed."""
+    sees_reads: bool = False
+    """Whether reads at an offset reach the tracer, so that faults can hit them."""
 
 
 class Program(NamedTuple):

@@ -28,6 +28,7 @@ from harness.systems.containers.images.signals import signal_name
 from harness.systems.incarnation import Incarnation, Process, incarnation, source_name
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults import Parameter, fault_counts, injected_errors, steps_as
+from nemesis.faults.disk_full import ALL_CALLS
 from nemesis.faults.disks import DISK_ERRORS, Conditions, DiskCondition, DiskSteps
 from nemesis.port import Evidence
 
@@ -220,6 +221,8 @@ class MachineControl:
         if isinstance(steps, DiskCondition):
             self.conditions.add(fault, steps, params)
             self._apply_condition(steps.operation)
+            if params.get("calls", ALL_CALLS) != ALL_CALLS:
+                self._simulation.deny_space(self.number, str(params["calls"]))
             return {"armed": kind, "so_far": self._simulation.disk_counts(self.number)[steps.counter]}
         if steps.operation == "wipe":
             self.wiped = True

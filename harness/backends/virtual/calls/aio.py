@@ -31,6 +31,8 @@ WRITE_VECTOR = 8
 
 MAX_REQUESTS = 65_536
 """The value of /proc/sys/fs/aio-max-nr."""
+_HOLD = 0
+"""A delay that only lets the harness begin a fault."""
 TRANSFER_NS = 200_000
 """The longest time that a direct read or write takes."""
 _NOTIFY_EVENTFD = 1
@@ -198,6 +200,8 @@ def _execute(thread: Thread, request: Request, file: DiskFile | None, own_fd: in
         check_alignment(request.offset, size)
         yield 1 + int(TRANSFER_NS * thread.machine.draw())
     if reads:
+        if file is not None:
+            yield from _before_read(file, request.offset, size)
         if not thread.process.threads:  # the process has exited meanwhile
             return 0
         return thread.scatter(spans, os.pread(own_fd, size, request.offset))
@@ -206,7 +210,7 @@ def _execute(thread: Thread, request: Request, file: DiskFile | None, own_fd: in
     at = os.fstat(own_fd).st_size if flags & os.O_APPEND else request.offset
     if flags & os.O_DIRECT:
         file.note_direct_write()
-    written = file.store(thread, own_fd, at, data)
+    written = yield from _store(thread, file, own_fd, at, data)
     if flags & os.O_DSYNC:
         data_only = flags & os.O_SYNC != os.O_SYNC  # O_SYNC is O_DSYNC plus another bit
         error = yield from _sync(file, data_only, at, at + written)
@@ -214,8 +218,28 @@ def _execute(thread: Thread, request: Request, file: DiskFile | None, own_fd: in
     return written
 
 
+def _before_read(file: DiskFile, offset: int, size: int) -> Steps:
+    disk = file.disk
+    if disk.steps.are_followed and (held := disk.announce_read(disk.mirror.inode(file.number), offset, size)):
+        yield _HOLD
+        disk.steps.release(held)
+    return 0
+
+
+def _store(thread: Thread, file: DiskFile, own_fd: int, at: int, data: bytes) -> Steps:
+    limit = len(data)
+    if held := file.announce_write(at, len(data)):
+        yield _HOLD
+        limit = file.disk.steps.release(held)
+    return file.store(thread, own_fd, at, data, limit)
+
+
 def _sync(file: DiskFile, data_only: bool, start: int = 0, end: int = END_OF_FILE) -> Steps:
+    is_held = file.announce_sync()
+    if is_held:
+        yield _HOLD
     sync = file.disk.begin_sync(file, data_only, start, end)
+    sync.fails = is_held and file.disk.take_sync_failure()
     yield sync.duration_ns
     return file.disk.end_sync(sync)
 

@@ -11,18 +11,21 @@ import mmap
 import os
 import stat
 
+from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.ranges import PAGE
 from harness.backends.disk_model.unsynced import END_OF_FILE
 from harness.backends.virtual.calls.descriptor_lookup import describe
 from harness.backends.virtual.calls.names import locate, truncate
 from harness.backends.virtual.calls.paths import AT_CWD
 from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.disk import file_calls
 from harness.backends.virtual.disk.mappings import Region, shared_regions
 from harness.backends.virtual.disk.node_disk import NO_DESCRIPTOR, Disk, DiskFile
 from harness.backends.virtual.kernel.descriptors import UNLOGGED, Result
 from harness.backends.virtual.kernel.seccomp import When
 from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from nemesis.aim import AFTER
 
 _PUNCH_HOLE = 2  # FALLOC_FL_PUNCH_HOLE
 _ZERO_RANGE = 16  # FALLOC_FL_ZERO_RANGE
@@ -59,8 +62,8 @@ def resize(thread: Thread, fd: int, size: int, *_: int) -> Result:
     inode = file.writable_inode(thread, fd)
     if inode is None:
         return UNLOGGED
-    file.disk.resize(inode, size)
-    return None  # the file is already resized; the kernel repeats the call only to trigger inotify
+    # The result None lets the kernel repeat the call, which only triggers inotify.
+    return file.disk.run(thread, file_calls.on_file("truncate", inode), lambda: file.disk.resize(inode, size))
 
 
 @handles("truncate")
@@ -84,6 +87,20 @@ def allocate(thread: Thread, fd: int, mode: int, offset: int, length: int, *_: i
         return UNLOGGED
     disk = file.disk
     inode = disk.mirror.inode(file.number)
+    if inode is None:
+        return _allocate(disk, None, mode, offset, length)
+    call = file_calls.allocation(disk.volume, inode, offset, length, frees=bool(mode & _PUNCH_HOLE))
+
+    def execute() -> Result:
+        result = _allocate(disk, inode, mode, offset, length)
+        machine = thread.machine
+        disk.steps.report(call, machine.scheduler.sites.file_call(machine.number, [AFTER], call.operation, call.paths))
+        return result
+
+    return disk.run(thread, call, execute)
+
+
+def _allocate(disk: Disk, inode: Inode | None, mode: int, offset: int, length: int) -> Result:
     disk.volume.check_io()
     if not mode & _PUNCH_HOLE:
         granted_bytes = disk.space.take(inode, offset, length)

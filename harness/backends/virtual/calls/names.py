@@ -24,6 +24,7 @@ from harness.backends.virtual.calls import host_facts
 from harness.backends.virtual.calls.opened_files import note_open
 from harness.backends.virtual.calls.paths import AT_CWD, resolved_path, split_resolved, tracer_path
 from harness.backends.virtual.calls.table import handles
+from harness.backends.virtual.disk.file_calls import FileCall, on_file
 from harness.backends.virtual.disk.node_disk import Disk
 from harness.backends.virtual.kernel.descriptors import UNLOGGED, Result
 from harness.backends.virtual.kernel.devices import PRIVATE
@@ -48,6 +49,10 @@ class Entry(NamedTuple):
     name: bytes
     path: bytes
     """The entry's path as the tracer sees it."""
+
+    @property
+    def path_on_disk(self) -> str:
+        return self.folder.relative_path(self.name)
 
 
 def locate(thread: Thread, directory: int, path: bytes, follow: bool = False) -> Entry | None:
@@ -77,6 +82,13 @@ def _create(thread: Thread, entry: Entry | None) -> Result:
     disk = thread.machine.disk
     if entry is None or disk is None:
         return UNLOGGED
+    if entry.name in entry.folder.entries:
+        return _execute_create(thread, disk, entry)
+    call = FileCall("create", (entry.path_on_disk,), room=0)
+    return disk.run(thread, call, lambda: _execute_create(thread, disk, entry))
+
+
+def _execute_create(thread: Thread, disk: Disk, entry: Entry) -> int:
     new = entry.name not in entry.folder.entries
     if new:
         disk.volume.check_io()
@@ -103,7 +115,7 @@ def _check_room(disk: Disk, entry: Entry) -> None:
         raise OSError(errno.ENOSPC, "no space left")
 
 
-def truncate(thread: Thread, disk: Disk, inode: Inode, size: int) -> int:
+def truncate(thread: Thread, disk: Disk, inode: Inode, size: int) -> Result:
     """Truncate a file by path: let the kernel execute the call, and update the disk model if it succeeds."""
     results: list[int] = []
 
@@ -111,8 +123,11 @@ def truncate(thread: Thread, disk: Disk, inode: Inode, size: int) -> int:
         results.append(thread.execute_call())
         return results[0] >= 0
 
-    disk.resize(inode, size, execute_call)
-    return results[0]
+    def resize() -> int:
+        disk.resize(inode, size, execute_call)
+        return results[0]
+
+    return disk.run(thread, on_file("truncate", inode), resize)
 
 
 def bind_to_path(thread: Thread, address: int, size: int) -> Result:
@@ -292,6 +307,13 @@ def remove_at(thread: Thread, directory: int, address: int, *_: int) -> Result:
     disk = thread.machine.disk
     if entry is None or disk is None or entry.name not in entry.folder.entries:
         return UNLOGGED
+    if entry.folder.entries[entry.name].entries:  # the kernel refuses it, so it is no step
+        return _execute_remove(thread, disk, entry)
+    call = FileCall("remove", (entry.path_on_disk,))
+    return disk.run(thread, call, lambda: _execute_remove(thread, disk, entry))
+
+
+def _execute_remove(thread: Thread, disk: Disk, entry: Entry) -> int:
     disk.volume.check_io()
     result = thread.execute_call()
     if result == 0:
@@ -303,9 +325,17 @@ def remove_at(thread: Thread, directory: int, address: int, *_: int) -> Result:
 def rename_at(thread: Thread, old_directory: int, old: int, directory: int, new: int, flags: int, *_: int) -> Result:
     source = locate(thread, old_directory, thread.read_path(old))
     target = locate(thread, directory, thread.read_path(new))
-    machine, disk = thread.machine, thread.machine.disk
+    disk = thread.machine.disk
     if source is None or target is None or disk is None or source.name not in source.folder.entries:
         return UNLOGGED
+    paths = (source.path_on_disk, target.path_on_disk)
+    room = None if target.name in target.folder.entries else 0
+    call = FileCall("rename", paths, source.folder.entries[source.name], room=room)
+    return disk.run(thread, call, lambda: _execute_rename(thread, disk, source, target, flags))
+
+
+def _execute_rename(thread: Thread, disk: Disk, source: Entry, target: Entry, flags: int) -> int:
+    machine = thread.machine
     disk.volume.check_io()
     _check_room(disk, target)
     result = thread.execute_call()

@@ -1,6 +1,7 @@
-"""Reads at an explicit offset. The kernel executes them without the tracer, except in a replay for `torture explain`.
+"""Reads at an explicit offset. The kernel executes them without the tracer, unless the run has to see them.
 
-There they take no virtual time and are not logged either, so the replay stays exact.
+A replay for `torture explain` has to, and so does a run that may aim a fault at a read. They take no virtual time and
+are not logged there either, so seeing them does not change the run.
 """
 
 from collections.abc import Iterable
@@ -8,20 +9,34 @@ from contextlib import suppress
 
 from harness.backends.virtual.calls.table import ABSENT, CONDITIONS, PASSED, Handler
 from harness.backends.virtual.kernel import seccomp
-from harness.backends.virtual.kernel.descriptors import total
+from harness.backends.virtual.kernel.descriptors import Result, total
 from harness.backends.virtual.kernel.tracee import Thread, signed
 from harness.backends.virtual.kernel.x86_64 import NAMES, NUMBERS
 
 
-def _read_at(thread: Thread, fd: int, _address: int, size: int, offset: int, *_: int) -> None:
+def _read_at(thread: Thread, fd: int, _address: int, size: int, offset: int, *_: int) -> Result:
+    disk = thread.machine.disk
+    if disk is not None and disk.steps.are_followed:
+        # ``describe`` would keep the file open in the tracer, which can change the run.
+        inode = disk.mirror.inode_at(b"/proc/%d/fd/%d" % (thread.tid, signed(fd)))
+        if held := disk.announce_read(inode, offset, size):
+            return disk.run_held(thread, held, lambda _: _observe(thread, fd, size, offset))
+    _observe(thread, fd, size, offset)
+    return None
+
+
+def _observe(thread: Thread, fd: int, size: int, offset: int) -> None:
     if thread.machine.observer is not None:
         with suppress(OSError):  # the kernel reports it
             thread.machine.observer.reads_at(thread, signed(fd), offset, size)
 
 
-def _read_vector_at(thread: Thread, fd: int, vector: int, count: int, offset: int, *_: int) -> None:
-    with suppress(OSError):
-        _read_at(thread, fd, vector, total(thread.read_spans(vector, signed(count))), offset)
+def _read_vector_at(thread: Thread, fd: int, vector: int, count: int, offset: int, *_: int) -> Result:
+    try:
+        size = total(thread.read_spans(vector, signed(count)))
+    except OSError:  # the kernel reports it
+        return None
+    return _read_at(thread, fd, vector, size, offset)
 
 
 HANDLERS: dict[int, Handler] = {NUMBERS["pread64"]: _read_at, NUMBERS["preadv"]: _read_vector_at}

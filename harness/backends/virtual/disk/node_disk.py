@@ -16,6 +16,7 @@ from functools import reduce
 from operator import or_
 from pathlib import Path
 from statistics import mode
+from types import GeneratorType
 from typing import Literal
 
 import msgspec
@@ -24,12 +25,15 @@ from harness.backends.disk_model.data_log import Coverage
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.unsynced import END_OF_FILE, SECTOR_BYTES
 from harness.backends.disk_model.volume import Volume
+from harness.backends.virtual.disk import file_calls
+from harness.backends.virtual.disk.file_calls import FileCall
 from harness.backends.virtual.disk.interfaces import FileObserverInterface
 from harness.backends.virtual.disk.mappings import Mappings
 from harness.backends.virtual.disk.mirror import Mirror
 from harness.backends.virtual.disk.page_cache import PageCache
 from harness.backends.virtual.disk.space import Space
-from harness.backends.virtual.kernel.descriptors import Description, Result
+from harness.backends.virtual.disk.steps import FileSteps
+from harness.backends.virtual.kernel.descriptors import UNLOGGED, Description, Result, total
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.tracee import Spans, Thread, Waiting
 from harness.backends.virtual.kernel.waiting import end_short_sleeps
@@ -56,6 +60,8 @@ class Sync(msgspec.Struct):
     duration_ns: int
     observed: int = 0
     """The number of its observation, if there is an observer."""
+    fails: bool = False
+    """A fault was aimed at it."""
 
 
 class Disk:
@@ -83,6 +89,8 @@ class Disk:
         self._sync_ns = mode(SYNC_TIMES_NS) if machine.virtual.typical_speeds else drawn_ns
         self.mappings = Mappings(machine, self.volume, self.device)
         self.mirror = Mirror(machine, self.volume, self.mappings, home / "files", folder)
+        scheduler = machine.scheduler
+        self.steps = FileSteps(machine.number, scheduler.sites, scheduler.report, self.volume, self.mappings.copies)
         self.space = Space(self.volume, machine.virtual.disk_mb << 20, lambda: self.mirror.inodes.values())
 
     def _report_sites(self, operation: str, *paths: str) -> None:
@@ -93,8 +101,42 @@ class Disk:
         self.operations.append(FileOperation(machine.scheduler.now, machine.name, operation, paths))
         if self.observer is not None:
             self.observer.changed_name(machine.scheduler.thread_in_call(), operation, *paths)
-        for site in machine.scheduler.sites.file_operation(machine.number, operation, *paths):
-            machine.scheduler.report(machine.number, site)
+        self.steps.names.observe(operation, paths[0])
+        if sites := machine.scheduler.sites.file_operation(machine.number, operation, *paths):
+            self.steps.report(FileCall(operation, paths), sites)
+
+    # -- calls at which a fault may be aimed
+
+    def hold(self, thread: Thread) -> Waiting:
+        self.machine.scheduler.suspended = thread
+        yield
+
+    def run(self, thread: Thread, call: FileCall, execute: Callable[[], Result]) -> Result:
+        """Announce a call that happens wholly or not at all, and execute it."""
+        if self.steps.announce(call):
+            return self.run_held(thread, call, lambda _: execute())
+        return execute()
+
+    def run_held(self, thread: Thread, call: FileCall, execute: Callable[[int], Result]) -> Waiting:
+        """``execute`` gets the number of bytes that the call may write."""
+        yield from self.hold(thread)
+        result = execute(self.steps.release(call))
+        if isinstance(result, GeneratorType):
+            result = yield from result
+        return result
+
+    def announce_read(self, inode: Inode | None, offset: int, length: int) -> FileCall | None:
+        """Returns the call if it must be held. Raises OSError if reads fail."""
+        if inode is None or inode in self.mappings.copies:  # any page of a writable mapping may be dirty
+            return None
+        call = file_calls.read(inode, offset, length)
+        if call is None or self.steps.announce(call):
+            return call
+        if self.steps.reads_fail:
+            self.volume.check_io()
+        return None
+
+    # -- open files
 
     def open_file(self, own_fd: int, status: os.stat_result) -> DiskFile:
         return DiskFile(self, own_fd, status.st_ino)
@@ -115,7 +157,11 @@ class Disk:
         self, thread: Thread, file: DiskFile | None, data_only: bool = False, start: int = 0, end: int = END_OF_FILE
     ) -> Waiting:
         """Sync one file, or the whole disk if ``file`` is None. Returns 0 or an error."""
+        is_held = file is not None and file.announce_sync()
+        if is_held:
+            yield from self.hold(thread)
         sync = self.begin_sync(file, data_only, start, end)
+        sync.fails = is_held and self.take_sync_failure()  # before another thread's call can take it
         # A runtime's monitor thread may notice the blocked thread, and hand its work to another (``go_idle_threads.py``).
         is_noticed = not self._monitor_misses(thread, sync.duration_ns)
         if is_noticed:
@@ -144,12 +190,17 @@ class Disk:
             sync.observed = self.observer.sync_begins(self.machine.scheduler.thread_in_call(), synced)
         return sync
 
+    def take_sync_failure(self) -> bool:
+        fails = self.volume.take_failure() or self.fail_next_sync
+        self.fail_next_sync = False
+        return fails
+
     def end_sync(self, sync: Sync) -> int:
         """Make the covered writes durable, unless a fault fails the sync. Returns 0 or an error."""
         machine = self.machine
         file = sync.file
         coverage = sync.coverage
-        failed = self.volume.take_failure() or self.fail_next_sync
+        failed = sync.fails or self.take_sync_failure()
         if failed:
             self._fail(coverage.files)
         else:
@@ -169,7 +220,6 @@ class Disk:
 
     def _fail(self, inodes: list[Inode]) -> None:
         """As fsync(2) promises, every descriptor that is open reports the error once."""
-        self.fail_next_sync = False
         self.counts["syncs_failed"] += 1
         for inode in inodes:
             with self.mappings.changing(inode):
@@ -210,12 +260,15 @@ class Disk:
     def set_full(self, on: int) -> None:
         self.volume.full = bool(on)
         self.space.credit = 0
+        self.steps.end_shortage()
 
     def sync_error(self, on: int) -> None:
         self.fail_next_sync = bool(on)
 
     def fail_operations(self, count: int) -> None:
         self.volume.fail_operations(count)
+        if not count:
+            self.steps.reads_fail = False
 
     def slow_sync(self, delay_ns: int) -> None:
         self.slow_sync_ns = delay_ns
@@ -284,23 +337,42 @@ class DiskFile(Description):
             return self.disk.mirror.inode(self.number)
         return None
 
+    def announce_sync(self) -> bool:
+        """Returns whether the call must be held."""
+        steps = self.disk.steps
+        inode = self.disk.mirror.inode(self.number) if steps.are_followed else None
+        return inode is not None and steps.announce(file_calls.on_file("sync", inode))
+
+    def announce_write(self, offset: int, length: int) -> FileCall | None:
+        """Returns the call if it must be held."""
+        disk = self.disk
+        inode = disk.mirror.inode(self.number) if disk.steps.are_followed else None
+        if inode is None:
+            return None
+        call = file_calls.write(disk.volume, inode, offset, length)
+        return call if disk.steps.announce(call) else None
+
+    def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
+        disk = self.disk
+        if not disk.steps.are_followed or self.flags(thread, fd) & (os.O_WRONLY | os.O_PATH):
+            return UNLOGGED
+        offset = os.lseek(self.own_fd, 0, os.SEEK_CUR)
+        held = disk.announce_read(disk.mirror.inode(self.number), offset, total(spans))
+        return disk.run_held(thread, held, lambda _: UNLOGGED) if held else UNLOGGED
+
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         return self.write_at(thread, fd, thread.gather(spans), None)
 
     def write_at(self, thread: Thread, fd: int, data: bytes, offset: int | None, sync: int = 0) -> Result:
         """Write at ``offset``, or at the file position if it is None. ``sync``: O_ flags for this call alone.
 
-        Returns the count, or a generator if a sync must follow. None leaves an empty or invalid write to the kernel.
+        Returns the count, or a generator if it has to wait. None leaves an empty or invalid write to the kernel.
         """
         flags = self.flags(thread, fd) | sync
         is_invalid = flags & os.O_ACCMODE == os.O_RDONLY or (offset is not None and offset < 0)
         if is_invalid or not data:
             return None
-        if flags & os.O_APPEND:
-            inode = self.disk.mirror.inode(self.number)
-            at = inode.size if inode else os.fstat(self.own_fd).st_size
-        else:
-            at = os.lseek(self.own_fd, 0, os.SEEK_CUR) if offset is None else offset
+        at = self._position(flags, offset)
         if self._size_limit is None:
             soft_limit, _ = resource.prlimit(thread.tid, resource.RLIMIT_FSIZE)
             self._size_limit = END_OF_FILE - 1 if soft_limit < 0 else soft_limit  # RLIM_INFINITY is -1
@@ -309,23 +381,44 @@ class DiskFile(Description):
         if flags & os.O_DIRECT:
             check_alignment(at, len(data))
             self.note_direct_write()
-        written = self.store(thread, self.own_fd, at, data[: self._size_limit - at])
-        if offset is None:
+        data = data[: self._size_limit - at]
+        held = self.announce_write(at, len(data))
+        if held is None:
+            return self._write(thread, at, data, flags, advances=offset is None)
+
+        def write_part(length: int) -> Result:
+            now_at = self._position(flags, offset)  # if the thread was stalled, others may have appended
+            return self._write(thread, now_at, data, flags, advances=offset is None, limit=length)
+
+        return self.disk.run_held(thread, held, write_part)
+
+    def _position(self, flags: int, offset: int | None) -> int:
+        if flags & os.O_APPEND:
+            inode = self.disk.mirror.inode(self.number)
+            return inode.size if inode else os.fstat(self.own_fd).st_size
+        return os.lseek(self.own_fd, 0, os.SEEK_CUR) if offset is None else offset
+
+    def _write(
+        self, thread: Thread, at: int, data: bytes, flags: int, *, advances: bool, limit: int = END_OF_FILE
+    ) -> Result:
+        written = self.store(thread, self.own_fd, at, data, limit)
+        if advances:
             os.lseek(self.own_fd, at + written, os.SEEK_SET)
         if flags & os.O_DSYNC:
             data_only = flags & os.O_SYNC != os.O_SYNC  # O_SYNC is O_DSYNC plus another bit
             return self._sync_written(thread, at, written, data_only)
         return written
 
-    def store(self, thread: Thread, own_fd: int, at: int, data: bytes) -> int:
-        """Write as much as fits, through the tracer's descriptor ``own_fd``. Raises OSError."""
+    def store(self, thread: Thread, own_fd: int, at: int, data: bytes, limit: int = END_OF_FILE) -> int:
+        """Write as much as fits, up to ``limit`` bytes, through the tracer's descriptor ``own_fd``. Raises OSError."""
         disk = self.disk
         inode = disk.mirror.inode(self.number)
         disk.volume.check_io(inode)
         asked = len(data)
-        data = data[: disk.space.take(inode, at, len(data))]
+        data = data[: disk.space.take(inode, at, min(asked, limit))]
         if inode is None:
             return os.pwrite(own_fd, data, at)
+        disk.steps.check_rest(inode, at)
         size_before = inode.size
         if inode in disk.mappings.copies:
             with disk.mappings.changing(inode, at, at + len(data)):

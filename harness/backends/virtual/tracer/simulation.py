@@ -64,6 +64,7 @@ from harness.record import assertions
 from harness.record.file_operations import write_file_operations
 from harness.redaction.masking import Mask, secrets_of_program
 from harness.redaction.secret_files import secrets_in_texts
+from nemesis.aim import StepSighting
 from nemesis.children import Child
 from nemesis.faults.messages import CLIENTS
 from nemesis.port import Evidence, Parameter
@@ -251,7 +252,7 @@ class Simulation:
         if machine.observer is not None and not machine.processes:
             machine.observer.starts()
         self._execs.node_started(machine, box, program)
-        fork = partial(fork_program, box, program, is_observed=machine.observer is not None)
+        fork = partial(fork_program, box, program, is_observed=self.setup.sees_reads or machine.observer is not None)
         process = self._spawn(machine, program.name, program.log, fork, program.terminal)
         give_identity(process, box, program)
         return process.pid
@@ -433,6 +434,10 @@ class Simulation:
             case _:
                 assert_never(setting)
 
+    def deny_space(self, node: int, calls: str) -> None:
+        """Let only the call that is held run out of space. ``calls`` is the parameter of ``disk_full``."""
+        self.disk(node).steps.shortage = calls
+
     def wipe_disk(self, node: int) -> Evidence:
         self._reboot(node)
         return self.disk(node).wipe()
@@ -485,6 +490,13 @@ class Simulation:
 
     def sites_seen(self) -> list[Sighting]:
         return self.scheduler.sites.sites_seen()
+
+    def steps_seen(self) -> list[StepSighting]:
+        return [sighting for node in range(len(self.nodes)) for sighting in self.disk(node).steps.seen()]
+
+    def call_at(self, node: int, event: str) -> Evidence:
+        call = self.disk(node).steps.causes.get(event)
+        return call.evidence() if call else {}
 
     def traffic(self) -> Evidence:
         return {"messages": self.network.messages, "bytes": self.network.bytes}

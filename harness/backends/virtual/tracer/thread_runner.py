@@ -171,7 +171,10 @@ class ThreadRunner:
             thread.notification, number, a, b, c, d, e, f = unpack(received)
             if number in _OUTSIDE_SCHEDULE:
                 result = self._answer_at_once(thread, number, a, b, c, d, e)
-                same_slice = True
+                same_slice = type(result) is not GeneratorType
+                if not same_slice:  # a trigger waits for this read
+                    logged += complete_deferred(thread)
+                    result = yield from self._await_answer(thread, result)
                 continue
             if words[DEFERRED_BYTES]:
                 logged += complete_deferred(thread)
@@ -219,12 +222,18 @@ class ThreadRunner:
             if machine.interleaving is not None and result is not None and result >= 0:  # the call is complete
                 yield from machine.interleaving.at_call(thread, number, a, returns=True, result=result)
 
-    def _answer_at_once(self, thread: Thread, number: int, *arguments: int) -> int | None:
+    def _answer_at_once(self, thread: Thread, number: int, *arguments: int) -> Any:
         try:
             result = _OUTSIDE_SCHEDULE[number](thread, *arguments)
         except OSError as error:
             return self._error_result(thread, error)
         return None if result is UNLOGGED else result
+
+    def _await_answer(self, thread: Thread, handler: Waiting) -> Waiting:
+        try:
+            return (yield from handler)
+        except OSError as error:
+            return self._error_result(thread, error)
 
     def _after_stop(self, thread: Thread, stop: int) -> Waiting:
         """Handle a ptrace stop.

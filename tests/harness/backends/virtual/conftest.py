@@ -17,14 +17,14 @@ ECHO = HERE / "programs" / "echo.py"
 
 
 class Cluster:
-    def __init__(self, directory, seed, virtual):
+    def __init__(self, directory, seed, virtual, sees_reads=False):
         self.directory = directory
         for name in ("logs", "assertions"):
             (directory / name).mkdir(parents=True)
         self.now_ns, self.exit_codes, self.events, self.refused, self.starts = BOOT_NS, {}, [], [], [0, 0]
         self.tracer, self.simulation = Tracer(()), remote_simulation(self._call)
         nodes = (("n1", "10.77.0.1"), ("n2", "10.77.0.2"))
-        self.tracer.begin(Setup(seed, str(directory), "/", nodes, {}, {}, (), virtual=virtual))
+        self.tracer.begin(Setup(seed, str(directory), "/", nodes, {}, {}, (), virtual=virtual, sees_reads=sees_reads))
 
     def _call(self, request):
         self.tracer.call(request)
@@ -98,8 +98,8 @@ def virtual_time():
 def new_cluster(virtual_time, tmp_path):
     made = []
 
-    def make(seed=1, **virtual):
-        made.append(Cluster(tmp_path / str(len(made)), seed, Virtual(**virtual)))
+    def make(seed=1, sees_reads=False, **virtual):
+        made.append(Cluster(tmp_path / str(len(made)), seed, Virtual(**virtual), sees_reads))
         return made[-1]
 
     yield make

@@ -1,0 +1,95 @@
+"""Aims a fault at one call.
+
+A *step* is something that a node does to the world, written as a site: ``file:write wal/#.log``. A *way* is one thing
+that can go wrong there. A step and a way make a *cell*, which is an ordinary fault with a trigger.
+
+The backend reports which ways fit each call, so a caller need not know what kind of step it has.
+"""
+
+from typing import Any, NamedTuple, Protocol, runtime_checkable
+
+from nemesis.disk_risks import risk_of
+from nemesis.faults import Fault, fault_params
+from nemesis.phases import split_anchor
+from nemesis.port import Evidence, Parameter
+from nemesis.sites import BEFORE, BEFORE_DIVISIBLE, BEFORE_GROWING, FILE, step_of
+from nemesis.triggers import event_of, ordinal
+
+CALL = "call"
+"""In the evidence of a fault that began at a step: the call, as ``StepHost.call_at`` describes it."""
+AFTER = ""
+
+
+class Way(NamedTuple):
+    kind: str
+    params: dict[str, Parameter]
+    about: str
+    moment: str = AFTER
+    """The words before the step in the trigger."""
+
+
+WAYS = {
+    "power-lost": Way("power", {"unsynced": "lost"}, "a power cut that loses all unsynced data"),
+    "power-torn": Way("power", {"unsynced": "torn"}, "a power cut that tears a write"),
+    "enospc-onward": Way("disk_full", {}, "ENOSPC from this call on", BEFORE_GROWING),
+    "eio-once": Way("io_error", {"operations": 1}, "EIO for this call only", BEFORE),
+    "kill": Way("kill", {}, "a kill"),
+    "enospc-once": Way("disk_full", {"calls": "this"}, "ENOSPC for this call only", BEFORE_GROWING),
+    "eio-onward": Way("io_error", {}, "EIO from this call on", BEFORE),
+    "short-write": Way("disk_full", {"calls": "short"}, "a short write", BEFORE_DIVISIBLE),
+    "power-garbled": Way("power", {"unsynced": "garbled"}, "a power cut that garbles a write"),
+    "power-reordered": Way("power", {"unsynced": "reordered"}, "a power cut that reorders writes"),
+    "power-scattered": Way("power", {"unsynced": "scattered"}, "a power cut that keeps random sectors"),
+}
+"""In the order in which to try them."""
+
+
+class Cell(NamedTuple):
+    step: str
+    way: str
+
+
+class StepSighting(NamedTuple):
+    node: int
+    step: str
+    times: int
+    ways: dict[str, int]
+    """Way -> how many of these calls it could have hit."""
+
+
+@runtime_checkable
+class StepHost(Protocol):
+    def steps_seen(self) -> list[StepSighting]:
+        """Return the steps since the previous call, each node's in order. The first call starts counting."""
+
+    def call_at(self, node: int, event: str) -> Evidence:
+        """Describe the call that has just caused this event. Empty if there is none."""
+
+
+def aimed(step: str, way: str, who: str = "", nth: int = 1, **fields: Any) -> Fault:
+    """The fault that hits the ``nth`` call of the step that the way fits. ``who`` is as in a trigger."""
+    words = (ordinal(nth) if nth > 1 else "", who, _event(step, WAYS[way]))
+    trigger = " ".join(word for word in words if word)
+    return Fault(WAYS[way].kind, **{"target": "it", "trigger": trigger, "params": dict(WAYS[way].params), **fields})
+
+
+def _event(step: str, way: Way) -> str:
+    tears = way.kind == "power" and way.params["unsynced"] != "lost"
+    if tears and step.startswith(f"{FILE}sync "):  # afterwards, the file has nothing left to tear
+        return BEFORE + step
+    return way.moment + step
+
+
+def cell_of(fault: Fault) -> Cell | None:
+    """The cell of a fault that is aimed at one call."""
+    event = event_of(fault.trigger)
+    step = step_of(event)
+    if fault.after_ns or not step.startswith(FILE) or risk_of(step) or split_anchor(step)[1]:
+        return None
+    for name, way in WAYS.items():
+        is_too_late = way.moment != AFTER and event == step
+        if way.kind != fault.kind or is_too_late:
+            continue
+        if fault_params(fault) == fault_params(Fault(way.kind, params=way.params)):
+            return Cell(step, name)
+    return None
