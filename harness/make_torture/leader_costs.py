@@ -1,4 +1,4 @@
-"""What it cost the clients when the leader was killed, paused and delayed, from the record of a run.
+"""The cost to the clients of killing, pausing and delaying the leader, from the record of a run.
 
 A fault gets figures only if the record shows that it hit the node that led at that moment, and that no other fault was active.
 """

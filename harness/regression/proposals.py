@@ -60,7 +60,7 @@ def _was_near_zero(finding: Finding) -> bool:
 
 
 def _increase(finding: Finding, lines: Sequence[str]) -> int:
-    """By how many percent the ceiling must rise."""
+    """The percentage by which the ceiling must rise."""
     ceiling = finding.ceiling(lines) or finding.base_value
     assert ceiling
     return math.ceil(100 * (_wanted_ceiling(finding) / ceiling - 1))

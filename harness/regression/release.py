@@ -13,7 +13,7 @@ VERSION_TAGS = "*[0-9]*"
 class Release(NamedTuple):
     commit: Commit | None
     why: str
-    """What the commit is, or why there is none."""
+    """A description of the commit, or the reason why there is none."""
 
 
 def last_release(repository: Repository, head: Commit, *, in_working_tree: bool, has_edits: bool) -> Release:

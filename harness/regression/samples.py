@@ -30,7 +30,7 @@ USUAL_PAIRS = 9
 MAX_PAIRS = 27
 """A suspect gets this many while noise does not explain it."""
 _CRITICAL_T = {3: 22.33, 4: 10.21, 5: 7.17, 6: 5.89, 7: 5.21, 8: 4.79, 9: 4.50, 13: 3.93, 19: 3.61, 27: 3.44}
-"""By the number of pairs: Student's t for a one-sided error probability of 0.001."""
+"""Number of pairs -> Student's t for a one-sided error probability of 0.001."""
 NOISE_ERRORS = 3.0
 """Noise explains a growth that exceeds the tolerance by at most this many standard errors."""
 OBVIOUS_RATIO = 1.5
@@ -163,7 +163,7 @@ class Scenario(msgspec.Struct):
         return self.steady and cost.is_mean and has_grown
 
     def _effect_size(self, cost: Cost) -> float:
-        """By how many standard deviations the growth exceeds half of what is tolerated."""
+        """The growth beyond half of the tolerance, in standard deviations."""
         pairs = self._pairs(cost)
         growths = [math.log((after + 1e-12) / (before + _tolerated(cost, before) / 2)) for before, after in pairs]
         return fmean(growths) / max(stdev(growths), 1e-9)
@@ -202,7 +202,7 @@ class Scenario(msgspec.Struct):
         )
 
     def _standard_error(self, cost: Cost) -> float:
-        """What varies alike on both sides is no error, because a ceiling is usually relative to the base."""
+        """Variation that both sides share is no error, because a ceiling is usually relative to the base."""
         if len(self.head) < 2:
             return 0.0
         mean_before = fmean(_totals(self.base, cost))

@@ -218,7 +218,7 @@ def _lines_without_effect(result: GateResult) -> Iterator[str]:
         elif any(acceptance.words in one.metric.casefold() for one in findings):
             yield f"{subject} accepts nothing; give its ceiling in the unit that the metric is shown in."
         elif result.worse or result.undecided:
-            yield f"{subject} names no metric that was measured; check its spelling."
+            yield f"{subject} names no metric that was measured. Unless its scenario was left out, check its spelling."
 
 
 def _how_to_accept(result: GateResult) -> Iterator[str]:

@@ -49,7 +49,7 @@ def goal_for(election_timeout_ns: int, utilization: float = HIGHEST_UTILIZATION)
 
 
 class Service(NamedTuple):
-    """What became of the operations that were due in a period."""
+    """The outcomes of the operations that were due in a period."""
 
     period: Period
     due: int

@@ -66,7 +66,7 @@ class Arm(NamedTuple):
     weight: float
     """Its share of the time, relative to the other arms, for a line that all of them execute."""
     sources: Mapping[str, float]
-    """What it makes runs from, and their weights. Each is tried once before any is repeated."""
+    """The sources of its runs, and their weights. Each is tried once before any is repeated."""
     request: Callable[[Choice, str], AnyCheck]
     """Takes the directory for the run's files too."""
     can_run: Callable[[str], bool]
@@ -166,6 +166,6 @@ TCP = Arm(
 SERVER = Arm("TCP servers in virtual time", 0.5, {"generated faults": 1.0}, _server, _is_in_library, 25.0)
 TOURS = Arm("tours of the library", 1.5, dict.fromkeys(_TOURS, 1.0), _tour, _is_in_library, 10.0, is_real_time=True)
 ARMS = (ORDERS, SIMULATOR, PROCESSES, TOURS, CLUSTER, FILES, TCP, SERVER)
-"""Those that make a new run from each seed."""
+"""The arms that make a new run from each seed."""
 TESTS = Arm("unit tests", 0.0, {}, _tests, _is_in_library, 10.0, is_real_time=True)
 """Its runs come from ``fixed_runs``."""
