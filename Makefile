@@ -28,6 +28,10 @@ STARTS := tests/harness/systems/test_bundled_starts.py
 # Rates depend on the machine, so `make nightly` measures the search beside that of version 0.2.
 EARLIER_SEARCH := 4b189b24
 SHORT := --duration 350ms --settle 1300ms --clients 3 --rate 60 --keys 2
+SIMULATE = $(BIN)/torture simulate --jobs $(JOBS) --seed "$$(date +%s)"
+NIGHTLY_PARTS := starts oldest newest toolchains tests etcd real-bugs search findings planted-bugs \
+	paxos paxos-sizes paxos-together paxos-heavy paxos-short
+NIGHTLY_TARGETS := $(addprefix nightly-,$(NIGHTLY_PARTS))
 
 # Container images often set this. The tests start hundreds of Python processes, which would each compile what they import.
 unexport PYTHONDONTWRITEBYTECODE
@@ -36,7 +40,7 @@ export PATH := $(PATH):$(CURDIR)/build/bin
 
 .DEFAULT_GOAL := help
 .PHONY: help set-up lock torture test test-slow journeys test-oldest test-newest check format docs pictures site real-bugs gate \
-	baseline bench nightly test-toolchains power clean
+	baseline bench nightly test-toolchains power clean servers $(NIGHTLY_TARGETS)
 
 help: ## print this
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  make \1\t\2/' | expand -t 20
@@ -113,24 +117,58 @@ test-newest: set-up ## run the tests with the newest versions of all packages
 test-toolchains: set-up ## run the tests that depend on the version of Python, Go or Java, on those of conda-forge
 	@.ci/test-on $(TOOLCHAINS)
 
-nightly: export CI := true
-nightly: export NIGHTLY := true
-nightly: set-up ## start every bundled system, test other packages and toolchains, find every planted bug, survive 200 accidents, and simulate 116,000 runs (hours)
+nightly: set-up ## run the long checks part by part, or continue them (hours; option: PARTS='starts tests')
+	@exec $(BIN)/python -m harness.devtools.nightly $(NIGHTLY_PARTS) --only '$(PARTS)'
+
+$(NIGHTLY_TARGETS): export CI := true
+$(NIGHTLY_TARGETS): export NIGHTLY := true
+$(NIGHTLY_TARGETS): set-up
+
+servers: set-up
 	@.ci/install-programs --nightly
 	@$(BIN)/python .ci/install-clients
+
+nightly-starts: servers
 	@$(BIN)/pytest -q -m nightly $(STARTS)
-	@$(MAKE) --no-print-directory test-oldest test-newest test-toolchains
+
+nightly-oldest: servers test-oldest
+
+nightly-newest: servers test-newest
+
+nightly-toolchains: servers test-toolchains
+
+nightly-tests: servers
 	@$(BIN)/pytest -q -n $(JOBS) --dist worksteal -m nightly --ignore $(STARTS)
+
+nightly-etcd: servers
 	@$(BIN)/pytest -q -m slow $(SLOW_WITH_ETCD)
+
+nightly-real-bugs: servers
 	@$(BIN)/python -m harness.devtools.known_bugs.releases.written_plans
+
+nightly-search:
 	@$(BIN)/python -m benchmarks.search compare --before $(EARLIER_SEARCH) --at-least 2
+
+nightly-findings: servers
 	@$(BIN)/python -m benchmarks.search findings etcd-paused-leader etcd-compaction-crash --trials 3 --limit 600
+
+nightly-planted-bugs:
 	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS)
-	@$(BIN)/torture simulate --runs 10000 --jobs $(JOBS) --seed "$$(date +%s)"
-	@$(BIN)/torture simulate --runs 2000 --jobs $(JOBS) --seed "$$(date +%s)" --strategy sizes
-	@$(BIN)/torture simulate --runs 3000 --jobs $(JOBS) --seed "$$(date +%s)" --strategy together
-	@$(BIN)/torture simulate --runs 1000 --jobs $(JOBS) --seed "$$(date +%s)" --strategy heavy
-	@$(BIN)/torture simulate --runs 100000 --jobs $(JOBS) --seed "$$(date +%s)" $(SHORT)
+
+nightly-paxos:
+	@$(SIMULATE) --runs 10000
+
+nightly-paxos-sizes:
+	@$(SIMULATE) --runs 2000 --strategy sizes
+
+nightly-paxos-together:
+	@$(SIMULATE) --runs 3000 --strategy together
+
+nightly-paxos-heavy:
+	@$(SIMULATE) --runs 1000 --strategy heavy
+
+nightly-paxos-short:
+	@$(SIMULATE) --runs 100000 $(SHORT)
 
 power: set-up ## compare how fast the default strategy and a Jepsen-style nemesis find planted bugs (about two hours)
 	@$(BIN)/torture matrix --power --budget 100 --trials 2 --jobs $(JOBS) --state store/power.jsonl

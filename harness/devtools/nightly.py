@@ -1,0 +1,118 @@
+"""Runs the parts of `make nightly`. Each part is a target of the Makefile, named `nightly-PART`.
+
+A part that fails or hangs does not stop the later ones. The results are stored as they come, so the next call on the same
+commit runs only the parts that have not passed. Once all have, it begins again.
+"""
+
+import argparse
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+
+from harness.files import write_atomically
+from harness.record.own_commit import own_commit
+
+DIRECTORY = Path("store/nightly")
+RESULTS = DIRECTORY / "parts.json"
+PART_LIMIT_S = 3 * 3600.0
+CLEAN_UP_S = 60.0
+
+
+class Result(msgspec.Struct, frozen=True):
+    outcome: Literal["passed", "failed", "timed out"]
+    seconds: float
+    commit: str
+
+
+def read_results(commit: str) -> dict[str, Result]:
+    """The stored results of this commit. With uncommitted edits there are none, because the edits may differ."""
+    if not commit or commit.endswith("-dirty"):
+        return {}
+    try:
+        stored = msgspec.json.decode(RESULTS.read_bytes(), type=dict[str, Result])
+    except (FileNotFoundError, msgspec.DecodeError):
+        return {}
+    return {part: result for part, result in stored.items() if result.commit == commit}
+
+
+def log_of(part: str) -> Path:
+    return DIRECTORY / f"{part}.log"
+
+
+def run_part(part: str, commit: str) -> Result:
+    began_s = time.monotonic()
+    command = ["make", "--no-print-directory", f"nightly-{part}"]
+    with log_of(part).open("wb") as log:
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+    try:
+        exit_code = process.wait(PART_LIMIT_S)
+    except subprocess.TimeoutExpired:
+        return Result("timed out", PART_LIMIT_S, commit)
+    finally:
+        if process.returncode is None:
+            _stop(process)
+    return Result("failed" if exit_code else "passed", time.monotonic() - began_s, commit)
+
+
+def _stop(process: subprocess.Popen[bytes]) -> None:
+    """Give the part time to remove its clusters, and then kill what is left."""
+    with suppress(ProcessLookupError, subprocess.TimeoutExpired):
+        os.killpg(process.pid, signal.SIGTERM)
+        process.wait(CLEAN_UP_S)
+    with suppress(ProcessLookupError):
+        os.killpg(process.pid, signal.SIGKILL)
+    process.wait()
+
+
+def describe(part: str, result: Result) -> str:
+    minutes, seconds = divmod(round(result.seconds), 60)
+    line = f"{result.outcome:<9} {minutes:3}:{seconds:02}"
+    return line if result.outcome == "passed" else f"{line}  see {log_of(part)}"
+
+
+def run_parts(parts: Sequence[str], commit: str) -> bool:
+    """Print a row for each part. Returns whether all have passed."""
+    DIRECTORY.mkdir(parents=True, exist_ok=True)
+    results = {part: result for part, result in read_results(commit).items() if result.outcome == "passed"}
+    if results.keys() >= set(parts):
+        results = {part: result for part, result in results.items() if part not in parts}
+    width = max(map(len, parts))
+    for part in parts:
+        print(part.ljust(width), end="  ", flush=True)
+        if part in results:
+            print(f"{describe(part, results[part])}  in an earlier call", flush=True)
+            continue
+        results[part] = run_part(part, commit)
+        write_atomically(RESULTS, msgspec.json.encode(results))
+        print(describe(part, results[part]), flush=True)
+    return all(results[part].outcome == "passed" for part in parts)
+
+
+def main(arguments: Sequence[str]) -> int:
+    parser = argparse.ArgumentParser(prog="make nightly", usage="make nightly [PARTS='NAME ...']")
+    parser.add_argument("parts", nargs="+")
+    parser.add_argument("--only", default="")
+    options = parser.parse_args(arguments)
+    chosen = options.only.replace(",", " ").lower().split()
+    for part in chosen:
+        if part not in options.parts:
+            parser.error(f"there is no part {part!r}; choose from {', '.join(options.parts)}")
+    try:
+        return 0 if run_parts(chosen or options.parts, own_commit()) else 1
+    except KeyboardInterrupt:
+        print("interrupted; repeat the command to continue")
+        return 130
+
+
+if __name__ == "__main__":
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,64 @@
+import re
+from pathlib import Path
+
+import psutil
+import pytest
+
+from harness.devtools import nightly
+from harness.record.own_commit import PACKAGE_ROOT
+
+PARTS = ["first", "second", "third"]
+MAKEFILE = """\
+nightly-hanging:
+\techo $$$$ >pid; exec sleep 600
+nightly-%:
+\techo $* >>ran
+\ttest ! -e $*.broken
+"""
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    (tmp_path / "Makefile").write_text(MAKEFILE)
+    monkeypatch.chdir(tmp_path)
+
+
+def call(commit="abc", parts=PARTS):
+    """Returns whether all passed, and which parts ran."""
+    Path("ran").write_text("")
+    passed = nightly.run_parts(parts, commit)
+    return passed, Path("ran").read_text().split()
+
+
+def test_failed_part_does_not_hide_later_ones_and_is_resumed_alone():
+    Path("second.broken").touch()
+    assert call() == (False, PARTS)
+    Path("second.broken").unlink()
+    assert call() == (True, ["second"])
+    assert call() == (True, PARTS)
+
+
+@pytest.mark.parametrize(("earlier", "later"), [("abc", "def"), ("abc-dirty", "abc-dirty"), ("", "")])
+def test_result_of_code_that_may_differ_is_not_reused(earlier, later):
+    assert call(earlier, ["first"]) == (True, ["first"])
+    assert call(later) == (True, PARTS)
+
+
+def test_hanging_part_is_stopped(monkeypatch):
+    monkeypatch.setattr(nightly, "PART_LIMIT_S", 0.5)
+    assert call(parts=["hanging"]) == (False, [])
+    assert nightly.read_results("abc")["hanging"].outcome == "timed out"
+    started = [int(pid) for file in Path().glob("pid") for pid in file.read_text().split()]
+    assert not any(map(psutil.pid_exists, started))
+
+
+def test_unknown_part_is_refused_before_any_runs():
+    with pytest.raises(SystemExit, match="2"):
+        nightly.main([*PARTS, "--only", "first,fourth"])
+    assert not Path("ran").exists()
+
+
+def test_every_nightly_target_of_the_project_is_a_part():
+    makefile = (PACKAGE_ROOT / "Makefile").read_text().replace("\\\n", " ")
+    listed = re.search(r"^NIGHTLY_PARTS := (.*)", makefile, re.MULTILINE)[1].split()
+    assert listed == re.findall(r"^nightly-([a-z-]+):", makefile, re.MULTILINE)
