@@ -1,0 +1,1 @@
+"""Embedded stores behind a small server, for docs/reference/hunt.md."""
