@@ -8,6 +8,8 @@ The backend reports which ways fit each call, so a caller need not know what kin
 
 from typing import Any, NamedTuple, Protocol, runtime_checkable
 
+from msgspec.structs import replace
+
 from nemesis.disk_risks import risk_of
 from nemesis.faults import Fault, fault_params
 from nemesis.phases import split_anchor
@@ -42,6 +44,8 @@ WAYS = {
     "power-scattered": Way("power", {"unsynced": "scattered"}, "a power cut that keeps random sectors"),
 }
 """In the order in which to try them."""
+_ONCE = {"eio-onward": "eio-once", "enospc-onward": "enospc-once"}
+_ONE_CALL = {*_ONCE.values(), "short-write"}
 
 
 class Cell(NamedTuple):
@@ -93,3 +97,23 @@ def cell_of(fault: Fault) -> Cell | None:
         if fault_params(fault) == fault_params(Fault(way.kind, params=way.params)):
             return Cell(step, name)
     return None
+
+
+def is_failed_call(fault: Fault) -> bool:
+    """Whether the fault is an error that begins with the call at its trigger."""
+    cell = cell_of(fault)
+    return cell is not None and WAYS[cell.way].moment != AFTER
+
+
+def fails_one_call(fault: Fault) -> bool:
+    """Whether the fault is an error of one call, which then names the faulty error handling."""
+    cell = cell_of(fault)
+    return cell is not None and cell.way in _ONE_CALL
+
+
+def only_first_call(fault: Fault) -> Fault | None:
+    """For an error from some call on: the same error for that call alone."""
+    cell = cell_of(fault)
+    if cell is None or cell.way not in _ONCE:
+        return None
+    return replace(fault, params=dict(WAYS[_ONCE[cell.way]].params))

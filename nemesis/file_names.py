@@ -2,12 +2,16 @@
 
 A path's *shape* has ``#`` for each number or id: ``wal/#.log``, ``metadata#``. Files of one shape share their steps, as
 the segments of a log do, unless the node is seen to use them side by side. Each of those keeps its own name.
+
+A random name need not contain a digit. It is recognized when ever new names are renamed to the same file.
 """
 
 import re
 from collections import Counter
 from dataclasses import dataclass, field
 from functools import lru_cache
+from os.path import commonprefix
+from typing import NamedTuple
 
 NUMBER = "#"
 TURNS = 4
@@ -17,9 +21,12 @@ MOST_SIBLINGS = 8
 MOST_SHAPES = 2000
 
 _WORD = re.compile(r"[^\W_]+")
-_NUMBERED = re.compile(r"([a-z]+|[A-Z]+|(?:[A-Z]?[a-z]{2,})+)\d+")
+_NUMBERED = re.compile(r"([a-z]+|[A-Z]+|[A-Z]?[a-z]{2,}(?:[A-Z][a-z]{2,})*)\d+")
+_PLAIN = re.compile(r"[^A-Z]+|[^a-z]+|(?:[A-Z]?[a-z]{2,})(?:[A-Z][a-z]{2,})*")
 _HEXADECIMAL = re.compile(r"[\da-f]+|[\dA-F]+")
 _SHORTEST_ID = 4
+_SHORTEST_RANDOM = 6
+"""mkstemp(3) draws six characters."""
 _RANDOM_NAME = re.compile(r"(?<=tmp)[^/.]{6,}")
 _UNWRITABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\ufffd*]")
 _NUMBERS = re.compile(r"#(?:[-_]?#)+")
@@ -36,7 +43,7 @@ def _word_shape(word: str) -> str:
     if _HEXADECIMAL.fullmatch(word) and (len(word) >= _SHORTEST_ID or not word.isalpha()):
         return NUMBER
     if word.isalpha():
-        return word
+        return word if len(word) < _SHORTEST_RANDOM or _PLAIN.fullmatch(word) else NUMBER
     numbered = _NUMBERED.fullmatch(word)
     return numbered[1] + NUMBER if numbered else NUMBER
 
@@ -62,13 +69,33 @@ class _Siblings:
         self.is_series = are_many or operation in ("remove", "rename")
 
 
+class _RandomName(NamedTuple):
+    prefix: str
+    suffix: str
+    length: int
+
+
+def _common_name(one: str, other: str) -> _RandomName:
+    """Only whole words count, because two random ones may begin or end alike."""
+    prefix = commonprefix([one, other])  # noqa: RUF071 (characters are meant)
+    suffix = commonprefix([one[::-1], other[::-1]])[::-1]  # noqa: RUF071
+    whole_prefix = re.sub(r"[^\W_]*$", "", prefix)
+    return _RandomName(re.sub(r"(?<=[\W_])_$", "", whole_prefix), re.sub(r"^\w*", "", suffix), len(one))
+
+
 class FileNames:
     """Watches the file operations of one node."""
 
     def __init__(self) -> None:
         self._siblings: dict[str, _Siblings] = {}
+        self._first_sources: dict[str, str] = {}
+        """The shape of a rename's target -> the first file that was renamed to it."""
+        self._random: dict[str, _RandomName] = {}
+        """The same shape -> what its sources have in common, if their shapes differ."""
 
-    def observe(self, operation: str, path: str) -> None:
+    def observe(self, operation: str, path: str, new_path: str = "") -> None:
+        if operation == "rename" and len(self._first_sources) < MOST_SHAPES:
+            self._compare_sources(path, shape_of(new_path))
         shape = shape_of(path)
         if shape not in self._siblings:
             if shape == path or len(self._siblings) >= MOST_SHAPES:
@@ -77,7 +104,17 @@ class FileNames:
         if not self._siblings[shape].is_series:
             self._siblings[shape].observe(operation, path)
 
+    def _compare_sources(self, source: str, target: str) -> None:
+        first = self._first_sources.setdefault(target, source)
+        if len(first) == len(source) and shape_of(first) != shape_of(source):
+            random = _common_name(first, source)
+            if random.prefix.rpartition("/")[2] or random.suffix:  # otherwise it would fit every file
+                self._random[target] = random
+
     def name(self, path: str) -> str:
+        for random in self._random.values():
+            if len(path) == random.length and path.startswith(random.prefix) and path.endswith(random.suffix):
+                return f"{random.prefix}*{random.suffix}"
         shape = shape_of(path)
         siblings = self._siblings.get(shape)
         if siblings is None or siblings.is_series or siblings.turns[path] < TURNS or _UNWRITABLE.search(path):

@@ -14,6 +14,7 @@ from nemesis.faults import KINDS, Fault
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
+from nemesis.sites import moment_of
 from nemesis.triggers import ordinal, parse_trigger, split_site
 
 CHANGED_SHARE = 0.4
@@ -120,8 +121,9 @@ class _Details:
         return round(value)
 
     def _trigger(self, trigger: str) -> str:
+        """A trigger before a call keeps its count, since the next such call may never come."""
         _, site = split_site(trigger)
-        if not site or not self._changes():
+        if not site or moment_of(site) or not self._changes():
             return trigger
         step = 1 if self._draw.random() < 0.5 else -1
         return with_occurrence(trigger, max(1, parse_trigger(trigger).nth + step))

@@ -14,11 +14,13 @@ from collections.abc import Iterable
 import msgspec
 
 from harness.findings.symptoms import is_same, is_similar, is_specific
+from nemesis.aim import fails_one_call, is_failed_call
 from nemesis.faults import Fault, Trait, has_trait, kinds_with
 from nemesis.faults.interleave import named_places
+from nemesis.file_names import NUMBER
 from nemesis.phases import split_anchor
 from nemesis.reproducer import Symptom
-from nemesis.sites import FILE, LINE, PREFIXES
+from nemesis.sites import FILE, LINE, PREFIXES, moment_of, step_of
 from nemesis.triggers import event_of
 
 DISRUPTION = "disruption"
@@ -69,6 +71,8 @@ def cause_of(faults: Iterable[Fault]) -> Cause:
             if len(places) == 1:
                 (event,) = places
             site = event if event.startswith(PREFIXES) else ""
+            if is_failed_call(fault) and not fails_one_call(fault):
+                site = ""  # any of the later calls may be the one that matters
             steps.append(Step(fault.kind, str(fault.params.get("name", "")), site))
     return tuple(dict.fromkeys(steps))
 
@@ -86,6 +90,8 @@ class Signature(msgspec.Struct, frozen=True):
 
     def explains(self, symptom: Symptom, before: Cause) -> bool:
         """Whether a failure belongs to this finding. ``before``: the faults that may have caused it."""
+        if not is_specific(symptom) and _fail_other_calls(self.cause, before):
+            return False
         needed = _traits(self.cause, symptom)
         present = _traits(before, symptom)
         has_no_other_cause = is_specific(symptom) or present - needed <= _TIMING
@@ -115,6 +121,8 @@ class Signature(msgspec.Struct, frozen=True):
         own_unusual = _unusual(own_effects)
         other_unusual = _unusual(other_effects)
         if own_effects & _DEVICES != other_effects & _DEVICES:
+            return True
+        if not any(map(is_specific, self.symptoms)) and _fail_other_calls(self.cause, other.cause):
             return True
         if own_unusual and other_unusual:
             return own_unusual.isdisjoint(other_unusual)
@@ -153,8 +161,21 @@ def _crash_sites(cause: Cause) -> set[str]:
         if step.site.startswith(LINE):
             sites.add(re.sub(r":\d+$", "", step.site))
         elif step.site and has_trait(step.fault, Trait.RESTARTS):
-            sites.add(split_anchor(step.site)[0])
+            sites.add(step_of(split_anchor(step.site)[0]).replace(NUMBER, "*"))
     return sites
+
+
+def _fail_other_calls(one: Cause, other: Cause) -> bool:
+    """Whether both causes fail single calls, at different steps. Different code handles those errors."""
+    own_steps = _failed_steps(one)
+    other_steps = _failed_steps(other)
+    return bool(own_steps and other_steps) and own_steps.isdisjoint(other_steps)
+
+
+def _failed_steps(cause: Cause) -> set[str]:
+    """Empty if a disk error may have hit any step."""
+    sites = [step.site for step in cause if has_trait(step.fault, Trait.FAILS_DISK_CALLS)]
+    return set(map(step_of, sites)) if all(map(moment_of, sites)) else set()
 
 
 def _are_far_apart(one: Cause, other: Cause) -> bool:

@@ -1,6 +1,7 @@
 """The names of steps, and the triggers that aim at them."""
 
 import random
+import string
 import uuid
 
 import pytest
@@ -61,6 +62,19 @@ def test_use_decides_whether_numbered_files_are_one_step(stem):
     assert [side_by_side.name(first), side_by_side.name(second)] == [first, second]
     sealed_late = after_saving([first, first, second, first, second, third, second, third])
     assert {sealed_late.name(path) for path in (first, second, third)} == {f"{stem}#"}
+
+
+@pytest.mark.parametrize("letters", [string.ascii_lowercase + string.digits + "_", string.ascii_lowercase])
+@pytest.mark.parametrize("template", ["db/state.{}", "db/state_{}.new"])
+def test_random_names_that_replace_one_file_are_one_step(letters, template):
+    dice = random.Random(3)
+    for _ in range(20):
+        names = FileNames()
+        paths = [template.format("".join(dice.choices(letters, k=8))) for _ in range(30)]
+        for path in paths:
+            names.observe("rename", path, "db/state")
+        assert set(map(names.name, paths)) == {template.format("*")}
+        assert names.name("db/state") == "db/state"
 
 
 def test_a_learned_site_does_not_match_every_file():

@@ -12,6 +12,7 @@ from harness.checkers.anomalies.causes import without_faults
 from harness.checkers.anomalies.naming import MAY_BE_LOST
 from harness.checkers.recording import listed, shortened
 from harness.errors import UserError
+from harness.failures.explaining.aimed_calls import describe_aimed_calls
 from harness.failures.explaining.blamed_calls import follow_blamed_calls
 from harness.failures.explaining.clues import Clue, Clues
 from harness.failures.explaining.counters import add_forgotten_counter
@@ -139,6 +140,7 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
         weighted = tested(subject, weighted, replayer)
     if not roots.has_mechanism and any(one.weight < SHOWN_WEIGHT and not one.is_harmless for one in weighted):
         roots.notes.append("The failure may also need a fault that is left out. `torture shrink` finds out which.")
+    roots.summary[:0] = describe_aimed_calls(subject, weighted)
     clues = without_harmless_restarts(clues, weighted) + FaultLines(subject).clues(weighted)
     if subject.is_crash and subject.nodes and len(evidence.starts(subject.nodes[0])) > 1:
         _keep_disk(subject.nodes[0], replay, run, roots)

@@ -11,6 +11,7 @@ from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.subject import Subject
 from harness.record.explanation import Event
 from harness.record.rows import RecordedRun
+from nemesis.aim import fails_one_call, is_failed_call
 from nemesis.describe import parameters_in_words
 from nemesis.faults import Fault, Trait, has_trait, kinds_with, words_for
 from nemesis.faults.interleave import INTERLEAVE, places_held
@@ -43,6 +44,7 @@ class FaultLines:
     def _event(self, fault: InjectedFault) -> Event:
         subject = self._subject
         text = str(fault)
+        length = self._length(fault)
         if 0 <= fault.index < len(subject.plan.faults):
             planned = subject.plan.faults[fault.index]
             if peer := self._peers.get(fault.index):
@@ -51,12 +53,14 @@ class FaultLines:
                 text = text.replace("some messages", "all messages")
                 planned = replace(planned, params=planned.params | {"probability": ""})
             text += _details(planned)
+            if fails_one_call(planned):
+                length = ""
         if (places := self._places.get(fault.index)) and "`" not in text:
             named = [f"`{place.partition(':')[2]}`" for place in places[:MAX_PLACES]]
             text += f" at {count(len(places), 'place')}, such as {listed(named)}"
         if error := self._errors.get(fault.index):
             text += f", and ended in `{log_text(error)}`"
-        text += self._length(fault)
+        text += length
         nodes = tuple(node for node in subject.run.nodes if fault.hit(node))
         return Event(fault.start_ns, "", text, "fault", fault.end_ns, nodes=nodes)
 
@@ -74,7 +78,7 @@ class FaultLines:
 def _details(planned: Fault) -> str:
     """Such as the line at which a thread stalled, or the direction and size of a clock's jump."""
     has_place = has_trait(planned.kind, Trait.RESTARTS | Trait.FREEZES | Trait.HOLDS_THREADS)
-    is_exact_moment = not planned.after_ns and has_place
+    is_exact_moment = not planned.after_ns and (has_place or is_failed_call(planned))
     text = place_in_words(planned) if is_exact_moment else ""
     parameters = parameters_in_words(planned) if words_for(planned.kind).shows_parameters else ""
     return f"{text} ({parameters})" if parameters else text

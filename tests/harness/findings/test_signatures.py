@@ -11,9 +11,10 @@ from harness import UserError
 from harness.findings.crash_output import is_generic
 from harness.findings.known import Known, add_known, broad_entry_warnings, read_known
 from harness.findings.masking import masked
-from harness.findings.signature import Signature, Step
+from harness.findings.signature import Signature, Step, cause_of
 from harness.findings.symptoms import failures_in, is_same
 from harness.record.results import Violation
+from nemesis.aim import aimed
 from nemesis.plan import SECOND
 from nemesis.reproducer import Symptom
 from tests.any_text import any_text
@@ -288,3 +289,20 @@ def test_keys_of_the_workloads_are_masked_alike():
 def test_symptom_of_an_earlier_release_still_matches(stored):
     today = masked(stored.removeprefix("| "))
     assert is_same(Symptom("crash/exit", "crash", message=stored), Symptom("crash/exit", "crash", message=today))
+
+
+def test_errors_of_single_calls_at_different_steps_are_different_findings():
+    def finding(step, way, symptom=LOST):
+        return Signature((symptom,), cause_of([aimed(f"file:{step}", way)]))
+
+    def are_same(one, other):
+        is_explained = one.explains(other.symptoms[0], other.cause)
+        assert is_explained != one.differs_from(other, are_reliable=True)
+        return is_explained
+
+    ignored_write = finding("write log", "eio-once")
+    assert are_same(ignored_write, finding("write log", "enospc-once"))
+    assert not are_same(ignored_write, finding("sync log", "eio-once"))
+    assert are_same(ignored_write, finding("sync log", "eio-onward"))
+    assert are_same(finding("write log", "eio-once", PANIC), finding("sync log", "eio-once", PANIC))
+    assert are_same(Signature((LOST,), (Step("io_error"),)), ignored_write)

@@ -4,13 +4,13 @@ A replay for `torture explain` has to, and so does a run that may aim a fault at
 are not logged there either, so seeing them does not change the run.
 """
 
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
 
 from harness.backends.virtual.calls.table import ABSENT, CONDITIONS, PASSED, Handler
 from harness.backends.virtual.kernel import seccomp
 from harness.backends.virtual.kernel.descriptors import Result, total
-from harness.backends.virtual.kernel.tracee import Thread, signed
+from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
 from harness.backends.virtual.kernel.x86_64 import NAMES, NUMBERS
 
 
@@ -19,10 +19,27 @@ def _read_at(thread: Thread, fd: int, _address: int, size: int, offset: int, *_:
     if disk is not None and disk.steps.are_followed:
         # ``describe`` would keep the file open in the tracer, which can change the run.
         inode = disk.mirror.inode_at(b"/proc/%d/fd/%d" % (thread.tid, signed(fd)))
-        if held := disk.announce_read(inode, offset, size):
-            return disk.run_held(thread, held, lambda _: _observe(thread, fd, size, offset))
+        with _observing_failure(thread, fd):
+            held = disk.announce_read(inode, offset, size)
+        if held:
+            return _await_held(thread, fd, disk.run_held(thread, held, lambda _: _observe(thread, fd, size, offset)))
     _observe(thread, fd, size, offset)
     return None
+
+
+def _await_held(thread: Thread, fd: int, read: Waiting) -> Waiting:
+    with _observing_failure(thread, fd):
+        return (yield from read)
+
+
+@contextmanager
+def _observing_failure(thread: Thread, fd: int) -> Iterator[None]:
+    try:
+        yield
+    except OSError:
+        if thread.machine.observer is not None:
+            thread.machine.observer.read_at_fails(thread, signed(fd))
+        raise
 
 
 def _observe(thread: Thread, fd: int, size: int, offset: int) -> None:

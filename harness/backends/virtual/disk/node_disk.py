@@ -101,7 +101,7 @@ class Disk:
         self.operations.append(FileOperation(machine.scheduler.now, machine.name, operation, paths))
         if self.observer is not None:
             self.observer.changed_name(machine.scheduler.thread_in_call(), operation, *paths)
-        self.steps.names.observe(operation, paths[0])
+        self.steps.names.observe(operation, *paths)
         if sites := machine.scheduler.sites.file_operation(machine.number, operation, *paths):
             self.steps.report(FileCall(operation, paths), sites)
 

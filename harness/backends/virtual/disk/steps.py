@@ -7,6 +7,7 @@ that call. Holding takes no virtual time.
 import errno
 from collections import Counter
 from collections.abc import Callable, Container
+from dataclasses import dataclass, field
 
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.volume import Volume
@@ -15,6 +16,13 @@ from nemesis.aim import StepSighting
 from nemesis.faults.disk_full import SHORT_WRITE
 from nemesis.file_names import FileNames
 from nemesis.sites import FILE, RENAMED_TO, SIGHTINGS_MAX, SiteWatcher
+
+
+@dataclass
+class _Tally:
+    first: FileCall
+    times: int = 0
+    ways: Counter[str] = field(default_factory=Counter)
 
 
 class FileSteps:
@@ -35,8 +43,7 @@ class FileSteps:
         self._mapped = mapped
         self.names = FileNames()
         self._is_counting = False
-        self._times: Counter[str] = Counter()
-        self._ways: dict[str, Counter[str]] = {}
+        self._tallies: dict[str, _Tally] = {}
         self.causes: dict[str, FileCall] = {}
         """Watched event -> the call that caused it last."""
         self.shortage = ""
@@ -52,11 +59,18 @@ class FileSteps:
         return self._is_counting or self._sites.watches_calls or self.reads_fail
 
     def seen(self) -> list[StepSighting]:
-        sightings = [StepSighting(self._node, step, self._times[step], dict(ways)) for step, ways in self._ways.items()]
+        """The steps are named anew, since later calls may have shown which files belong together."""
+        merged: dict[str, _Tally] = {}
+        for tally in self._tallies.values():
+            total = merged.setdefault(self._step(tally.first), _Tally(tally.first))
+            total.times += tally.times
+            total.ways += tally.ways
         self._is_counting = True
-        self._times.clear()
-        self._ways.clear()
-        return sightings
+        self._tallies.clear()
+        return [StepSighting(self._node, step, total.times, dict(total.ways)) for step, total in merged.items()]
+
+    def _step(self, call: FileCall) -> str:
+        return f"{FILE}{call.operation} {RENAMED_TO.join(map(self.names.name, call.paths))}"
 
     def announce(self, call: FileCall) -> bool:
         """Report that the call is about to run. Returns whether it must be held."""
@@ -72,15 +86,15 @@ class FileSteps:
             self._report(self._node, event)
 
     def _count(self, call: FileCall) -> None:
-        step = f"{FILE}{call.operation} {RENAMED_TO.join(map(self.names.name, call.paths))}"
-        if step not in self._ways:
-            if len(self._ways) >= SIGHTINGS_MAX:
+        step = self._step(call)
+        if step not in self._tallies:
+            if len(self._tallies) >= SIGHTINGS_MAX:
                 return
-            self._ways[step] = Counter()
+            self._tallies[step] = _Tally(call)
         inode = call.inode
         is_dirty = inode is not None and (inode in self._mapped or self._volume.risks.has_unsynced_data(inode))
-        self._times[step] += 1
-        self._ways[step].update(call.ways(has_unsynced_data=is_dirty))
+        self._tallies[step].times += 1
+        self._tallies[step].ways.update(call.ways(has_unsynced_data=is_dirty))
 
     def release(self, call: FileCall) -> int:
         """Apply a fault that is meant for this held call. Returns how many bytes it may write, or raises OSError."""

@@ -28,7 +28,7 @@ _PATH_ARGUMENT = {
     **dict.fromkeys(("open", "creat", "mkdir", "rename", "unlink", "rmdir", "link", "truncate"), 0),
     **dict.fromkeys(("openat", "mkdirat", "renameat", "renameat2", "unlinkat", "linkat"), 1),
 }
-_TAKE_DESCRIPTOR = _WRITES | {"ftruncate", "fallocate"}
+_TAKE_DESCRIPTOR = _WRITES | {"ftruncate", "fallocate", "read", "readv"}
 _connection_numbers = itertools.count(1)
 
 
@@ -121,7 +121,7 @@ class Observer:
             return
         file = thread.process.files.get(signed(arguments[0]))
         inode = file.disk.mirror.inode(file.number) if isinstance(file, DiskFile) else None
-        if name == "read":
+        if name == "read" and result not in _DISK_ERRORS:
             if isinstance(file, DiskFile) and inode is not None and not inode.is_folder:
                 self.files.reads(thread, inode, os.lseek(file.own_fd, 0, os.SEEK_CUR), arguments[2])
             return
@@ -140,6 +140,11 @@ class Observer:
             failed.size = len(data)
             failed.words = value_words(data)
         self._log.add(self._machine.name, failed, thread)
+
+    def read_at_fails(self, thread: Thread, fd: int) -> None:
+        disk = self._machine.disk
+        if disk is not None and (inode := disk.mirror.inode_at(b"/proc/%d/fd/%d" % (thread.tid, fd))):
+            self._log.add(self._machine.name, FailedCall("read", inode.relative_path(), os.strerror(errno.EIO)), thread)
 
     def reads_at(self, thread: Thread, fd: int, offset: int, asked: int) -> None:
         """A read at an explicit offset, which only an observed replay intercepts.

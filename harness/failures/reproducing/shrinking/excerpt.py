@@ -10,16 +10,19 @@ from collections.abc import Collection, Iterable, Sequence
 from msgspec.structs import replace
 
 from harness.failures.reproducing.runner import Attempt, Begun
+from nemesis.aim import is_failed_call
 from nemesis.aliases import FOLLOWERS, LEADER, bind_aliases, follower_aliases
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.triggers import ENDED, FAULT, event_of, parse_trigger
+from nemesis.variations import with_occurrence
 
 WARM_UP_NS = SECOND
 """How long the load runs before the first fault."""
 LONG_WARM_UP_NS = 3 * SECOND
 COOL_DOWN_NS = SECOND
+ARMED_EARLY_NS = MILLISECOND
 GAP_NS = 2 * SECOND
 """The longest pause between faults that did not overlap."""
 
@@ -153,7 +156,10 @@ class FailedRun:
         """The fault without its references to the faults that are left out."""
         fault = self.plan.faults[index]
         parent = self._parent(index)
-        if fault.trigger and fault.from_ns is None:
+        if fault.trigger and fault.from_ns is None and is_failed_call(fault):
+            armed_ns = max(0, self.begun[index].time_ns - ARMED_EARLY_NS)
+            fault = replace(fault, trigger=with_occurrence(fault.trigger, 1), from_ns=armed_ns)
+        elif fault.trigger and fault.from_ns is None:
             fault = self.timed(index)  # a trigger that counts from the start of the run cannot be moved
         elif parent is not None and not any(self._can_replace(parent, other) for other in kept):
             fault = self._in_place_of(parent, index)

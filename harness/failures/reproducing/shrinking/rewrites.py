@@ -14,6 +14,7 @@ from harness.failures.reproducing.shrinking.amplifiers import is_slow_disk
 from harness.failures.reproducing.shrinking.excerpt import GAP_NS, FailedRun, start_ns
 from harness.failures.reproducing.shrinking.moves import with_fault
 from harness.plugins.registry import plugin_for
+from nemesis.aim import is_failed_call, only_first_call
 from nemesis.faults import KINDS, Fault, Parameter, Trait, fault_params, has_trait, kinds_with
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.verify import VERIFY, count_faults
@@ -92,6 +93,10 @@ def simpler_plans(run: FailedRun) -> Iterator[Move]:
         for kind in _milder_kinds(fault):
             if may_add(plan, kind):
                 yield f"{name} {kind}", with_fault(plan, index, as_kind(kind, fault))
+        if once := only_first_call(fault):
+            yield f"{name} once", with_fault(plan, index, once)
+        if is_failed_call(fault):  # at a time, it would hit another call under each seed
+            continue
         if event_of(fault.trigger).startswith(PREFIXES) and fault.kind != "stall":
             yield f"{name} timed", with_fault(plan, index, run.timed(index))
         if event_of(fault.trigger).startswith(CODE) and fault.kind != "stall":  # boxes cannot wait for a source line
@@ -136,6 +141,8 @@ def can_anchor(run: FailedRun, index: int) -> bool:
     A trigger that fired as soon as it was armed depends on a time too.
     """
     fault = run.plan.faults[index]
+    if is_failed_call(fault):
+        return False
     waited_ns = run.begun[index].time_ns - start_ns(fault) - fault.wait_ns
     fired_at_once = fault.wait_ns > 0 and waited_ns < AT_ONCE_NS and fault.kind != "stall"
     is_timed = fault.trigger is None or fault.after_ns > 0 or fired_at_once

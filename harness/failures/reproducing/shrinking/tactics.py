@@ -1,6 +1,7 @@
 """The steps that shrink the plan of a black-box system.
 
-1. Isolate: run single episodes, and small groups of them, at the start of a short plan, until one fails
+1. Isolate: try the faults that were aimed at one call alone (``cells.py``).
+   Then run single episodes, and small groups of them, at the start of a short plan, until one fails
    (``isolation.py``). If runs are slow, a binary search comes first (``halving.py``). In a campaign, then test whether
    it is an older finding again (``recognition.py``).
 2. Remove places from interleavings (``narrowing.py``), and then faults. A candidate that passes is tried again later
@@ -22,6 +23,7 @@ from msgspec.structs import replace
 from harness.backends.virtual.code_sites import known_coverage
 from harness.failures.reproducing.runner import Attempt, Best, Runner
 from harness.failures.reproducing.shrinking import isolation, recognition
+from harness.failures.reproducing.shrinking.cells import cells_alone
 from harness.failures.reproducing.shrinking.excerpt import WARM_UP_NS
 from harness.failures.reproducing.shrinking.halving import halve
 from harness.failures.reproducing.shrinking.narrowing import narrow_interleavings
@@ -87,7 +89,9 @@ class BlackBoxTactics:
 def _isolate(state: ShrinkState) -> None:
     run = state.best_run()
     tries = ISOLATION_RUNS if state.deterministic else REAL_TIME_ISOLATION_RUNS
-    is_isolated = state.deterministic and state.best.is_slow and halve(state)
+    is_isolated = state.deterministic and state.best.take_first(cells_alone(run)) is not None
+    if not is_isolated:
+        is_isolated = state.deterministic and state.best.is_slow and halve(state)
     if not is_isolated:
         halved = state.best_run()
         if state.best.take_first(itertools.islice(isolation.excerpts(halved, state.fresh_seeds()), tries)) is None:

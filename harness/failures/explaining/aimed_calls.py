@@ -1,0 +1,69 @@
+"""Says which calls the faults of a failure were aimed at, and what happened to them."""
+
+from collections.abc import Iterable
+
+from harness.checkers.recording import seconds
+from harness.failures.explaining.clues import STRONG
+from harness.failures.explaining.faults import Suspect
+from harness.failures.explaining.subject import Subject
+from harness.record.rows import RecordedRun
+from nemesis.aim import CALL, cell_of
+from nemesis.faults import Fault
+from nemesis.port import Evidence
+from nemesis.sites import moment_of
+from nemesis.triggers import event_of
+from reports.wording import count
+
+MAX_CALLS = 2
+_NOUNS = {"create": "creation", "truncate": "truncation", "remove": "removal", "allocate": "allocation"}
+_PREPOSITIONS = {"write": "to", "read": "from", "allocate": "for"}
+_OUTCOMES = {
+    "eio-once": "failed with EIO",
+    "eio-onward": "failed with EIO, and the disk kept failing",
+    "enospc-once": "ran out of space (ENOSPC)",
+    "enospc-onward": "ran out of space (ENOSPC), and the disk stayed full",
+    "short-write": "stored only a part, and returned that count",
+}
+
+
+def describe_aimed_calls(subject: Subject, suspects: Iterable[Suspect]) -> list[str]:
+    """One sentence for each of the last failed calls on which the failure depends, or else for each such crash."""
+    blamed = {one.fault.index: one.fault for one in suspects if one.weight >= STRONG}
+    errors = []
+    crashes = []
+    for row in RecordedRun(subject.run.directory).faults():
+        if CALL not in row.evidence or row.fault not in blamed or row.fault >= len(subject.plan.faults):
+            continue
+        fault = blamed[row.fault]
+        planned = subject.plan.faults[row.fault]
+        cell = cell_of(planned)
+        node = row.evidence["triggered_by"]
+        if cell is None or not fault.hit(node):
+            continue
+        call = _call_in_words(row.evidence[CALL])
+        if cell.way in _OUTCOMES:
+            text = f"{node}'s {call} {_OUTCOMES[cell.way]}"
+            if cell.way.endswith("-onward"):
+                text += f" until {seconds(fault.end_ns)}"
+            errors.append(f"At {seconds(fault.start_ns)}, {text}.")
+        else:
+            owner = "its" if fault.nodes == (node,) else f"{node}'s"
+            crashes.append(f"At {seconds(fault.start_ns)}, {fault} right {_side(planned)} {owner} {call}.")
+    return (errors or crashes)[-MAX_CALLS:]
+
+
+def _side(fault: Fault) -> str:
+    return "before" if moment_of(event_of(fault.trigger)) else "after"
+
+
+def _call_in_words(call: Evidence) -> str:
+    """Such as "write of 40 bytes to wal/7.log at offset 512"."""
+    operation: str = call["operation"]
+    words = [_NOUNS.get(operation, operation)]
+    if "bytes" in call:
+        words.append(f"of {count(call['bytes'], 'byte')}")
+    paths = ("its data directory" if path == "." else path for path in call["paths"])
+    words += [_PREPOSITIONS.get(operation, "of"), " to ".join(paths)]
+    if "offset" in call:
+        words.append(f"at offset {call['offset']:,}")
+    return " ".join(words)
