@@ -62,5 +62,15 @@ def comparable(answer: Any) -> Any:
     if isinstance(answer, dict):
         answer = list(answer.items())
     if isinstance(answer, list | tuple):
-        return frozenset(map(repr, answer)) or None
+        return frozenset(map(_comparable_item, answer)) or None
     return answer
+
+
+def _comparable_item(item: Any) -> Any:
+    if isinstance(item, dict):
+        return dict, frozenset(map(_comparable_item, item.items()))
+    if isinstance(item, list | tuple):
+        return tuple(map(_comparable_item, item))
+    if isinstance(item, float) and item.is_integer():
+        item = int(item)
+    return repr(item)

@@ -76,6 +76,10 @@ class Model:
         """Whether this operation, with its result, never changes the state."""
         return op.f in self.queries
 
+    def distinguishing_details(self, op: Op) -> Hashable:
+        """What else ``step`` can see of an operation. The search treats equal operations as one unless this differs."""
+        return None
+
     def describe(self, state: Any) -> str:
         return show_value(state)
 

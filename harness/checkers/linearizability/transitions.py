@@ -36,7 +36,7 @@ class Transitions:
 
     def kind(self, op: Op) -> int:
         who = op.process if self.model.uses_process else None
-        identity = (op.f, op.key, op.value, op.result, who)
+        identity = (op.f, op.key, op.value, op.result, who, self.model.distinguishing_details(op))
         known = self.kind_id.get(identity)
         if known is None:
             known = self.kind_id[identity] = len(self.kinds)

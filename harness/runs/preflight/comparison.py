@@ -11,9 +11,10 @@ from harness.checkers.linearizability.specified.invariants import first_broken
 from harness.checkers.linearizability.specified.invocations import Invocation, by_object
 from harness.checkers.linearizability.specified.runner import Applied, Runner
 from harness.errors import UserError
+from harness.workloads.equality.states import fingerprint
 from harness.workloads.specified.calls import operation_name
 from harness.workloads.specified.description import Description, place_of
-from harness.workloads.specified.states import Copier, fingerprint
+from harness.workloads.specified.states import Copier
 
 STATES_MAX = 64
 """If hidden choices of the service leave more states possible, the key is left to the search."""
@@ -68,12 +69,15 @@ def invocations_by_key(description: Description, calls: Sequence[Call]) -> dict[
 
 
 def compare(description: Description, calls: Sequence[Call]) -> list[Step]:
-    """The steps of each key, for as long as its state is known. Raises UserError."""
+    """The steps of each key, for as long as its state is known. Raises UserError.
+
+    An expiry at the wrong time is a finding, not a mistake, so it is left to the search.
+    """
     copier = Copier(description)
     return [
         step
         for invocations in invocations_by_key(description, calls).values()
-        for step in _steps(Runner(description, copier, invocations), calls)
+        for step in _steps(Runner(description, copier, invocations, is_timed=False), calls)
     ]
 
 

@@ -1,11 +1,14 @@
 """What a user writes to specify a service. See ``docs/guides/specify.md``."""
 
 import inspect
+import math
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import update_wrapper
 from types import FunctionType
 from typing import Any, ClassVar, Final, Protocol, TypeVar, overload
+
+from harness.workloads.specified.timers import Timer, duration_bounds_ns
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 Option = TypeVar("Option")
@@ -23,6 +26,10 @@ class Chooser(Protocol):
 
     def any_of(self, options: list[Any]) -> Any: ...
 
+    def start_timer(self, shortest_ns: float, longest_ns: float) -> Timer: ...
+
+    def has_expired(self, timer: Timer) -> bool: ...
+
 
 class Specification:
     """What a single correct copy of your service would do. Its attributes are the state."""
@@ -39,10 +46,23 @@ class Specification:
         chosen: Option = self._choices().any_of(list(options))
         return chosen
 
+    def start_timer(self, seconds: float, *, early_s: float | None = None, late_s: float = math.inf) -> Timer:
+        """A timer that starts during this call. Keep it in the state, and pass it to ``has_expired``.
+
+        The service may let it expire ``early_s`` too soon (by default a tenth of ``seconds``), or ``late_s`` too late.
+        """
+        return self._choices().start_timer(*duration_bounds_ns(seconds, early_s, late_s))
+
+    def has_expired(self, timer: Timer) -> bool:
+        """Whether the timer has run out. If the times of the calls allow both answers, the service chooses."""
+        if not isinstance(timer, Timer):
+            raise TypeError(f"has_expired() takes what start_timer() has returned, not {timer!r:.60}")
+        return self._choices().has_expired(timer)
+
     def _choices(self) -> Chooser:
         chooser: Chooser | None = vars(self).get(CHOOSER)
         if chooser is None:
-            raise RuntimeError("new_id() and any_of() work only in an operation that the harness calls")
+            raise RuntimeError("new_id(), any_of() and timers work only in an operation that the harness calls")
         return chooser
 
 

@@ -6,18 +6,20 @@ from inspect import isfunction
 from typing import Any, NamedTuple
 
 from harness.errors import UserError
+from harness.workloads.equality.states import fingerprint
 from harness.workloads.specified.calls import show_call, show_result
 from harness.workloads.specified.declarations import ANY
 from harness.workloads.specified.description import Description, place_of, place_of_class
 from harness.workloads.specified.examples import Examples
 from harness.workloads.specified.execution import execute, plain_result
 from harness.workloads.specified.requests import Requests
-from harness.workloads.specified.states import fingerprint
+from harness.workloads.specified.timers import Timer
 from harness.workloads.workload import Request
 from nemesis.draws import Draw, choice, stream
 
 ROUNDS = 3
 CALLS_PER_ROUND = 60
+TIMER_TICKS = (1, 5, 25)
 UNPREDICTED = "(any value)"
 """Stands for ``ANY`` in a result, because a later call may take it as an argument."""
 Guard = AbstractContextManager[None]
@@ -40,6 +42,7 @@ class InventingChooser:
     def __init__(self, draw: Draw) -> None:
         self._draw = draw
         self._count = 0
+        self._ticks = 0
 
     def new_id(self) -> int:
         self._count += 1
@@ -49,6 +52,15 @@ class InventingChooser:
         if not options:
             raise ValueError("any_of() got no options")
         return choice(self._draw, sorted(options, key=repr))
+
+    def start_timer(self, shortest_ns: float, longest_ns: float) -> Timer:
+        """Time passes by one tick whenever a timer is asked, and each timer lasts a few ticks."""
+        end = self._ticks + choice(self._draw, TIMER_TICKS)
+        return Timer(end, end)
+
+    def has_expired(self, timer: Timer) -> bool:
+        self._ticks += 1
+        return self._ticks > timer.latest_ns
 
 
 def dry_run(

@@ -12,9 +12,9 @@ from types import FrameType, ModuleType
 from typing import Any
 
 from harness.errors import UserError
+from harness.workloads.equality.states import fingerprint
 from harness.workloads.specified.description import Description, methods_of, own_files, shown_path
 from harness.workloads.specified.dry_run import DryCall
-from harness.workloads.specified.states import fingerprint
 
 CLOCKS = {
     *(name + unit for name in ("time", "monotonic", "perf_counter", "process_time") for unit in ("", "_ns")),
@@ -22,7 +22,7 @@ CLOCKS = {
 }
 CLOCK_ADVICE = (
     "reads the clock, but the check replays calls long after they happened. Return ANY for a time that the service "
-    "chooses, and use self.any_of([True, False]) for something that may have expired"
+    "chooses, and use self.start_timer(seconds) and self.has_expired(timer) for something that expires"
 )
 RANDOM_ADVICE = (
     "uses a random value, which cannot be the one that the service chose. Use self.new_id() for an id, "

@@ -1,11 +1,11 @@
-"""Copies and compares instances of a specification."""
+"""Copies instances of a specification."""
 
 import io
 import pickle
 import sys
 import threading
-from collections import OrderedDict, defaultdict, deque
-from collections.abc import Callable, Hashable
+from collections import OrderedDict, deque
+from collections.abc import Callable
 from enum import Enum
 from types import FunctionType
 from typing import Any
@@ -80,51 +80,6 @@ class _Unpickler(pickle.Unpickler):
         if module == __name__ and name == _shared.__name__:
             return self._shared.__getitem__
         return getattr(sys.modules[module], name) if module in sys.modules else super().find_class(module, name)
-
-
-def fingerprint(instance: Any, *, ordered: bool = False, skips_defaults: bool = False) -> Hashable:
-    """Equal for instances with equal content.
-
-    ``ordered``: the order of a dict counts. ``skips_defaults``: the entries that reading a ``defaultdict`` adds do not.
-    """
-    enclosing: set[int] = set()
-
-    def content(value: Any) -> Hashable:
-        type_ = type(value)
-        if type_ in _SCALARS:
-            scalar: Hashable = value
-            return scalar
-        if type_ in (bool, float) or isinstance(value, Enum | type):
-            return type_, value
-        if type_ is FunctionType:
-            code: Hashable = value.__code__
-            return code
-        if id(value) in enclosing:
-            return object
-        enclosing.add(id(value))
-        found = type_, parts(value)
-        enclosing.remove(id(value))
-        return found
-
-    def parts(value: Any) -> Hashable:
-        if isinstance(value, list | tuple | deque):
-            return tuple([content(item) for item in value])
-        if isinstance(value, set | frozenset):
-            return frozenset([content(item) for item in value])
-        if isinstance(value, dict):
-            pairs = [(content(key), content(item)) for key, item in value.items()]
-            if skips_defaults and isinstance(value, defaultdict) and value.default_factory is not None:
-                default = content(value.default_factory())
-                pairs = [(key, item) for key, item in pairs if item != default]
-            return tuple(pairs) if ordered or isinstance(value, OrderedDict) else frozenset(pairs)
-        reduce: object = type(value).__reduce__
-        if hasattr(value, "__dict__") and reduce is object.__reduce__:
-            transient = getattr(type(value), "transient_attributes", ())  # as a state machine declares them
-            return frozenset([(name, content(item)) for name, item in vars(value).items() if name not in transient])
-        reduced = value.__reduce_ex__(pickle.HIGHEST_PROTOCOL - 1)
-        return reduced if isinstance(reduced, str) else content(reduced[1:3])
-
-    return content(instance)
 
 
 def reverse_dicts(instance: Any) -> None:

@@ -46,6 +46,7 @@ from harness.checkers.linearizability.registers import (
     VersionedRegister,
 )
 from harness.checkers.linearizability.sequential import Illegal, Model
+from harness.workloads.equality.results import matches
 
 __all__ = [
     "MODELS",
@@ -63,6 +64,7 @@ __all__ = [
     "Text",
     "UnorderedQueue",
     "VersionedRegister",
+    "matches",
 ]
 
 MODELS: dict[str, type[Model]] = {

@@ -1,34 +1,34 @@
 """Lets the search keep and compare the states of a user's model, whatever their type."""
 
 import copy
-from collections import OrderedDict, deque
+from collections import OrderedDict
 from collections.abc import Hashable
-from enum import Enum
+from types import ModuleType
 from typing import Any
 
 from harness.checkers.linearizability.own.values import Dict
+from harness.workloads.equality.states import Fingerprinter
 
 _SCALARS = frozenset({type(None), bool, int, float, str, bytes})
 COPY_FIRST = "change and return copy.deepcopy(state) instead"
-MAX_OBJECTS = 50
-"""Further hashable objects in one state are compared by identity."""
+MAX_DEPTH = 50
+"""Hashable objects that are nested more deeply are compared with ``==``."""
 
 
 class State:
     """A state that equals another one with the same content. ``value`` must never change."""
 
-    __slots__ = ("_hash", "_key", "is_copied", "shares_objects", "value")
+    __slots__ = ("_hash", "_is_own_key", "_key", "is_copied", "shares_objects", "value")
 
     def __init__(self, value: Any) -> None:
         self.value = value
         self.is_copied = not _is_shared(value)
         """Whether the model gets a copy."""
-        objects: dict[int, int] = {}
-        if self.is_copied or not isinstance(value, tuple | frozenset):
-            self._key = _content(value, objects)
-        else:
-            self._key = value
-        self.shares_objects = bool(objects)
+        self._is_own_key = not self.is_copied and isinstance(value, tuple | frozenset)
+        """Such a value is quick to hash, and needs a fingerprint only once it meets an equal one."""
+        fingerprinter = _SharingFingerprinter()
+        self._key = value if self._is_own_key else fingerprinter.take(value)
+        self.shares_objects = fingerprinter.has_mutable_objects
         """Whether it is known to hold objects of the user's classes, which a copy may share with it."""
         self._hash = hash(self._key)
 
@@ -36,14 +36,16 @@ class State:
         return self._hash
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, State) and self._key == other._key
+        if not isinstance(other, State) or self._is_own_key != other._is_own_key or self._key != other._key:
+            return False
+        return not self._is_own_key or self.value is other.value or self.content() == other.content()
 
     def copy(self, *, reverse_dicts: bool = False) -> Any:
         return _copy(self.value, reverse_dicts, {}) if self.is_copied else self.value
 
     def content(self) -> Hashable:
         """What the value holds now."""
-        return _content(self.value, {})
+        return _SharingFingerprinter().take(self.value)
 
 
 def _is_shared(value: Any) -> bool:
@@ -83,31 +85,31 @@ def _copy(value: Any, reverse_dicts: bool, copies: dict[int, Any]) -> Any:
     return copied
 
 
-def _content(value: Any, objects: dict[int, int]) -> Hashable:
-    """``objects`` numbers the objects met so far, which may refer to each other."""
-    type_ = type(value)
-    if type_ in _SCALARS or isinstance(value, Enum) or callable(value):
-        return type_, value
-    if isinstance(value, dict):
-        pairs = [(key, _content(item, objects)) for key, item in value.items()]
-        return dict, tuple(pairs) if isinstance(value, OrderedDict) else frozenset(pairs)
-    if isinstance(value, set | frozenset):
-        return set, frozenset(value)
-    if isinstance(value, list | tuple | deque | bytearray):
-        return type_, tuple([_content(item, objects) for item in value])
-    return _object_content(value, objects)
+class _SharingFingerprinter(Fingerprinter):
+    """The copies of a model's state share hashable objects, so one without visible content can stand for itself."""
 
+    has_mutable_objects = False
+    _depth = 0
+    _in_member = False
 
-def _object_content(value: Any, objects: dict[int, int]) -> Hashable:
-    is_shared = _is_shared(value)
-    if is_shared and hash(value) != object.__hash__(value):  # it defines its own equality
-        return value, hash(value)
-    if id(value) in objects:
-        return object, objects[id(value)]
-    if is_shared and len(objects) >= MAX_OBJECTS:
-        return object, value
-    objects[id(value)] = len(objects)
-    if not is_shared:
-        return type(value), _content(value.__reduce_ex__(4)[1:3], objects)
-    attributes = value.__getstate__()
-    return type(value), _content(attributes, objects) if attributes else value
+    def _member(self, value: Any) -> Hashable:
+        was_in_member = self._in_member
+        self._in_member = True
+        content = super()._member(value)
+        self._in_member = was_in_member
+        return content
+
+    def _object(self, value: Any) -> Hashable:
+        if _is_shared(value) and self._stands_for_itself(value):
+            return value, hash(value)
+        self.has_mutable_objects |= type(value).__hash__ in (None, object.__hash__)
+        self._depth += 1
+        content = super()._object(value)
+        self._depth -= 1
+        return content
+
+    def _stands_for_itself(self, value: Any) -> bool:
+        if callable(value) or isinstance(value, ModuleType) or self._depth >= MAX_DEPTH:
+            return True
+        is_found_by_identity = self._in_member and hash(value) == object.__hash__(value)
+        return is_found_by_identity or not object.__getstate__(value)

@@ -2,7 +2,7 @@
 
 model.py        the ``Model``: splits the history by key, and runs the checks below
 invocations.py  the calls of the history, with plain values
-matching.py     compares an expected result with a recorded one
+distance.py     how far a recorded result is from the expected one
 runner.py       applies calls to instances, with the choices that the specification leaves to the service
 witness.py      looks for a legal order, in about linear time
 repairs.py      the changes to an order that it tries at a dead end

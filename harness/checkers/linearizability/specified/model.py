@@ -18,9 +18,10 @@ from harness.checkers.linearizability.specified.repairs import DeadEnd, Step
 from harness.checkers.linearizability.specified.runner import Runner
 from harness.checkers.linearizability.specified.witness import Witness
 from harness.errors import UserError
+from harness.workloads.equality.states import fingerprint
 from harness.workloads.specified.description import Description, place_of_class
 from harness.workloads.specified.execution import plain_result
-from harness.workloads.specified.states import Copier, fingerprint
+from harness.workloads.specified.states import Copier
 from harness.workloads.specified.values import error_of
 
 EFFORTS = ((3_000, 30_000), (100_000, 200_000))
@@ -129,8 +130,8 @@ class SpecifiedModel(Model):
             applied = runner.apply(instance, invocation)
             if is_sampled:
                 self._samples[kind] += applied.is_legal
-                if applied.chosen or fingerprint(instance, skips_defaults=True) != before:
-                    self._queries.discard(name)
+            if applied.chosen or (is_sampled and fingerprint(instance, skips_defaults=True) != before):
+                self._queries.discard(name)
 
     def _check_object(self, key: str | None, runner: Runner, efforts: Sequence[tuple[int, int]]) -> Result | None:
         """None if the calls of this object are legal."""

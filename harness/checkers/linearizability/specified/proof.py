@@ -13,8 +13,9 @@ from harness.checkers.linearizability.search import SearchResult, search
 from harness.checkers.linearizability.sequential import Illegal, Model
 from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.checkers.linearizability.specified.runner import Runner
+from harness.workloads.equality.states import fingerprint
 from harness.workloads.specified.execution import Crash, plain_result
-from harness.workloads.specified.states import fingerprint, reverse_dicts
+from harness.workloads.specified.states import reverse_dicts
 
 AUDITED_AT_FIRST = 2000
 AUDIT_INTERVAL = 8
@@ -56,6 +57,7 @@ class _SearchModel(Model):
         self._queries = queries
         self._work_limit = work_limit
         self._steps = 0
+        self._has_timers = False
         self.is_ordered = is_ordered
         """Whether states differ if only the order of a dict does. That multiplies them, and few operations can tell."""
         self.crash: Crash | None = None
@@ -64,6 +66,7 @@ class _SearchModel(Model):
         runner = self._runner
         ops = [invocation.op for invocation in runner.invocations]
         while True:
+            self._has_timers = runner.has_timers
             self.init = frozenset({self._kept(runner.description.new_instance())})
             try:
                 return search(ops, self, steps=MOVES_PER_UNIT * max(self._work_limit - runner.work, 0), windows=False)
@@ -74,9 +77,14 @@ class _SearchModel(Model):
         """The search ignores an unanswered query. That would be wrong for one that only seemed to change nothing."""
         return not op.pending and self._invocations[op.index].operation.name in self._queries
 
+    def distinguishing_details(self, op: Op) -> Hashable:
+        return (op.call, op.ret) if self._has_timers else None
+
     def step(self, state: frozenset[_Instance], op: Op) -> Any:
         invocation = self._invocations[op.index]
         after = frozenset(one for before in state for one in self._successors(before, invocation))
+        if self._runner.has_timers and not self._has_timers:
+            raise _WrongAssumption
         if not after:
             return Illegal("")
         if self.is_query(op) and after != state:

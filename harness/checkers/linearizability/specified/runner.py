@@ -1,24 +1,30 @@
 """Applies recorded calls to instances of a specification.
 
-Where the specification leaves a choice to the service (``new_id``, ``any_of``), a call has several outcomes. *Choices*
+Where the specification leaves a choice to the service (``new_id``, ``any_of``, a timer), a call has several outcomes. *Choices*
 are the values taken so far. An answered call takes its new id from its result. An unanswered one may have got any id that
 appears later without having been returned by its creator, or one that nobody ever saw.
 """
 
+import math
 from collections.abc import Callable, Iterator, Sequence
+from enum import Enum
 from functools import cached_property
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizability.history import UNKNOWN
 from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.matching import matches
+from harness.workloads.equality.results import matches
+from harness.workloads.equality.states import fingerprint
 from harness.workloads.specified.description import Description
 from harness.workloads.specified.execution import Crash, execute, plain_result
-from harness.workloads.specified.states import Copier, fingerprint
+from harness.workloads.specified.states import Copier
+from harness.workloads.specified.timers import Timer
 from harness.workloads.specified.values import atoms, plain
 
 ISSUED = "_issued_ids"
 """The attribute in which an instance keeps the ids that ``new_id`` has returned."""
+NOT_BEFORE = "_not_before_ns"
+"""The attribute in which an instance keeps a time that must have passed, because a timer has expired."""
 UNSEEN_INTEGER = 10**15
 Choices = tuple[Any, ...]
 """The first choices of a call: an id, or the label of an option. The others take the likeliest value."""
@@ -46,7 +52,13 @@ class Runner:
 
     BYTES_PER_UNIT = 400
 
-    def __init__(self, description: Description, copier: Copier, invocations: Sequence[Invocation]) -> None:
+    def __init__(
+        self, description: Description, copier: Copier, invocations: Sequence[Invocation], *, is_timed: bool = True
+    ) -> None:
+        """Unless ``is_timed``, a timer may expire at any moment."""
+        self.is_timed = is_timed
+        self.has_timers = False
+        """Whether a call has started a timer so far."""
         self.description = description
         self.invocations = invocations
         self._copier = copier
@@ -67,6 +79,8 @@ class Runner:
     def apply(self, instance: Any, invocation: Invocation, choices: Choices = (), *, checks: bool = True) -> Applied:
         """Change the instance, even if the call turns out to be illegal. Raises UserError."""
         self.work += 1
+        if self.has_timers and invocation.ret < vars(instance).get(NOT_BEFORE, -math.inf):
+            return Applied(False, None)
         operation = invocation.operation
         chooser = _Choosing(self, instance, invocation, choices)
         try:
@@ -164,6 +178,11 @@ class _Impossible(Exception):
     """A choice that was made in one state does not exist in this one."""
 
 
+class _Expiry(Enum):
+    RUNNING = "running"
+    EXPIRED = "expired"
+
+
 class _Choosing:
     """The ``Chooser`` of one call."""
 
@@ -189,7 +208,7 @@ class _Choosing:
     def new_id(self) -> Any:
         chosen = self._take(lambda: self._runner.id_candidates(self._instance, self._invocation))
         issued = vars(self._instance).setdefault(ISSUED, set())
-        if chosen in issued:
+        if chosen in issued or isinstance(chosen, _Expiry):
             raise _Impossible
         issued.add(chosen)
         self.ids.append(chosen)
@@ -205,6 +224,30 @@ class _Choosing:
         if label not in labelled:
             raise _Impossible
         return labelled[label]
+
+    def start_timer(self, shortest_ns: float, longest_ns: float) -> Timer:
+        if not self._runner.is_timed:
+            return Timer(-math.inf, math.inf)
+        self._runner.has_timers = True
+        return Timer(self._earliest_ns() + shortest_ns, self._invocation.ret + longest_ns)
+
+    def has_expired(self, timer: Timer) -> bool:
+        now_ns = self._earliest_ns()
+        if timer.seen_expired or now_ns > timer.latest_ns:
+            return True
+        if self._invocation.ret < timer.earliest_ns:
+            return False
+        if self._take(lambda: [_Expiry.RUNNING, _Expiry.EXPIRED]) is not _Expiry.EXPIRED:
+            return False
+        timer.seen_expired = True
+        if timer.earliest_ns > now_ns:
+            vars(self._instance)[NOT_BEFORE] = timer.earliest_ns
+        return True
+
+    def _earliest_ns(self) -> float:
+        """The earliest time at which this call can take effect."""
+        not_before_ns: float = vars(self._instance).get(NOT_BEFORE, -math.inf)
+        return max(self._invocation.call, not_before_ns)
 
 
 def _likeliest_first(labelled: dict[Any, Any], result: Any) -> list[Any]:

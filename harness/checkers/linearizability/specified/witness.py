@@ -17,8 +17,8 @@ from itertools import count
 from typing import Any
 
 from harness.checkers.linearizability.history import NEVER
+from harness.checkers.linearizability.specified.distance import difference
 from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.matching import difference
 from harness.checkers.linearizability.specified.repairs import DeadEnd, Edit, Repairs, Step
 from harness.checkers.linearizability.specified.runner import Applied, Runner
 from harness.workloads.specified.execution import plain_result

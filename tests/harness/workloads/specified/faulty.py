@@ -2,8 +2,8 @@
 
 import copy
 
+from harness.workloads.equality.states import fingerprint
 from harness.workloads.specified.execution import execute
-from harness.workloads.specified.states import fingerprint
 from harness.workloads.specified.values import plain
 from tests.harness.workloads.specified.simulated import Service, simulate
 

@@ -11,9 +11,9 @@ import pytest
 from harness import ANY, Specification, UserError, invariant, operation, unique
 from harness.checkers.linearizability.specified import model
 from harness.checkers.linearizability.specified.invocations import thaw
-from harness.checkers.linearizability.specified.matching import matches
 from harness.checkers.linearizability.specified.repairs import Step
 from harness.checkers.linearizability.specified.witness import Witness
+from harness.workloads.equality.results import matches
 from harness.workloads.specified.values import plain, raised
 from tests.harness.workloads.specified.simulated import check, history_of, simulate
 from tests.harness.workloads.specified.specifications import Bank, Hotel, Job, Jobs, NotFound, Orders, Queue, Tickets

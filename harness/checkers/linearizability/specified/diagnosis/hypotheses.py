@@ -12,8 +12,8 @@ from harness.checkers.linearizability.specified.diagnosis.mistake import RESTART
 from harness.checkers.linearizability.specified.diagnosis.timeline import Change, Timeline, twin_of, unanswered_copy
 from harness.checkers.linearizability.specified.invocations import Invocation
 from harness.checkers.linearizability.specified.repairs import Step
-from harness.checkers.linearizability.specified.runner import ISSUED
-from harness.workloads.specified.states import fingerprint
+from harness.checkers.linearizability.specified.runner import ISSUED, NOT_BEFORE
+from harness.workloads.equality.states import fingerprint
 from harness.workloads.specified.values import atoms
 
 LONGEST_SERIES = 8
@@ -179,7 +179,7 @@ def _changed_parts(before: Any, after: Any) -> Iterator[tuple[Any, ...]]:
         old, new = vars(before).get(name), vars(after).get(name)
         if isinstance(old, dict) and isinstance(new, dict):
             yield from ((name, key) for key in _changed_keys(old, new))
-        elif name != ISSUED:
+        elif name not in (ISSUED, NOT_BEFORE):
             yield (name,)
 
 

@@ -9,13 +9,14 @@ from typing import Any, NamedTuple
 from harness.checkers.linearizability.history import NEVER, UNKNOWN
 from harness.checkers.linearizability.specified.diagnosis.mistake import BREAKS_CONNECTIONS
 from harness.checkers.linearizability.specified.invocations import Invocation
-from harness.checkers.linearizability.specified.matching import matches
 from harness.checkers.linearizability.specified.repairs import DeadEnd, Step
 from harness.checkers.linearizability.specified.runner import Applied, Choices, Runner
 from harness.checkers.linearizability.specified.witness import Witness
+from harness.workloads.equality.results import matches
+from harness.workloads.equality.states import fingerprint
 from harness.workloads.specified.declarations import Unique
 from harness.workloads.specified.execution import plain_result
-from harness.workloads.specified.states import Copier, fingerprint
+from harness.workloads.specified.states import Copier
 from harness.workloads.specified.values import atoms
 
 RECENT_CHANGES = 32
