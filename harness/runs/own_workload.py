@@ -1,12 +1,14 @@
 """Checks a user's workload and its model before a run starts."""
 
 from harness.checkers.linearizability.choice import make_model
+from harness.checkers.linearizability.models import Register
 from harness.checkers.linearizability.own.adapter import is_own
 from harness.checkers.linearizability.own.mistakes import check_definition, why_vacuous
-from harness.checkers.linearizability.own.vocabulary import Vocabulary
+from harness.checkers.linearizability.own.reachable_code import ReachableCode
 from harness.errors import UserError
 from harness.own_files import file_of
 from harness.workloads.workload import Workload
+from nemesis.draws import stream
 
 
 def check_workload(name: str, workload: type[Workload]) -> None:
@@ -18,13 +20,24 @@ def check_workload(name: str, workload: type[Workload]) -> None:
         raise UserError(f"{place}.needs must be a tuple: needs = ({workload.needs!r},)")
     bases = [base for base in workload.__mro__ if base not in Workload.__mro__]
     has_model = any("model" in vars(base) or base.__module__.startswith("harness.") for base in bases)
-    if not has_model and Vocabulary(workload).strings.isdisjoint({"read", "write"}):
+    if not has_model and not _may_be_register(workload):
         raise UserError(
             f"{place} has no model, and its operations are not those of a register. Set model to your Model class or "
             'to a name from `torture list models`, or set model = "" if your checkers check the results'
         )
     if workload.model:
         _check_model(place, workload)
+
+
+def _may_be_register(workload: type[Workload]) -> bool:
+    """Whether the default model may fit. If it does not after all, the check of the run says so."""
+    if not workload.needs or not Register.functions.isdisjoint(workload.needs):
+        return True
+    try:
+        request = workload(stream("first request")).next(0)
+        return request is None or request.function in Register.functions
+    except Exception:  # the run reports it, if it happens there too
+        return True
 
 
 def _check_model(place: str, workload: type[Workload]) -> None:
@@ -34,7 +47,6 @@ def _check_model(place: str, workload: type[Workload]) -> None:
         raise UserError(f"{place}.model: {error}") from error
     if not is_own(model):
         return
-    vocabulary = Vocabulary(model)
-    check_definition(model, vocabulary)
-    if why := why_vacuous(model, vocabulary):
+    check_definition(model)
+    if why := why_vacuous(model, ReachableCode(model)):
         raise UserError(why)

@@ -20,7 +20,7 @@ from harness.checkers.histories.interpretation import (
 )
 from harness.checkers.histories.reader import Stream
 from harness.checkers.histories.value_types import with_expected_types, wrong_type_violation
-from harness.checkers.linearizability.check import Engine, check, find_mistake
+from harness.checkers.linearizability.check import Engine, adapted, check, find_mistake
 from harness.checkers.linearizability.choice import (
     compare_other_models,
     guess_model,
@@ -33,10 +33,13 @@ from harness.checkers.linearizability.history import History, show
 from harness.checkers.linearizability.lost_write import as_lost_write
 from harness.checkers.linearizability.models import CasRegister, Model, MultiRegister, Register
 from harness.checkers.linearizability.outcome import to_check_result
-from harness.checkers.linearizability.own.adapter import Adapter, adapted
+from harness.checkers.linearizability.own.adapter import Adapter
+from harness.checkers.linearizability.own.mistakes import DECLARE_CONVENTION, place_of
 from harness.checkers.linearizability.result import Result
+from harness.checkers.linearizability.sequential import BUNDLED, RECORDED
 from harness.checkers.linearizability.shrink import shrink_result
 from harness.consistency_levels import LEVELS, WEAK
+from harness.errors import UserError
 from harness.record.results import CheckResult
 
 _WITHOUT_INITIAL_VALUE = (
@@ -142,11 +145,31 @@ def _check_leniently(history: History, model: Model, options: CheckOptions, *, j
     result = options.check(history, model)
     if result.legal is False and options.nil_means is None and jepsen:
         history, result = _retry_nil_as_unknown(history, model, result, options)
-    unified = unify_numbers_and_strings(history) if result.legal is False else None
+    if result.legal is not False:
+        return history, result
+    if isinstance(model, Adapter) and model.convention != BUNDLED:
+        _expect_types_irrelevant(history, model, options)
+        return history, result
+    unified = unify_numbers_and_strings(history)
     if unified is not None:
         history = unified
         result = options.check(unified, model)
     return history, result
+
+
+def _expect_types_irrelevant(history: History, model: Adapter, options: CheckOptions) -> None:
+    """Raise ValueError if a user's model rejects the history only because 8 is not "8", and has not declared that."""
+    if model.convention == RECORDED:
+        return
+    with_arguments = {op.f for op in history.ops if op.value is not None}
+    unified = unify_numbers_and_strings(history, reads={op.f for op in history.ops} - with_arguments)
+    try:
+        is_legal = unified is not None and options.check(unified, model).legal
+    except UserError:  # the model cannot take the numbers
+        return
+    if is_legal:
+        what = 'the history is legal only if 8 and "8" are the same value, as they are for the bundled models'
+        raise ValueError(f"{place_of(model.model)}: {what}. {DECLARE_CONVENTION}")
 
 
 def _expect_options_fit(options: CheckOptions, name: str, model: Model) -> None:

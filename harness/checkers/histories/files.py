@@ -32,9 +32,11 @@ from harness.checkers.linearizability.check import Engine
 from harness.checkers.linearizability.choice import ANY, GivenModel, make_model
 from harness.checkers.linearizability.models import MODELS, Model, Register
 from harness.checkers.linearizability.own.adapter import is_own
+from harness.checkers.linearizability.own.mistakes import DECLARE_CONVENTION
 from harness.checkers.linearizability.own.readings import with_literal_results
 from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS
+from harness.checkers.linearizability.sequential import BUNDLED
 from harness.errors import UserError
 from harness.own_files import is_own_file
 from harness.record.results import RANK, CheckResult, Verdict
@@ -181,15 +183,31 @@ def _check_in_full(stream: Stream, options: CheckOptions) -> CheckResult:
 
 
 def _read_and_check(stream: Stream, options: CheckOptions) -> CheckResult:
-    if options.instance and is_own(options.instance):
+    if options.instance and is_own(options.instance) and options.instance.convention != BUNDLED:
         return _check_with_own_model(stream, options, options.instance)
     history = stream.history()
     return check_history(history, Origin.of(stream), options)
 
 
 def _check_with_own_model(stream: Stream, options: CheckOptions, model: Model) -> CheckResult:
-    """Raises ValueError if the verdict depends on whether a result such as "failed" is data or a status."""
+    """Raises ValueError if the verdict depends on whether two names, such as get and read, mean the same."""
     reading = OwnReading(stream, model)
+    result = _check_reading(reading, stream, options)
+    if not reading.synonyms:
+        return result
+    try:
+        merged = _check_reading(OwnReading(stream, model, merges_synonyms=True), stream, options)
+    except UserError:  # the model cannot take one for the other
+        return result
+    if merged.verdict is result.verdict:
+        return result
+    written, standard = min(reading.synonyms.items())
+    what = f"the verdict depends on whether {written} is another name for {standard}"
+    raise ValueError(f"{stream.stored.name}: {what}. {DECLARE_CONVENTION}")
+
+
+def _check_reading(reading: OwnReading, stream: Stream, options: CheckOptions) -> CheckResult:
+    """Raises ValueError if the verdict depends on whether a result such as "failed" is data or a status."""
     history = reading.history()
     if not reading.doubtful_words:
         return check_history(history, Origin.of(stream), options)

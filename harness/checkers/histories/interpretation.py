@@ -4,7 +4,7 @@ Parse its initial value, and find other interpretations under which an illegal h
 """
 
 import shlex
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from typing import Any
 
 import msgspec
@@ -105,13 +105,13 @@ def _observed_values(history: History) -> list[Any]:
     return [value for value in seen if value is not UNKNOWN]
 
 
-def unify_numbers_and_strings(history: History) -> History | None:
+def unify_numbers_and_strings(history: History, reads: Container[str] = ("read",)) -> History | None:
     """If integers are written but strings are read (1 and "1"), or the reverse, convert all to integers.
 
     Otherwise None.
     """
-    written_types = _item_types(op.value for op in history.ops if op.f != "read")
-    read_types = _item_types(op.result for op in history.ops if op.f == "read")
+    written_types = _item_types(op.value for op in history.ops if op.f not in reads)
+    read_types = _item_types(op.result for op in history.ops if op.f in reads)
     if (written_types, read_types) not in (({int}, {str}), ({str}, {int})):
         return None
     ops = [replace(op, value=_as_number(op.value), result=_as_number(op.result)) for op in history.ops]

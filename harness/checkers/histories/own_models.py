@@ -6,6 +6,7 @@ notation means, such as keys inside values, and whatever the model expects in th
 
 import re
 from collections import Counter
+from collections.abc import Container
 from typing import Any
 
 from msgspec.structs import replace
@@ -18,9 +19,9 @@ from harness.checkers.histories.reader import Stream
 from harness.checkers.histories.status_fields import STATUS_FUNCTIONS
 from harness.checkers.histories.unknown_fields import WRITES
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, freeze, show_value
-from harness.checkers.linearizability.own.readings import Expectations, names_field
-from harness.checkers.linearizability.own.vocabulary import Vocabulary
-from harness.checkers.linearizability.sequential import Model
+from harness.checkers.linearizability.own.readings import Expectations
+from harness.checkers.linearizability.own.usage import Usage
+from harness.checkers.linearizability.sequential import RECORDED, Model
 
 _NO_ANSWER = frozenset(
     {"timeout", "timedout", "deadlineexceeded", "error", "err", "unavailable", "disconnected", "noresponse", "noanswer"}
@@ -33,9 +34,11 @@ MAX_CHANGES_NOTED = 8
 class OwnReading:
     """Raises FormatError."""
 
-    def __init__(self, stream: Stream, model: Model) -> None:
-        self._model = model
-        self._vocabulary = Vocabulary(model)
+    def __init__(self, stream: Stream, model: Model, *, merges_synonyms: bool = False) -> None:
+        self._is_recorded = model.convention == RECORDED
+        self._merges_synonyms = merges_synonyms
+        self.synonyms: dict[str, str] = {}
+        """Names that the file uses beside their standard ones. The model may take them for other operations."""
         self._user_names = FunctionNames(stream.given.names).own
         self._canonical = FunctionNames()
         self.doubtful_words: set[str] = set()
@@ -46,12 +49,16 @@ class OwnReading:
         self._failed = {op.index for op in self._base.failed}
         self._unanswered = {op.index for op in literal.failed} | {op.index for op in literal.ops if op.pending}
         every = sorted([*literal.ops, *literal.failed], key=lambda op: (op.call, op.index))
-        self._names = {f: self._name(f) for f in dict.fromkeys(op.f for op in every)}
+        every = [replace(op, f=op.f.removeprefix(LITERAL)) for op in every]
+        standard = {op.index: replace(self._conventional[op.index], f=self._canonical[op.f]) for op in every}
+        self._usage = Usage(model, every, standard)
+        written = dict.fromkeys(op.f for op in every)
+        self._names = {f: self._name(f, written) for f in written}
         self._literal = list(map(self._request, every))
         answered = [op for op in self._literal if op.index not in self._unanswered]
-        self._expected = Expectations(model, answered, self._conventional)
+        self._expected = Expectations(model, answered, self._conventional, self._usage)
         self._known_words: dict[tuple[str, str], bool] = {}
-        if refusal and any(map(self._is_unread_status, answered)):
+        if refusal and not self._is_recorded and any(map(self._is_unread_status, answered)):
             raise refusal
 
     def history(self, *, doubtful_as_data: bool = True) -> History:
@@ -74,11 +81,14 @@ class OwnReading:
     def model_knows_words(self) -> bool:
         return all(is_known for (_, word), is_known in self._known_words.items() if word in self.doubtful_words)
 
-    def _name(self, marked: str) -> str:
-        written = marked.removeprefix(LITERAL)
-        name = self._vocabulary.choose(written, self._canonical[written])
-        if name != written:
-            self._notes.append(f"{written} is passed to the model as {name}, the name that its code uses")
+    def _name(self, written: str, all_written: Container[str]) -> str:
+        name = self._usage.name_for(written, self._canonical[written])
+        if name == written or self._is_recorded:
+            return written
+        if name in all_written and written in self._usage.accepted_names and not self._merges_synonyms:
+            self.synonyms[written] = name
+            return written
+        self._notes.append(f"{written} is passed to the model as {name}, the name that it knows")
         return name
 
     def _request(self, literal: Op) -> Op:
@@ -86,17 +96,20 @@ class OwnReading:
         other = self._conventional[literal.index]
         op = replace(literal, f=self._names[literal.f])
         if other.f in LOCKS and other.value != op.value:
-            expects_lock_as_key = op.f == other.f and (self._model.keyed or "key" in self._vocabulary.names)
+            expects_lock_as_key = op.f == other.f and self._usage.uses_keys and not self._is_recorded
             if not expects_lock_as_key:
                 self._notes = [note for note in self._notes if "the lock's name" not in note]
                 return op
         has_lost_argument = other.value is None and other.key == op.key
-        if has_lost_argument or _takes_result_as_argument(op, other) or names_field(self._vocabulary, op.value):
+        is_used_whole = literal.f in self._usage.needs_whole_argument or self._usage.uses_field(op.value)
+        if self._is_recorded or has_lost_argument or is_used_whole or _takes_result_as_argument(op, other):
             return replace(op, key=other.key)
         return replace(op, key=other.key, value=other.value)
 
     def _reply(self, literal: Op, doubtful_as_data: bool) -> tuple[Op, bool]:
         """The operation with its result, and whether it did not happen."""
+        if self._is_recorded:
+            return self._recorded_reply(literal)
         other = self._conventional[literal.index]
         conventional = replace(literal, result=other.result, ret=other.ret)
         if self._is_corrected_write(literal, other):
@@ -124,6 +137,17 @@ class OwnReading:
             return conventional, has_failed
         return literal, False
 
+    def _recorded_reply(self, literal: Op) -> tuple[Op, bool]:
+        """Every result is data, unless ``--names`` makes it a status."""
+        if literal.index in self._unanswered:
+            return literal, not literal.pending
+        meaning = self._user_names.get(str(literal.result).removeprefix(":"))
+        if meaning == "fail":
+            return replace(literal, result=UNKNOWN), True
+        if meaning == "info":
+            return replace(literal, result=UNKNOWN, ret=NEVER), False
+        return literal, False
+
     def _is_corrected_write(self, literal: Op, other: Op) -> bool:
         """Whether Jepsen's rule applies, that the value in a write's completion is the one that was written."""
         is_corrected = literal.value != other.value == literal.result and type(literal.value) is type(other.value)
@@ -141,13 +165,13 @@ class OwnReading:
 
     def _is_foreign_structure(self, op: Op) -> bool:
         """Whether the result is a list or a map, such as ``{"error": "timeout"}``, that means nothing to the model."""
-        if not isinstance(op.result, tuple) or names_field(self._vocabulary, op.result):
+        if not isinstance(op.result, tuple) or self._usage.uses_field(op.result):
             return False
-        return self._vocabulary.strings.isdisjoint(op.result) and not self._expected.knows(op.f, op.result)
+        return self._usage.words.isdisjoint(op.result) and not self._expected.knows(op.f, op.result)
 
     def _is_declared_data(self, result: Any) -> bool:
         meaning = self._user_names.get(str(result).removeprefix(":"))
-        return meaning == DATA if meaning else result in self._vocabulary.strings
+        return meaning == DATA if meaning else result in self._usage.words
 
     def _is_doubtful(self, f: str, word: str) -> bool:
         if word.removeprefix(":") in self._user_names or f in self._expected.ignored_functions:

@@ -7,6 +7,7 @@
 * *search* takes the rest key by key, smallest first, until a key has no legal order or the budget runs out.
 """
 
+from contextlib import suppress
 from typing import Any, Literal
 
 from msgspec.structs import replace
@@ -17,7 +18,8 @@ from harness.checkers.linearizability.containers import AppendList, SetModel
 from harness.checkers.linearizability.encode import Encoded, encode, observed_value
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key, key_prefix, show
 from harness.checkers.linearizability.levels import check_set
-from harness.checkers.linearizability.own.adapter import Adapter, adapted
+from harness.checkers.linearizability.own.adapter import Adapter, adapters, is_own
+from harness.checkers.linearizability.own.mistakes import DECLARE_CONVENTION, place_of
 from harness.checkers.linearizability.projection import lost_append, projections, without_unread
 from harness.checkers.linearizability.registers import CasRegister, KeyValue, MultiRegister, Register, Text
 from harness.checkers.linearizability.result import SPECIFICATION, Result
@@ -26,6 +28,7 @@ from harness.checkers.linearizability.sequential import Model
 from harness.checkers.linearizability.zones import Zones, check_columns
 from harness.checkers.transactions.check import check_level
 from harness.consistency_levels import WEAK
+from harness.errors import UserError
 
 Engine = Literal["auto", "zones", "search"]
 
@@ -51,6 +54,25 @@ def check(
     result = result or _run_engines(history, model, engine, steps, configurations, certify, stats)
     result.stats = stats | result.stats
     return model.qualify(result) if isinstance(model, Adapter) else result
+
+
+def adapted(model: Model, history: History) -> Model:
+    """The model for the engines. Raises UserError, also if the verdict depends on the form of values that it gets."""
+    if not isinstance(model, Model):
+        raise UserError(f"the model must be an instance of Model, such as Register(), not {model!r}")
+    if not is_own(model):
+        return model
+    candidates = adapters(model, history)
+    if len(candidates) == 1:
+        return candidates[0]
+    by_verdict: dict[bool | None, Model] = {}
+    for candidate in candidates:
+        with suppress(UserError):  # the model cannot take this form
+            by_verdict.setdefault(check(history, candidate).legal, candidate)
+    if len(by_verdict) > 1:
+        what = "the verdict depends on whether it gets a boolean as True or as Truth.TRUE"
+        raise UserError(f"{place_of(model)}: {what}. {DECLARE_CONVENTION}")
+    return next(iter(by_verdict.values()), candidates[0])
 
 
 def _run_engines(

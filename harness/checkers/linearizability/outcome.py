@@ -9,6 +9,7 @@ from harness.checkers.coverage import derive_verdict
 from harness.checkers.linearizability.explain import describe_assumptions
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, show_value, thaw
 from harness.checkers.linearizability.models import Model
+from harness.checkers.linearizability.own.adapter import Adapter
 from harness.checkers.linearizability.result import Result
 from harness.consistency_levels import WEAK
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
@@ -65,7 +66,8 @@ def _coverage(result: Result, history: History, model: Model) -> Coverage:
     unreadable = [op for op in completed if op.result is not UNKNOWN and model.unreadable(op)]
     checked = 0 if result.legal is None else len(completed) - len(unreadable)
     why = "" if completed else "no operation succeeded"
-    if completed and model.name in _NEED_READS and all(op.f in ("write", "add", "enqueue") for op in completed):
+    needs_reads = model.name in _NEED_READS and not isinstance(model, Adapter)  # a user's model may have any name
+    if completed and needs_reads and all(op.f in ("write", "add", "enqueue") for op in completed):
         checked = 0
         why = "nothing was read, so no result could have been wrong"
     if unreadable:

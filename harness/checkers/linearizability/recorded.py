@@ -41,6 +41,8 @@ def _answer(row: Operation) -> Any:
         return None if row.f in WITHOUT_RESULT else freeze(row.value)
     # A compare-and-set returns whether it was applied, or a pair of that and the value that it found.
     is_pair = isinstance(row.value, list | tuple)
+    if is_pair and len(row.value) < 2:
+        return (True, None) if any(row.value) else (False, UNKNOWN)
     applied = row.value[0] if is_pair else row.value
     if applied:
         return True, None

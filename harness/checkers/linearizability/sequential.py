@@ -9,6 +9,8 @@ from harness.checkers.linearizability.shapes import Shape
 from harness.consistency_levels import LINEARIZABLE
 
 State = Hashable
+RECORDED = "recorded"
+BUNDLED = "bundled"
 
 
 class Illegal:
@@ -46,6 +48,8 @@ class Model:
 
     If not, the search treats equal operations of different clients as one.
     """
+    convention: ClassVar[str] = ""
+    """How a user's model gets operations: as ``"recorded"``, or as the ``"bundled"`` models do. By default it is observed."""
     init: Any = None
     consistency: str = LINEARIZABLE
     """The level that a register or a set must satisfy."""

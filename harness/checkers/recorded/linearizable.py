@@ -20,14 +20,14 @@ from harness.checkers.blackbox.facts import note
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.consistency.check import weaker_levels
+from harness.checkers.linearizability.check import adapted, find_mistake
 from harness.checkers.linearizability.check import check as check_linearizable
-from harness.checkers.linearizability.check import find_mistake
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, freeze
 from harness.checkers.linearizability.models import Counter, KeyValue, Model, MultiRegister
 from harness.checkers.linearizability.models.bank import Bank
 from harness.checkers.linearizability.models.unique_ids import UniqueIds
 from harness.checkers.linearizability.outcome import ABOUT, NAME, to_check_result
-from harness.checkers.linearizability.own.adapter import adapted, is_own
+from harness.checkers.linearizability.own.adapter import is_own
 from harness.checkers.linearizability.own.readings import with_literal_results
 from harness.checkers.linearizability.queue_models import FifoQueue, UnorderedQueue
 from harness.checkers.linearizability.recorded import history_of
@@ -110,6 +110,7 @@ def check_history(case: Case, history: History, model: Model) -> CheckResult:
     if is_own(model):
         history = with_literal_results(model, history, history_of(case.operations, literal=True))
         model = adapted(model, history)
+    _expect_fitting_model(case, history, model)
     began_ns = case.started_ns
     _subtract_from_times(history, began_ns)
     if isinstance(model, SpecifiedModel):  # its diagnosis weighs the faults between the calls
@@ -117,7 +118,6 @@ def check_history(case: Case, history: History, model: Model) -> CheckResult:
     result = check_linearizable(history, model, steps=STEPS)
     if result.legal is not False:
         return to_check_result(result, history, model)
-    _expect_fitting_model(case, history, model)
     result = shrink_result(history, model, result)
     result.mistake = find_mistake(history, model, result)
     calls_ns = [op.call + began_ns for op in result.ops]
@@ -135,7 +135,7 @@ def check_history(case: Case, history: History, model: Model) -> CheckResult:
 
 
 def _expect_fitting_model(case: Case, history: History, model: Model) -> None:
-    """The system is not to blame if a user's workload has operations that its model does not know."""
+    """There can be no verdict if a user's workload has operations that its model does not know."""
     workload = note(case, "workload").get("name", "").partition("@")[0]
     unsupported = {op.f for op in history.ops if not op.pending}.difference(model.functions)
     if is_own_file(workload) and model.functions and unsupported:

@@ -4,7 +4,9 @@ from typing import Any
 
 
 def is_map(value: Any) -> bool:
-    """Whether this is a frozen map, not a list of other things."""
+    """Whether this is a map with entries, not a list of other things."""
+    if isinstance(value, dict):  # as a user's model gets it
+        return bool(value)
     if not isinstance(value, tuple) or not value:
         return False
     return all(isinstance(pair, tuple) and len(pair) == 2 for pair in value)
@@ -14,7 +16,8 @@ def field(value: Any, *names: str) -> Any:
     """The first of these fields that the map has, with or without a colon. None if it has none or is not a map."""
     if not is_map(value):
         return None
-    fields = {without_colon(name): content for name, content in value}
+    pairs = value.items() if isinstance(value, dict) else value
+    fields = {without_colon(name): content for name, content in pairs}
     return next((fields[name] for name in names if name in fields), None)
 
 

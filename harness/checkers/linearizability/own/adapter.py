@@ -1,20 +1,22 @@
 """A user's model as the engines see it: it gets plain values and its own copy of the state, and its steps are audited."""
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from typing import Any
 
 from msgspec.structs import replace
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show
 from harness.checkers.linearizability.own import mistakes
+from harness.checkers.linearizability.own.reachable_code import ReachableCode
 from harness.checkers.linearizability.own.states import COPY_FIRST, State
-from harness.checkers.linearizability.own.trial import type_of_maps
+from harness.checkers.linearizability.own.trial import overrides
+from harness.checkers.linearizability.own.value_forms import Form, possible_forms
 from harness.checkers.linearizability.own.values import Pairs, thaw_op
-from harness.checkers.linearizability.own.vocabulary import Vocabulary
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.sequential import Illegal, Model
 from harness.errors import UserError
+from harness.workloads.equality.states import fingerprint
 
 AUDITED_AT_FIRST = 100
 AUDIT_INTERVAL = 100
@@ -28,28 +30,24 @@ def is_own(model: Model) -> bool:
     return bundled_bases == [Model]
 
 
-def adapted(model: Model, history: History) -> Model:
-    """The model for the engines. Raises UserError."""
-    if not isinstance(model, Model):
-        raise UserError(f"the model must be an instance of Model, such as Register(), not {model!r}")
-    if not is_own(model):
-        return model
-    adapter = _PruningAdapter if mistakes.overrides(model, "hopeless") else Adapter
-    return adapter(model, history)
+def adapters(model: Model, history: History) -> list["Adapter"]:
+    """An adapter for each form of values that the user's model may be written for. Raises UserError."""
+    mistakes.check_definition(model)
+    adapter = _PruningAdapter if overrides(model, "hopeless") else Adapter
+    return [adapter(model, history, form) for form in possible_forms(model, history.ops)]
 
 
 class Adapter(Model):
-    def __init__(self, model: Model, history: History) -> None:
+    def __init__(self, model: Model, history: History, form: Form) -> None:
         for name in Model.__annotations__:
             setattr(self, name, getattr(model, name))
         self.model = model
-        self._vocabulary = Vocabulary(model)
-        mistakes.check_definition(model, self._vocabulary)
+        self._code = ReachableCode(model)
         self.init = _kept(model.init)
-        self._maps = type_of_maps(model, self._vocabulary, history.ops)
+        self._maps = form
         if self._maps is Pairs and PAIRS_NOTE not in history.notes:
             history.notes.append(PAIRS_NOTE)
-        self._doubts = mistakes.doubts(model, self._vocabulary, history)
+        self._doubts = mistakes.doubts(model, self._code, history)
         self._occasions: Counter[Any] = Counter()
         self._first_steps: dict[str, tuple[State, Op, Any]] = {}
 
@@ -63,14 +61,14 @@ class Adapter(Model):
         if is_audited:
             self._audit(before, op, returned)
         if isinstance(returned, Illegal):
-            self._vocabulary.can_reject = True
+            self._code.can_reject = True
             return returned
         form = mistakes.verdict_form(returned)
-        is_usual = self._vocabulary.can_reject and form == mistakes.verdict_form(before.value)
+        is_usual = self._code.can_reject and form == mistakes.verdict_form(before.value)
         if form and not is_usual and self._is_due((op.f, form)):
             _, earlier, _ = self._first_steps.get(op.f, (before, op, returned))
             earlier_result = self._plain(earlier).result
-            mistakes.check_returned(self.model, self._vocabulary, before, self._plain(op), returned, earlier_result)
+            mistakes.check_returned(self.model, self._code, before, self._plain(op), returned, earlier_result)
         if self.init is not UNKNOWN and self.is_query(op) and _differ(returned, before.value):
             advice = f"return the state unchanged, or set queries to a set without {op.f!r}"
             raise self._mistake(op, f"changed the state to {returned!r:.60} in a query", advice)
@@ -80,7 +78,7 @@ class Adapter(Model):
         """Add what is known about the model to its verdict."""
         if result.legal is False:
             return replace(result, because=result.because + self._doubts)
-        if why := mistakes.why_vacuous(self.model, self._vocabulary):
+        if why := mistakes.why_vacuous(self.model, self._code):
             return replace(result, legal=None, sentence=why)
         return result
 
@@ -120,14 +118,14 @@ class Adapter(Model):
         return UserError(f"{mistakes.place_of(self.model)}.step {what}, at {show(op)}; {advice}")
 
     def check_history(self, history: History) -> Result | None:
-        if not mistakes.overrides(self.model, "check_history"):
+        if not overrides(self.model, "check_history"):
             return None
         ops = list(map(self._plain, history.ops))
         failed = list(map(self._plain, history.failed))
         return self.model.check_history(replace(history, ops=ops, failed=failed))
 
     def prepare(self, ops: list[Op]) -> list[Op]:
-        if not mistakes.overrides(self.model, "prepare"):
+        if not overrides(self.model, "prepare"):
             return ops
         self._first_steps.clear()  # the model may have stored something for these operations
         return self.model.prepare(list(map(self._plain, ops)))
@@ -136,15 +134,19 @@ class Adapter(Model):
         return self.model.unreadable(self._plain(op))
 
     def is_query(self, op: Op) -> bool:
-        if mistakes.overrides(self.model, "is_query"):
+        if overrides(self.model, "is_query"):
             return self.model.is_query(self._plain(op))
         return op.f in self.queries
+
+    def distinguishing_details(self, op: Op) -> Hashable:
+        """Frozen, ``{}`` equals ``[]``, and ``1`` equals ``1.0``."""
+        return fingerprint((op.value, op.result)), self.model.distinguishing_details(op)
 
     def describe(self, state: Any) -> str:
         return self.model.describe(_as_state(state).copy())
 
     def dead_ends(self, ops: Sequence[Op]) -> Callable[[Any], bool] | None:
-        if not mistakes.overrides(self.model, "dead_ends"):
+        if not overrides(self.model, "dead_ends"):
             return None
         is_dead = self.model.dead_ends(list(map(self._plain, ops)))
         if is_dead is None:

@@ -1,6 +1,7 @@
 """Recognizes the usual mistakes in a user's model, and words them with their place and advice."""
 
 import ast
+import difflib
 import dis
 import inspect
 import linecache
@@ -13,19 +14,20 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show
+from harness.checkers.linearizability.own.reachable_code import ReachableCode
 from harness.checkers.linearizability.own.states import State
-from harness.checkers.linearizability.own.trial import Refusal, Trial
-from harness.checkers.linearizability.own.vocabulary import Vocabulary
-from harness.checkers.linearizability.sequential import Illegal, Model
+from harness.checkers.linearizability.own.trial import Refusal, Trial, overrides
+from harness.checkers.linearizability.sequential import BUNDLED, RECORDED, Illegal, Model
 from harness.errors import UserError
 
 CONTRACT = 'return the next state, or Illegal("why") to reject the operation'
 HANDLE_UNKNOWN = "an operation without an answer has the result UNKNOWN: if op.pending, accept any result"
+DECLARE_CONVENTION = (
+    "Set one of these in the model's class:\n"
+    f'  convention = "{RECORDED}"  for names and values as they were recorded, with True and False\n'
+    f'  convention = "{BUNDLED}"   for the standard names and frozen values of the bundled models'
+)
 _MEANT_AS_INIT = ("initial", "initial_state", "init_state", "start", "state", "Init")
-
-
-def overrides(model: Model, method: str) -> bool:
-    return getattr(type(model), method) is not getattr(Model, method)
 
 
 def place_of(model: Model, line: int = 0) -> str:
@@ -38,7 +40,7 @@ def place_of(model: Model, line: int = 0) -> str:
     return f"{codes[0].co_filename}, line {line or codes[0].co_firstlineno}: {class_.__name__}"
 
 
-def check_definition(model: Model, vocabulary: Vocabulary) -> None:
+def check_definition(model: Model) -> None:
     """Raises UserError."""
     place = place_of(model)
     if not overrides(model, "step") and not overrides(model, "check_history"):
@@ -51,10 +53,24 @@ def check_definition(model: Model, vocabulary: Vocabulary) -> None:
         raise UserError(f"{place_of(model, line)} creates an Illegal and discards it; put `return` before it")
     if inspect.ismethod(model.init) or any(model.init is type_ for type_ in (dict, list, set, frozenset, tuple)):
         raise UserError(f"{place}.init must be the initial state itself, such as init = {{}}, not a method or a class")
-    if model.init is None and "init" not in vocabulary.members:
-        for name in _MEANT_AS_INIT:
-            if name in vars(type(model)) and name not in vocabulary.names and not callable(getattr(model, name)):
-                raise UserError(f"{place}.{name} is never used; the initial state is called init")
+    if guess := _misspelled_convention(model):
+        raise UserError(f'{place}.convention is {model.convention!r}; did you mean "{guess}"?')
+
+
+def _misspelled_convention(model: Model) -> str:
+    """The convention that is misspelled, or "". A model may also have an attribute of this name for its own ends."""
+    if not isinstance(model.convention, str) or model.convention in (RECORDED, BUNDLED):
+        return ""
+    return "".join(difflib.get_close_matches(model.convention.lower(), (RECORDED, BUNDLED), n=1))
+
+
+def _misnamed_init(model: Model) -> str:
+    """A hint if the initial state seems to have another name, or ""."""
+    members = vars(type(model))
+    if model.init is not None or "init" in members:
+        return ""
+    names = [name for name in _MEANT_AS_INIT if name in members and not callable(members[name])]
+    return f"the initial state is called init, not {names[0]}" if names else ""
 
 
 def _discarded_rejection(model: Model) -> int:
@@ -72,9 +88,9 @@ def _discarded_rejection(model: Model) -> int:
     return 0
 
 
-def why_vacuous(model: Model, vocabulary: Vocabulary) -> str:
+def why_vacuous(model: Model, code: ReachableCode) -> str:
     """A message if no history could fail, or ""."""
-    if vocabulary.can_reject or vocabulary.raises or overrides(model, "check_history"):
+    if code.can_reject or code.raises or overrides(model, "check_history"):
         return ""
     return f"{place_of(model)}.step never returns Illegal, so it accepts every history; {CONTRACT}"
 
@@ -86,6 +102,8 @@ def describe_exception(model: Model, error: Exception, state: Any, op: Op) -> Us
     advice = f"step must not raise: {CONTRACT}"
     if isinstance(state, type):
         advice = f"the state is a class; did you mean {state.__name__}()?"
+    elif state is None and _misnamed_init(model):
+        advice = _misnamed_init(model)
     elif op.result is UNKNOWN:
         advice = HANDLE_UNKNOWN
     return UserError(f"{place}: {type(error).__name__}: {error} (at {show(op)}, in the state {state!r:.80}); {advice}")
@@ -109,9 +127,7 @@ class _Return(NamedTuple):
     is_implicit: bool = False
 
 
-def check_returned(
-    model: Model, vocabulary: Vocabulary, state: State, op: Op, returned: Any, earlier_result: Any
-) -> None:
+def check_returned(model: Model, code: ReachableCode, state: State, op: Op, returned: Any, earlier_result: Any) -> None:
     """Raise UserError if a value with a ``verdict_form`` is not meant as a state. None and flags can be states too.
 
     ``earlier_result``: that of another operation of this function.
@@ -120,7 +136,7 @@ def check_returned(
     statement = _find_return(model, state, op)
     if form == "invalid":
         is_mistake = True
-    elif not vocabulary.can_reject:
+    elif not code.can_reject:
         is_mistake = statement.is_constant or form != verdict_form(state.value)
     elif form == verdict_form(model.init):
         is_mistake = False
@@ -191,13 +207,15 @@ def _text(file: str, instruction: dis.Instruction) -> str:
     return linecache.getline(file, line or 0) or "return None"
 
 
-def doubts(model: Model, vocabulary: Vocabulary, history: History) -> tuple[str, ...]:
+def doubts(model: Model, code: ReachableCode, history: History) -> tuple[str, ...]:
     """Omissions in the model that may be the real cause of a violation."""
     found = []
-    if not model.keyed and "key" not in vocabulary.names and len({op.key for op in history.ops} - {None}) > 1:
+    if hint := _misnamed_init(model):
+        found.append(hint)
+    if not model.keyed and "key" not in code.names and len({op.key for op in history.ops} - {None}) > 1:
         found.append("the model ignores op.key; if each key is a separate object, set keyed = True")
     with_results = {op.f for op in history.ops if op.result not in (None, UNKNOWN)}
     lacks_result = any(op.pending and op.f in with_results and op.f not in model.queries for op in history.ops)
-    if lacks_result and "result" in vocabulary.names and vocabulary.names.isdisjoint({"UNKNOWN", "pending"}):
+    if lacks_result and "result" in code.names and code.names.isdisjoint({"UNKNOWN", "pending"}):
         found.append(f"the model may be wrong, since {HANDLE_UNKNOWN}")
     return tuple(found)

@@ -12,13 +12,13 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.linearizability.history import UNKNOWN, FrozenMap, History, Op, Truth
+from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, Truth
 from harness.checkers.linearizability.own.states import State
-from harness.checkers.linearizability.own.trial import Refusal, Trial, sample, type_of_maps
-from harness.checkers.linearizability.own.vocabulary import Vocabulary
-from harness.checkers.linearizability.sequential import Model
+from harness.checkers.linearizability.own.trial import NONSENSE, Refusal, Trial, overrides, sample
+from harness.checkers.linearizability.own.usage import Usage
+from harness.checkers.linearizability.own.value_forms import possible_forms
+from harness.checkers.linearizability.sequential import BUNDLED, RECORDED, Model
 
-_NONSENSE = "a result that no system returns"
 _CAS_RESULTS = ((True, None), (False, UNKNOWN))
 
 
@@ -31,12 +31,14 @@ class _Tried(NamedTuple):
 class Expectations:
     """What a model does with the results of each function. ``conventional`` has the operations by their index."""
 
-    def __init__(self, model: Model, literal: list[Op], conventional: Mapping[int, Op]) -> None:
-        self._vocabulary = Vocabulary(model)
-        self._trial = Trial(model, type_of_maps(model, self._vocabulary, literal))
+    def __init__(self, model: Model, literal: list[Op], conventional: Mapping[int, Op], usage: Usage) -> None:
+        self._usage = usage
+        self._has_step = overrides(model, "step")
+        sampled = list(sample(literal, conventional))
+        self._trial = Trial(model, possible_forms(model, sampled)[0])
         self._tried: dict[str, list[_Tried]] = defaultdict(list)
         self._known: dict[tuple[str, Any], bool] = {}
-        for op in sample(literal):
+        for op in sampled:
             other = conventional[op.index]
             self._tried[op.f].append(_Tried(self._trial.state_before(op), op, other))
             if isinstance(self._trial.advance(op), Refusal):
@@ -52,7 +54,7 @@ class Expectations:
         if (f, result) not in self._known:
             accepting = (tried for tried in self._tried[f] if self._accepts(tried, result))
             self._known[f, result] = any(
-                self._outcome(tried, result) != self._outcome(tried, _NONSENSE) for tried in accepting
+                self._outcome(tried, result) != self._outcome(tried, NONSENSE) for tried in accepting
             )
         return self._known[f, result]
 
@@ -68,9 +70,9 @@ class Expectations:
     def _takes_literal(self, f: str) -> bool:
         every = self._tried[f]
         takes_flags = self._distinguishes(f, Truth.TRUE, Truth.FALSE)
-        if f == "cas" and not takes_flags and self._distinguishes(f, *_CAS_RESULTS):
+        if f == "cas" and not takes_flags and self._distinguishes(f, *_CAS_RESULTS) and not self._takes_as_is(every):
             return False
-        if any(names_field(self._vocabulary, tried.literal.result) for tried in every):
+        if any(self._usage.uses_field(tried.literal.result) for tried in every):
             return True
         changed = [tried for tried in every if tried.conventional.result not in (None, UNKNOWN, tried.literal.result)]
         if changed and f != "cas":
@@ -79,16 +81,28 @@ class Expectations:
             return takes_flags or not self._expects_no_result(every)
         return True
 
+    def _takes_as_is(self, every: list[_Tried]) -> bool:
+        """Whether it accepts a recorded result, and not the conventional form of it."""
+        accepted = (tried for tried in every if self._accepts(tried, tried.literal.result))
+        answered = (tried for tried in accepted if tried.literal.result != tried.literal.value)  # not an echo
+        return any(not self._accepts(tried, tried.conventional.result) for tried in answered)
+
     def _ignores_results(self, every: list[_Tried]) -> bool:
-        if "result" not in self._vocabulary.names:
+        if self._usage.checks_results_at_once:
+            return False
+        if not self._has_step:
             return True
         for tried in every:
-            results = [tried.literal.result, None, _NONSENSE, Truth.TRUE, Truth.FALSE, *_CAS_RESULTS]
+            results = [tried.literal.result, None, NONSENSE, Truth.TRUE, Truth.FALSE, *_CAS_RESULTS]
             if tried.conventional.result is not UNKNOWN:
                 results.append(tried.conventional.result)
             if len({self._outcome(tried, result) for result in results}) > 1:
                 return False
-        return any(self._accepts(tried, _NONSENSE) for tried in every)
+        return any(self._accepts(tried, NONSENSE) for tried in every) or all(map(self._rejects_request, every))
+
+    def _rejects_request(self, tried: _Tried) -> bool:
+        unanswered = replace(tried.literal, result=UNKNOWN, ret=NEVER)
+        return self._trial.outcome(tried.state, unanswered) is Refusal.REJECTED
 
     def _fits_literal_better(self, changed: list[_Tried]) -> bool:
         if all(self._outcome(tried, tried.conventional.result) is Refusal.RAISED for tried in changed):
@@ -103,18 +117,13 @@ class Expectations:
         return only_echoes or all(tried.literal.result in acknowledgements for tried in every)
 
 
-def names_field(vocabulary: Vocabulary, value: Any) -> bool:
-    """Whether the value is a map or a list of maps, and the model's code has one of their keys."""
-    if isinstance(value, FrozenMap):
-        return any(key in vocabulary.strings for key, _ in value)
-    return isinstance(value, tuple) and any(names_field(vocabulary, item) for item in value)
-
-
 def with_literal_results(model: Model, conventional: History, literal: History) -> History:
     """For the history of a run, whose readings differ only in their results."""
-    if conventional.ops == literal.ops:
+    if model.convention == BUNDLED or conventional.ops == literal.ops:
         return conventional
+    if model.convention == RECORDED:
+        return replace(conventional, ops=literal.ops)
     by_index = {op.index: op for op in conventional.ops}
-    expectations = Expectations(model, literal.ops, by_index)
+    expectations = Expectations(model, literal.ops, by_index, Usage(model, literal.ops, by_index))
     ops = [by_index[op.index] if op.f in expectations.conventional_functions else op for op in literal.ops]
     return replace(conventional, ops=ops)

@@ -1,21 +1,21 @@
-"""Tries a user's model on a few operations of each function, to learn what form it expects them in.
+"""Tries a user's model on operations, to learn what form it expects them in.
 
 A trial decides no verdict. It runs the operations in the order of their returns, which is roughly a legal one.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from enum import Enum
 from typing import Any
 
-from harness.checkers.linearizability.history import Op
+from harness.checkers.linearizability.history import UNKNOWN, Op
 from harness.checkers.linearizability.own.states import COPY_FIRST, State
-from harness.checkers.linearizability.own.values import Dict, Pairs, has_map, thaw_op
-from harness.checkers.linearizability.own.vocabulary import Vocabulary
+from harness.checkers.linearizability.own.values import Dict, thaw_op
 from harness.checkers.linearizability.sequential import Illegal, Model
 from harness.errors import UserError
 
-OPERATIONS_PER_FUNCTION = 100
+OPERATIONS_PER_KIND = 100
+NONSENSE = "a word that no system uses"
 
 
 class Refusal(Enum):
@@ -47,61 +47,32 @@ class Trial:
 
     def advance(self, op: Op) -> State | Refusal:
         after = self.outcome(self.state_before(op), op)
+        self.keep(op, after)
+        return after
+
+    def keep(self, op: Op, after: State | Refusal) -> None:
         if self._initial.shares_objects and self._initial.content() != self._content:
             raise UserError(f"{type(self._model).__name__}.step changed an object in the initial state; {COPY_FIRST}")
         if isinstance(after, State):
             self._states[self._object_of(op)] = after
-        return after
 
     def _object_of(self, op: Op) -> Any:
         return op.key if self._model.keyed else None
 
 
-def sample(ops: Iterable[Op]) -> Iterator[Op]:
-    """The first completed operations of each function."""
-    taken: Counter[str] = Counter()
+def overrides(model: Model, method: str) -> bool:
+    return getattr(type(model), method) is not getattr(Model, method)
+
+
+def sample(ops: Iterable[Op], conventional: Mapping[int, Op] | None = None) -> Iterator[Op]:
+    """The first completed operations of each function and kind of result, however late in the history they come.
+
+    A result that the ``conventional`` reading takes for a failure is a kind of its own.
+    """
+    taken: Counter[Any] = Counter()
     for op in sorted(ops, key=lambda op: op.ret):
-        taken[op.f] += 1
-        if not op.pending and taken[op.f] <= OPERATIONS_PER_FUNCTION:
+        is_status = conventional is not None and conventional[op.index].result is UNKNOWN
+        kind = op.f, type(op.value), op.result if is_status else type(op.result), bool(op.result)
+        taken[kind] += 1
+        if not op.pending and taken[kind] <= OPERATIONS_PER_KIND:
             yield op
-
-
-class _WholeKey(str):
-    """A key such as "a1" could be unpacked as a pair without an error."""
-
-    __slots__ = ()
-
-    def __iter__(self) -> Iterator[str]:
-        raise TypeError("a key is not a pair")
-
-
-class _WholeKeys(Dict):
-    def __iter__(self) -> Iterator[Any]:
-        return (_WholeKey(key) if isinstance(key, str) else key for key in self.keys())
-
-
-def type_of_maps(model: Model, vocabulary: Vocabulary, ops: Sequence[Op]) -> type[Dict] | None:
-    """``Dict``, unless the model works only with ``Pairs``. None if it is written for frozen values."""
-    if vocabulary.expects_frozen_values:
-        return None
-    if not any(has_map(op.value) or has_map(op.result) for op in ops):
-        return Dict
-    tried = list(sample(ops))
-    errors_with_keys, accepted_with_keys = _run(Trial(model, _WholeKeys), tried)
-    errors_with_pairs, accepted_with_pairs = _run(Trial(model, Pairs), tried)
-    if errors_with_keys != errors_with_pairs:
-        return Pairs if errors_with_pairs < errors_with_keys else Dict
-    return Pairs if accepted_with_pairs > accepted_with_keys else Dict
-
-
-def _run(trial: Trial, ops: list[Op]) -> tuple[int, set[str]]:
-    """The number of exceptions, and the functions that were accepted at least once with a result that is not empty."""
-    errors = 0
-    accepted = set()
-    for op in ops:
-        outcome = trial.advance(op)
-        if outcome is Refusal.RAISED:
-            errors += 1
-        elif isinstance(outcome, State) and op.result != ():
-            accepted.add(op.f)
-    return errors, accepted

@@ -56,7 +56,7 @@ class Dict(dict[Any, Any]):
         return tuple(sorted(self.items(), key=lambda pair: repr(freeze(pair))))
 
     def __eq__(self, other: object) -> bool:
-        if type(other) is tuple:
+        if type(other) in (tuple, FrozenMap):
             return self._pairs() == other
         return super().__eq__(other)
 

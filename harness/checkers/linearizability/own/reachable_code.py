@@ -1,31 +1,26 @@
-"""The names and strings in a user's class, and in the user's functions, classes and tables that it refers to."""
+"""Whether a user's model can reject anything, in its class or in the functions, classes and tables that it refers to.
+
+This finds mistakes and words hints. It has no part in what the model gets.
+"""
 
 import dis
 import inspect
 import sys
-from enum import Enum
 from functools import partial
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
-from harness.checkers.linearizability.history import Truth, freeze
-from harness.checkers.linearizability.models import fields
 from harness.checkers.linearizability.sequential import Illegal
 from harness.systems.references import all_names
 
 MAX_OBJECTS = 50_000
-_LABELS = frozenset({"name", "about", "__doc__", "__module__", "__qualname__", "__static_attributes__"})
 _NOT_THE_USERS = sys.stdlib_module_names | {"harness", "nemesis"}
-_FOR_FROZEN_VALUES = (Truth, Truth.TRUE, Truth.FALSE, freeze, fields.field, fields.is_map)
 
 
-class Vocabulary:
+class ReachableCode:
     def __init__(self, root: object) -> None:
-        self.strings: set[str] = set()
         self.names: set[str] = set()
         """The globals and attributes that the code uses."""
-        self.members: set[str] = set()
-        """The names that the classes define."""
         self.raises = False
         self._seen: dict[int, Any] = {}
         waiting = [root]
@@ -36,27 +31,8 @@ class Vocabulary:
                 waiting += self._visit(value)
         self.can_reject = bool(waiting) or id(Illegal) in self._seen or "Illegal" in self.names
 
-    @property
-    def expects_frozen_values(self) -> bool:
-        prints_flags = self.strings & {"true", "false"} and self.names & {"str", "repr"} and "lower" not in self.names
-        return bool(prints_flags) or any(id(value) in self._seen for value in _FOR_FROZEN_VALUES)
-
-    def choose(self, *spellings: str) -> str:
-        """The first spelling that the code has as a string, or else as a method such as ``on_lock``, or else the first."""
-        for spelling in spellings:
-            if spelling in self.strings:
-                return spelling
-        for spelling in spellings:
-            ending = "_" + spelling.replace("-", "_")
-            if any(f"_{member}".endswith(ending) for member in self.members):
-                return spelling
-        return spellings[0]
-
     def _visit(self, value: Any) -> list[Any]:
         """Record the value, and return what it refers to."""
-        if isinstance(value, str) and not isinstance(value, Enum):
-            self.strings.add(value)
-            return []
         if isinstance(value, dict):
             return [*value.keys(), *value.values(), type(value)]
         if isinstance(value, list | tuple | set | frozenset):
@@ -68,17 +44,12 @@ class Vocabulary:
         if isinstance(value, FunctionType):
             return _used_by(value) if _is_users(value) else []
         if isinstance(value, type):
-            return self._visit_class(value) if _is_users(value) else []
+            return [*vars(value).values(), *value.__bases__] if _is_users(value) else []
         if isinstance(value, partial):
             return [value.func, value.args, value.keywords]
         if _is_users(type(value)):
             return [type(value), *getattr(value, "__dict__", {}).values()]
         return [type(value), *(getattr(value, name, None) for name in ("__func__", "__wrapped__", "fget"))]
-
-    def _visit_class(self, class_: type) -> list[Any]:
-        members = {name: member for name, member in vars(class_).items() if name not in _LABELS}
-        self.members.update(members)
-        return [*members.values(), *class_.__bases__]
 
 
 def _is_users(definition: Any) -> bool:
