@@ -4,10 +4,12 @@
 may happen later.
 """
 
+import datetime
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from decimal import Decimal
 from typing import Any
+from uuid import UUID
 
 from harness.clients.client import NOT_IN_LOAD, Client, Outcome
 from harness.clients.follower_errors import FollowerErrors
@@ -94,7 +96,9 @@ def recordable(answer: Any) -> Any:
         return {recordable(key): recordable(value) for key, value in answer.items()}
     if isinstance(answer, (list, tuple, set, frozenset)):
         return [recordable(one) for one in answer]
-    return str(answer) if isinstance(answer, Decimal) else repr(answer)
+    if isinstance(answer, datetime.date | datetime.time):
+        return answer.isoformat()
+    return str(answer) if isinstance(answer, Decimal | UUID) else repr(answer)
 
 
 def close(connection: Any) -> None:

@@ -12,6 +12,7 @@ from harness.clients.caller import describe_exception
 from harness.clients.client import NOT_IN_LOAD, Client, Outcome
 from harness.clients.service import Service
 from harness.clients.shards import Shards
+from harness.own_files import is_own_file
 from harness.record.availability import READS, kind_of
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation, OperationType
 from harness.workloads.answers import UnreadableAnswer
@@ -46,6 +47,7 @@ class Ledger:
         side_loads: Mapping[str, Workload] | None = None,
     ) -> None:
         self._workload = workload
+        self._has_own_model = not isinstance(workload.model, str) or is_own_file(workload.model)
         self._side_loads = side_loads or {}
         """The side loads by key. Their operations are recorded but not counted: a node may serve a watch without a quorum."""
         self._node_numbers = node_numbers
@@ -107,7 +109,11 @@ class Ledger:
             outcome = self._inform(side_load, client, request, outcome)
 
         row = self._row(client, request, outcome.type, now_ns, error=outcome.error)
-        self._record(_with_answer(row, outcome.answer) if outcome.type == "ok" else row)
+        if outcome.type == "ok":
+            row = _with_answer(row, outcome.answer)
+            if self._has_own_model:  # its write may return anything
+                row = replace(row, value=outcome.answer)
+        self._record(row)
         if outcome.type == "info":  # it may still take effect, and a process has only one operation in flight
             client.process = self.new_process()
 
@@ -180,6 +186,6 @@ def _with_answer(row: Operation, answer: Any) -> Operation:
         new_length = answer if isinstance(answer, int) else None
         return replace(row, seen=new_length)
     if row.f == "cas":  # the answer is ``applied``, or ``[applied, the value found]``
-        applied, *found = answer if isinstance(answer, list) else [answer]
+        applied, *found = answer if isinstance(answer, list) and answer else [answer]
         return replace(row, value=answer, applied=bool(applied), seen=found[0] if found else None)
     return replace(row, value=answer)

@@ -1,5 +1,7 @@
 """Checks a user's workload and its model before a run starts."""
 
+from contextlib import suppress
+
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.models import Register
 from harness.checkers.linearizability.own.adapter import is_own
@@ -9,6 +11,8 @@ from harness.errors import UserError
 from harness.own_files import file_of
 from harness.workloads.workload import Workload
 from nemesis.draws import stream
+
+REQUESTS_TRIED = 50
 
 
 def check_workload(name: str, workload: type[Workload]) -> None:
@@ -20,7 +24,7 @@ def check_workload(name: str, workload: type[Workload]) -> None:
         raise UserError(f"{place}.needs must be a tuple: needs = ({workload.needs!r},)")
     bases = [base for base in workload.__mro__ if base not in Workload.__mro__]
     has_model = any("model" in vars(base) or base.__module__.startswith("harness.") for base in bases)
-    if not has_model and not _may_be_register(workload):
+    if not has_model and _unsupported(workload, Register.functions):
         raise UserError(
             f"{place} has no model, and its operations are not those of a register. Set model to your Model class or "
             'to a name from `torture list models`, or set model = "" if your checkers check the results'
@@ -29,15 +33,17 @@ def check_workload(name: str, workload: type[Workload]) -> None:
         _check_model(place, workload)
 
 
-def _may_be_register(workload: type[Workload]) -> bool:
-    """Whether the default model may fit. If it does not after all, the check of the run says so."""
-    if not workload.needs or not Register.functions.isdisjoint(workload.needs):
-        return True
-    try:
-        request = workload(stream("first request")).next(0)
-        return request is None or request.function in Register.functions
-    except Exception:  # the run reports it, if it happens there too
-        return True
+def _unsupported(workload: type[Workload], functions: frozenset[str]) -> list[str]:
+    """Those of the first requests that a model with these functions does not know. The check of the run finds later ones."""
+    if not functions:
+        return []
+    sent = set()
+    with suppress(Exception):  # the run reports it, if it happens there too
+        instance = workload(stream("first requests"))
+        for _ in range(REQUESTS_TRIED):
+            if request := instance.next(0):
+                sent.add(request.function)
+    return sorted(sent - functions)
 
 
 def _check_model(place: str, workload: type[Workload]) -> None:
@@ -45,6 +51,12 @@ def _check_model(place: str, workload: type[Workload]) -> None:
         model = make_model(workload.model, workload.init)
     except ValueError as error:
         raise UserError(f"{place}.model: {error}") from error
+    if unsupported := _unsupported(workload, model.functions):
+        raise UserError(
+            f"{place}: the model {model.name} does not support {', '.join(unsupported)}; it supports "
+            f"{', '.join(sorted(model.functions))}. Choose another model, or give each Request the model's name "
+            "for it with recorded="
+        )
     if not is_own(model):
         return
     check_definition(model)

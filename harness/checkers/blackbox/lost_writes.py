@@ -37,11 +37,14 @@ from harness.checkers.blackbox.facts import final_fault, final_rounds_ns, last_r
 from harness.checkers.calls import Call
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import derive_verdict
+from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.models.fields import number
+from harness.checkers.linearizability.own.adapter import is_own
 from harness.consistency_levels import EVENTUAL, SEQUENTIAL, SESSION
 from harness.own_files import is_own_file
 from harness.record.availability import READS
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.systems.resolve import located_name
 
 NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."
@@ -91,8 +94,12 @@ def check(case: Case) -> CheckResult | None:
 
 def _has_own_operations(case: Case) -> bool:
     """Whether the user's own model defines the operations, so that a name such as `add` may mean anything."""
-    is_register = all(call.f in ("read", "write", "cas") for call in case.calls)
-    return is_own_file(note(case, "workload").get("model", "")) and not is_register
+    workload = note(case, "workload")
+    if not is_own_file(workload.get("model", "")):
+        return False
+    if any(call.f not in ("read", "write", "cas") for call in case.calls):
+        return True
+    return is_own(make_model(located_name(workload["model"], case.plan), workload["init"]))
 
 
 def _final_reads_ns(case: Case) -> int | None:

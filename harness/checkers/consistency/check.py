@@ -28,6 +28,7 @@ from harness.checkers.consistency.sets import SetHistory
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key
 from harness.checkers.linearizability.models import CasRegister, Model, SetModel
 from harness.checkers.linearizability.models.invariant import RuleViolation
+from harness.checkers.linearizability.own.adapter import Adapter
 from harness.checkers.linearizability.result import Result
 from harness.checkers.linearizability.search import search
 from harness.consistency_levels import EVENTUAL, MODELS, READ_AFTER_WRITE, SEQUENTIAL, SESSION, WEAKER
@@ -218,7 +219,8 @@ def _check_order(register: RegisterHistory, sessions: list[list[int]], level: st
 def weaker_levels(history: History, model: Model) -> dict[str, Any]:
     """For the details of a violation: a sentence that names the weaker levels that the history satisfies."""
     levels = WEAKER[model.consistency]
-    if model.name not in MODELS or not levels or len(history.ops) > HINT_OPERATIONS:
+    has_levels = model.name in MODELS and not isinstance(model, Adapter)  # a user's model may have any name
+    if not has_levels or not levels or len(history.ops) > HINT_OPERATIONS:
         return {}
     legal = _legal_by_level(history, model, levels)
     satisfied = [level for level in levels if legal[level]]

@@ -211,7 +211,12 @@ def _check_reading(reading: OwnReading, stream: Stream, options: CheckOptions) -
     history = reading.history()
     if not reading.doubtful_words:
         return check_history(history, Origin.of(stream), options)
-    as_status = check_history(reading.history(doubtful_as_data=False), Origin.of(stream), options)
+    try:
+        as_status = check_history(reading.history(doubtful_as_data=False), Origin.of(stream), options)
+    except UserError:  # the model may be unable to take an operation without an answer
+        if not reading.model_knows_words:
+            raise
+        return check_history(history, Origin.of(stream), options)
     with suppress(UserError):  # the model may be unable to take the word
         result = check_history(history, Origin.of(stream), options)
         # A model that accepts the word, and makes use of it, has shown that it is data.

@@ -158,6 +158,8 @@ class OwnReading:
         if not is_read or conventional.result is UNKNOWN:
             return conventional
         if self._conventional[literal.index].f == "cas":
+            if not isinstance(literal.value, tuple):  # only its name is that of a compare-and-set
+                return literal
             swapped, _ = conventional.result
             return replace(conventional, result=freeze(swapped))
         has_result = literal.index not in self._unanswered and literal.result is not None

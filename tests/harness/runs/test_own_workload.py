@@ -61,7 +61,7 @@ def system(tmp_path):
     ("model", "init"), [("Limit", 2), ("Limit(5)", 5), ("'mine.py:Limit'", 2), ("SetModel", set())]
 )
 def test_plan_leads_to_the_declared_model(system, model, init):
-    plan = base_plan(PlanOptions(system(f"model = {model}")))
+    plan = base_plan(PlanOptions(system(f"model = {model}", f="add")))
     assert make_model(find_workload(plan.system.workload).model).init == init
 
 
@@ -70,6 +70,7 @@ def test_plan_leads_to_the_declared_model(system, model, init):
     [
         ("", "workload = Load", "Load has no model"),
         ("model = 'sett'", "workload = Load", "did you mean"),
+        ("model = 'set'", "workload = Load", "set does not support offer"),
         ("model = Request", "workload = Load", "Request is not a model"),
         ("model = Lenient", "workload = Load", "never returns Illegal"),
         ("model = Limit; needs = 'offer'", "workload = Load", "must be a tuple"),
@@ -90,7 +91,7 @@ def test_workload_of_a_register_needs_no_model(system):
 
 @pytest.mark.slow
 @pytest.mark.skipif(bool(why_no_virtual_time()), reason=why_no_virtual_time() or "")
-@pytest.mark.parametrize(("f", "limit", "verdict"), [("add", 2, "PASS"), ("add", 3, "FAIL")])
+@pytest.mark.parametrize(("f", "limit", "verdict"), [("add", 2, "PASS"), ("delete", 3, "FAIL")])
 def test_model_of_a_run_gets_what_the_client_returned(system, tmp_path, f, limit, verdict):
     file = system(f"model = Limit({limit})", f=f)
     run = harness.run(system=file, backend="virtual", faults="none", duration="1s", rate=20, seed=1, store=tmp_path)

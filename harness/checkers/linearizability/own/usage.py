@@ -46,7 +46,7 @@ class Usage:
         """Whether its ``check_history`` reads results."""
         self.accepted_names: set[str] = set()
         self.needs_whole_argument: set[str] = set()
-        """The functions that it has accepted with the recorded argument, but not with the conventional one."""
+        """The functions that it has accepted with the recorded argument, but with neither the conventional one nor nonsense."""
         queries = () if model.queries is Model.queries else model.queries
         self._compared_names = {*model.functions, *model.overwrites, *queries}
         self._effective_names: set[str] = set()
@@ -90,9 +90,9 @@ class Usage:
         converted_outcome = self._outcome(state, converted)
         if literal.key != conventional.key:
             self.uses_keys |= self._outcome(state, replace(converted, key=NONSENSE)) != converted_outcome
-        if isinstance(outcome, State) and isinstance(literal.value, tuple) and literal.value != conventional.value:
-            with_part = self._outcome(state, replace(converted, result=literal.result))
-            if isinstance(with_part, Refusal):
+        if isinstance(outcome, State) and literal.value not in (None, conventional.value):
+            others = (replace(as_recorded, value=value) for value in (conventional.value, NONSENSE))
+            if all(isinstance(self._outcome(state, other), Refusal) for other in others):
                 self.needs_whole_argument.add(literal.f)
         self._trial.keep(conventional, outcome if isinstance(outcome, State) else converted_outcome)
 

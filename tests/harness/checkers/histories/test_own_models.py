@@ -10,14 +10,16 @@ from hypothesis import strategies as st
 
 import harness
 from harness.checkers.histories.export import edn_value, write_native
+from harness.checkers.linearizability.history import Truth
 from harness.checkers.linearizability.models import Illegal, Model
+from harness.checkers.linearizability.result import Result
 from harness.errors import UserError
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, Operation
 
 HEADER = """\
-import collections, copy, dataclasses, random
+import collections, copy, dataclasses, decimal, random
 from harness.checkers.linearizability.history import UNKNOWN, Truth, freeze
-from harness.checkers.linearizability.models import Illegal, Model
+from harness.checkers.linearizability.models import Illegal, Model, fields, matches
 class Box:
     def __init__(self): self.items = []
 @dataclasses.dataclass
@@ -129,6 +131,7 @@ def test_nested_values_survive_reading(tmp_path_factory, ops, format):
     ("condition", "right", "wrong"),
     [
         ("op.result is True", True, 1),
+        ("matches({'a': [decimal.Decimal('1.5')]}, op.result)", {"a": ["1.50"]}, {"a": [1.5000000001]}),
         ("not op.result != [1, [False]]", [1, [False]], [1, [True]]),
         ("op.result == {'a': {'b': []}}", {"a": {"b": []}}, {"a": {"b": {}}}),
         ("sorted(op.result) == ['a1']", {"a1": 1}, {"a2": 1}),
@@ -147,6 +150,10 @@ def test_values_compare_as_in_python(check, condition, right, wrong):
         ("ask", "op.result is Truth.TRUE", True, False),
         ("ask", "str(op.result) == 'true'", True, False),
         ("ask", "op.result == freeze([True])", [True], [1]),
+        ("ask", "op.result == freeze({'a': [1]})", {"a": [1]}, {"a": [2]}),
+        ("ask", "fields.field(op.result, 'a') is Truth.TRUE", {"a": True}, {"a": False}),
+        ("ask", "fields.field(op.result, 'a') != 2", {"a": 1}, {"a": 2}),
+        ("GET", "op.f.lower() != 'read' or op.result == 1", 1, 2),
         ("ask", "op.result in {(1, (2,))}", [1, [2]], [1, [3]]),
         ("ask", "isinstance(op.result, tuple) and (0,) + op.result[1:] < (0, 3)", [1, 2], [1, 3]),
         ("ask", "op.result in {(('a', 1), ('b', 2))}", {"b": 2, "a": 1}, {"a": 1}),
@@ -318,3 +325,60 @@ def test_older_model_reads_jepsens_keys_and_compare_and_sets(seen, verdict, tmp_
         "".join(f"0\t:invoke\t:{f}\t{value}\n0\t:{end}\t:{f}\t{result}\n" for f, value, end, result in ops)
     )
     assert harness.check(history, model=str(model)).verdict == verdict
+
+
+CLAIMS = [("claim", None, True), ("claim", None, True)]
+
+
+@pytest.mark.parametrize("true", ["True", "Truth.TRUE"])
+@pytest.mark.parametrize("message", ["'no'", "str(state) + 'false'", "str(freeze(op.result))"])
+def test_model_gets_the_booleans_that_it_recognizes(check, true, message):
+    step = f"""
+        if op.result is {true}:
+            return Illegal({message}) if state else 1
+        return state
+    """
+    refused = [("claim", None, False)] * 120
+    assert check(step, refused + CLAIMS[:1], "init = 0").verdict == "PASS"
+    assert check(step, refused + CLAIMS, "init = 0").verdict == "FAIL"
+
+
+@pytest.mark.parametrize(
+    ("step", "ops", "recorded", "bundled"),
+    [
+        (accept_if("op.result is True or op.result is Truth.FALSE"), CLAIMS, "PASS", "FAIL"),
+        (accept_if("op.f != 'read' or op.result == 1"), [("read", None, 1), ("get", None, 2)], "PASS", "FAIL"),
+        (accept_if("op.value or op.result == 8"), [("write", 8, None), ("read", None, "8")], "FAIL", "PASS"),
+    ],
+    ids=["booleans", "names", "numbers"],
+)
+def test_user_declares_the_convention_if_the_verdict_depends_on_it(check, step, ops, recorded, bundled):
+    with pytest.raises(UserError, match='convention = "recorded"'):
+        check(step, ops)
+    assert check(step, ops, "convention = 'recorded'").verdict == recorded
+    assert check(step, ops, "convention = 'bundled'").verdict == bundled
+
+
+def test_every_recorded_result_is_data_unless_the_user_says_otherwise(check):
+    ops = [("ask", None, 5), ("ask", None, "timeout")]
+    step = accept_if("op.pending or op.result == 5")
+    assert check(step, ops, "convention = 'recorded'").verdict == "FAIL"
+    assert check(step, ops, "convention = 'recorded'", names={"timeout": "info"}).verdict == "PASS"
+
+
+def test_model_does_not_get_pairs_only_because_it_would_accept_them(check):
+    assert check(accept_if("'bad' not in list(op.result)"), [("ask", None, {"bad": 1})]).verdict == "FAIL"
+
+
+@pytest.mark.parametrize("true", ["True", "Truth.TRUE"])
+def test_model_that_checks_the_whole_history_is_observed_too(true, tmp_path):
+    granted = {"True": True, "Truth.TRUE": Truth.TRUE}[true]
+
+    class Once(Model):
+        def check_history(self, history):
+            grants = [op for op in history.ops if op.f == "acquire" and op.result is granted]
+            return Result(len(grants) < 2, f"{len(grants)} grants", "own", ops=tuple(grants))
+
+    for second, verdict in [(False, "PASS"), (True, "FAIL")]:
+        history = write_history(tmp_path / "history", "operations", [("lock", None, True), ("lock", None, second)])
+        assert harness.check(history, model=Once).verdict == verdict

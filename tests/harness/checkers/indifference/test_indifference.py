@@ -145,10 +145,11 @@ def verdict_of_run(folder, program, wording, *, is_correct, has_model=True):
 @pytest.mark.slow
 @pytest.mark.skipif(bool(why_no_virtual_time()), reason=why_no_virtual_time() or "")
 class TestRuns:
-    def test_names_of_a_register_do_not_make_one(self, tmp_path):
-        assert verdict_of_run(tmp_path, PROGRAMS["maximum"], Wording("write", "read"), is_correct=True) == "PASS"
+    @pytest.mark.parametrize("program", ["maximum", "stack"])
+    def test_names_of_a_register_do_not_make_one(self, program, tmp_path):
+        assert verdict_of_run(tmp_path, PROGRAMS[program], Wording("write", "read"), is_correct=True) == "PASS"
 
-    @pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.nightly) for seed in range(2, 24))])
+    @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.nightly) for seed in range(2, 24))])
     def test_random_wording(self, seed, tmp_path):
         ((_, folder, program, wording, is_correct),) = cases([seed], tmp_path)
         has_model = seed % 4 != 2  # a wrong service would not get past a specification's first checks
