@@ -4,7 +4,7 @@ from contextlib import suppress
 
 from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.models import Register
-from harness.checkers.linearizability.own.adapter import is_own
+from harness.checkers.linearizability.own.adapter import is_bundled, is_own
 from harness.checkers.linearizability.own.mistakes import check_definition, why_vacuous
 from harness.checkers.linearizability.own.reachable_code import ReachableCode
 from harness.errors import UserError
@@ -51,7 +51,7 @@ def _check_model(place: str, workload: type[Workload]) -> None:
         model = make_model(workload.model, workload.init)
     except ValueError as error:
         raise UserError(f"{place}.model: {error}") from error
-    if unsupported := _unsupported(workload, model.functions):
+    if is_bundled(model) and (unsupported := _unsupported(workload, model.functions)):
         raise UserError(
             f"{place}: the model {model.name} does not support {', '.join(unsupported)}; it supports "
             f"{', '.join(sorted(model.functions))}. Choose another model, or give each Request the model's name "

@@ -27,7 +27,7 @@ from harness.checkers.linearizability.models import Counter, KeyValue, Model, Mu
 from harness.checkers.linearizability.models.bank import Bank
 from harness.checkers.linearizability.models.unique_ids import UniqueIds
 from harness.checkers.linearizability.outcome import ABOUT, NAME, to_check_result
-from harness.checkers.linearizability.own.adapter import is_own
+from harness.checkers.linearizability.own.adapter import is_bundled, is_own
 from harness.checkers.linearizability.own.readings import with_literal_results
 from harness.checkers.linearizability.queue_models import FifoQueue, UnorderedQueue
 from harness.checkers.linearizability.recorded import history_of
@@ -110,7 +110,8 @@ def check_history(case: Case, history: History, model: Model) -> CheckResult:
     if is_own(model):
         history = with_literal_results(model, history, history_of(case.operations, literal=True))
         model = adapted(model, history)
-    _expect_fitting_model(case, history, model)
+    elif is_bundled(model):
+        _expect_fitting_model(case, history, model)
     began_ns = case.started_ns
     _subtract_from_times(history, began_ns)
     if isinstance(model, SpecifiedModel):  # its diagnosis weighs the faults between the calls
@@ -118,6 +119,7 @@ def check_history(case: Case, history: History, model: Model) -> CheckResult:
     result = check_linearizable(history, model, steps=STEPS)
     if result.legal is not False:
         return to_check_result(result, history, model)
+    _expect_fitting_model(case, history, model)
     result = shrink_result(history, model, result)
     result.mistake = find_mistake(history, model, result)
     calls_ns = [op.call + began_ns for op in result.ops]

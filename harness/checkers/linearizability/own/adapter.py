@@ -24,6 +24,11 @@ AUDIT_INTERVAL = 100
 PAIRS_NOTE = "the model seems to iterate over a map as (key, value) pairs, so it got those; write .items() or .keys()"
 
 
+def is_bundled(model: Model) -> bool:
+    """Whether its ``functions`` are certain. A user's subclass may handle more than it lists."""
+    return type(model).__module__.startswith("harness.checkers.")
+
+
 def is_own(model: Model) -> bool:
     """Whether it is a user's model. A subclass of a bundled model keeps the conventions of that model."""
     bundled_bases = [base for base in type(model).__mro__ if base.__module__.startswith("harness.checkers.")]
