@@ -66,7 +66,7 @@ class Fingerprinter:
             parts: Hashable = self._items(value), self._attributes(value), getattr(value, "maxlen", None)
         else:
             parts = self._object(value)
-        if type_.__hash__ not in (None, object.__hash__):  # immutable, so sharing it makes no difference
+        if is_immutable(value):  # sharing it makes no difference
             del self._visited[id(value)]
         return type_, parts
 
@@ -124,6 +124,12 @@ class Fingerprinter:
             for name in sorted(attributes)
             if name not in transient and not isinstance(getattr(class_, name, None), cached_property)
         )
+
+
+def is_immutable(value: Any) -> bool:
+    """Whether its class defines a hash, which by Python's rules must never change."""
+    hash_method: object = type(value).__hash__
+    return hash_method not in (None, object.__hash__)
 
 
 def _unordered(contents: list[Hashable]) -> Hashable:

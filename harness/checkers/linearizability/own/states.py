@@ -7,7 +7,7 @@ from types import ModuleType
 from typing import Any
 
 from harness.checkers.linearizability.own.values import Dict
-from harness.workloads.equality.states import Fingerprinter
+from harness.workloads.equality.states import Fingerprinter, is_immutable
 
 _SCALARS = frozenset({type(None), bool, int, float, str, bytes})
 COPY_FIRST = "change and return copy.deepcopy(state) instead"
@@ -102,7 +102,7 @@ class _SharingFingerprinter(Fingerprinter):
     def _object(self, value: Any) -> Hashable:
         if _is_shared(value) and self._stands_for_itself(value):
             return value, hash(value)
-        self.has_mutable_objects |= type(value).__hash__ in (None, object.__hash__)
+        self.has_mutable_objects |= not is_immutable(value)
         self._depth += 1
         content = super()._object(value)
         self._depth -= 1
@@ -111,5 +111,5 @@ class _SharingFingerprinter(Fingerprinter):
     def _stands_for_itself(self, value: Any) -> bool:
         if callable(value) or isinstance(value, ModuleType) or self._depth >= MAX_DEPTH:
             return True
-        is_found_by_identity = self._in_member and hash(value) == object.__hash__(value)
+        is_found_by_identity = self._in_member and not is_immutable(value)
         return is_found_by_identity or not object.__getstate__(value)

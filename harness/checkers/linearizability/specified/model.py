@@ -169,7 +169,15 @@ class SpecifiedModel(Model):
         refused = by_object(self.description, self._history.failed).get(key, [])
         faults = [Fault(*fault) for fault in self._history.faults]
         violation = Violation(runner, order, witness.dead_end, self._queries, refused, faults, self._objects)
-        return verdicts.illegal(key, violation)
+        result = verdicts.illegal(key, violation)
+        if runner.has_timers and self._is_legal_without_times(runner):
+            result.sentence += " It also fits if a timer expired too soon or too late."
+        return result
+
+    def _is_legal_without_times(self, runner: Runner) -> bool:
+        untimed = Runner(self.description, self._copier, runner.invocations, is_timed=False)
+        repair_work, _ = EFFORTS[0]
+        return Witness(untimed, queries=()).search(repair_work)
 
     def _confirm(
         self, key: str | None, runner: Runner, order: list[Step], efforts: Sequence[tuple[int, int]]

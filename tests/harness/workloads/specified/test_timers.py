@@ -86,3 +86,9 @@ def test_concurrent_and_unanswered_calls(lasts_ns, is_legal, queries_found_once)
 def test_duration_must_be_a_number():
     with pytest.raises(UserError, match="number of seconds"):
         check(lock("30s"), history_of(acquire(0, True)))
+
+
+def test_violation_mentions_the_timer_only_if_that_would_explain_it():
+    first = acquire(0, True, "ann")
+    assert "timer" in check(lock(30), history_of(first, holder(1, None))).sentence
+    assert "timer" not in check(lock(30), history_of(first, holder(1, "bob"))).sentence
