@@ -39,6 +39,13 @@ class Deadline:
             return {}
         return {STARVED: {"waited_ns": waited_ns, "starved_ns": starved_ns}}
 
+    def heavy_starvation(self) -> Evidence:
+        """For a wait that cannot be extended: evidence that the nodes were starved for half of the limit, or empty."""
+        waited_ns, starved_ns = self._so_far()
+        if 2 * starved_ns < self._limit_ns:
+            return {}
+        return {STARVED: {"waited_ns": waited_ns, "starved_ns": starved_ns}}
+
     def _so_far(self) -> tuple[int, int]:
         starved_ns = self._starved_ns() - self._starved_before_ns
         return self._now_ns() - self._began_ns, starved_ns

@@ -33,6 +33,7 @@ _OMITTED_IF_UNUSED = (
     "leader_from_logs",
     "workload.extras",
     "workload.examples",
+    "workload.audit",
     "timing.adaptive",
     "steps",
     "exact_slowdowns",

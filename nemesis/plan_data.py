@@ -207,11 +207,17 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     holders also act after expiry, a bank is audited after the last fault, and written values have at least four digits.
     From 4 on, verifications also probe a node that a slow operator action has brought back. From 5 on, those
     between faults also probe a replaced node, and one that refuses what its peers serve; the final ones always do.
+    From 6 on, deleted keys are used again.
     """
     extras: tuple[Literal["delete", "watch", "lease"], ...] = ()
     """With `system`: what the load adds to a register workload without options, if the client supports it."""
     examples: dict[str, list[Any]] = {}
     """With a specification: for each `operation.parameter`, the values that were drawn from its strategy."""
+    audit: bool = False
+    """With `system`: wait for lagging reads before the final power cut, read back every change, and write old keys again.
+
+    It is set for you, except in plans that an older release has stored.
+    """
 
 
 class Network(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

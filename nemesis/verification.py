@@ -147,6 +147,13 @@ class Verification:
         """No connection is left that could wait for a retransmission."""
         self._retransmitted_by_ns = 0
 
+    def retransmission_wait_ns(self) -> int:
+        """For how much longer a connection may stay silent because its packets were lost."""
+        return max(0, self._retransmitted_by_ns - self._nodes.backend.now_ns())
+
+    def has_hit(self, kinds: Collection[str]) -> bool:
+        return any(kind in self._hit for kind in kinds)
+
     def _damaged(self) -> set[int]:
         return self._nodes.damaged - self._replaced if self.excuses_end else self._nodes.damaged
 

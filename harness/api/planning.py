@@ -87,7 +87,7 @@ def steady_black_box_plan(named: str | SystemUsed, given: dict[str, Any]) -> Pla
     options = _plan_options(named, given)
     with loading("the system file"):
         plan = complete_plan(b"{}", "the plan", options)
-    load = replace(plan.workload, generation=LOAD_GENERATION)
+    load = replace(plan.workload, generation=LOAD_GENERATION, audit=False)
     virtual = replace(plan.virtual, lazy_leader=True, lazy_threads=True, typical_speeds=True)
     return replace(plan, workload=load, virtual=virtual)
 

@@ -32,6 +32,8 @@ _NEED_COMMUNICATION = (
     "recovery/consumer-stalled",
     "recovery/node-lost",
     "consistency/not-converged",
+    "eventually/needs-restart",
+    "eventually/never-right",
     "agreement/states-differ",
 )
 _MISSED_WRITES = ("Divergence", "Lost write", "Stale read")

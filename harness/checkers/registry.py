@@ -16,6 +16,7 @@ from harness.checkers.blackbox import (
     complete_record,
     consistency,
     crashes,
+    eventually,
     failovers,
     log_agreement,
     lost_writes,
@@ -38,7 +39,18 @@ Result = TypeVar("Result", bound=CheckResult | None)
 
 EVERY_SYSTEM: tuple[ModuleType, ...] = (availability,)
 """Checkers of every run: users' systems, bundled systems and the built-in Paxos."""
-BLACK_BOX = (complete_record, set_up, lost_writes, consistency, log_agreement, assertions, crashes, recovery, failovers)
+BLACK_BOX = (
+    complete_record,
+    set_up,
+    lost_writes,
+    consistency,
+    eventually,
+    log_agreement,
+    assertions,
+    crashes,
+    recovery,
+    failovers,
+)
 """Checkers of every system but the built-in Paxos.
 
 The record check is first because it finds gaps that affect the others.

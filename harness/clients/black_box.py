@@ -73,6 +73,7 @@ class BlackBoxClients:
         workload.generation = plan.workload.generation
         if isinstance(workload, SpecifiedWorkload):
             workload.stored_examples = plan.workload.examples
+            workload.reads_everything = plan.workload.audit
         self.side_loads = {
             key: side(stream(f"{plan.seed}/side load/{key}"), "s") for key, side in side_loads_of(workload).items()
         }

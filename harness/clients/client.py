@@ -99,6 +99,8 @@ class Client:
 
         It then finishes and records its operation in flight, and stops.
         """
+        self.is_recorded = True
+        """Whether its operations join the history."""
         self.timed_out = False
         """Whether the client's operation was recorded as timed out. A late answer is then ignored."""
 

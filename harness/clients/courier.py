@@ -11,10 +11,21 @@ from harness.workloads.workload import Request
 class Courier:
     """It runs in the caller's thread, and keeps a probe client for each node that it has used."""
 
-    def __init__(self, clients: BlackBoxClients) -> None:
+    def __init__(self, clients: BlackBoxClients, *, is_recorded: bool = True) -> None:
+        self._is_recorded = is_recorded
         self._clients = clients
         self.position = 0
         self._probes: dict[int, Client] = {}
+        self._latest: Client | None = None
+
+    @property
+    def has_timed_out(self) -> bool:
+        """Whether the latest request has. Its thread may still be stuck in the call."""
+        return self._latest is not None and self._latest.timed_out
+
+    @property
+    def latest_position(self) -> int:
+        return self.position if self._latest is None else self._latest.node_index
 
     def ask(self, request: Request) -> Outcome:
         """Try the nodes in turn while they refuse the request, beginning with the one that last served.
@@ -28,7 +39,9 @@ class Courier:
         return outcome
 
     def ask_once(self, request: Request) -> Outcome:
-        outcome = self._clients.ask(self._probe(), request, time.monotonic_ns())
+        self._latest = self._probe()
+        self._latest.is_recorded = self._is_recorded
+        outcome = self._clients.ask(self._latest, request, time.monotonic_ns())
         if outcome.type != "ok":
             self.move_on()
         return outcome
@@ -40,6 +53,7 @@ class Courier:
     def close(self) -> None:
         for probe in self._probes.values():
             dismiss(probe)
+        self._probes.clear()
 
     def _probe(self) -> Client:
         probe = self._probes.get(self.position)

@@ -12,6 +12,7 @@ from harness.clients.caller import describe_exception
 from harness.clients.client import NOT_IN_LOAD, Client, Outcome
 from harness.clients.service import Service
 from harness.clients.shards import Shards
+from harness.clients.suspect_keys import SuspectKeys
 from harness.own_files import is_own_file
 from harness.record.availability import READS, kind_of
 from harness.record.rows import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, TIMED_OUT, Operation, OperationType
@@ -62,6 +63,7 @@ class Ledger:
         self.mean_latency_ns = 0.0
         self.service = Service(len(node_numbers), _reads_of(workload))
         self.shards = Shards()
+        self.suspects = SuspectKeys()
         self.methods: dict[str, str] = {}
         """Kind of operation -> the method of the client."""
         self.last_invoked: dict[str, int] = {}
@@ -94,7 +96,8 @@ class Ledger:
             self.counts["invoke"] += 1
         if isinstance(self._workload, SpecifiedWorkload) and client.index != NOT_IN_LOAD:
             self._workload.sent(request)
-        self._record(self._row(client, request, "invoke", now_ns, intended_ns=min(intended_ns, now_ns)))
+        if client.is_recorded:
+            self._record(self._row(client, request, "invoke", now_ns, intended_ns=min(intended_ns, now_ns)))
 
     def complete(self, client: Client, outcome: Outcome, now_ns: int) -> None:
         """End the client's operation in flight, and record its completion."""
@@ -113,7 +116,8 @@ class Ledger:
             row = _with_answer(row, outcome.answer)
             if self._has_own_model:  # its write may return anything
                 row = replace(row, value=outcome.answer)
-        self._record(row)
+        if client.is_recorded:
+            self._record(row)
         if outcome.type == "info":  # it may still take effect, and a process has only one operation in flight
             client.process = self.new_process()
 
@@ -130,6 +134,8 @@ class Ledger:
             kind = kind_of(request.function, request.value)
             self.service.observe(kind, node, succeeded, declined, began_ns, now_ns, outcome.error)
             self.shards.observe(request.key, node, succeeded, declined, now_ns)
+            if not observes(self._workload, request):
+                self.suspects.observe(request.key, node, succeeded=succeeded)
         self.counts[outcome.type] += 1
         return outcome
 

@@ -20,12 +20,14 @@ from harness.clients.final_reads import FinalReads
 from harness.clients.finale import FINALE_IS_OVER, Finale
 from harness.clients.operator_hooks import Actions, Restarts
 from harness.clients.pollers import POLL_S, LeaderPoller, ReadinessPoller, SetupCall
+from harness.clients.rewrites import Rewrites
 from harness.clients.script import Script
 from harness.clients.side_loads import start_side_loads
 from harness.clients.size_trials import SizeTrials
 from harness.clients.streams import start_streams
 from harness.clients.survey import start_survey
 from harness.clients.verifier import Verifier
+from harness.record import rewrites
 from harness.record.rows import Operation, RowWriter
 from harness.record.unstarted import NOTE as UNSTARTED
 from harness.systems.awaiting import awaited
@@ -33,6 +35,7 @@ from harness.systems.hooks import CLIENT_IS_WRONG, client_nodes, has_hook
 from harness.systems.state import StateWatcher
 from harness.systems.system import Cluster, Node, System, defines_leader, functions_of
 from harness.workloads.catalogue import find_workload
+from harness.workloads.specified.workload import SpecifiedWorkload
 from nemesis.draws import stream
 from paxos_impl.ipc.seq_queue import SeqQueue
 
@@ -75,6 +78,7 @@ class _Load:
         self._finale = Finale(self._clients)
         self._size_trials = SizeTrials(self._clients)
         self._final_reads: FinalReads | None = None
+        self._rewrites: Rewrites | None = None
         self._script = Script(self._clients) if plan.calls else None
 
     def execute(self, command: str) -> None:
@@ -98,8 +102,24 @@ class _Load:
                 self._verifier.end()
             case ["read_back", *only_probed_keys]:
                 self._read_back(self._verifier.keys if only_probed_keys else None)
+            case ["audit", step]:
+                self._audit(step)
             case words:
                 self._execute_fault_command(words)
+
+    def _audit(self, step: str) -> None:
+        """Execute a step of ``runs/audit.py``."""
+        if self._final_reads is not None:
+            self._final_reads.cancel()
+        match step:
+            case "hold":
+                self._clients.hold()
+            case "release":
+                self._clients.release()
+            case "rewrite" | "rewrite_suspects" | "rewrite_unrecorded":
+                self._rewrites = Rewrites(
+                    self._clients, only_suspects=step == "rewrite_suspects", is_recorded=step != "rewrite_unrecorded"
+                )
 
     def _read_back(self, keys: set[Any] | None) -> None:
         if self._final_reads is not None:
@@ -130,6 +150,8 @@ class _Load:
     def poll(self) -> None:
         self._clients.poll()
         self._verifier.poll()
+        if self._rewrites is not None:
+            self._rewrites.poll()
         if self._script is not None:
             self._script.poll()
         count = len(self._unwritten)  # a client may append meanwhile, so only what was written is removed
@@ -145,12 +167,24 @@ class _Load:
             **self._clients.progress(),
             **(self._script.report() if self._script else {}),
             **reads,
+            **(self._audit_report() if self._clients.plan.workload.audit else {}),
             **self._size_trials.report(),
             **({FINALE_IS_OVER: True} if self._finale.is_over else {}),
             "actions": dict(self._actions.outcomes),
             "verification": self._verifier.report,
             "remarks": [*self._restarts.remarks(), *(self._programs.remarks() if self._programs else ())],
         }
+
+    def _audit_report(self) -> dict[str, Any]:
+        report: dict[str, Any] = {}
+        workload = self._clients.workload
+        if self._clients.ledger.suspects.keys:
+            report[rewrites.HAS_SUSPECTS] = True
+        if self._rewrites is not None:
+            report[rewrites.NOTE] = self._rewrites.outcome()
+        if isinstance(workload, SpecifiedWorkload) and workload.unread:
+            report["unread"] = workload.unread
+        return report
 
     def unstarted(self) -> dict[str, Any]:
         """It travels with every report but triggers none, so that stored plans keep their schedule in virtual time."""

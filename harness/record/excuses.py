@@ -66,6 +66,10 @@ RULES = {
         "an `unreachable` assertion",
         "its details quote `EIO` or `ENOSPC`, and the node got such an injected error",
     ),
+    "error/without-fault": Rule(
+        "an error of the client while no fault is active",
+        "the [recovery](#recovery) and the [old keys](#old-keys) are checked separately",
+    ),
     "state/rollback-after-damage": Rule(
         "a decrease of a `never_decreases` number",
         "a fault damaged the node's files between the two log lines",
@@ -92,6 +96,21 @@ RULES = {
     "outage/unusual-refusal": Rule(
         "a node that refuses the final reads with an error that its peers never gave",
         "another node answers them, and the run does not show that [every node must serve](#recovery)",
+        is_warning=True,
+    ),
+    "outage/refused-key": Rule(
+        "an [old key](#old-keys) of a specification that takes no more changes",
+        "the client only raises `Refused`, which may be the right answer in that key's state",
+        is_warning=True,
+    ),
+    "outage/damaged-key": Rule(
+        "an [old key](#old-keys) that takes no more changes",
+        "some node still has a disk that a fault has damaged",
+        is_warning=True,
+    ),
+    "outage/late": Rule(
+        "lagging reads that are [still wrong](#eventually) when the time for recovery ends",
+        "their results keep changing, and become right without a restart within five times that time",
         is_warning=True,
     ),
     "outage/damaged-node": Rule(
@@ -145,6 +164,16 @@ RULES = {
         "an outage, or replicas that do not converge",
         "the harness refused a way to communicate, such as multicast, and no value has reached another node",
         is_inconclusive=True,
+    ),
+    "unchecked/changes": Rule(
+        "acknowledged changes that were [not read back](#coverage)",
+        "their key got no final read, no query shows what their operation does, or they need too many reads",
+        is_warning=True,
+    ),
+    "unchecked/invariant": Rule(
+        "an invariant that had nothing to check",
+        "the specification or another invariant has checked the results",
+        is_warning=True,
     ),
     "unknown/operation": Rule(
         "an operation that may or may not have taken effect",

@@ -113,6 +113,8 @@ def _read_plan(line: bytes, where: str, asked: PlanOptions | None) -> Plan:
     plan = complete_plan(line, where, asked)
     if asked is None and b'"adaptive"' not in line:
         plan = _as_released(plan)
+    if b'"audit"' not in line:
+        plan = replace(plan, workload=replace(plan.workload, audit=False))
     return plan if b'"leader_from_logs"' in line else replace(plan, leader_from_logs=False)
 
 

@@ -19,6 +19,7 @@ from harness.consistency_levels import WEAK, level_of
 from harness.errors import UserError
 from harness.record.rows import NOT_TESTED
 from harness.record.unstarted import NOTE as UNSTARTED
+from harness.runs.audit import Audit
 from harness.runs.early_end import have_diverged
 from harness.runs.forming import Forming
 from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack, successful_operations
@@ -86,6 +87,7 @@ class BlackBoxProcedure:
             self._start_order = StartOrder(run, cast(ServiceHost, run.backend), self._set_up)
         self._silence = Silence()
         self._final_reads = ReadBack(run, self._backend)
+        self._audit = Audit(run, self._backend, self._final_reads)
         self._final_fault = ""
         """The kind of fault that took all nodes down at the end, "power" or "kill". Empty if there was none."""
         self._has_diverged = False
@@ -256,6 +258,7 @@ class BlackBoxProcedure:
         if side_loads := side_loads_of(workload):
             facts["side_loads"] = {key: {"model": side.model, "init": side.init} for key, side in side_loads.items()}
         self._run.note("workload", (), facts)
+        self._audit.adopt(workload, may_lag=may_lag or level in WEAK)
 
     def should_end_early(self) -> bool:
         """Whether no operation has succeeded for too long.
@@ -331,6 +334,7 @@ class BlackBoxProcedure:
         self._await_finale()
         if not run.plan.final_power_cut:
             return
+        self._audit.before_power_cut(self._convergence_s)
         run.phase = "power cut"
         everyone = list(range(len(run.names)))
         if "power" in backend.unsupported_kinds():
@@ -370,6 +374,7 @@ class BlackBoxProcedure:
             run.note("last_reads", run.names, self._final_reads.read(self._convergence_s))
             if run.plan.heal == "majority":  # some nodes were still broken at the first verification
                 self.verify()
+            self._audit.after_final_reads()
 
     def _restart_and_read(self) -> None:
         """End the final fault, read what has survived it, and verify that the system works again."""
@@ -378,10 +383,14 @@ class BlackBoxProcedure:
         run.scheduler.verification.note_full_restart()
         evidence |= self._final_reads.read(self._convergence_s)
         run.record("end", UNPLANNED, self._final_fault, run.names, evidence)
+        if self._final_reads.are_wrong:  # further changes could only hide that
+            return
         is_back = evidence["read_back"] or bool(run.scheduler.nodes.damaged)  # a damaged node need not answer
         if is_back and not run.plan.calls and self.verify() and isinstance(run.backend, ClientHost):
             # The verification made writes, so read again: the history must end with complete reads.
-            self._final_reads.read(self._convergence_s, only_probed_keys=not self._convergence_s)
+            reads_all = bool(self._convergence_s) or self._audit.needs_complete_last_round
+            self._final_reads.read(self._convergence_s, only_probed_keys=not reads_all)
+            self._audit.after_final_reads()
 
     def stop(self) -> None:
         """After an interrupt the nodes get no time to shut down: closing the backend kills them."""
@@ -390,6 +399,8 @@ class BlackBoxProcedure:
             self._run.note(UNSTARTED, (), unstarted)
         if skipped := self._client_report().get(SKIPPED_CALLS):
             self._run.note(SKIPPED_CALLS, (), {"calls": skipped})
+        if unread := self._client_report().get("unread"):
+            self._run.note("unread", (), {"changes": unread})
         if remarks := self._client_report().get("remarks"):
             self._run.note("client_remarks", (), {"remarks": remarks})
         if floods := self._set_up.nodes_with_truncated_logs():

@@ -3,6 +3,8 @@
 from collections.abc import Collection
 
 from harness.backends.contract import BlackBoxBackend
+from harness.checkers.blackbox.read_series import EARLY_ROUND, FINAL_ROUND
+from harness.runs.catching_up import CatchingUp
 from harness.runs.run import Run
 from nemesis.plan import SECOND
 from nemesis.port import Evidence
@@ -23,27 +25,40 @@ class ReadBack:
     def __init__(self, run: Run, backend: BlackBoxBackend) -> None:
         self._run = run
         self._backend = backend
+        self.asks_model = False
+        """Whether the reads are also repeated while the workload's model rejects them."""
+        self.are_wrong = False
+        """Whether the model has rejected the latest reads."""
 
-    def read(self, convergence_s: float, *, only_probed_keys: bool = False) -> Evidence:
+    def read(self, convergence_s: float, *, only_probed_keys: bool = False, note: str = FINAL_ROUND) -> Evidence:
         """Send the workload's final reads to every node. Repeat them for up to ``convergence_s`` while data is missing.
 
-        With ``only_probed_keys``, read just the keys that the latest verification used.
+        With ``only_probed_keys``, read just the keys that the latest verification used. ``note`` tells the
+        checkers where each round begins.
         """
         run, backend = self._run, self._backend
         system = backend.system
         converged_by_ns = backend.now_ns() + int(convergence_s * SECOND)
         pause_ns = REREAD_PAUSE_NS
+        catching_up = CatchingUp(run, system, is_early=note == EARLY_ROUND) if self.asks_model else None
         if system.final_reads_once:
             run.sleep(int(system.quiet_s * SECOND))
         while True:
             is_last_round = system.final_reads_once or backend.now_ns() >= converged_by_ns
-            run.note("last_questions", run.names, {})  # tells the checkers where a round begins
+            run.note(note, run.names, {})
             backend.send_to_clients("read_back probed" if only_probed_keys else "read_back")
             starvation = self._await_answers()
             answered = self._all_answered()
-            if is_last_round or backend.clients.nothing_is_missing():
+            is_over = is_last_round or backend.clients.nothing_is_missing()
+            if catching_up is not None:
+                is_over = catching_up.is_over(clients_are_done=is_over)
+                self.are_wrong = catching_up.outcome == "wrong"
+            if is_over:
                 return {"read_back": answered, "last_reads": backend.clients.final_reads()} | starvation
-            run.sleep(min(pause_ns, max(0, converged_by_ns - backend.now_ns())))
+            if catching_up is not None and (is_last_round or backend.clients.nothing_is_missing()):
+                catching_up.pause()
+            else:
+                run.sleep(min(pause_ns, max(0, converged_by_ns - backend.now_ns())))
             pause_ns += pause_ns // 2
 
     def _await_answers(self) -> Evidence:

@@ -36,7 +36,7 @@ from nemesis.validation import SIZES_MB, SIZES_MB_TEXT, is_name
 
 DEFAULT_STRATEGY = "storm"
 RATE = 200.0
-LOAD_GENERATION = 5
+LOAD_GENERATION = 6
 """The ``Workload.generation`` of new plans."""
 VIRTUAL_NS = 10 * SECOND
 """Default length of a ``storm`` run in virtual time, where many short runs find more bugs than a few long ones."""
@@ -97,7 +97,7 @@ def base_plan(asked: PlanOptions) -> Plan:
     used = replace(used, workload=_workload_spec(asked, used, system) or used.workload)
     set_planned_load(system, PlannedLoad(used.workload))  # the faults that it excludes may depend on the workload
     rate = min(RATE, system.max_rate) if asked.rate is None else asked.rate
-    workload = Workload(clients=asked.clients or Workload().clients, rate=rate)
+    workload = Workload(clients=asked.clients or Workload().clients, rate=rate, audit=True)
     nodes = asked.nodes or default_nodes(system)
     node_roles(system, nodes)  # raises if the system's roles do not fit that many nodes
     return Plan(

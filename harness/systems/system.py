@@ -209,7 +209,8 @@ class System:
     complete_watches: bool = False
     """Set it if your client's ``watch`` delivers every change. Otherwise the default load lets it skip all but the last."""
     quiet_s: float = 0.0
-    """Seconds to wait before the final reads, for systems that replicate lazily, such as by gossip."""
+    """Seconds for which the final reads wait for a system that replicates lazily.
+    Reads that may lag get ``recovery_s`` anyway."""
     final_reads_once: bool = False
     """Wait for all of ``quiet_s`` and then read once, instead of reading until the nodes agree."""
     log_events: ClassVar[dict[str, str]] = {}

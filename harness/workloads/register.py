@@ -32,6 +32,8 @@ MEAN_PROBE_AGE = 6
 """The mean age, in acknowledged writes, of the key that a pinned reader reads when it does not read the newest."""
 DELETES_PER_WRITE = 0.08
 """With the extra ``delete``. That removes about a third of the keys; the others still show a lost write at the end."""
+REUSED_SHARE = 0.2
+"""How often a deleted key takes the place of a retired one. The other deleted keys still show a lost delete."""
 
 
 class _Write(NamedTuple):
@@ -75,6 +77,8 @@ class Registers(Workload):
         """Key -> acknowledged value -> its write."""
         self._deleters: set[int] = set()
         """The clients whose next request is a delete. They have just written, so it is likely to be served."""
+        self._deleted: list[str] = []
+        """The deleted keys that have not been used again."""
 
     def next(self, client: int) -> Request:
         if client in self._deleters and not self.is_verifying:
@@ -88,11 +92,19 @@ class Registers(Workload):
             return Request("read", key)
         self._writes_left[key] -= 1
         if self._writes_left[key] <= 0:
-            self._start_key(slot, self._next_number)
-            self._next_number += 1
+            self._retire_key(slot)
         if function == "write":
             return Request("write", key, (self.unique(),))
         return Request("cas", key, (self._seen.get(key), self.unique()))
+
+    def _retire_key(self, slot: int) -> None:
+        if self.generation >= 6 and self._deleted and self.draw() < REUSED_SHARE:
+            key = self._deleted.pop(int(self.draw() * len(self._deleted)))
+            self._seen.pop(key, None)
+            self._start_key(slot, int(key.removeprefix("r")))
+        else:
+            self._start_key(slot, self._next_number)
+            self._next_number += 1
 
     def _next_delete(self) -> Request | None:
         """Delete a retired key of any age, so that its value may be in the log, in a snapshot or in both."""
@@ -152,6 +164,8 @@ class Registers(Workload):
                 self._deleters.add(client)
         elif request.f == "delete" and "delete" in self.extra_names:
             self._values.pop(request.key, None)
+            if request.key in self._writes_left:
+                self._deleted.append(request.key)
             self._changed_keys.append(request.key)
         else:
             # A compare-and-set returns whether it swapped, optionally followed by the value that it found.
@@ -192,6 +206,19 @@ class Registers(Workload):
     def last(self, client: int) -> list[Request]:
         """Read every key, the newest first."""
         return [Request("read", key) for key in reversed(list(self._writes_left) or KEYS)]
+
+    def old_keys(self) -> list[Any]:
+        """Keys without a value come first, and then the oldest."""
+        has_own_requests = type(self).next is not Registers.next
+        if has_own_requests or self.settings.get("writes") or not self.weights.get("write"):
+            return []  # the user has limited what a key may get
+        return sorted(self._writes_left, key=lambda key: key in self._values)
+
+    def change_of(self, key: Any) -> Request:
+        return Request("write", key, (self.unique(),))
+
+    def reads_after(self, change: Request, answer: Any) -> list[Request]:
+        return [Request("read", change.key)] if "read" in self.needs else []
 
     def is_complete(self, answers: list[Any]) -> bool:
         return not any(map(self.is_behind, self.last(0), answers))

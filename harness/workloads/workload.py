@@ -117,6 +117,8 @@ class Workload:
     """Whether each client must catch up after the faults; see ``backlog``."""
     contended: ClassVar[bool] = False
     """Whether clients compete for something, such as a lock. A refusal then counts as an answer."""
+    may_refuse_changes: ClassVar[bool] = False
+    """Whether a correct system may refuse every change of a key in some state, such as a show that is sold out."""
     has_finale: ClassVar[bool] = False
     """Whether it defines ``finale``."""
     extra_names: ClassVar[tuple[str, ...]] = ()
@@ -254,6 +256,18 @@ class Workload:
         The request is then repeated for a while, to distinguish a node that lags from one that lost the write.
         """
         return False
+
+    def old_keys(self) -> list[Any]:
+        """The keys that must still take a change at the end of the run, the most important first."""
+        return []
+
+    def change_of(self, key: Any) -> Request | None:
+        """A new change of one of the ``old_keys``."""
+        return None
+
+    def reads_after(self, change: Request, answer: Any) -> list[Request]:
+        """The requests that show whether a change from ``change_of`` took effect."""
+        return []
 
     def unique(self) -> str:
         """A value that is written once in the whole run."""

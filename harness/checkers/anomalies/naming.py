@@ -86,6 +86,7 @@ _FALLBACK = {
 """Like ``_BY_RULE``, but used only if no read that missed a write is found, which would be the better explanation."""
 _WITHOUT_OPERATIONS = {
     **dict.fromkeys(("recovery/no-progress", "recovery/operation-stuck", "recovery/node-lost"), "Outage"),
+    "recovery/key-unwritable": "Unwritable key",
     "recovery/majority-stalled": "Stalled majority",
     "recovery/consumer-stalled": "Stalled consumer",
     "recovery/node-ended": "Crash",

@@ -2,6 +2,7 @@
 
 from collections import Counter
 
+from harness.checkers.blackbox.calm_errors import calm_errors
 from harness.checkers.case import Case
 from harness.checkers.coverage import all_of
 from harness.record.excuses import Excuse
@@ -26,9 +27,8 @@ def check(case: Case) -> CheckResult:
         )
     summary = f"{len(case.calls):,} operations, {types['ok']:,} succeeded"
     coverage = all_of(len(case.calls), "operations")
-    return CheckResult(
-        NAME, Verdict.PASS, summary, (), counts, ABOUT, coverage=coverage, excused=_unknown_outcomes(case)
-    )
+    excused = (*calm_errors(case), *_unknown_outcomes(case))
+    return CheckResult(NAME, Verdict.PASS, summary, (), counts, ABOUT, coverage=coverage, excused=excused)
 
 
 def _unknown_outcomes(case: Case) -> tuple[Excuse, ...]:

@@ -13,13 +13,15 @@ from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import NEVER, History
 from harness.checkers.linearizability.outcome import ABOUT, NAME
 from harness.checkers.linearizability.recorded import history_of
+from harness.checkers.linearizability.specified.model import COMPARED, IDLE_INVARIANTS, SpecifiedModel
 from harness.checkers.recorded.linearizable import check_history
 from harness.consistency_levels import WEAK
+from harness.record.excuses import Excuse, in_one_run
 from harness.record.results import CheckResult, Verdict
 from harness.systems.resolve import located_name
 
 
-def check(case: Case) -> CheckResult | None:
+def check(case: Case, *, explains: bool = True) -> CheckResult | None:
     workload = note(case, "workload")
     if not workload:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "the record does not name the workload", about=ABOUT)
@@ -28,7 +30,7 @@ def check(case: Case) -> CheckResult | None:
     history = history_of(case.operations)
     history.final_from = final_reads_ns(case)
     side_results = {key: _check_side_load(case, key, _take_key(history, key)) for key in case.side_loads}
-    result = _check_workload(case, workload, history)
+    result = _check_workload(case, workload, history, explains=explains)
     for checked in (result, *side_results.values()):
         if checked.verdict is Verdict.FAIL:
             return checked
@@ -52,11 +54,14 @@ def _check_side_load(case: Case, key: str, history: History) -> CheckResult:
     return check_history(case, history, make_model(side_load["model"], side_load["init"]))
 
 
-def _check_workload(case: Case, workload: dict[str, Any], history: History) -> CheckResult:
-    model = located_name(workload["model"], case.plan)
-    result = check_history(case, history, make_model(model, workload["init"], workload.get("level")))
+def _check_workload(case: Case, workload: dict[str, Any], history: History, *, explains: bool) -> CheckResult:
+    model = make_model(located_name(workload["model"], case.plan), workload["init"], workload.get("level"))
+    if isinstance(model, SpecifiedModel):
+        model.explains = explains
+    result = check_history(case, history, model)
     if result.verdict is Verdict.FAIL:
         return result
+    result = _with_blind_spots(result)
     must_converge = workload.get("must_converge", workload.get("level") in WEAK)
     # A specification that checks results knows which final answers may differ, such as those with ``ANY``.
     violations = list(divergences(case)) if must_converge and not workload.get("checks_results") else []
@@ -69,6 +74,19 @@ def _check_workload(case: Case, workload: dict[str, Any], history: History) -> C
         coverage = replace(result.coverage, unreadable=len(unreadable), why=unreadable[0])
         return derive_verdict(replace(result, verdict=Verdict.PASS, coverage=coverage))
     return result
+
+
+def _with_blind_spots(result: CheckResult) -> CheckResult:
+    """Say what the check of a specification has not looked at."""
+    if result.verdict is not Verdict.PASS or result.coverage is None:
+        return result
+    idle = [Excuse("unchecked/invariant", text) for text in result.stats.get(IDLE_INVARIANTS, ())]
+    result_with_warnings = replace(result, excused=in_one_run([*result.excused, *idle]))
+    compared = result.stats.get(COMPARED, result.coverage.checked)
+    if compared == result.coverage.checked:
+        return result_with_warnings
+    why = "stale queries count only in the final reads" if compared else "no call returned a result; add a query"
+    return derive_verdict(replace(result_with_warnings, coverage=replace(result.coverage, checked=compared, why=why)))
 
 
 def final_reads_ns(case: Case) -> int:

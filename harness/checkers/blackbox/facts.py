@@ -2,7 +2,8 @@
 
 A *note* is a row of the fault log that belongs to no fault of the plan; ``harness/runs/black_box.py`` writes most of
 them. A run ends in this order: the *final heal* of all faults, the *final fault*, a restart, one or more rounds of
-*final reads* at every node, a *verification* that every kind of operation works, more final reads, and the shutdown.
+*final reads* at every node, a *verification* that every kind of operation works, more final reads, changes of old
+keys, and the shutdown.
 All times here are on the record's clock.
 """
 
@@ -13,6 +14,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from harness.checkers.case import Case
+from harness.record import rewrites
 from harness.record.periods import Period
 from harness.record.rows import FaultEvent
 from harness.systems.declared import NOTE, Declared
@@ -90,6 +92,11 @@ def left_broken(case: Case) -> list[str]:
 def final_rounds_ns(case: Case) -> list[int]:
     """When each round of final reads began."""
     return [row.time_ns for row in notes(case, "last_questions")]
+
+
+def final_reads_end_ns(case: Case) -> float:
+    """When the final reads were over, if the history goes on with changes of old keys."""
+    return min((row.time_ns for row in notes(case, rewrites.BEGIN)), default=math.inf)
 
 
 def shutdown_ns(case: Case, default: float) -> float:

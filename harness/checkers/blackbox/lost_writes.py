@@ -33,7 +33,7 @@ from harness.checkers.blackbox import (
     lost_versions,
     specified_durability,
 )
-from harness.checkers.blackbox.facts import final_fault, final_rounds_ns, last_reads, note
+from harness.checkers.blackbox.facts import final_fault, final_reads_end_ns, final_rounds_ns, last_reads, note
 from harness.checkers.calls import Call
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import derive_verdict
@@ -43,6 +43,7 @@ from harness.checkers.linearizability.own.adapter import is_own
 from harness.consistency_levels import EVENTUAL, SEQUENTIAL, SESSION
 from harness.own_files import is_own_file
 from harness.record.availability import READS
+from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.resolve import located_name
 
@@ -50,6 +51,7 @@ NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."
 UNIT = "acknowledged writes"
 BY_MODEL = "only the workload's model checks the final reads; see linearizability"
+UNREAD = "unchecked/changes"
 NO_MODEL = ""
 """The model of a workload that never reads, such as ``write-only``. This check does not apply to it."""
 FIRST_OFFSET = 0
@@ -68,12 +70,13 @@ def check(case: Case) -> CheckResult | None:
     if since_ns is None or not last_reads(case):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "the run ended before the final reads", about=ABOUT)
     functions = {call.f for call in case.calls}
-    final_ops = [call for call in case.calls if call.type == "ok" and call.call_ns >= since_ns]
+    until_ns = final_reads_end_ns(case)
+    final_ops = [call for call in case.calls if call.type == "ok" and since_ns <= call.call_ns < until_ns]
     if note(case, "workload").get("checks_results"):
         summary, coverage = specified_durability.compare(case, final_ops, since_ns)
-        return _result(case, [], summary, coverage, len(final_ops))
+        return _with_unread(_result(case, [], summary, coverage, len(final_ops)), coverage)
     if _has_own_operations(case):
-        return _result(case, [], BY_MODEL, Coverage(0, 0, UNIT, why=BY_MODEL), len(final_ops))
+        return _left_to_own_model(case, final_ops, since_ns)
     if "enqueue" in functions:
         return lost_from_queues.check(case, since_ns, NAME, ABOUT)
     if "txn" in functions:
@@ -90,6 +93,27 @@ def check(case: Case) -> CheckResult | None:
     if not any(written_value(call) is not None for call in case.calls):
         return _left_to_model(case, final_ops)
     return _check_values(case, final_ops, since_ns)
+
+
+def _left_to_own_model(case: Case, final_ops: list[Call], since_ns: int) -> CheckResult:
+    result = _result(case, [], BY_MODEL, Coverage(0, 0, UNIT, why=BY_MODEL), len(final_ops))
+    if "queries" in note(case, "workload"):  # a specification with only invariants
+        return _with_unread(result, specified_durability.read_back(case, final_ops, since_ns))
+    if not final_ops:
+        text = (
+            "no final read was answered, so nothing was read back at the end; the workload's last() lists these reads"
+        )
+        return msgspec.structs.replace(result, excused=(Excuse(UNREAD, text),))
+    return result
+
+
+def _with_unread(result: CheckResult, coverage: Coverage) -> CheckResult:
+    """Add a warning, so that the count appears beside the verdict."""
+    unread = coverage.total - coverage.checked
+    if not unread or result.verdict is not Verdict.PASS:
+        return result
+    text = f"{unread:,} of {coverage.total:,} {coverage.unit} were not read back: {coverage.why}"
+    return msgspec.structs.replace(result, excused=(Excuse(UNREAD, text, unread),))
 
 
 def _has_own_operations(case: Case) -> bool:
@@ -145,7 +169,9 @@ def _check_values(case: Case, final_ops: list[Call], since_ns: int) -> CheckResu
         if not any_write_may_win:
             for change in missing_writes(by_key[read.key], read):
                 lost.setdefault(change.index, _violation(case, change, read, since_ns, after_power_loss))
-    changes = [call for call in case.calls if call.type == "ok" and written_value(call) is not None]
+    until_ns = final_reads_end_ns(case)
+    acknowledged = (call for call in case.calls if call.type == "ok" and call.call_ns < until_ns)
+    changes = [call for call in acknowledged if written_value(call) is not None]
     coverage = _coverage(changes, reads, by_key)
     share = "all" if coverage.checked == len(changes) else f"{coverage.checked:,} of"
     summary = f"{len(reads)} final reads reflect {share} {len(changes):,} acknowledged writes"
@@ -153,7 +179,10 @@ def _check_values(case: Case, final_ops: list[Call], since_ns: int) -> CheckResu
         summary = BY_MODEL
     elif not in_real_time and not any(call.f in APPENDING_FUNCTIONS for call in changes):
         summary = f"none of {len(reads)} final reads finds a written key empty; this level lets any of its writes win"
-    return _result(case, list(lost.values()), summary, coverage, len(reads))
+    result = _result(case, list(lost.values()), summary, coverage, len(reads))
+    read_keys = {read.key for read in reads}
+    followed = sum(call.key in read_keys for call in changes)
+    return _with_unread(result, Coverage(followed, len(changes), UNIT, why="their keys got no final read"))
 
 
 def _coverage(changes: list[Call], reads: list[Call], by_key: dict[str, list[Call]]) -> Coverage:

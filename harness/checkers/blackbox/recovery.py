@@ -5,6 +5,7 @@ Rules
 * recovery/no-progress: every client gets an answer within `recovery_s` after the faults are healed.
 * recovery/operation-stuck: every kind of operation that has succeeded succeeds again, at the nodes that served it,
   within `recovery_s` after the faults are healed and in each `verify` step. With dead connections, it has 180 s more.
+* recovery/key-unwritable: a key that the load has used takes another change within `recovery_s` at the end of the run.
 * recovery/majority-stalled: nodes that have served writes during a fault with `must_serve` keep serving them.
   They may pause for `recovery_s` or `failover_s`, whichever is longer.
 * recovery/consumer-stalled: after the faults are healed, every consumer reaches the end from its own offset,
@@ -29,6 +30,7 @@ from harness.checkers.blackbox import (
     not_formed,
     stalled_majority,
     unfinished_verifications,
+    unwritable_keys,
 )
 from harness.checkers.blackbox.excused_exits import Stop, rule_for_stop
 from harness.checkers.blackbox.facts import (
@@ -92,7 +94,9 @@ def check(case: Case) -> CheckResult:
     stuck = [violation for row in failed for violation in stuck_operations(case, row)]
     lost, excused = _lost_nodes(case, bound_s)
     stalls = stalled_majority.stalls(case)
-    outages = [*stalls, *stuck, *_no_progress(case, bound_s), *lost, *_stalled_consumers(case, bound_s)]
+    unwritable, excused_keys = unwritable_keys.find(case)
+    excused += excused_keys
+    outages = [*stalls, *stuck, *_no_progress(case, bound_s), *lost, *unwritable, *_stalled_consumers(case, bound_s)]
     violations = list(_exits(case))
     doubts = list(_starvation(case))
     first_outage_ns = min((outage.time_ns for outage in outages), default=0)
@@ -163,7 +167,7 @@ def _summary(case: Case, coverage: Coverage, bound_s: float, excuses: set[str]) 
         summary = f"{kinds} succeeded again, {summary}"
     if notes(case, "consumers"):
         summary += "; every consumer reached the end"
-    return summary
+    return summary + unwritable_keys.mention(case)
 
 
 def _coverage(case: Case, healed_ns: int) -> Coverage:

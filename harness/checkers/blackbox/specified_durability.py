@@ -1,16 +1,29 @@
 """Durability for a specification. Only the specification knows what a change leaves behind, so its check decides.
 
-That check covers the final reads like any other operation. This module counts the changes that those reads follow.
+That check covers the final reads like any other operation. This module counts the changes that those reads can show.
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from msgspec.structs import replace
 
+from harness.checkers.blackbox.facts import note
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
+from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.outcome import NAME as MODEL_CHECK
+from harness.checkers.linearizability.recorded import history_of
+from harness.checkers.linearizability.specified.invocations import by_object
+from harness.checkers.linearizability.specified.model import SpecifiedModel
+from harness.checkers.linearizability.specified.runner import Runner
+from harness.checkers.linearizability.specified.visibility import Visibility
+from harness.checkers.recording import listed
+from harness.errors import UserError
 from harness.record.results import CheckResult, Coverage, Verdict
+from harness.systems.resolve import located_name
+from harness.workloads.specified.calls import operation_name
+from harness.workloads.specified.states import Copier
 from harness.workloads.specified.values import error_of
 
 UNIT = "acknowledged changes"
@@ -20,17 +33,45 @@ UNDECIDED = f"only the specification can check the final reads; see {MODEL_CHECK
 
 def compare(case: Case, final_ops: list[Call], since_ns: int) -> tuple[str, Coverage]:
     """The summary and the coverage, provided that the history passes the specification's check."""
+    coverage = read_back(case, final_ops, since_ns)
+    share = "all" if coverage.checked == coverage.total else f"{coverage.checked:,} of"
+    summary = (
+        f"{len(final_ops):,} final results are what the specification expects after {share} {coverage.total:,} {UNIT}"
+    )
+    return summary, coverage
+
+
+def read_back(case: Case, final_ops: list[Call], since_ns: int) -> Coverage:
+    """How many of the changes before the final reads these reads could show."""
     earlier = (call for call in case.calls if call.type == "ok" and call.call_ns < since_ns)
     changes = [call for call in earlier if not case.is_read(call) and not error_of(call.result)]
     read_keys = {call.key for call in final_ops}
     # A change without a key has created one, or belongs to a specification that has none.
-    followed = sum(call.key in read_keys or (not call.key and bool(read_keys)) for call in changes)
-    share = "all" if followed == len(changes) else f"{followed:,} of"
-    summary = (
-        f"{len(final_ops):,} final results are what the specification expects after {share} {len(changes):,} {UNIT}"
-    )
-    why = "" if followed == len(changes) else "some keys got no final read"
-    return summary, Coverage(followed, len(changes), UNIT, why=why)
+    followed = [call for call in changes if call.key in read_keys or (not call.key and read_keys)]
+    reasons = []
+    if len(followed) < len(changes):
+        reasons.append("some keys got no final read")
+    hidden = _hidden_operations(case, since_ns)
+    if hidden:
+        reasons.append(f"no final read shows what {listed(hidden, 'or')} changes; add a query that does")
+    left_out = note(case, "unread").get("changes", 0)
+    if left_out:
+        reasons.append("a query has too many combinations of arguments; give it fewer values")
+    checked = max(0, sum(operation_name(call.f) not in hidden for call in followed) - left_out)
+    return Coverage(checked, len(changes), UNIT, why="; ".join(reasons), optional=bool(followed) and not checked)
+
+
+def _hidden_operations(case: Case, since_ns: int) -> list[str]:
+    workload = note(case, "workload")
+    visibility = Visibility(since_ns, map(operation_name, workload.get("queries", ())))
+    with suppress(UserError):  # the specification's check reports it
+        model = make_model(located_name(workload["model"], case.plan), workload["init"])
+        assert isinstance(model, SpecifiedModel)
+        description = model.description
+        copier = Copier(description)
+        for invocations in by_object(description, history_of(case.operations).ops).values():
+            visibility.try_key(Runner(description, copier, invocations))
+    return visibility.hidden_operations()
 
 
 def confirmed(checks: Sequence[CheckResult]) -> list[CheckResult]:

@@ -21,6 +21,7 @@ from harness.record.fault_reach import NodeEvent
 from harness.record.majority import RELEVANT_EVENTS, without_majority
 from harness.record.outage_causes import LABELS, ranked
 from harness.record.results import CheckResult, Coverage, Verdict
+from harness.record.rows import NO_CONNECTION, NO_NODE
 from harness.record.service_level import ServiceLevel, attempts_in, service_level
 from harness.record.unstarted import count_unstarted
 from nemesis.faults.verify import VERIFY
@@ -80,8 +81,7 @@ def check(case: Case) -> CheckResult:
     }
     coverage = all_of(len(case.calls), "operations")
     has_faults = any(fault.kind != VERIFY for fault in case.plan.faults)
-    if not has_faults and 2 * len(failed := _failed_calls(case)) > level.started:
-        summary = _mostly_failed(failed, level.started)
+    if not has_faults and (summary := _mostly_failed(case, level.started)):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, summary, (), stats, ABOUT, coverage=coverage)
     return CheckResult(NAME, Verdict.PASS, _summary(level), (), stats, ABOUT, coverage=coverage)
 
@@ -115,7 +115,25 @@ def _failed_calls(case: Case) -> list[Call]:
     return [call for call in case.calls if call.type not in answers and min(call.intended_ns, call.call_ns) <= until_ns]
 
 
-def _mostly_failed(failed: Sequence[Call], started: int) -> str:
+def _without_redirections(case: Case, failed: list[Call]) -> list[Call]:
+    """Leave out what a node refuses as a follower does: it never serves that function, but another node does."""
+    served = {(call.f, call.node) for call in case.calls if call.type == "ok"}
+    functions = {function for function, _ in served}
+
+    def is_redirection(call: Call) -> bool:
+        was_refused = call.type == "fail" and call.node != NO_NODE and not (call.error or "").startswith(NO_CONNECTION)
+        return was_refused and call.f in functions and (call.f, call.node) not in served
+
+    return [call for call in failed if not is_redirection(call)]
+
+
+def _mostly_failed(case: Case, started: int) -> str:
+    """Empty if at least half of the operations have succeeded."""
+    unsuccessful = _failed_calls(case)
+    failed = _without_redirections(case, unsuccessful)
+    started -= len(unsuccessful) - len(failed)
+    if not failed or 2 * len(failed) <= started:
+        return ""
     [(error, _)] = Counter(call.error or "no answer" for call in failed).most_common(1)
     return (
         f"{len(failed):,} of {started:,} operations did not succeed although no fault was "

@@ -69,7 +69,8 @@ def check_specification(description: Description, plan: Plan, backend: str, stor
 
 def _with_one_client(description: Description, plan: Plan) -> Plan:
     rate = min(RATE, system_of(plan).max_rate)
-    load = replace(plan.workload, clients=1, rate=rate, pinned=False, generation=WITHOUT_SURVEY)
+    uses_final_reads = bool(description.history_invariants)
+    load = replace(plan.workload, clients=1, rate=rate, pinned=False, generation=WITHOUT_SURVEY, audit=uses_final_reads)
     used = system_used(plan)
     if not find_workload(used.workload).mix:  # otherwise the seed would make some operations rare
         mix = ",".join(f"{name}={operation.weight}" for name, operation in description.operations.items())

@@ -1,12 +1,10 @@
 """What is known about the user's client outside the processes that use it."""
 
-import inspect
 import sys
 from collections.abc import Collection, Iterator
 
 from harness.systems.system import System, functions_of
-from harness.workloads.specified.declarations import INVARIANT_MARK
-from harness.workloads.specified.description import Description, methods_of, place_of
+from harness.workloads.specified.description import Description, is_invariant, methods_of, place_of
 
 
 def client_places(system: System, offered: Collection[str]) -> dict[str, str]:
@@ -23,6 +21,6 @@ def client_places(system: System, offered: Collection[str]) -> dict[str, str]:
 def unmarked_methods(description: Description, offered: Collection[str]) -> Iterator[str]:
     """A note on each method that the client has too, but that is no operation."""
     for name, method in methods_of(description.class_):
-        is_marked = name in description.operations or hasattr(inspect.unwrap(method), INVARIANT_MARK)
+        is_marked = name in description.operations or is_invariant(description.class_, name)
         if name in offered and not is_marked:
             yield f"{place_of(method)} is never called, although the client has it too; did you forget @operation?"

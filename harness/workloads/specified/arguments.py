@@ -121,13 +121,25 @@ class ArgumentChooser:
         return arguments
 
     def all_known(self, operation: Operation, key: Any) -> Iterator[Arguments]:
-        """Arguments with which a query reads back what the run has touched, the newest first."""
+        """A sample of the arguments that the run has touched, the newest first."""
         options = [self._known_values(operation, parameter, key) for parameter in operation.parameters]
         if not all(options):
             return
         for index in range(max(map(len, options), default=1)):
             pairs = zip(operation.parameters, options, strict=True)
             yield {parameter.name: values[-1 - index % len(values)] for parameter, values in pairs}
+
+    def every_value(self, operation: Operation, parameter: Parameter, key: Any) -> list[Any]:
+        """All values that the parameter is known to take with this key. Earlier ones come newest first."""
+        if isinstance(parameter.source, Choice):
+            return [self._encoded(operation, value) for value in parameter.source.values]
+        return self._known_values(operation, parameter, key)[::-1]
+
+    def learn_all_items(self, operation: Operation, key: Any, arguments: Arguments, result: list[Any]) -> None:
+        """``learn`` keeps only a sample of a long result. This adds the rest."""
+        for later in self._references[operation.name]:
+            for item in result:
+                self._pools[key, later, operation.name].add(Origin(arguments, result, item), is_promising=False)
 
     def _known_values(self, operation: Operation, parameter: Parameter, key: Any) -> list[Any]:
         source = parameter.source

@@ -145,6 +145,11 @@ def declared_sources(class_: type, name: str) -> dict[str, Any] | None:
     return None
 
 
+def is_invariant(class_: type, name: str) -> bool:
+    """A method that overrides an invariant is one too."""
+    return any(hasattr(vars(base).get(name), INVARIANT_MARK) for base in class_.__mro__)
+
+
 def describe(class_: type) -> Description:
     """Describe a subclass of ``Specification``. Raises UserError."""
     return _cached_description(class_)
@@ -167,11 +172,13 @@ def assemble(class_: type, operations: list[Operation], create: Callable[[], Any
         raise UserError(f"{place} has no operations; put @operation on each method that clients call")
     if not any(operation.weight for operation in operations):
         raise UserError(f"{place}: every operation has the weight 0; give one a positive weight")
-    invariants = [function for _, function in methods_of(class_) if hasattr(function, INVARIANT_MARK)]
+    by_name = {operation.name: operation for operation in operations}
+    invariants = [
+        function for name, function in methods_of(class_) if is_invariant(class_, name) and name not in by_name
+    ]
     for function in invariants:
         if _parameter_count(function) not in (1, 2):
             raise UserError(f"{place_of(function)}: an invariant takes (self) or (self, history)")
-    by_name = {operation.name: operation for operation in operations}
     for operation in operations:
         _check_references(operation, by_name)
     description = Description(

@@ -9,6 +9,7 @@ from harness.workloads.specified.calls import recorded_name
 from harness.workloads.specified.description import Description, Operation
 from harness.workloads.specified.examples import Examples
 from harness.workloads.specified.keys import KeyChooser
+from harness.workloads.specified.read_plan import Change, ReadPlan, change_of
 from harness.workloads.specified.values import error_of
 from harness.workloads.workload import Request
 from nemesis.draws import Draw, weighted
@@ -18,6 +19,10 @@ KEYS_TRIED = 3
 """How many keys are tried for one call. An operation may need an earlier call that only some keys have had."""
 FINAL_READS_MAX = 600
 """About this many, or one for each key and query if that is more."""
+MIN_NEEDED_READS = 2000
+NEEDED_READS_PER_CHANGE = 3
+"""For each query. The larger of these two limits applies to the final reads that changes need."""
+READS_AFTER_CHANGE = 4
 
 
 def request_for(operation: str, key: Any, arguments: Arguments) -> Request:
@@ -46,6 +51,11 @@ class Requests:
         self._serials: dict[int, int] = {}
         """The identity of a change in flight -> its serial number."""
         self.unanswered_changes = 0
+        self._changes: list[Change] = []
+        """Those that were acknowledged."""
+        self._list_results: list[tuple[Operation, Any, Arguments, list[Any]]] = []
+        self._repeatable: dict[Any, str] = {}
+        """Key -> the change that it has last left unanswered, or else its first one."""
 
     def choose(self, weights: dict[str, float]) -> Request | None:
         """A call of one of these operations. None if none is possible now."""
@@ -83,6 +93,8 @@ class Requests:
         if serial is not None:
             use = self.keys.uses[str(request.key)]
             use.in_flight.remove(serial)
+            if outcome == "info" or use.value not in self._repeatable:
+                self._repeatable[use.value] = request.f
             if outcome == "ok":
                 self.keys.note_changed(use)
             elif outcome == "fail":
@@ -101,9 +113,40 @@ class Requests:
             self.keys.add(key)
         operation = self._description.operations[request.f]
         self._arguments.learn(operation, key, request.value, result if outcome == "ok" else MISSING)
+        if outcome == "ok" and request.f not in self._queries and str(key) in self.keys.uses:
+            self._changes.append(change_of(operation, key, request.value, result))
+            if type(result) is list:
+                self._list_results.append((operation, key, request.value, result))
+
+    def changed_keys(self) -> list[Any]:
+        return [key for key in self._repeatable if key is not None]
+
+    def another_change(self, key: Any) -> Request | None:
+        operation = self._description.operations[self._repeatable[key]]
+        arguments = self._arguments.choose(operation, key, is_change=True)
+        return None if arguments is None else request_for(operation.name, key, arguments)
+
+    def reads_after(self, change: Request, result: Any) -> list[Request]:
+        plan = self._read_plan(READS_AFTER_CHANGE)
+        plan.cover([change_of(self._description.operations[change.f], change.key, change.value, result)])
+        return [request_for(*read) for read in plan.reads.values()]
+
+    def complete_reads(self) -> tuple[list[Request], int]:
+        """The queries that read back every change, and how many changes a limit has left unread."""
+        while self._list_results:
+            self._arguments.learn_all_items(*self._list_results.pop())
+        limit = max(MIN_NEEDED_READS, NEEDED_READS_PER_CHANGE * len(self._changes) * len(self._queries))
+        plan = self._read_plan(limit)
+        unread = plan.cover(self._changes[::-1])
+        plan.fill(self.keys.newest_first())
+        return [request_for(*read) for read in plan.reads.values()], unread
+
+    def _read_plan(self, limit: int) -> ReadPlan:
+        queries = [one for one in self._description.operations.values() if one.name in self._queries]
+        return ReadPlan(self._arguments, queries, limit)
 
     def final_reads(self, names: Collection[str]) -> list[Request]:
-        """Calls of these operations that read back every key, the newest first."""
+        """A sample of calls of these operations on every key, the newest first."""
         keys = self.keys.newest_first()
         operations = [self._description.operations[name] for name in names]
         if self.keys.are_created:

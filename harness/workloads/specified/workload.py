@@ -30,15 +30,19 @@ class SpecifiedWorkload(Workload):
     """
 
     description: ClassVar[Description]
-    stateless_clients = True
+    stateless_clients = may_refuse_changes = True
     stored_examples: Examples | None = None
     """The plan's ``workload.examples``."""
+    reads_everything = False
+    """The plan's ``workload.audit``. Otherwise the final reads are a sample."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
         self._connected: set[int] = set()
         """The clients that have had an answer since any request was last left without one."""
         self._final_reads: list[Request] | None = None
+        self.unread = 0
+        """How many changes the latest final reads have left out."""
 
     @cached_property
     def _examples(self) -> Examples:
@@ -90,6 +94,8 @@ class SpecifiedWorkload(Workload):
 
     def ended(self, client: int, request: Request, outcome: str, result: Any) -> None:
         self.requests.ended(request, outcome, result)
+        if self.reads_everything:
+            self._final_reads = None
         if outcome == "ok":
             self._connected.add(client)
         elif outcome == "info":
@@ -97,11 +103,22 @@ class SpecifiedWorkload(Workload):
 
     def last(self, client: int) -> list[Request]:
         """The final reads. Without queries they are changes, since nothing else can show what the service has kept."""
+        if self._final_reads is None and self.reads_everything and self.queries:
+            self._final_reads, self.unread = self.requests.complete_reads()
         if self._final_reads is None:
             names = [name for name, weight in self.weights.items() if weight]
             queries = [name for name in self.description.operations if name in self.queries]
             self._final_reads = self.requests.final_reads(queries or names)
         return self._final_reads
+
+    def old_keys(self) -> list[Any]:
+        return self.requests.changed_keys()
+
+    def change_of(self, key: Any) -> Request | None:
+        return self.requests.another_change(key)
+
+    def reads_after(self, change: Request, answer: Any) -> list[Request]:
+        return self.requests.reads_after(change, answer)
 
     def invoke(self, connection: Any, request: Request) -> Any:
         """Call the client's method. The result may be awaitable."""

@@ -19,6 +19,7 @@ from harness.clients import (
     final_reads,
     finale,
     processes,
+    rewrites,
     side_loads,
     streams,
     survey,
@@ -162,13 +163,13 @@ def run(row, store_class, directory, monkeypatch, *, power_cut, seed=1, rate=60,
         seed=seed,
         system=replace(plan.system, workload=row.workload),
         workload=replace(plan.workload, rate=rate, pinned=True),
-        faults=(Fault(fault, "agent:n2", at_ns=400 * MILLISECOND, duration_ns=300 * MILLISECOND),),
+        faults=(Fault(fault, "agent:n2", at_ns=400 * MILLISECOND, duration_ns=300 * MILLISECOND),) if fault else (),
         settle_ns=store_class.recovery_s * SECOND or RECOVERY_NS,
         final_power_cut=power_cut,
     )
     with closing(EventLoop()) as loop, closing(RowWriter(directory / "faults" / "nemesis.rows")) as faults:
         backend = Backend(loop, store_class(row, loop.time.monotonic), plan, directory)
-        for module in (black_box, final_reads, finale, side_loads, streams, survey, verifier):
+        for module in (black_box, final_reads, finale, rewrites, side_loads, streams, survey, verifier):
             monkeypatch.setattr(module, "time", loop.time)
             monkeypatch.setattr(module, "threading", loop.threading)
         for module in (arrivals, courier, lease):

@@ -13,6 +13,9 @@ from harness.workloads.specified.description import Description, place_of, place
 from harness.workloads.specified.values import decode, error_of
 from nemesis.suggest import did_you_mean
 
+Lookups = dict[tuple[str, str], bool]
+"""(method of the history, operation) -> whether it has ever returned a call."""
+
 
 @dataclass(frozen=True, eq=False, repr=False)
 class Call:
@@ -45,24 +48,36 @@ class KeyHistory:
         self._operations = description.operations
         self._final_from_ns = final_from_ns
         self._calls = [_call_of(description, one) for one in sorted(invocations, key=lambda one: one.call)]
+        self._lookups: Lookups = {}
 
     def __iter__(self) -> Iterator[Call]:
-        return iter(self._calls)
+        return iter(self._noted("__iter__", "", self._calls))
 
-    def sent(self, operation: str) -> list[Call]:
-        """The calls of this operation that may have happened, answered or not."""
+    def _noted(self, method: str, operation: str, calls: list[Call]) -> list[Call]:
+        self._lookups[method, operation] = self._lookups.get((method, operation), False) or bool(calls)
+        return calls
+
+    def _sent(self, operation: str) -> list[Call]:
         if operation not in self._operations:
             raise LookupError(f"there is no operation {operation!r}{did_you_mean(str(operation), self._operations)}")
         return [call for call in self._calls if call.name == operation]
 
+    def _returned(self, operation: str) -> list[Call]:
+        return [call for call in self._sent(operation) if call.is_answered and not call.error]
+
+    def sent(self, operation: str) -> list[Call]:
+        """The calls of this operation that may have happened, answered or not."""
+        return self._noted("sent", operation, self._sent(operation))
+
     def returned(self, operation: str) -> list[Call]:
         """The calls of this operation that returned a result."""
-        return [call for call in self.sent(operation) if call.is_answered and not call.error]
+        return self._noted("returned", operation, self._returned(operation))
 
     def final(self, operation: str) -> list[Call]:
         """The final reads with this operation, which are sent after all faults and changes."""
         first_ns = self._final_from_ns
-        return [call for call in self.returned(operation) if first_ns is not None and call.start_ns >= first_ns]
+        calls = [call for call in self._returned(operation) if first_ns is not None and call.start_ns >= first_ns]
+        return self._noted("final", operation, calls)
 
 
 def _call_of(description: Description, invocation: Invocation) -> Call:
@@ -105,6 +120,44 @@ def first_broken(description: Description, invariants: Sequence[Callable[..., An
         if returned is False:
             return Broken(invariant.__name__, "it returned False", ())
     return None
+
+
+class HistoryInvariants:
+    """Runs the invariants on the history of each key, and watches what they get to see."""
+
+    def __init__(self, description: Description) -> None:
+        self._description = description
+        self._lookups: dict[Callable[..., Any], Lookups] = {one: {} for one in description.history_invariants}
+
+    def first_broken(self, invocations: Sequence[Invocation], final_from_ns: int | None) -> Broken | None:
+        """Raises UserError."""
+        if not self._lookups:
+            return None
+        history = KeyHistory(self._description, invocations, final_from_ns)
+        instance = self._description.new_instance()
+        for invariant, lookups in self._lookups.items():
+            history._lookups = lookups
+            if broken := first_broken(self._description, [invariant], instance, history):
+                return broken
+        return None
+
+    def idle(self) -> list[str]:
+        """A message for each invariant that got no call at all, or none of the final reads that it asked for."""
+        reasons = {invariant.__name__: _why_idle(lookups) for invariant, lookups in self._lookups.items()}
+        return [f"the invariant {name} had nothing to check: {why}" for name, why in reasons.items() if why]
+
+
+def _why_idle(lookups: Lookups) -> str:
+    empty = [lookup for lookup, has_found in lookups.items() if not has_found]
+    for method, operation in empty:
+        if method == "final":
+            return f'history.final("{operation}") was always empty; the final reads use only operations that change nothing'
+    if not lookups:
+        return "it never looked at the history"
+    if len(empty) < len(lookups):
+        return ""
+    method, operation = empty[0]
+    return f'history.{method}("{operation}") was always empty'
 
 
 def _broken(invariant: Callable[..., Any], error: AssertionError) -> Broken:

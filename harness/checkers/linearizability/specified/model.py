@@ -11,7 +11,7 @@ from harness.checkers.linearizability.result import SPECIFICATION, Result
 from harness.checkers.linearizability.sequential import Model
 from harness.checkers.linearizability.specified import verdicts
 from harness.checkers.linearizability.specified.diagnosis.timeline import Fault, Violation
-from harness.checkers.linearizability.specified.invariants import Broken, KeyHistory, first_broken
+from harness.checkers.linearizability.specified.invariants import Broken, HistoryInvariants, first_broken
 from harness.checkers.linearizability.specified.invocations import Invocation, by_object
 from harness.checkers.linearizability.specified.proof import decide
 from harness.checkers.linearizability.specified.repairs import DeadEnd, Step
@@ -24,6 +24,9 @@ from harness.workloads.specified.execution import plain_result
 from harness.workloads.specified.states import Copier
 from harness.workloads.specified.values import error_of
 
+IDLE_INVARIANTS = "idle_invariants"
+COMPARED = "compared"
+"""Keys of a result's stats. Stale queries are compared only in the final reads."""
 EFFORTS = ((3_000, 30_000), (100_000, 200_000))
 """In units of ``Runner.work``: how much one dead end may cost, and then how much the exhaustive search may."""
 CALLS_PER_REPAIR_EFFORT = 1000
@@ -41,6 +44,8 @@ STATES_CHECKED = 1000
 class SpecifiedModel(Model):
     keyed = True
     uses_process = False
+    explains = True
+    """If false, the first violation is returned without a diagnosis, which takes most of the time."""
 
     def __init__(self, description: Description) -> None:
         self.description = description
@@ -49,6 +54,8 @@ class SpecifiedModel(Model):
         self._queries = {name for name, operation in description.operations.items() if operation.has_result}
         """The operations that have not been seen to change the state. A wrong guess costs time, never a verdict."""
         self._samples: Counter[tuple[str, Any]] = Counter()
+        self._idle: list[str] = []
+        """What the invariants did not get to check."""
         self._history = History([])
         self._objects: dict[str | None, list[Invocation]] = {}
 
@@ -56,11 +63,13 @@ class SpecifiedModel(Model):
         """Raises UserError."""
         description = self.description
         objects = by_object(description, history.ops)
+        invariants = HistoryInvariants(description)
         for key, invocations in objects.items():
-            if result := self._check_history_invariants(key, invocations, history.final_from):
-                return result
+            if broken := invariants.first_broken(invocations, history.final_from):
+                return verdicts.broken_invariant(key, broken, sorted(broken.invocations, key=lambda one: one.call))
+        self._idle = invariants.idle() if objects else []
         if not description.linearizable:
-            return Result(True, f"{len(history.ops)} operations keep the invariants of {self.name}", SPECIFICATION)
+            return self._by_invariants_alone(history)
         final_from = NEVER if history.final_from is None else history.final_from
         runners = {
             key: Runner(
@@ -77,13 +86,24 @@ class SpecifiedModel(Model):
             efforts = EFFORTS if len(undecided) < MAX_UNDECIDED_KEYS else EFFORTS[:1]
             result = self._check_object(key, runner, efforts)
             if result is not None and result.legal is False:
-                return verdicts.clearest([result, *self._further_violations(unchecked)])
+                further = self._further_violations(unchecked) if self.explains else []
+                return verdicts.clearest([result, *further])
             if result is not None:
                 undecided.append(result)
         sentence = f"{len(history.ops)} operations have an order that {self.name} allows"
         result = undecided[0] if undecided else Result(True, sentence, SPECIFICATION)
         result.stats |= {"keys": len(objects), "work": sum(runner.work for runner in runners.values())}
+        answered = [one for runner in runners.values() for one in runner.invocations if not one.is_pending]
+        has_results = any(one.operation.has_result or one.operation.raises for one in answered)
+        is_blind = not has_results and not description.state_invariants and not description.history_invariants
+        result.stats |= {IDLE_INVARIANTS: self._idle, COMPARED: 0 if is_blind else len(answered)}
         return result
+
+    def _by_invariants_alone(self, history: History) -> Result:
+        if len(self._idle) == len(self.description.history_invariants):
+            return Result(None, self._idle[0], SPECIFICATION)
+        sentence = f"{len(history.ops)} operations keep the invariants of {self.name}"
+        return Result(True, sentence, SPECIFICATION, stats={IDLE_INVARIANTS: self._idle})
 
     def _further_violations(self, runners: Iterable[tuple[str | None, Runner]]) -> list[Result]:
         """The violations on other keys that are quick to prove. They help to name the bug."""
@@ -98,19 +118,6 @@ class SpecifiedModel(Model):
             if len(found) == MAX_FURTHER_VIOLATIONS or work > WORK_AFTER_VIOLATION:
                 break
         return found
-
-    def _check_history_invariants(
-        self, key: str | None, invocations: list[Invocation], final_from: int | None
-    ) -> Result | None:
-        description = self.description
-        if not description.history_invariants:
-            return None
-        history = KeyHistory(description, invocations, final_from)
-        broken = first_broken(description, description.history_invariants, description.new_instance(), history)
-        if broken is None:
-            return None
-        shown = sorted(broken.invocations, key=lambda one: one.call)
-        return verdicts.broken_invariant(key, broken, shown)
 
     def _sample_calls(self, runners: list[Runner]) -> None:
         left = CALLS_TO_FIND_QUERIES
@@ -146,6 +153,8 @@ class SpecifiedModel(Model):
                 return self._check_object(key, runner, efforts)
             decided = decide(runner, set(queries), proof_work)
             if decided.legal:
+                why = f"did not run for the key {key}, whose order of calls was too hard to find"
+                self._idle += [f"the invariant {one.__name__} {why}" for one in self.description.state_invariants]
                 return None
             if decided.legal is False:
                 return self._illegal(key, runner, witness, decided.op)
@@ -166,6 +175,8 @@ class SpecifiedModel(Model):
         order = list(witness.order())
         if not self._repeats(runner, order, witness.dead_end):
             raise _unrepeatable(self.description)
+        if not self.explains:
+            return verdicts.mismatch(key, witness.dead_end)
         refused = by_object(self.description, self._history.failed).get(key, [])
         faults = [Fault(*fault) for fault in self._history.faults]
         violation = Violation(runner, order, witness.dead_end, self._queries, refused, faults, self._objects)

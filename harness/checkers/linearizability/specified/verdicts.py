@@ -88,6 +88,13 @@ def _with_ellipsis(part: Any) -> str:
     return f"{text[0]}…{', ' if part else ''}{text[1:]}"
 
 
+def mismatch(key: str | None, dead_end: DeadEnd) -> Result:
+    """Like ``illegal``, but without a diagnosis."""
+    return Result(
+        False, _mismatch(dead_end), SPECIFICATION, rule="no-state-left", key=key, ops=(dead_end.invocation.op,)
+    )
+
+
 def illegal(key: str | None, violation: Violation) -> Result:
     """The result for a key whose calls have no legal order, with its diagnosis."""
     wrong = violation.dead_end.invocation

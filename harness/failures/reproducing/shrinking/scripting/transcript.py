@@ -1,11 +1,13 @@
 """The calls of a failed run, as the material for a script."""
 
+import math
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 from typing import Any
 
 from harness.failures.reproducing.runner import Attempt
+from harness.record import rewrites
 from harness.record.results import Violation, read_results
 from harness.record.rows import NO_CONNECTION, Operation, RecordedRun
 from harness.workloads.specified.calls import is_call, operation_name
@@ -69,7 +71,9 @@ def read_transcript(attempt: Attempt) -> Transcript:
     directory = Path(attempt.directory)
     results = read_results(directory)
     record = RecordedRun(directory)
-    history = [row for row in record.history() if is_call(row.f)]
+    # A script ends with its final reads.
+    until_ns = next((row.time_ns for row in record.faults() if row.kind == rewrites.BEGIN), math.inf)
+    history = [row for row in record.history() if is_call(row.f) and row.time_ns < until_ns]
     end_ns = history[-1].time_ns if history else 0
     final_ns = next((row.time_ns for row in record.faults() if row.kind == FINAL_READS_NOTE), end_ns + 1)
     completions = {(row.process, row.seq): row for row in history if row.type != "invoke"}
