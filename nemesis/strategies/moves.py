@@ -73,9 +73,10 @@ def before_end(plan: Plan, at_ns: int) -> int:
     return min(at_ns, plan.duration_ns - 1)
 
 
-def nth(draw: Draw, *limits: int) -> str:
-    """A random ordinal for a trigger, such as "3rd". Its upper bound is chosen at random from ``limits``."""
-    return ordinal(between(draw, 1, choice(draw, limits)))
+def random_ordinal(draw: Draw, *, up_to_one_of: tuple[int, ...]) -> str:
+    """An ordinal for a trigger, such as "3rd". With several upper bounds, early ones are likelier."""
+    upper_bound = choice(draw, up_to_one_of)
+    return ordinal(between(draw, 1, upper_bound))
 
 
 def agents(names: Iterable[str]) -> str:

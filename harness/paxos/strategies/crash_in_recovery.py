@@ -9,7 +9,7 @@ from harness.paxos.strategies.script import Faults, if_power, inject, random_uns
 from nemesis.draws import Draw, between, choice
 from nemesis.plan import MILLISECOND, Plan, members
 from nemesis.strategies.frame import Frame, begin, network_noise, spread
-from nemesis.strategies.moves import before_end, nth, random_length, timeouts
+from nemesis.strategies.moves import before_end, random_length, random_ordinal, timeouts
 
 SHORTEST_NS = MILLISECOND
 _MOMENTS = ("appended", "appended", "synced", "promised", "accepted", "sent_accepted", "chosen", "leader", "snapshot")
@@ -78,4 +78,5 @@ def _two_crashes(plan: Plan, draw: Draw, agent: str, at_ns: int, lasts_ns: int) 
 
 
 def _moment(draw: Draw, agent: str, events: tuple[str, ...]) -> str:
-    return f"{nth(draw, 10, 60, 200)} agent {agent} {choice(draw, events)}"
+    occurrence = random_ordinal(draw, up_to_one_of=(10, 60, 200))
+    return f"{occurrence} agent {agent} {choice(draw, events)}"

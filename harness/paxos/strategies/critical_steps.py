@@ -17,7 +17,7 @@ from nemesis.draws import Draw, between, choice, stream, weighted
 from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, begin, network_noise, spread
-from nemesis.strategies.moves import before_end, nth, random_length, timeout_ns, timeouts
+from nemesis.strategies.moves import before_end, random_length, random_ordinal, timeout_ns, timeouts
 from nemesis.triggers import ordinal
 
 
@@ -35,9 +35,9 @@ def generate(seed: int, frame: Frame) -> Plan:
     return with_faults(plan, draw, faults)
 
 
-def _nth(draw: Draw, most: int) -> str:
-    """An ordinal for a trigger. Half of the time it is at most 4th, otherwise at most ``most``."""
-    return nth(draw, min(4, most), most)
+def _often_early_ordinal(draw: Draw, *, up_to: int) -> str:
+    """An ordinal for a trigger. Half of the time it is at most 4th, otherwise at most ``up_to``."""
+    return random_ordinal(draw, up_to_one_of=(min(4, up_to), up_to))
 
 
 def between_append_and_sync(plan: Plan, draw: Draw) -> list[Fault]:
@@ -45,7 +45,8 @@ def between_append_and_sync(plan: Plan, draw: Draw) -> list[Fault]:
     moment = choice(draw, ("appended", "appended", "synced"))
     target = choice(draw, ("it", "it", "all"))
     length_ns = random_length(plan, draw, "power")
-    return [inject("power", target, f"{_nth(draw, 200)} {moment}", length_ns, unsynced=random_unsynced(draw))]
+    trigger = f"{_often_early_ordinal(draw, up_to=200)} {moment}"
+    return [inject("power", target, trigger, length_ns, unsynced=random_unsynced(draw))]
 
 
 def after_a_promise_or_vote(plan: Plan, draw: Draw) -> list[Fault]:
@@ -53,7 +54,7 @@ def after_a_promise_or_vote(plan: Plan, draw: Draw) -> list[Fault]:
     event = choice(draw, ("promised", "accepted", "sent_promise", "sent_accepted"))
     kind = choice(draw, ("power", "power", "kill"))
     unsynced = random_unsynced(draw)
-    trigger = f"{_nth(draw, 150)} {event}"
+    trigger = f"{_often_early_ordinal(draw, up_to=150)} {event}"
     return [inject(kind, "it", trigger, random_length(plan, draw, kind), **if_power(kind, unsynced))]
 
 
@@ -64,7 +65,7 @@ def leader_in_mid_proposal(plan: Plan, draw: Draw) -> list[Fault]:
     if kind == "partition" and draw() < 0.5:
         params = {"shape": "one_way", "direction": choice(draw, ("deaf", "mute"))}
     length_ns = timeouts(plan, draw, 0.5, 4.0)
-    trigger = f"{_nth(draw, 150)} {choice(draw, ('propose', 'sent_accept'))}"
+    trigger = f"{_often_early_ordinal(draw, up_to=150)} {choice(draw, ('propose', 'sent_accept'))}"
     return [inject(kind, "it", trigger, length_ns, **params)]
 
 
@@ -82,7 +83,7 @@ def value_at_one_acceptor(plan: Plan, draw: Draw) -> list[Fault]:
 
 def new_leader(plan: Plan, draw: Draw) -> list[Fault]:
     """A new leader, or a node that begins phase 1, fails at once; or all others do."""
-    trigger = f"{_nth(draw, 6)} {choice(draw, ('leader', 'prepare'))}"
+    trigger = f"{_often_early_ordinal(draw, up_to=6)} {choice(draw, ('leader', 'prepare'))}"
     kind = choice(draw, ("kill", "pause", "partition"))
     target = choice(draw, ("it", "it", "others")) if kind != "partition" else "it"
     return [inject(kind, target, trigger, timeouts(plan, draw, 0.3, 3.0))]
@@ -124,7 +125,7 @@ def handover(plan: Plan, draw: Draw) -> list[Fault]:
 def whole_cluster(plan: Plan, draw: Draw) -> list[Fault]:
     """The power of all nodes fails at once while some slots are undecided."""
     event, most = choice(draw, (("accepted", 200), ("propose", 100), ("chosen", 200), ("snapshot", 6), ("cut", 6)))
-    trigger = f"{_nth(draw, most)} {event}"
+    trigger = f"{_often_early_ordinal(draw, up_to=most)} {event}"
     return [inject("power", "all", trigger, random_length(plan, draw, "power"), unsynced=random_unsynced(draw))]
 
 
@@ -134,7 +135,9 @@ def left_behind(plan: Plan, draw: Draw) -> list[Fault]:
     target = choice(draw, ("role:learner", "minority"))
     faults = [inject("partition", target, at_ns, timeouts(plan, draw, 4.0, 10.0))]
     if draw() < 0.5:
-        faults.append(inject("power", "it", f"{_nth(draw, 3)} installed", unsynced=random_unsynced(draw)))
+        faults.append(
+            inject("power", "it", f"{_often_early_ordinal(draw, up_to=3)} installed", unsynced=random_unsynced(draw))
+        )
     return faults
 
 

@@ -19,6 +19,7 @@ SHARE = 0.04
 """The share of the portfolio's plans that use this strategy."""
 _TIMEOUTS = 18
 """The length of a scenario in election timeouts. The leader stops waiting for a silent learner after ten timeouts."""
+_LAST_CRASHED_SNAPSHOT = 15
 _MIXES = (
     {"read": 0.2, "write": 0.4, "cas": 0.4},
     {"read": 0.1, "write": 0.3, "cas": 0.1, "delete": 0.1, "append": 0.3, "counter": 0.1},
@@ -70,14 +71,17 @@ def _full_window(plan: Plan, draw: Draw) -> Faults:
     at_ns = 2 * timeout_ns(plan)
     while at_ns < plan.duration_ns:
         way = choice(draw, ("in", "out"))
-        length_ns = timeouts(plan, draw, 0.3, choice(draw, (0.7, 1.5)))
+        most_timeouts = choice(draw, (0.7, 1.5))
+        length_ns = timeouts(plan, draw, 0.3, most_timeouts)
         yield drop_all("others", at_ns, length_ns, way)
         at_ns += length_ns + timeouts(plan, draw, 1.0, 4.0)
 
 
 def _crashes_between_pieces(plan: Plan, draw: Draw) -> Faults:
+    """A node crashes a few syncs after each snapshot begins."""
     sync_ns = plan.disk.sync_ns + plan.disk.jitter_ns
-    for count in range(between(draw, 2, 5), 16):
+    first_snapshot = between(draw, 2, 5)
+    for count in range(first_snapshot, _LAST_CRASHED_SNAPSHOT + 1):
         kind = choice(draw, ("kill", "power"))
         after_ns = spread(draw, sync_ns, 0, 9)
         yield inject(kind, "it", f"{ordinal(count)} snapshot", after_ns=after_ns)
@@ -107,7 +111,8 @@ def _learners_away(plan: Plan, draw: Draw) -> Faults:
     learner = f"agent:{choice(draw, playing(plan.cluster, 'learner'))}"
     early_ns = timeouts(plan, draw, 2, 3)
     late_ns = timeouts(plan, draw, 3, 6)
-    gone, at_ns = choice(draw, ((agents(playing(plan.cluster, "learner")), late_ns), (learner, early_ns), (learner, 0)))
+    all_learners = agents(playing(plan.cluster, "learner"))
+    gone, at_ns = choice(draw, ((all_learners, late_ns), (learner, early_ns), (learner, 0)))
     return [inject(choice(draw, ("kill", "partition")), gone, at_ns, UNTIL_THE_END)]
 
 

@@ -13,7 +13,7 @@ from nemesis.faults import Fault
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Plan
 from nemesis.strategies.frame import Frame, begin
-from nemesis.strategies.moves import hops, nth, random_length, timeout_ns, timeouts
+from nemesis.strategies.moves import hops, random_length, random_ordinal, timeout_ns, timeouts
 
 _MESSAGES = ("sent_accept", "sent_accept", "sent_accepted", "sent_prepare", "sent_promise")
 
@@ -31,7 +31,8 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 def _one_message(plan: Plan, draw: Draw) -> Fault:
     """Affect the first one or two messages that a node sends after the trigger."""
-    trigger = f"{nth(draw, 3, 20, 100)} {choice(draw, _MESSAGES)}"
+    occurrence = random_ordinal(draw, up_to_one_of=(3, 20, 100))
+    trigger = f"{occurrence} {choice(draw, _MESSAGES)}"
     limit = choice(draw, (1, 1, 2))
     late_ns = timeouts(plan, draw, 0.5, 8.0)
     kind = choice(draw, ("delay", "delay", "duplicate", "drop"))
@@ -45,7 +46,8 @@ def _one_message(plan: Plan, draw: Draw) -> Fault:
 
 def _loss_with_clock_set_back(plan: Plan, draw: Draw) -> Faults:
     """All copies of an Accept are lost, and perhaps some of the next ones."""
-    trigger = f"{nth(draw, 20, 100)} sent_accept"
+    occurrence = random_ordinal(draw, up_to_one_of=(20, 100))
+    trigger = f"{occurrence} sent_accept"
     yield drop_all("it", trigger, timeout_ns(plan), "out", limit=between(draw, 2, 12))
     back_ns = timeouts(plan, draw, 3.0, 30.0)
     yield inject("clock_jump", "it", trigger, UNTIL_THE_END, after_ns=hops(plan, draw, 0.0, 4.0), offset_ns=-back_ns)

@@ -25,7 +25,7 @@ from nemesis.faults import Fault
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import MILLISECOND, Plan, playing
 from nemesis.strategies.frame import Frame, begin
-from nemesis.strategies.moves import DOWN_NS, agents, hop, hops, nth, timeouts, with_random_duration
+from nemesis.strategies.moves import DOWN_NS, agents, hop, hops, random_ordinal, timeouts, with_random_duration
 
 _RUN = (5.0, 9.0)
 """Length of a run in election timeouts: enough for one scenario."""
@@ -83,7 +83,8 @@ def _mute(name: str, trigger: str, lasts_ns: int) -> Fault:
 def _vote_under_snapshot(plan: Plan, draw: Draw, informed: str, leader: str) -> Faults:
     """The informed node misses the Prepare, votes for slots that its snapshot covers, and crashes."""
     event = choice(draw, ("chosen", "chosen", "applied"))
-    trigger = f"{nth(draw, 4, 12)} agent {informed} {event}"
+    occurrence = random_ordinal(draw, up_to_one_of=(4, 12))
+    trigger = f"{occurrence} agent {informed} {event}"
     others = _others(plan, draw, informed, leader)
     voter = informed if plan.cluster.deployment == "collapsed" else others.pop()
     election_ns = hops(plan, draw, 3.0, 8.0)
@@ -100,7 +101,8 @@ def _vote_under_snapshot(plan: Plan, draw: Draw, informed: str, leader: str) -> 
 
 def _reports_compacted_slot(plan: Plan, draw: Draw, informed: str, leader: str) -> Faults:
     """The informed node misses the Prepare, and answers Truncated while other votes wait for slow disks."""
-    trigger = f"{nth(draw, 4, 12)} agent {informed} {choice(draw, ('applied', 'snapshot'))}"
+    occurrence = random_ordinal(draw, up_to_one_of=(4, 12))
+    trigger = f"{occurrence} agent {informed} {choice(draw, ('applied', 'snapshot'))}"
     others = _others(plan, draw, informed, leader)
     election_ns = hops(plan, draw, 3.0, 8.0)
     delay_ns = hops(plan, draw, 1.0, 8.0)
@@ -118,7 +120,8 @@ def _informed_fails(plan: Plan, draw: Draw, informed: str, leader: str) -> Fault
     It then votes for the next leader, and dies.
     """
     event = choice(draw, ("chosen", "chosen", "applied", "snapshot"))
-    trigger = f"{nth(draw, 4, 12)} agent {informed} {event}"
+    occurrence = random_ordinal(draw, up_to_one_of=(4, 12))
+    trigger = f"{occurrence} agent {informed} {event}"
     others = _others(plan, draw, informed, leader)
     voter = informed if plan.cluster.deployment == "collapsed" else others.pop()
     silent_ns = hops(plan, draw, 3.0, 10.0)
@@ -138,7 +141,8 @@ def _informed_stays(plan: Plan, draw: Draw, informed: str, leader: str) -> Fault
     Then the informed node helps elect it.
     """
     absent = leader if plan.cluster.deployment == "collapsed" else choice(draw, _others(plan, draw))
-    trigger = f"{nth(draw, 4, 12)} agent {absent} accepted"
+    occurrence = random_ordinal(draw, up_to_one_of=(4, 12))
+    trigger = f"{occurrence} agent {absent} accepted"
     others = sorted(_others(plan, draw, leader, absent), key=lambda name: name != informed)
     away_ns = hops(plan, draw, 2.0, 4.0) + timeouts(plan, draw, 0.0, 0.8)
     preferred = list(others)  # the informed node comes first, and the absent one second

@@ -13,7 +13,7 @@ from nemesis.draws import Draw, between, choice, stream, weighted
 from nemesis.faults import Fault
 from nemesis.plan import Plan, changes_members, playing
 from nemesis.strategies.frame import Frame, spread
-from nemesis.strategies.moves import before_end, hop, hops, nth, perhaps_short_logs, timeout_ns, timeouts
+from nemesis.strategies.moves import before_end, hop, hops, perhaps_short_logs, random_ordinal, timeout_ns, timeouts
 from nemesis.triggers import ordinal
 
 SHARE = 0.06
@@ -97,7 +97,8 @@ def _fault_before_change_takes_effect(plan: Plan, draw: Draw) -> Faults:
     kind = choice(draw, ("kill", "pause", "partition", "power"))
     target = choice(draw, ("it", "it", "leader", "others", "minority"))
     params = _params(draw, kind)
-    trigger = f"{nth(draw, 2, 12)} members"
+    occurrence = random_ordinal(draw, up_to_one_of=(2, 12))
+    trigger = f"{occurrence} members"
     after_ns = choice(draw, (0, 0, timeouts(plan, draw, 0.0, 0.5)))
     length_ns = timeouts(plan, draw, 0.5, 6.0)
     return [inject(kind, target, trigger, length_ns, after_ns=after_ns, **params)]
@@ -140,7 +141,8 @@ def _overlapping_changes(plan: Plan, draw: Draw) -> Faults:
     """Two operators request changes at once, and slow disks delay the point at which the first change takes effect."""
     at_ns = spread(draw, plan.duration_ns, 0.05, 0.7)
     slow_ns = timeouts(plan, draw, 0.2, 0.7)
-    trigger = f"{nth(draw, 1, 6)} members"
+    occurrence = random_ordinal(draw, up_to_one_of=(1, 6))
+    trigger = f"{occurrence} members"
     yield from (_change_request(plan, draw, at_ns) for _ in range(2))
     yield inject("slow_sync", "all", trigger, timeouts(plan, draw, 1.0, 3.0), delay_ns=slow_ns)
 

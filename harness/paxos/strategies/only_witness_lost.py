@@ -17,7 +17,7 @@ from nemesis.faults import Fault
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Plan, members
 from nemesis.strategies.frame import Frame, begin, network_noise, spread
-from nemesis.strategies.moves import before_end, nth, timeouts
+from nemesis.strategies.moves import before_end, random_ordinal, timeouts
 from nemesis.triggers import ordinal
 
 # A tuple of options is sampled uniformly, so an option that is listed twice is twice as likely.
@@ -86,7 +86,7 @@ def _with_frequent_snapshots(plan: Plan, draw: Draw, frame: Frame) -> Plan:
 def _silence(plan: Plan, draw: Draw, informed: str, away: str) -> Faults:
     """Silence the informed node from some step on. Another node is isolated at about the same time."""
     event = choice(draw, ("chosen", "snapshot", "cut", "applied"))
-    trigger = f"{nth(draw, *_STEP_LIMITS)} agent {informed} {event}"
+    trigger = f"{random_ordinal(draw, up_to_one_of=_STEP_LIMITS)} agent {informed} {event}"
     muted_ns = timeouts(plan, draw, *_MUTED_TIMEOUTS)
     away_start_ns = timeouts(plan, draw, *_AWAY_START_TIMEOUTS)
     shape = choice(draw, ("one_way", "one_way", "isolate"))

@@ -33,7 +33,7 @@ from nemesis.plan import Plan
 from nemesis.strategies import choose_by_weight
 from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
-from nemesis.strategies.moves import nth, timeout_ns, timeouts
+from nemesis.strategies.moves import random_ordinal, timeout_ns, timeouts
 from nemesis.strategies.names import descriptive
 
 OPENED = 0.7
@@ -96,7 +96,8 @@ def opening(plan: Plan, draw: Draw) -> list[Fault]:
     The leader then crashes, is replaced, or steps down and leads again.
     """
     kind = choice(draw, _KINDS)
-    trigger = f"{nth(draw, 4, 12, 40)} {choice(draw, ('sent_accept', 'propose'))}"
+    occurrence = random_ordinal(draw, up_to_one_of=(4, 12, 40))
+    trigger = f"{occurrence} {choice(draw, ('sent_accept', 'propose'))}"
     if kind == "reelection":
         return reelect_leader(plan, draw, trigger=trigger)
     if kind == "conflict":

@@ -12,7 +12,7 @@ from harness.paxos.strategies.script import inject
 from nemesis.draws import between, choice
 from nemesis.plan import Plan, members
 from nemesis.strategies.frame import Frame, begin, spread
-from nemesis.strategies.moves import nth, random_length, timeout_ns
+from nemesis.strategies.moves import random_length, random_ordinal, timeout_ns
 from nemesis.triggers import ordinal
 
 BOUNDARIES = ("appended", "synced")
@@ -39,7 +39,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, "power_sweep", frame)
     agent = choice(draw, [name for name, role in members(plan.cluster) if role != "learner"])
     event = choice(draw, BOUNDARIES)
-    which = nth(draw, 5, 30, 150)
+    which = random_ordinal(draw, up_to_one_of=(5, 30, 150))
     target = choice(draw, ("it", "it", "all"))
     unsynced = choice(draw, UNSYNCED)
     length_ns = random_length(plan, draw, "power")

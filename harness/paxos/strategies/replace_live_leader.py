@@ -16,7 +16,7 @@ from nemesis.faults import Fault
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import Plan
 from nemesis.strategies.frame import Frame, begin, stragglers
-from nemesis.strategies.moves import nth, random_fault, timeouts, with_contended_slots
+from nemesis.strategies.moves import random_fault, random_ordinal, timeouts, with_contended_slots
 
 _MOMENTS = ("propose", "propose", "accepted", "sent_accept", "sent_accepted", "leader", "promised", "chosen")
 _REELECTED = 0.35
@@ -51,7 +51,8 @@ def _clock_jump(plan: Plan, draw: Draw, at_ns: int) -> Fault:
     length_ns = timeouts(plan, draw, 0.05, 0.6)
     if draw() < 0.5:
         return inject("clock_jump", target, at_ns, length_ns, **jump)
-    trigger = f"{nth(draw, 10, 100, 300)} {choice(draw, _MOMENTS)}"
+    occurrence = random_ordinal(draw, up_to_one_of=(10, 100, 300))
+    trigger = f"{occurrence} {choice(draw, _MOMENTS)}"
     after_ns = choice(draw, (0, timeouts(plan, draw, 0.0, 0.1)))
     triggered_target = "leader" if target == "all" else target
     return inject("clock_jump", triggered_target, trigger, length_ns, after_ns=after_ns, **jump)

@@ -152,7 +152,8 @@ def mix_mapped_and_other_writes():
 
 def show_wrong_files():
     files = list(Path().glob("*.actual"))
-    print(len(files), [one.name for one in files if one.read_bytes() != one.with_suffix(".expected").read_bytes()])
+    wrong = [one.name for one in files if one.read_bytes() != one.with_suffix(".expected").read_bytes()]
+    print({"files compared": len(files), "wrong": wrong})
 
 
 def show_files():
@@ -166,7 +167,8 @@ def meet_io_errors():
     changes += [(os.mkdir, "folder"), (os.rename, "file", "other"), (os.unlink, "file")]
     errors = [error_of(*change) for change in changes]
     aio.submit(WRITE, fd, aligned(b"new"))
-    print([*errors, -aio.results(1)[0]], Path("file").read_text(), error_of(os.mkdir, "folder"))
+    errors.append(-aio.results(1)[0])
+    print({"errors": errors, "content": Path("file").read_text(), "next error": error_of(os.mkdir, "folder")})
 
 
 def fill_disk():

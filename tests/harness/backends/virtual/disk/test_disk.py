@@ -42,13 +42,15 @@ def test_power_cut_loses_exactly_the_unsynced_writes(cluster):
 def test_mapped_writes_mix_with_writes_truncations_and_syncs_as_in_a_page_cache(cluster):
     run(cluster, "mix_mapped_and_other_writes")
     cluster.simulation.cut_power(0, "lost", "")
-    assert run(cluster, "show_wrong_files") == ["60 []"]
+    (report,) = run(cluster, "show_wrong_files")
+    assert ast.literal_eval(report) == {"files compared": 60, "wrong": []}
 
 
 def test_io_error_fails_the_given_number_of_operations_without_changing_data(cluster):
     cluster.simulation.prepare_disk(0, {"file": "old"}, empty=False)
     cluster.simulation.set_disk_condition(0, "fail_operations", 8)
-    assert run(cluster, "meet_io_errors") == [f"{[errno.EIO] * 8} old 0"]
+    (report,) = run(cluster, "meet_io_errors")
+    assert ast.literal_eval(report) == {"errors": [errno.EIO] * 8, "content": "old", "next error": 0}
     assert cluster.simulation.disk_counts(0)["operations_failed"] == 8
 
 
