@@ -68,7 +68,7 @@ def main(paths: Sequence[Path]) -> None:
     version = "an unknown version" if paths else own_version()  # a stored profile may be from other code
     profiles = [profile for path in paths or [measured()] for profile in read_profiles(path)]
     PICTURE.write_bytes(profile_png(profiles))
-    text = f"{table(profiles)}\nMeasured by {version}.\n"
+    text = f"{table(profiles)}\nMeasured at commit {version}.\n"
     GUIDE.write_text(_TABLE.sub(lambda _: text, GUIDE.read_text()))
     print(f"wrote {GUIDE} and {PICTURE}")
 

@@ -30,6 +30,8 @@ WHAT = (
     "mutants",
     "situations",
 )
+DEFAULT_STRATEGIES = ("storm", "portfolio")
+"""They are listed first."""
 LEGENDS = {
     "mutants": "breaks: A agreement, V validity, I integrity or order, D durability, L linearizability, "
     "X exactly-once,\n"
@@ -77,7 +79,10 @@ def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
     if not rows:
         click.echo(f"no {what}" + (f" in {store}: start one with `torture run`" if what == "runs" else ""))
         return 0
-    _print_table(_strategies_for_display(rows) if what == "strategies" else rows)
+    if what == "strategies":
+        _print_strategies(rows)
+    else:
+        _print_table(rows)
     if what == "faults":
         click.echo("\n" + "\n".join(map(_describe_parameter, parameters())), err=True)
     if what in LEGENDS:
@@ -85,17 +90,31 @@ def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
     return 0
 
 
-def _strategies_for_display(rows: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Put the descriptive name first. JSON keeps the older name in "strategy"."""
-    has_weights = any(row["weight"] for row in rows)
-    shown = []
-    for row in rows:
-        old_name = None if row["name"] == row["strategy"] else row["strategy"]
-        cells = {"strategy": row["name"], "also": old_name, "weight": row["weight"], "about": row["about"]}
-        if not has_weights:
-            del cells["weight"]
-        shown.append(cells)
-    return shown
+def _print_strategies(rows: list[dict[str, Any]]) -> None:
+    """Group them by use. Only JSON has their older names, in "strategy"."""
+    from nemesis.strategies.names import FOR_ANY_SYSTEM
+
+    generic = []
+    standalone = []
+    weighted = []
+    for row in sorted(rows, key=lambda row: row["strategy"] not in DEFAULT_STRATEGIES):
+        if row["strategy"] in FOR_ANY_SYSTEM:
+            generic.append({"strategy": row["name"], "about": row["about"]})
+        elif row["weight"]:
+            weighted.append({"strategy": row["name"], "weight": row["weight"], "about": row["about"]})
+        else:
+            standalone.append({"strategy": row["name"], "about": row["about"]})
+    groups = {
+        "For any system": generic,
+        "For the built-in Paxos": standalone,
+        "For the built-in Paxos, and picked by portfolio with these weights": weighted,
+    }
+    separator = ""
+    for title, group in groups.items():
+        if group:
+            click.echo(f"{separator}{title}:")
+            _print_table(group)
+            separator = "\n"
 
 
 def _print_table(rows: list[dict[str, Any]]) -> None:

@@ -75,7 +75,8 @@ plan_options = option_group(
         "--faults",
         type=FaultKinds(),
         metavar="KIND,…",
-        help="Generate only these kinds of fault, or none.  [default: all]",
+        help="Generate only these kinds of fault, or none.  [default: those of the strategy; for your own system, "
+        "all but corrupt, with wipe only for joins and client_reset only for a specification]",
     ),
     click.option(
         "--strategy",

@@ -531,7 +531,12 @@ def test_list_prints_each_category(call: Call, what: str) -> None:
     assert text.code == 0
     assert what != "faults" or "shape (partition): isolate: " in text.err
     assert what != "checks" or rows[-1]["check"] == "evidence"
-    assert text.out.count("\n") == len(rows) + 1
+    if what == "strategies":
+        first_words = [line.partition(" ")[0] for line in text.out.splitlines()]
+        assert all(first_words.count(row["name"]) == 1 for row in rows)
+        assert "palimpsest" not in text.out
+    else:
+        assert text.out.count("\n") == len(rows) + 1
 
 
 def test_unchecked_run_is_listed_without_a_verdict(call: Call, tmp_path: Path) -> None:
