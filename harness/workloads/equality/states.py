@@ -76,7 +76,7 @@ class Fingerprinter:
         is_flat = _EXACT.issuperset(map(type, container))
         if isinstance(container, set | frozenset):
             return frozenset(container) if is_flat else _unordered([self._member(item) for item in container])
-        return tuple(container if is_flat else [self._content(item) for item in container])
+        return tuple(container if is_flat else map(self._content, container))
 
     def _entries(self, mapping: dict[Any, Any]) -> Hashable:
         entries = list(mapping.items())
@@ -119,11 +119,9 @@ class Fingerprinter:
             in_dict, in_slots = attributes
             attributes = {**(in_dict or {}), **in_slots}
         transient = getattr(class_, "transient_attributes", ())  # as a state machine declares them
-        return tuple(
-            (name, self._content(attributes[name]))
-            for name in sorted(attributes)
-            if name not in transient and not isinstance(getattr(class_, name, None), cached_property)
-        )
+        cached = {name for name in attributes if isinstance(getattr(class_, name, None), cached_property)}
+        names = tuple(name for name in sorted(attributes) if name not in transient and name not in cached)
+        return names, tuple(map(self._content, map(attributes.get, names)))
 
 
 def is_immutable(value: Any) -> bool:
