@@ -13,6 +13,7 @@
 
 ``schedule.py`` says when an operation is due, and ``retries.py`` when a client retries, reconnects or is replaced.
 ``ledger.py`` records and counts the operations, and ``surges.py`` generates the requests of surge clients.
+``routing.py`` keeps most of the load away from nodes that decline it.
 
 ``mark`` is called when the faults have ended: every roaming client must succeed once more after it. A node's *position*
 is its index in ``nodes``, which lacks the nodes that serve no clients; its *number* is its index in the cluster.
@@ -27,8 +28,9 @@ from typing import Any
 
 from harness.clients.caller import Caller, close
 from harness.clients.client import NOT_IN_LOAD, Client, Outcome, Role, Surge
-from harness.clients.ledger import Ledger
+from harness.clients.ledger import Ledger, observes
 from harness.clients.retries import AFTER_FAILURE_S, RetryPolicy
+from harness.clients.routing import Routing
 from harness.clients.schedule import Schedule
 from harness.clients.surges import Surges
 from harness.record.rows import TIMED_OUT, Operation
@@ -101,6 +103,7 @@ class BlackBoxClients:
         if read_share:
             self._reader_rate = rate * read_share / len(self.nodes) or READS_WITHOUT_RATE
         self._retries = RetryPolicy(rate, workload.generation)
+        self._routing = Routing(len(self.numbers), workload.generation)
         self._timeout_ns = plan.timing.operation_timeout_ns
         self.surges = Surges(workload, draw)
 
@@ -364,13 +367,17 @@ class BlackBoxClients:
             elif not client.replaced:
                 pause_s = self._backoff_s(client, failing_s)
                 failing_s += pause_s
-                time.sleep(pause_s)
+                self._routing.redirect_surge(client)
+                self._routing.pause_after_failure(client, pause_s)
         close(client.connection)
         if client.timed_out:
             with self.lock:
                 self.stuck_threads -= 1
 
     def _move_to_wanted_node(self, client: Client) -> None:
+        holds_nothing = self.workload.stateless_clients or self.workload.can_move(client.index)
+        if holds_nothing and not self._covers_every_node and not self._marked.is_set():
+            self._routing.bring_home(client)
         wanted = self.wanted_nodes
         if wanted and self.ledger.node_number(client) not in wanted and self.workload.can_move(client.index):
             close(client.connection)
@@ -470,6 +477,8 @@ class BlackBoxClients:
                     self.stuck_threads -= 1
                 return Outcome("info", TIMED_OUT)
             self.ledger.complete(client, outcome, time.monotonic_ns())
+            if outcome.type == "ok":
+                self._routing.note_success(client, is_change=not observes(self.workload, request))
         client.blocked_ns = 0
         client.refusals = client.refusals + 1 if outcome.type == "fail" else 0
         if outcome.type != "ok" and (client.role == "roaming" or self._retries.suspects_connection(client)):

@@ -77,6 +77,8 @@ class Client:
         """The number of operations that it has begun."""
         self.node_index = index
         """The client sends its requests to the node at index ``node_index % len(nodes)``."""
+        self.homed_seq = 0
+        """The value of ``seq`` when it last went back to its first node."""
         self.connection: Any = None
         self.began_ns = 0
         """The start time of the operation in flight, or 0 if there is none."""

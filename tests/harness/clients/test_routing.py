@@ -1,0 +1,51 @@
+"""Most of the load goes to the nodes that serve it, and some to every node."""
+
+import pytest
+
+from harness.clients import routing
+from harness.clients.client import Client, Surge
+from harness.clients.routing import FIRST_GENERATION, OPERATIONS_ELSEWHERE, Routing
+
+AT_LEADER = Client(2, 0)
+
+
+def declined(role):
+    client = Client(0, 0, role)
+    client.declined = True
+    return client
+
+
+@pytest.mark.parametrize(
+    ("generation", "successes", "pauses"), [(FIRST_GENERATION, 1000, 24), (FIRST_GENERATION, 2, 3), (5, 1000, 1)]
+)
+def test_declined_client_waits_a_while_but_only_as_long_as_others_serve(generation, successes, pauses, monkeypatch):
+    rules = Routing(3, generation)
+    slept = []
+
+    def sleep(seconds):
+        slept.append(seconds)
+        if len(slept) <= successes:
+            rules.note_success(AT_LEADER, is_change=True)
+
+    with monkeypatch.context() as patched:
+        patched.setattr(routing.time, "sleep", sleep)
+        rules.pause_after_failure(declined("pinned"), 0.1)
+    assert len(slept) == pauses
+
+
+@pytest.mark.parametrize(("reads", "position"), [(0, 2), (0.5, 0)])
+def test_declined_surge_moves_to_the_leader_unless_it_reads(reads, position):
+    rules = Routing(3, FIRST_GENERATION)
+    rules.note_success(AT_LEADER, is_change=True)
+    client = declined("surge")
+    client.surge = Surge("1", position=0, max_clients=4, rate=100, reads=reads, due_ns=0, reads_first=False)
+    rules.redirect_surge(client)
+    assert client.node_index == client.surge.position == position
+
+
+@pytest.mark.parametrize(("operations", "position"), [(1, 1), (OPERATIONS_ELSEWHERE, 0)])
+def test_roaming_client_returns_to_its_node_after_a_while(operations, position):
+    client = Client(0, 0)
+    client.node_index, client.seq = 1, operations
+    Routing(2, FIRST_GENERATION).bring_home(client)
+    assert client.node_index == position
