@@ -89,6 +89,8 @@ class Verification:
         """
         self.backs_off = False
         """Whether the clients learn the timeout; see ``Order.limit_ns``. Older plans replay without that."""
+        self.ends_without_nodes = False
+        """Whether it ends as soon as all nodes have exited. Older plans replay with a wait for the timeout."""
         self.running = False
         self.failed = False
         """Whether a verification has timed out.
@@ -219,7 +221,8 @@ class Verification:
         if (report.stage, report.progress) != self._stage:
             self._stage = (report.stage, report.progress)
             self._deadline = Deadline(self._nodes.backend, self._limit_ns)
-        if self._deadline.left_ns() > 0:
+        is_hopeless = self.ends_without_nodes and bool(down) and not self._in_service(up=True)
+        if self._deadline.left_ns() > 0 and not is_hopeless:
             return None
         return self._time_out(report, down)
 

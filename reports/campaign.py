@@ -20,6 +20,7 @@ from nemesis.steps import TIMED_RUNS
 from nemesis.strategies.names import descriptive
 from reports import line_coverage
 from reports.caveats import caveats_of
+from reports.fault_table import table_view
 from reports.findings import current_explanation, description, missing_explanation, write_summaries
 from reports.sites import reached
 from reports.templating import render, write_page
@@ -166,6 +167,7 @@ def write_campaign_page(directory: Path) -> Path:
         "refresh_s": REFRESH_S if campaign.phase == RUNNING else 0,
         "grid": grid(campaign.cells),
         "situations": situations(campaign),
+        "fault_table": table_view(directory),
         "reached": reached(directory),
         "line_coverage": line_coverage.section(directory),
         "possible": possible,

@@ -18,43 +18,23 @@ def _without_sweeps(*names: str) -> dict[str, str]:
 
 
 ABLATIONS = {
-    "file-sweep": _without_sweeps("file sweep"),
+    "table": {"storm/table/filler.py": "def allowed_ways(offer, kinds): return []"},
     "line-sweep": _without_sweeps("line sweep"),
     "race-sweep": _without_sweeps("race sweep"),
-    "barrier-sweep": _without_sweeps("barrier sweep"),
-    "append-sweep": _without_sweeps("append sweep"),
     "send-sweep": _without_sweeps("send sweep"),
-    "action-sweep": _without_sweeps("action sweep"),
     "broken-connections": {"storm/kinds.py": "ONLY_ON_REQUEST |= {SEVER}"},
-    "writes-in-doubt": _without_stimuli("writes in doubt", "busy shutdown"),
-    "memory-tests": _without_stimuli(
-        "forgotten vote",
-        "forgotten term",
-        "stale candidate",
-        "interrupted actions",
-        "late replies",
-        "hung start",
-        "lost quorum",
-    ),
+    "writes-in-doubt": _without_stimuli("writes in doubt"),
+    "memory-tests": _without_stimuli("forgotten vote"),
     "transfer-sweep": {
         "storm/selection.py": "SWEEPS = {name: SWEEPS[name] for name in SWEEPS if name in declared_in(sweeps)}"
     },
     "joins": _without_stimuli("replaced member"),
     "swarm": {"storm/features.py": "def omitted_features(memory, draw): return []"},
-    "pairs": _without_stimuli("eventful absence", "needed disk fails"),
+    "pairs": _without_stimuli("needed disk fails"),
     "comeback": _without_stimuli("comeback"),
     "at-rest": {"storm/strikes.py": "del STRIKES['at rest']"},
-    "traps": {"storm/traps.py": "def with_traps(episode, scene): return episode"},
     "endurance": _without_stimuli("minority away", "growing lag", "large batch"),
-    "state-changes": _without_stimuli(
-        "lost tail",
-        "tail behind a snapshot",
-        "lost removal",
-        "late requests",
-        "busy snapshot",
-        "failed snapshot",
-        "interrupted snapshot",
-    ),
+    "state-changes": _without_stimuli("lost tail"),
     "old-messages": {"storm/kinds.py": "ONLY_ON_REQUEST |= {WITHHOLD}"},
     "interleaving": {"storm/kinds.py": "ONLY_ON_REQUEST |= {INTERLEAVE}"},
     "surges": {

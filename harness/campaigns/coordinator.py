@@ -74,6 +74,8 @@ class _Runs(msgspec.Struct, frozen=True):
     """If the only task is a repeat: the digest of its first run."""
     deaths: int = 0
     voids: int = 0
+    lane: int = 0
+    """Simultaneous runs have different ones, and so try different cells of the table."""
 
 
 _Call = _Runs | Group[FailedTask] | ExplainJob
@@ -171,12 +173,15 @@ class Coordinator:
         return len(self._pool) < self._max_pending
 
     def _submit(self, call: _Runs) -> None:
+        taken = {other.lane for other in self._pool.pending() if isinstance(other, _Runs)}
+        lanes = ((self._state.runs + offset) % self._jobs for offset in range(self._jobs))
+        call = replace(call, lane=next((lane for lane in lanes if lane not in taken), 0))
         self._pool.submit(call, run_batch, self._with_memory(call), *self._work)
 
     def _with_memory(self, call: _Runs) -> list[Task]:
         if self._runner.in_memory or call.digest:
             return call.tasks
-        return [replace(task, memory=self._ledger.memory.packed()) for task in call.tasks]
+        return [replace(task, memory=self._ledger.memory.packed((call.lane, self._jobs))) for task in call.tasks]
 
     def _start_shrinks(self, *, is_over: bool) -> None:
         while self._has_room():

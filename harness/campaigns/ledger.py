@@ -25,6 +25,7 @@ from harness.record.campaign_verdict import FINISHED, RUNNING
 from harness.record.excuses import Excuse
 from harness.record.search_files import EPISODES
 from harness.workers.interrupt import deferred_interrupts
+from nemesis.storm.table.summary import summarize
 
 MAX_MISMATCHES = 20
 MAX_VOID_REASONS = 20
@@ -51,6 +52,8 @@ class Ledger:
         self._page = LivePage(self.store.directory)
         self._committed: CampaignResult | None = None
         self._has_new_files = True
+        table = self.state.table = summarize(self.memory.sites.table)
+        self.state.inherited_cells = table.cells - table.open if table else 0
 
     def add(self, task: Task, row: RunRow) -> bool:
         """Add a finished run. Returns whether it is the first of a new finding."""
@@ -64,6 +67,7 @@ class Ledger:
                 self._has_new_files |= self.build.add(row.programs)
             if row.learned:
                 self.memory.add(row.learned, task.seed)
+                self.state.table = summarize(self.memory.sites.table)
                 self.store.append(EPISODES, self.memory.take_episodes())
             self.skip_seed(task)
             return bool(row.rule) and self.triage.add(task, row)
@@ -164,6 +168,7 @@ class Ledger:
             not_tried=state.not_tried or (),
             refused_calls=tuple(sorted(state.refused_calls)),
             by_strategy=list(state.strategy_totals.values()),
+            table=state.table,
             advice=advice(self.gaps, self.memory.sites) if phase == FINISHED else "",
         )
 

@@ -49,8 +49,11 @@ def remembering(packed: bytes) -> Iterator[Memory | None]:
         yield sites
 
 
-def learned_in(run: Path) -> bytes:
-    return msgspec.msgpack.encode(_Packet(read_sites(run) or Memory(), read_coverage(run)))
+def learned_in(run: Path, *, has_passed: bool = False, failed_ns: int | None = None) -> bytes:
+    """``failed_ns``: when the run broke a rule, if it did."""
+    sites = read_sites(run) or Memory()
+    sites.table.settle(has_passed=has_passed, failed_ns=failed_ns)
+    return msgspec.msgpack.encode(_Packet(sites, read_coverage(run)))
 
 
 class CampaignMemory:
@@ -89,8 +92,10 @@ class CampaignMemory:
         memory._resumed = True
         return memory
 
-    def packed(self) -> bytes:
-        return msgspec.msgpack.encode(_Packet(self.sites, self.coverage))
+    def packed(self, lane: tuple[int, int] = (0, 1)) -> bytes:
+        """``lane``: see ``Table.lane``."""
+        table = msgspec.structs.replace(self.sites.table, lane=lane)
+        return msgspec.msgpack.encode(_Packet(msgspec.structs.replace(self.sites, table=table), self.coverage))
 
     def note_rebuild(self) -> None:
         """The program has changed since the earlier campaign. Its lines follow once a run has shown the new ones."""

@@ -18,6 +18,7 @@ from harness.record.log_warnings import LogWarnings
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict, Violation
 from harness.record.strategy_totals import StrategyTotals
 from harness.runs.result import RunResult
+from nemesis.storm.table.summary import TableSummary
 
 DIGEST_BYTES = 16
 
@@ -107,6 +108,8 @@ class CampaignResult(msgspec.Struct):
     """The one hook or setting that would help the search most, and the measurement behind that."""
     slots: int = 0
     """The built-in Paxos in the simulator: in how many slots the learners were compared, over all runs."""
+    table: TableSummary | None = None
+    """How far the table of steps and faults is filled: ``cells``, ``filled``, ``is_complete`` and more. None without one."""
 
     @property
     def verdict(self) -> Verdict:
@@ -190,6 +193,9 @@ class CampaignState:
         """Whether the latest commit succeeded."""
         self.max_runs: int | None = None
         """The number of runs after which the campaign ends, if that is known."""
+        self.table: TableSummary | None = None
+        self.inherited_cells = 0
+        """How many cells of the table the continued campaigns have dealt with."""
         self._digests = 0
 
     @property
@@ -204,6 +210,13 @@ class CampaignState:
     def digest(self) -> str:
         """The combined digest of all runs. It is a sum, so that the order in which they end does not matter."""
         return (self._digests % (1 << 8 * DIGEST_BYTES)).to_bytes(DIGEST_BYTES).hex()
+
+    def table_left_s(self) -> float | None:
+        """An estimate of the time that the open cells need, at the pace so far."""
+        if self.table is None or not self.table.open:
+            return None
+        done = self.table.cells - self.table.open - self.inherited_cells
+        return self.wall_s * self.table.open / done if done > 0 else None
 
     def add(self, task: Task, row: RunRow) -> None:
         self.runs += 1

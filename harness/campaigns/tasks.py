@@ -150,13 +150,18 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
         attempt = runner.attempt(plan, scratch, generated=task.generated, limit_s=hang_s)
     if attempt.not_tried is None:  # without a record, every planned fault counts
         attempt = replace(attempt, not_tried=not_tried(plan, plan.faults))
-    learned = learned_in(Path(attempt.directory)) if task.memory and attempt.directory else b""
+    learned = _learned(attempt) if task.memory and attempt.directory else b""
     has_incidents = any(excuse.incidents for excuse in attempt.excused)
     if attempt.directory and attempt.verdict is Verdict.PASS and not has_incidents:
         shutil.rmtree(attempt.directory, ignore_errors=True)
         attempt = replace(attempt, directory="")
     used_s = _processor_s() - began_s + attempt.backend_processor_s
     return replace(_row(task, plan, attempt), learned=learned, processor_s=round(used_s, 4))
+
+
+def _learned(attempt: Attempt) -> bytes:
+    failed_ns = (attempt.time_ns or attempt.healed_ns) if attempt.rule else None
+    return learned_in(Path(attempt.directory), has_passed=attempt.verdict is Verdict.PASS, failed_ns=failed_ns)
 
 
 def _processor_s() -> float:

@@ -25,6 +25,7 @@ from harness.findings.finding import NEW, NOT_CONFIRMED
 from nemesis.strategies.names import descriptive
 from reports.caveats import caveats_of
 from reports.explanation import abridged
+from reports.fault_table import table_lines
 from reports.findings import current_explanation, current_steps, description, headline, missing_explanation
 from reports.wording import count, printed, shown
 
@@ -52,6 +53,7 @@ def campaign_summary(result: CampaignResult) -> dict[str, Any]:
             }
             for finding in result.findings
         ],
+        "table": result.table,
         "absent": result.absent,
         "not_tried": result.not_tried,
         "excused": result.excused,
@@ -93,6 +95,8 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
         f"{result.wall_s:.1f} s, runs: {pace(result.runs, result.wall_s)}, processor time: {result.processor_s:.1f} s"
         f" ({mean_processor_s:.2f} s a run{repeats_note})"
     )
+    for line in table_lines(result.table) if result.table else ():
+        print_note(line)
     untested = (f"not tested: {gap}" for gap in result.untested)
     for line in (*_determinism(result), *_coverage(result), *coverage_lines(Path(result.directory)), *untested):
         print_note(line)

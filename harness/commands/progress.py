@@ -121,6 +121,8 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
             findings=tuple(map(_finding_line, state.findings)),
             explaining=state.explaining,
             ongoing=tuple(f"seed {run.seed}: {run.in_words()}" for run in state.ongoing),
+            cells=(state.table.filled, state.table.cells) if state.table else None,
+            cells_left_s=state.table_left_s(),
         )
         self._show(view, first_at_once=True)
 

@@ -155,18 +155,25 @@ class CampaignView:
     explaining: bool = False
     ongoing: tuple[str, ...] = ()
     """How far each run in progress has got."""
+    cells: tuple[int, int] | None = None
+    """How many cells of the table are filled, and how many it has."""
+    cells_left_s: float | None = None
 
     def line(self) -> str:
         wall_s = time.monotonic() - self.started_s
         limit = "" if self.limit_s is None else f"/{self.limit_s:g}"
         parts = (f"{wall_s:4.0f}{limit} s", f"{self._runs()} ({pace(self.runs, wall_s)})", *self._outcomes())
-        return "  ".join((*parts, *self._side_work(), *self.ongoing[:1]))
+        table = [f"table: {self._table(*self.cells)}"] if self.cells else []
+        return "  ".join((*parts, *table, *self._side_work(), *self.ongoing[:1]))
 
     def frame(self, width: int) -> RenderableType:
         wall_s = time.monotonic() - self.started_s
         share, left_s = _estimate(self.runs, self.max_runs, wall_s, self.limit_s)
         runs = ", ".join((f"{self._runs()} ({pace(self.runs, wall_s)})", *self._outcomes()))
         rows = [_bar("searching", share, _times(wall_s, left_s), width), _row("so far", _text(runs))]
+        if self.cells:
+            filled, cells = self.cells
+            rows.insert(1, _bar("table", filled / cells, self._table(filled, cells), width))
         for number, run in enumerate(self.ongoing[:MAX_ONGOING]):
             rows.append(_row("" if number else "running", _text(run)))
         if side_work := self._side_work():
@@ -176,6 +183,10 @@ class CampaignView:
             findings.append(_text(f"and {len(self.findings) - MAX_FINDINGS} more"))
         first, *others = findings or [_text("none", "dim")]
         return _stacked([*rows, _row("findings", first), *(_row("", finding) for finding in others)])
+
+    def _table(self, filled: int, cells: int) -> str:
+        left = "" if self.cells_left_s is None else f", {clock(self.cells_left_s)} left"
+        return f"{filled:,} of {cells:,}{left}"
 
     def _runs(self) -> str:
         if self.max_runs is not None:

@@ -101,6 +101,7 @@ class BlackBoxProcedure:
         run.scheduler.verification.removed.undoes = undoing_actions(self._system, with_cycles=True)
         run.scheduler.verification.is_strict = run.plan.workload.generation >= 4
         run.scheduler.verification.backs_off = run.plan.workload.generation >= 5
+        run.scheduler.verification.ends_without_nodes = run.plan.workload.generation >= 6
         if run.plan.workload.generation >= 5:
             run.scheduler.restarts_halted_nodes = NEEDS_RESTART in self._system.log_events
             self._let_excuses_end()

@@ -184,6 +184,7 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
         max_value_bytes=0 if is_specified else system.max_value_bytes,  # a specification chooses its own values
         child_kinds=_child_kinds(system) if isinstance(backend, ChildHost) else (),
         is_specified=is_specified,
+        roles={node.name: node.role for node in cluster.nodes},
     )
 
 

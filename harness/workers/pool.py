@@ -95,6 +95,9 @@ class Pool(Generic[Key]):
         """The number of calls whose results have not been collected."""
         return len(self._pending)
 
+    def pending(self) -> list[Key]:
+        return [key for key, _ in self._pending.values()]
+
     def submit(self, key: Key, function: Callable[..., Any], *arguments: Any) -> None:
         """Submit a call, whose result ``collect`` returns with ``key``.
 

@@ -1,7 +1,8 @@
 """The default strategy for users' systems: a search that learns the program while it runs.
 
-A run is a sequence of *episodes* (``episode``), each followed by a verification. ``composer`` builds them from four
-tables of parts, which know each other only by their traits (``parts``):
+A run is a sequence of *episodes* (``episode``), each followed by a verification. Those of the ``table`` hit each step
+of the program with each fault. ``composer`` builds the others from four
+lists of parts, which know each other only by their traits (``parts``):
 
 * ``stimuli``: what makes the system leave its steady state, such as an election or an operator action;
 * ``backgrounds``: a condition that holds meanwhile, such as a lagging minority or slow disks;
@@ -15,5 +16,5 @@ Whatever the search can choose to play is a ``scenario``: a stimulus from the ``
 out. ``scheduler`` drives a run, ``player`` one episode, and ``memory`` holds what the campaign has seen and tried.
 
 The search adapts to the program. ``effects`` checks what a stimulus has achieved, ``ladders`` lengthens it until that
-is enough, ``sizes`` and ``fitting`` find the system's limits, and ``traps`` keeps faults armed at its rare steps.
+is enough, and ``sizes`` and ``fitting`` find the system's limits.
 """

@@ -121,11 +121,6 @@ def _rounds(scene: Scene) -> float:
     return max(1, round(tuning.FULL_SURGE_NS / period_ns))
 
 
-def likely_node(scene: Scene, roles: Roles, subject: str) -> str:
-    """The alias of a node that tends to reach a site, or else of a random one."""
-    return _node_in(scene, _likely_role(scene, roles), roles, subject) or scene.node()
-
-
 def _likely_role(scene: Scene, roles: Roles) -> str:
     return weighted(scene.dice.draw, {role: hits.nodes for role, hits in roles.items()})
 

@@ -4,8 +4,6 @@ Its peers would hide the loss by telling it again. So those that know are cut of
 left with those that do not. A partition suits that best, because it still delivers the messages that are under way.
 """
 
-from typing import Any
-
 from nemesis.aliases import LEADER
 from nemesis.draws import between
 from nemesis.storm import tuning
@@ -14,7 +12,7 @@ from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import ISOLATE, Script, group
-from nemesis.storm.tuning import FLASH, MAJOR, MINOR, NEVER, NORMAL, SHORT, SHORT_HEAD_START, SMALLEST_CLUSTER
+from nemesis.storm.tuning import FLASH, MAJOR, NEVER, NORMAL, SHORT, SHORT_HEAD_START, SMALLEST_CLUSTER
 from nemesis.triggers import ordinal
 
 _LOST: Parameters = {"unsynced": "lost"}
@@ -37,29 +35,6 @@ def forgotten_vote(script: Script) -> Opening:
     assert election is not None
     script.add(scene.kind("kill") or "power", LEADER, script.election_limit_ns(), until=election)
     script.add("power", f"others:{LEADER}", SHORT_HEAD_START, on=election, params=_LOST)
-    _cut_off_winner(script, election)
-    return script.opening(subject=LEADER, grace_ns=0)
-
-
-@scenario(
-    "forgotten term",
-    weight=MINOR,
-    needs_all=("power", "partition", "pause"),
-    min_nodes=SMALLEST_CLUSTER,
-    traits=COMPLETE,
-    requires=Trait.ELECTIONS_VISIBLE,
-)
-def forgotten_term(script: Script) -> Opening:
-    """The voters of a new leader lose power. The old leader has slept through that election, and sends them writes."""
-    scene, dice = script.scene, script.dice
-    election = scene.election()
-    assert election is not None
-    down_ns = dice.time(FLASH)
-    restarted: dict[str, Any] = {"until": election, "linger_ns": down_ns + scene.knowledge.restart_ns}
-    script.add("partition", LEADER, script.election_limit_ns(), params=ISOLATE, **restarted)
-    script.add("pause", LEADER, script.election_limit_ns(), **restarted)
-    script.add("power", f"others:{LEADER}", down_ns, on=election, params=_LOST)
-    script.light_writes(LEADER, dice.short_ns, on=election)
     _cut_off_winner(script, election)
     return script.opening(subject=LEADER, grace_ns=0)
 

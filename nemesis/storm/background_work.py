@@ -1,11 +1,10 @@
-"""Stimuli for work that runs beside a node's main loop: the rest of an action that has returned, or a timer's task.
+"""Stimuli for work that runs beside a node's main loop: the rest of an action that has returned.
 
-Such work takes milliseconds, and rarely meets a crash, a snapshot or a shutdown by chance. So these wait for it, or slow
+Such work takes milliseconds, and rarely meets a crash or a snapshot by chance. So these wait for it, or slow
 one side down until the two overlap.
 """
 
 from nemesis.aliases import LEADER
-from nemesis.phases import changes_directory
 from nemesis.plan import SECOND
 from nemesis.storm import tuning
 from nemesis.storm.compaction import action_steps, compacting_action, interruptible_actions, rewriting_actions
@@ -17,13 +16,11 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script, group
-from nemesis.storm.tuning import CENTRAL, FLASH, HIGH_COST, LOW_COST, MINOR, NEVER, NORMAL, SMALLEST_CLUSTER
+from nemesis.storm.tuning import CENTRAL, FLASH, HIGH_COST, LOW_COST, NEVER, NORMAL, SMALLEST_CLUSTER
 from nemesis.triggers import SAID
 
 LONGEST_WORK_NS = 10 * SECOND
 """How long a crash waits for the end of an action's work."""
-SHUTDOWN_SYNC_NS = 10 * SECOND
-SHUTDOWN_GRACE_NS = 60 * SECOND
 
 
 def _announced_actions(scene: Scene) -> list[str]:
@@ -94,37 +91,3 @@ def overtaken_action(script: Script) -> Opening:
     restart = Script(scene, FOLLOW_UP)
     restart.crash(node, FLASH)
     return script.opening(subject=node, afterwards=tuple(restart.faults))
-
-
-def _actions_on_files(scene: Scene) -> list[str]:
-    """The actions that need no undo, and have made any node create, replace or remove a file."""
-    lasting = {*scene.offer.undoes, *scene.offer.undoes.values()}
-    actions = (action for action in scene.action_weights() if action not in lasting)
-    return [action for action in actions if any(map(changes_directory, scene.knowledge.sites_in(f"{ACTION} {action}")))]
-
-
-def _has_tried_actions(scene: Scene) -> bool:
-    actions = (action for action in scene.action_weights() if not scene.offer.is_undo(action))
-    return all(scene.knowledge.tally(f"{ACTION} {action}").tries for action in actions)
-
-
-@scenario(
-    "slow shutdown",
-    needs_all=("terminate", "slow_sync"),
-    traits=COMPLETE,
-    cost=HIGH_COST,
-    untested=_has_tried_actions,
-    model="etcd 11308",
-)
-def slow_shutdown(script: Script) -> Opening:
-    """A node's disk is so slow during its shutdown that timers fire while it has closed only some of its parts.
-
-    An action that creates or removes files usually comes first, which may leave them something to clean up.
-    """
-    scene, node = script.scene, script.cluster.follower
-    if action := scene.choose("action", {"": MINOR} | dict.fromkeys(_actions_on_files(scene), NORMAL)):
-        script.act(action, node, at_ns=-scene.dice.patience_ns)
-    # The end of `terminate` waits for the exit, and the disk stays slow until then.
-    script.add("slow_sync", node, scene.dice.short_ns, params={"delay_ns": SHUTDOWN_SYNC_NS})
-    script.add("terminate", node, FLASH, params={"grace_ns": SHUTDOWN_GRACE_NS})
-    return script.opening(subject=node, grace_ns=0)

@@ -216,7 +216,6 @@ BACKGROUNDS: dict[str, Background] = {
         affinity={
             Trait.INTRICATE: NEVER,
             Trait.NEW_QUORUM: FAR_MORE,
-            Trait.HALF_RECOVERED: MORE,
             Trait.INTERRUPTS: FAR_LESS * FAR_LESS,
             Trait.OPERATOR: MAJOR,
         },

@@ -8,7 +8,7 @@ from nemesis.phases import changes_directory
 from nemesis.sites import FILE
 from nemesis.storm.effects import STATE_WORDS
 from nemesis.storm.kinds import ACTION
-from nemesis.storm.memory import STEADY, SUBJECT, SURGE, Roles
+from nemesis.storm.memory import STEADY, SUBJECT, Roles
 from nemesis.storm.scene import Scene
 from nemesis.storm.tuning import EVENLY, LATEST_OCCURRENCE
 from nemesis.triggers import ordinal
@@ -55,21 +55,6 @@ def action_steps(scene: Scene, action: str) -> dict[str, float]:
 def interruptible_actions(scene: Scene) -> list[str]:
     """The rewriting actions whose steps are known."""
     return [action for action in rewriting_actions(scene) if action_steps(scene, action)]
-
-
-def snapshot_steps(scene: Scene) -> list[str]:
-    """The file operations of a node's own snapshot: those of the compacting action, or without one those of a surge."""
-    knowledge = scene.knowledge
-    action = compacting_action(scene)
-    context = f"{ACTION} {action}" if action else SURGE
-    routine = {site for site in knowledge.sites_in(STEADY) if knowledge.reach(STEADY, site) > EVENLY}
-    own = [site for site, roles in knowledge.sites_in(context).items() if SUBJECT in roles or not action]
-    own = [site for site in own if knowledge.reach(context, site) > EVENLY]
-    if action:  # the action mostly finds too short a log to remove anything, which a surge shows
-        own += [site for site in knowledge.sites_in(SURGE) if site not in own and knowledge.reach(SURGE, site) > EVENLY]
-    steps = [site for site in own if site.startswith(FILE) and not risk_of(site) and site not in routine]
-    # A surge also rotates the log, so the files that are named like snapshots come first.
-    return sorted(steps, key=lambda step: not STATE_WORDS.search(step))
 
 
 def _is_caused(roles: Roles) -> bool:

@@ -179,7 +179,7 @@ def large_batch(script: Script) -> Opening:
     needs=("pause", _SLOW_DISK),
     min_nodes=SMALLEST_CLUSTER,
     traits=COMPLETE,
-    affinity={Trait.LEASED: FAR_MORE},
+    affinity={Trait.LEASED: FAR_MORE, Trait.UNREPLICATED: NEVER},
     model="etcd 15247",
 )
 def frozen_leader(script: Script) -> Opening:

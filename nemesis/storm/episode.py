@@ -20,8 +20,8 @@ LOAD = "load"
 
 LATE_STRIKE = "late-strike"
 """A strike that stays armed during the verification, which is when nodes finish their recovery."""
-TRAP = "trap"
-"""A fault that waits at a rare step (``traps.py``). It stays armed during the verification too."""
+AIMED = "aimed"
+"""A cell of the table, or a crash of a new member. It stays armed during the verification, even if another fires."""
 STRUCK = FAULT + STRIKE
 """The event that the strike has begun, for use as a trigger."""
 RELEASED = STRUCK + ENDED
@@ -96,8 +96,8 @@ class Episode(msgspec.Struct, frozen=True):
     stimulus: str = ""
     context: str = ""
     """The key under which reached sites are remembered: the stimulus, plus the background if there is one."""
-    late_traps: tuple[Fault, ...] = ()
-    """Armed just before the first verification."""
+    after_first_cell: tuple[Fault, ...] = ()
+    """Scheduled as soon as a cell has struck."""
     scenario: str = ""
     """The scenario that pays for it; empty if the search has not chosen it."""
 

@@ -11,6 +11,7 @@ from nemesis.draws import Draw
 from nemesis.storm.kinds import ACTION, CLIENT_RESET, ERRORS, INTERLEAVE, SEVER, STALL, WIPE, WITHHOLD
 from nemesis.storm.memory import Memory
 from nemesis.storm.offer import Offer
+from nemesis.storm.table.cells import entries
 from nemesis.storm.tuning import RARELY, USUALLY
 
 POWER_CUTS = "power cuts"
@@ -58,7 +59,7 @@ def avoided_features(memory: Memory, draw: Draw) -> list[str]:
 
 
 def omitted_features(memory: Memory, draw: Draw) -> list[str]:
-    if memory.episodes < EPISODES_WITH_EVERYTHING:
+    if memory.episodes < EPISODES_WITH_EVERYTHING or any(entry.is_due for entry in entries(memory.table)):
         return []
     return [feature for feature in FEATURES if draw() < RARELY]
 

@@ -192,7 +192,6 @@ FOLLOW_UPS: dict[str, FollowUp] = {
             Trait.ERROR: MORE,
             Trait.DURABILITY: MORE,
             Trait.RETRIED: LESS,
-            Trait.HALF_RECOVERED: FAR_MORE,
             Trait.AT_REST: MORE,
             Trait.OLD_MESSAGES: MORE,
             Trait.REPEATED: LESS,
@@ -227,7 +226,7 @@ FOLLOW_UPS: dict[str, FollowUp] = {
         weight=NORMAL,
         needs=CRASHES,
         min_nodes=SMALLEST_CLUSTER,
-        traits=(Trait.FOLLOWED, Trait.CHECKS_FIRST, Trait.RECOVERS_AGAIN),
+        traits=(Trait.FOLLOWED, Trait.CHECKS_FIRST),
         affinity={Trait.STALL: NEVER, Trait.OUTAGE: LESS},
     ),
 }

@@ -34,6 +34,7 @@ T = TypeVar("T")
 
 def note_rebuild(memory: Memory) -> None:
     """Start the expiry of the file and log sites, and let the new build's recordings outweigh the old ones soon."""
+    memory.table = memory.table.for_new_build()
     for site in _file_and_log_sites(memory):
         episodes_per_visit = memory.episodes / memory.reached.get(site, 1)
         patience = int(clamp(MISSED_VISITS * episodes_per_visit, *EXPIRY_EPISODES))

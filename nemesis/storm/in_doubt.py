@@ -8,7 +8,7 @@ from nemesis.storm.episode import Opening
 from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import DEAF, MUTE, Script, group
-from nemesis.storm.tuning import FLASH, IN_FLIGHT_NS, NEVER, NORMAL, PAIR, SHORT, SMALLEST_CLUSTER, WAITING_READS
+from nemesis.storm.tuning import IN_FLIGHT_NS, NEVER, NORMAL, PAIR, SHORT, SMALLEST_CLUSTER, WAITING_READS
 
 LOSSES = ("kill", "partition", "pause", "power")
 _LOSSES = {
@@ -54,15 +54,3 @@ def _read_before_first_commit(script: Script, election: str) -> None:
     followers = group(script.cluster.followers)
     script.add("slow_sync", "others", dice.moment_ns, on=election, params={"delay_ns": IN_FLIGHT_NS})
     script.surge(followers, dice.moment_ns, on=election, params=WAITING_READS)
-
-
-@scenario("busy shutdown", needs=("terminate",), traits=COMPLETE)
-def busy_shutdown(script: Script) -> Opening:
-    """Nodes are asked to stop. That runs code which no crash reaches, and which must deal with the open requests."""
-    cluster = script.cluster
-    nodes = script.scene.take_turns(
-        "stopped", {group(cluster.members): NORMAL, LEADER: NORMAL, cluster.follower: NORMAL}
-    )
-    script.fill_pipeline()
-    script.add("terminate", nodes, FLASH)
-    return script.opening(subject=LEADER, grace_ns=0)

@@ -1,4 +1,4 @@
-"""Stimuli in which a node stores entries that are never committed, and a later leader overwrites them.
+"""A stimulus in which a node stores entries that are never committed, and a later leader overwrites them.
 
 A log usually only grows. Whatever a node derives from it, such as the synced length or the members, must now go back.
 """
@@ -7,15 +7,12 @@ from typing import Any
 
 from nemesis.aliases import LEADER
 from nemesis.storm import tuning
-from nemesis.storm.compaction import compacting_action
 from nemesis.storm.episode import FOLLOW_UP, TRIGGER_NODE, Opening
 from nemesis.storm.follow_ups import depend_on_its_disk
-from nemesis.storm.kinds import ACTION
-from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import ISOLATE, Script, group
-from nemesis.storm.tuning import FLASH, MAJOR, MINOR, NEVER, NORMAL, SHORT, SMALLEST_CLUSTER, USUALLY
+from nemesis.storm.tuning import FLASH, NEVER, NORMAL, SHORT, SMALLEST_CLUSTER, USUALLY
 from nemesis.triggers import ENDED, FAULT, SERVED
 
 _NEEDED = "needed"
@@ -43,39 +40,6 @@ def lost_tail(script: Script) -> Opening:
     if scene.take_turns("needed", ways) == "at once" and election:
         return _needed_at_once(script, election)
     script.depose(LEADER, SHORT, "partition", shape=ISOLATE)
-    _write_tail(script)
-    return _needed_later(script)
-
-
-@scenario(
-    "tail behind a snapshot",
-    weight=MINOR,
-    needs=("partition",),
-    min_nodes=SMALLEST_CLUSTER,
-    traits=COMPLETE,
-    affinity={Trait.NO_FAILOVER: NEVER, Trait.NO_SURGES: NEVER},
-    requires=Trait.COMPACTS_ON_REQUEST,
-)
-def tail_behind_snapshot(script: Script) -> Opening:
-    """As in ``lost_tail``, but the other nodes take snapshots, so that one of those may have to replace the tail.
-
-    It ends within the tail, unless enough writes for a state transfer come first.
-    """
-    scene, dice = script.scene, script.dice
-    election = scene.election()
-    if election is None:
-        return lost_tail.build(script)
-    transfer_ns = STATE_TRANSFER.sufficient_ns(scene.knowledge)
-    amount = scene.take_turns("writes", {"few": MAJOR, "many": NORMAL if transfer_ns else NEVER})
-    if amount == "many" and transfer_ns:
-        writing_ns = transfer_ns
-        script.surge(TRIGGER_NODE, writing_ns, on=election, params={"together": max(tuning.WRITES_TOGETHER)})
-    else:
-        writing_ns = dice.moment_ns
-        script.light_writes(TRIGGER_NODE, writing_ns, on=election)
-    for nodes in (TRIGGER_NODE, f"others:{LEADER}"):
-        script.act(compacting_action(scene), nodes, on=election, after_ns=writing_ns)
-    script.depose(LEADER, writing_ns + dice.short_ns, "partition", shape=ISOLATE)
     _write_tail(script)
     return _needed_later(script)
 
@@ -110,27 +74,3 @@ def _needed_at_once(script: Script, election: str) -> Opening:
     script.add("power", side, FLASH, on=served, params={"unsynced": "lost"})
     script.take_away_until_served(TRIGGER_NODE, SHORT, "partition", shape=ISOLATE, on=served)
     return script.opening(subject=LEADER, grace_ns=0)
-
-
-@scenario(
-    "lost removal",
-    weight=MINOR,
-    needs_all=("partition", ACTION),
-    min_nodes=SMALLEST_CLUSTER,
-    traits=(Trait.LEAVES_WORK, *COMPLETE),
-    affinity={Trait.NO_FAILOVER: NEVER},
-    requires=Trait.REMOVES_MEMBERS,
-)
-def lost_removal(script: Script) -> Opening:
-    """The leader is cut off, and is asked to remove a member.
-
-    If possible, the members that it must return to are only in its snapshot. It takes that before the request, or while
-    the change is pending.
-    """
-    scene, dice = script.scene, script.dice
-    script.depose(LEADER, SHORT, "partition", shape=ISOLATE)
-    if compaction := compacting_action(scene):
-        is_before = scene.take_turns("snapshot", {"before": NORMAL, "meanwhile": NORMAL}) == "before"
-        script.act(compaction, LEADER, at_ns=-dice.short_ns if is_before else dice.moment_ns)
-    script.act(dice.pick(scene.offer.removals()), script.cluster.follower, at_ns=dice.time(FLASH))
-    return script.opening(subject=LEADER)

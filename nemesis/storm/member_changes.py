@@ -78,10 +78,6 @@ def _choose_change(scene: Scene) -> str:
     cluster = scene.cluster
     can_join = len(cluster.members) >= SMALLEST_CLUSTER and Trait.UNDISTURBED not in scene.traits
     can_shrink = len(cluster.members) > SMALLEST_CLUSTER
-    if Trait.REMOVAL in scene.traits:
-        return "remove" if can_shrink else "rejoin"
-    if Trait.CHANGES_MEMBERS in scene.traits:
-        return "add" if can_shrink or cluster.removed else "join"
     if Trait.SWEPT in scene.traits:
         return "none"
     changes = {

@@ -15,6 +15,7 @@ import msgspec
 from nemesis.disk_risks import risk_of
 from nemesis.sites import CODE
 from nemesis.storm.parts import class_of
+from nemesis.storm.table.counts import Table
 from nemesis.storm.tuning import MORE, MOST_SITES, NORMAL, TIMES_KEPT
 
 # The contexts from which the search learns what a system does without faults, in an election and at a start.
@@ -145,10 +146,7 @@ class Memory(msgspec.Struct, omit_defaults=True):
     recoveries_ns: list[int] = []
     """How long recent verifications took."""
     reached: dict[str, int] = {}
-    """Site -> the number of episodes that reached it. For a source line this is a lower bound.
-
-    The steps of phases (``nemesis/phases.py``) are listed only here.
-    """
+    """Site -> the number of episodes that reached it. For a source line this is a lower bound."""
     parts: dict[str, Totals] = {}
     """Part -> the cost and the yield of its episodes, for the report."""
     risks: dict[str, int] = {}
@@ -161,7 +159,7 @@ class Memory(msgspec.Struct, omit_defaults=True):
     runs_without: dict[str, int] = {}
     """A feature (``features.py``) -> the runs that have left it out to avoid a finding."""
 
-    # ``add`` does not merge the remaining fields. A run reports the first, and its campaign sets the others.
+    # ``add`` does not merge this group of fields. A run reports the first, and its campaign sets the others.
     records: list[EpisodeRecord] = []
     avoided: list[Cause] = []
     repeats: dict[str, int] = {}
@@ -173,7 +171,10 @@ class Memory(msgspec.Struct, omit_defaults=True):
     hazards: dict[str, float] = {}
     """A feature -> how many runs have ended in a finding which seems to need it."""
 
+    table: Table = msgspec.field(default_factory=Table)
+
     def add(self, other: Memory) -> None:
+        self.table.add(other.table)
         self.episodes += other.episodes
         _add_counts(self.observed, other.observed)
         _add_counts(self.tried, other.tried)

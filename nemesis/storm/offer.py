@@ -51,6 +51,8 @@ class Offer(msgspec.Struct, frozen=True):
     """The kinds that may strike while the cluster first forms."""
     is_specified: bool = False
     """Whether the clients call the operations of a specification."""
+    roles: dict[str, str] = {}
+    """Node -> its role in the system file."""
 
     def is_undo(self, action: str) -> bool:
         return action in self.undoes

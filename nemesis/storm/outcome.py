@@ -27,7 +27,7 @@ class Outcome:
     has_new_strike: bool = False
     took_effect: bool = False
     """Whether its strike has hit, or without one, whether its stimulus has got to its last step."""
-    traps_fired: int = 0
+    aimed_strikes: int = 0
     restarts: int = 0
     operations: int = 0
     is_batched: bool = False

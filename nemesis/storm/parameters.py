@@ -49,7 +49,7 @@ _GENERATORS: dict[str, Callable[[Dice], Parameters]] = {
 
 
 def _unsynced(dice: Dice, offer: Offer) -> str:
-    """Writes are rarely reordered at random, because ``barriers.py`` aims at the moments when that matters."""
+    """Writes are rarely reordered at random, because the table aims at the moments when that matters."""
     modes = {"lost": tuning.EVENLY, "torn": tuning.EVENLY - tuning.RARELY}
     for mode in offer.reordering_modes:
         modes[mode] = tuning.RARELY / len(offer.reordering_modes)

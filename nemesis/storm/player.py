@@ -6,22 +6,22 @@ armed, and ``Episode.hit`` what kind it is. Sites are recorded under a *context*
 so that later episodes can aim at them.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from nemesis.aliases import LEADER, bind_aliases
 from nemesis.chained_scheduler import GRID_NS, REPORT_DELAY_NS, successes
 from nemesis.faults import Fault
-from nemesis.sites import CODE
+from nemesis.sites import CODE, step_of
 from nemesis.storm import effects
 from nemesis.storm.avoidance import site_of
 from nemesis.storm.episode import (
+    AIMED,
     BACKGROUND,
     FOLLOW_UP,
     LOAD,
     STIMULUS,
     STRIKE,
     STRUCK_NODE,
-    TRAP,
     Episode,
     is_strike,
     peer_aliases,
@@ -38,8 +38,7 @@ from nemesis.storm.scene import Scene
 from nemesis.storm.scheduled_faults import ScheduledFaults, Steps
 from nemesis.storm.script import Script, group
 from nemesis.storm.survey import NO_CONTEXT, Survey
-from nemesis.storm.traps import TRAPS_FIRED, is_rare_file_work
-from nemesis.storm.tuning import EVENLY, FLASH, MOST_TRAPS_FIRED, SMALLEST_CLUSTER
+from nemesis.storm.tuning import EVENLY, FLASH, SMALLEST_CLUSTER
 from nemesis.triggers import SERVED, event_of
 
 OUTAGE_NS = REPORT_DELAY_NS + 4 * GRID_NS
@@ -60,8 +59,7 @@ class Player:
         self._totals_before = live.totals()
         self._survivors: set[int] = set()
         """The nodes that have run into a disk error, and have not restarted since."""
-        self._interrupted: set[int] = set()
-        """The nodes that have crashed amid rare work on their files, and have recovered from that only once."""
+        self._after_first_cell = episode.after_first_cell
         self._restarts_at_once = False
         self.restarted: set[int] = set()
         self.had_effect: bool | None = None
@@ -76,10 +74,11 @@ class Player:
         self._idle_since_ns = self._strike_armed_ns
         """The start of the grace period in which triggers may still fire. ``poll_settled`` moves it on."""
 
-    def play(self) -> Steps:
+    def play(self, on_armed: Callable[[], None]) -> Steps:
         """Run the stages: up to the strike, during the recovery, and after it."""
         episode = self._episode
         yield from self._until_armed()
+        on_armed()
         if any(fault.must_serve for fault in episode.faults):
             yield from self._hold_minority()
         yield from self._until_struck()
@@ -91,9 +90,6 @@ class Player:
         if not has_missed:
             self.faults.add_now(self._bound(episode.during_recovery))
             yield self.poll_settled
-        if episode.late_traps:
-            self.faults.add_now(episode.late_traps)
-            yield lambda: not self.faults.are_busy()
         yield from self.verify()
         self._survey.end(self.roles(self._struck_alias()))
 
@@ -135,6 +131,9 @@ class Player:
     def poll(self) -> None:
         """A program that loses a disk error goes on from its memory, and its next snapshot repairs the disk. So a
         survivor often restarts at once. But a restart also cures a hang, so other episodes verify the system first."""
+        if self._after_first_cell and self._outcome.aimed_strikes and not self._recorded:
+            self.faults.add_now(self._after_first_cell)
+            self._after_first_cell = ()
         if self._survivors and self._restarts_at_once and not self._recorded:
             self.faults.add_now(self._restarts_of(self._survivors))
             self._survivors.clear()
@@ -145,7 +144,7 @@ class Player:
         A restart shows such a disk if the node refuses it. If the node silently drops entries, its peers resend them,
         so the cluster must also depend on it.
         """
-        nodes = self._survivors | self._interrupted
+        nodes = set(self._survivors)
         self._survivors.clear()
         scene = self._scene
         can_depend = len(nodes) == 1 and len(scene.cluster.members) >= SMALLEST_CLUSTER and scene.has(*CRASHES)
@@ -222,10 +221,9 @@ class Player:
 
     def _check_effect(self, visitors: effects.Visitors) -> None:
         episode = self._episode
-        trapped = self._outcome.traps_fired > 0
-        struck = self._was_struck or trapped
-        if Trait.SWEPT in episode.traits and any(fault.name == TRAP for fault in episode.all_faults):
-            self._outcome.took_effect = trapped
+        struck = self._was_struck or self._outcome.aimed_strikes > 0
+        if any(fault.name == AIMED for fault in episode.all_faults):
+            self._outcome.took_effect = self._outcome.aimed_strikes > 0
         attempt = episode.opening.attempt
         if attempt is None:
             return
@@ -260,8 +258,8 @@ class Player:
             self._idle_since_ns = max(self._idle_since_ns, live.now_ns)
             return False
         # Extra load is optional, so it does not prolong the episode.
-        awaits_trigger = any(fault.name not in (LOAD, TRAP) for fault in self.faults.armed().values())
-        is_surveying = not self._was_struck and self._episode.context
+        awaits_trigger = any(fault.name != LOAD for fault in self.faults.armed().values())
+        is_surveying = not self._was_struck and (self._episode.context or Trait.SURVEYS in self._episode.traits)
         grace_ns = self._episode.opening.grace_ns if awaits_trigger or is_surveying else 0
         return live.now_ns >= self._idle_since_ns + grace_ns
 
@@ -287,12 +285,8 @@ class Player:
             outcome.restarts += len(targets)
             self.restarted.update(targets)
             self._survivors.difference_update(targets)
-            self._interrupted.difference_update(targets)
-            is_interrupted = trigger_node in targets and is_rare_file_work(self._knowledge, site_of(fault))
-            if is_interrupted and trigger_node is not None:
-                self._interrupted.add(trigger_node)
-        if fault.name == TRAP:
-            self._count_trap(fault)
+        if fault.name == AIMED:
+            self._count_aimed(fault)
         if fault.name == STRIKE and not self._was_struck:
             outcome.struck_node = trigger_node if trigger_node in targets else next(iter(targets), trigger_node)
         if is_strike(fault) and fault.trigger:
@@ -306,19 +300,22 @@ class Player:
     def on_error_ended(self, error: Fault, survivors: Iterable[int], *, took_effect: bool) -> None:
         """``survivors`` have run into the error, and are still up. The episode may have its own plans for them."""
         self._is_incomplete |= error.name == STIMULUS and not took_effect
-        self._survivors.update(survivors)
         episode = self._episode
-        crashes = any(fault.kind in CRASHES and fault.name != TRAP for fault in episode.all_faults)
-        is_planned = error.name != TRAP and (crashes or Trait.CHECKS_FIRST in episode.traits)
+        if Trait.FILLS_TABLE in episode.traits:
+            return
+        self._survivors.update(survivors)
+        crashes = any(fault.kind in CRASHES for fault in episode.all_faults)
+        is_planned = crashes or Trait.CHECKS_FIRST in episode.traits
         self._restarts_at_once = not is_planned and self._scene.dice.chance(EVENLY)
 
-    def _count_trap(self, fault: Fault) -> None:
-        self._count_strike(fault)
+    def _count_aimed(self, fault: Fault) -> None:
         self._survey.drop_context()
-        self._knowledge.note(TRAPS_FIRED)
-        self._outcome.traps_fired += 1
-        if self._outcome.traps_fired >= MOST_TRAPS_FIRED and Trait.SWEPT not in self._episode.traits:
-            self._live.cut_off(index for index, armed in self.faults.armed().items() if armed.name == TRAP)
+        self._outcome.aimed_strikes += 1
+        step = step_of(event_of(fault.trigger))
+        self._outcome.struck_sites.append((fault.kind, step))
+        site = step.replace("#", "*")
+        if site in self._knowledge.known.reached:
+            self._knowledge.add(Memory(strikes={site: {fault.kind: 1}}))
 
     def _count_strike(self, fault: Fault) -> None:
         event = event_of(fault.trigger)
@@ -365,7 +362,7 @@ class Player:
 
     def _failover_ns(self) -> int | None:
         """How long the first leader took to be replaced; None if it was not, or if something may have interfered."""
-        if Trait.DEPOSES not in self._episode.traits or not _is_undisturbed(self._episode) or self._outcome.traps_fired:
+        if Trait.DEPOSES not in self._episode.traits or not _is_undisturbed(self._episode):
             return None
         faults = {index: self._live.plan.faults[index] for index in self.faults.indexes}
         first = next((index for index, fault in faults.items() if fault.kind in OUTAGES), None)

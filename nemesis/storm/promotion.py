@@ -27,8 +27,8 @@ def is_promotion_due(scene: Scene, episode: Episode, *, had_effect: bool | None)
     """``had_effect``: whether the episode has caused a state transfer; None if that is unknown."""
     if Trait.REBUILDS_STATE not in episode.traits or had_effect is False or scene.election() is None:
         return False
-    if Trait.SWEPT in episode.traits:  # after traps, the node has its state from its disk
-        return Trait.CHANGES_MEMBERS in episode.traits
+    if Trait.SWEPT in episode.traits:
+        return False
     is_routine = scene.knowledge.tally(episode.stimulus).played > TRIES
     return not is_routine or scene.dice.chance(EVENLY)
 
@@ -38,8 +38,6 @@ def is_return_due(scene: Scene, episode: Episode) -> bool:
     actions = {fault.params["name"] for fault in episode.faults if fault.kind == ACTION}
     if scene.election() is None:
         return False
-    if Trait.LEAVES_WORK in episode.traits:
-        return True
     if actions <= {compacting_action(scene)}:  # a snapshot does not concern the leadership
         return False
     is_routine = scene.knowledge.tally(episode.stimulus).played > 1

@@ -52,18 +52,6 @@ def interleaved_threads(script: Script, opening: Opening) -> None:
     _interleave(script, script.dice.time(BRIEF))
 
 
-def interleave_work_of(script: Script, stimulus: str) -> int:
-    """Hold threads where they meet in the code that only this stimulus runs, or anywhere if no such line is due.
-
-    Returns how much longer that work may take.
-    """
-    scene = script.scene
-    lines = untried_meetings(scene.knowledge, stimulus) if scene.can_stall_lines else []
-    longest_ns = script.dice.time(SHORT if lines else BRIEF)
-    _interleave(script, longest_ns, lines)
-    return len(lines) * longest_ns // 2
-
-
 def race(script: Script, aim: Aim, lines: Sequence[str] = ()) -> Hit:
     """In place of a strike, send requests that can overtake the held threads, for long enough that timers fire too.
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
-from nemesis.storm.episode import LATE_STRIKE, TRAP
+from nemesis.storm.episode import AIMED, LATE_STRIKE
 from nemesis.storm.live_plan import SOON_NS, LivePlan
 
 INTERRUPTIBLE_VERIFICATIONS = 8
@@ -53,20 +53,19 @@ class ScheduledFaults:
     def end_and_verify(self) -> Steps:
         """End the faults, and verify that the system works.
 
-        *Late strikes* and traps aim at the recovery itself, so they stay armed. One that fires cancels the
+        *Late strikes* and cells may aim at the recovery itself, so they stay armed. One that fires cancels the
         verification, which is then repeated. The last round disarms them, so that it cannot be cancelled.
         """
-        late = {index for index, fault in self.armed().items() if fault.name in (LATE_STRIKE, TRAP)}
         self._needs_verification = bool(self.indexes)
         for _ in range(INTERRUPTIBLE_VERIFICATIONS):
-            yield from self._verify_if_needed(spared=late)
-        yield from self._verify_if_needed(spared=set())
+            yield from self._verify_if_needed(spared=(LATE_STRIKE, AIMED))
+        yield from self._verify_if_needed(spared=())
 
-    def _verify_if_needed(self, spared: set[int]) -> Steps:
-        """End or disarm all faults but the spared ones. Then verify, if a fault has begun since the last time."""
+    def _verify_if_needed(self, spared: tuple[str, ...]) -> Steps:
+        """End or disarm all faults but those with the spared names. Then verify, if a fault has begun meanwhile."""
         live = self._live
-        live.cut_off(index for index in self.indexes if index not in spared)
-        yield lambda: live.waiting() <= spared and self._drain()
+        live.cut_off(index for index in self.indexes if live.plan.faults[index].name not in spared)
+        yield lambda: all(live.plan.faults[index].name in spared for index in live.waiting()) and self._drain()
         if self._needs_verification:
             self._needs_verification = False
             self.add_now([Fault(VERIFY, "all", at_ns=0)])

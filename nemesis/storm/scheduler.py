@@ -14,13 +14,14 @@ from typing import cast
 
 from msgspec.structs import replace
 
+from nemesis.aim import StepHost
 from nemesis.aliases import LEADER
 from nemesis.chained_scheduler import GRID_NS, LeaderHost
 from nemesis.children import ChildHost
 from nemesis.damage import may_reorder, minority_of, substitute_victim, was_replaced
 from nemesis.draws import sample, stream
 from nemesis.evidence import took_effect
-from nemesis.faults import Fault
+from nemesis.faults import KINDS, Fault
 from nemesis.faults.clients import READ_BACK, RUNNING, UNANSWERED, ClientHost, action_key
 from nemesis.faults.disks import AFFECTED_CALLS
 from nemesis.faults.interleave import places_held
@@ -50,7 +51,7 @@ from nemesis.storm.kinds import (
 )
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.live_plan import LivePlan
-from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, SHORTENED, Memory, Tally
+from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, SHORTENED, TRANSFER, Memory, Tally
 from nemesis.storm.offer import Offer
 from nemesis.storm.operator_actions import Operator
 from nemesis.storm.parts import Trait
@@ -71,6 +72,10 @@ from nemesis.storm.selection import next_episode, with_system_traits
 from nemesis.storm.sizes import note_trial
 from nemesis.storm.stimuli import action_stimulus
 from nemesis.storm.survey import Survey
+from nemesis.storm.table.counts import Table
+from nemesis.storm.table.filler import PAIRS, TABLE, Filler, Move, allowed_ways
+from nemesis.storm.table.routes import SURVIVES_POWER_CUT
+from nemesis.storm.table.tracker import Tracker, Visit
 from nemesis.storm.tuning import ANY_LENGTH, EVENLY, KIND_WEIGHTS, MARGINAL, NORMAL, PAIR, SOMETIMES, WITHIN_FAILOVER
 from nemesis.triggers import FAILOVER, SERVED, VERIFIED
 from nemesis.verification import PASSED
@@ -98,6 +103,9 @@ class StormScheduler(LivePlan):
             plan = replace(plan, virtual=replace(plan.virtual, lazy_leader=True))
         super().__init__(replace(plan, storm=None), backend, record)
         self._knowledge = Knowledge(known)
+        self._ways = allowed_ways(offer, _enabled_kinds(self._storm, offer))
+        self._tracker: Tracker | None = None
+        """None if this run fills no table."""
         offer = self._offer = self._switch_features_off(offer)
         self._has_lost_member = False
         """Whether a replacement has failed. Further outages would then only take the quorum away."""
@@ -119,7 +127,7 @@ class StormScheduler(LivePlan):
         self._took_effect: set[str] = set()
         self._player: Player | None = None
         self._numbers = count(1)
-        self._counted_episodes = 0
+        self._counted_episodes = 0.0
         """Those that count towards ``storm.scenarios``."""
         self._verified = True
         """Whether the latest verification passed."""
@@ -202,6 +210,8 @@ class StormScheduler(LivePlan):
         if self._player:
             targets, _ = self._targets(index, trigger_node)
             self._player.on_begin(self.plan.faults[index], targets, trigger_node)
+            if self._tracker:
+                self._tracker.on_begin(self.plan.faults[index], targets, now_ns)
         super()._begin(index, now_ns, trigger_node)
 
     def _narrow_to_child(self, index: int, trigger_node: int | None) -> None:
@@ -277,6 +287,9 @@ class StormScheduler(LivePlan):
         self._verified = evidence["outcome"] == PASSED
         if self._verified and not is_under_fault:
             self._knowledge.add(Memory(recoveries_ns=[evidence["took_ns"]]))
+            if self._tracker:
+                running = {view.id for view in self.backend.agents() if view.up}
+                self._tracker.on_verified(running - self.verification.removed.current().keys(), self.backend.now_ns())
 
     # The sequence of episodes in a run.
 
@@ -289,6 +302,7 @@ class StormScheduler(LivePlan):
             yield from self._upgrade(self._to_upgrade.pop(0))
             if self._kinds:
                 yield from self._search(self._scene())
+        self._open_table()
         yield from self._search_until_the_end()
         self._extending = False
 
@@ -310,8 +324,9 @@ class StormScheduler(LivePlan):
     def _search_until_the_end(self) -> Steps:
         """Play the required number of episodes, and then more while the planned time has room for two failovers."""
         has_just_booted = not self.plan.durable_first_boot
-        while self._kinds and not self._has_lost_member:
-            if self._counted_episodes >= self._least_episodes():
+        while self._kinds and not self._has_lost_member and not self._is_dead():
+            if self._extending and self._counted_episodes >= self._least_episodes():
+                yield from self._complete_checks()
                 self._extending = False
             scene = self._scene()
             if not self._extending and self.now_ns + 2 * scene.dice.failover_ns > self._planned_ns:
@@ -321,6 +336,11 @@ class StormScheduler(LivePlan):
             if self._has_too_many_unanswered():
                 self._knowledge.note(SHORTENED)
                 break
+        yield from self._complete_checks()
+
+    def _is_dead(self) -> bool:
+        """Whether every node has exited again after the verification restarted it."""
+        return self._tracker is not None and not self._verified and not any(view.up for view in self.backend.agents())
 
     def _has_too_many_unanswered(self) -> bool:
         """Whether a key has so many unanswered changes that a later bug could not be proved, and the run should end."""
@@ -365,6 +385,12 @@ class StormScheduler(LivePlan):
 
     def _search(self, scene: Scene) -> Steps:
         """One episode of the search, unless an operator action is due. That mostly runs without any fault."""
+        if move := self._table_move(scene):
+            # Cells take little virtual time, so without a pause a run of a given length would cost many restarts.
+            next_ns = min(self.now_ns + tuning.TABLE_EPISODE_NS, self._planned_ns - 2 * GRID_NS)
+            yield from self._play_move(scene, move)
+            yield lambda: self.now_ns >= next_ns or Trait.SURVEYS in move.episode.traits
+            return
         excused = {self.names[node]: action for node, action in self.verification.removed.current().items()}
         if scene.has(ACTION) and (repair := self._operator.next_repair(excused)):
             yield from self._run_action(scene, *repair)
@@ -381,6 +407,53 @@ class StormScheduler(LivePlan):
             yield from self._play(scene, compose(stimulus, with_system_traits(scene)))
         else:
             yield from self._run_action(scene, action, node)
+
+    def _open_table(self) -> None:
+        if isinstance(self.backend, StepHost) and allowed_ways(self._offer, self._kinds):
+            can_restart = not self._kinds.keys().isdisjoint(CRASHES)
+            self._tracker = Tracker(self.backend, self._knowledge, self.names, can_restart=can_restart)
+            self._knowledge.add(Memory(table=Table(ways=self._ways)))
+
+    def _table_move(self, scene: Scene) -> Move | None:
+        """The table's next episode, or None if it is a scenario's turn."""
+        if self._tracker is None or not self._verified:
+            return None
+        pending = self._tracker.pending_nodes
+        scene = with_system_traits(scene)
+        filler = Filler(self, scene, pending)
+        if move := filler.power_cut():
+            return move
+        has_other_work = len(self.names) > 1 or self._offer.is_specified
+        share = tuning.TABLE_SHARE if has_other_work else tuning.TABLE_SHARE_ALONE
+        is_due = self._is_within(share, scene, credit=tuning.LOW_COST if pending else 0)
+        if is_due and (move := filler.next_single()):
+            return move
+        if pending:
+            return filler.restart()
+        return filler.next_pair() if is_due and self._is_within(share * tuning.PAIRS_SHARE, scene) else None
+
+    def _is_within(self, share: float, scene: Scene, credit: int = 0) -> bool:
+        """Whether the table has had less than this share of the run's cost. A scenario may need a fresh cluster."""
+        costs = {name: tally.cost for name, tally in self._knowledge.learned.scenarios.items()}
+        spent = costs.pop(TABLE, 0) + costs.pop(PAIRS, 0)
+        if not spent and not costs:
+            return share > EVENLY and (Trait.JUST_BOOTED not in scene.traits or scene.dice.chance(share))
+        with_next_scenario = sum(costs.values()) + tuning.LOW_COST * share
+        return (spent - credit) * (1 - share) < with_next_scenario * share
+
+    def _play_move(self, scene: Scene, move: Move) -> Steps:
+        self._counted_episodes += tuning.TABLE_EPISODE
+        cuts_power = any(fault.kind == "power" and not fault.trigger for fault in move.episode.faults)
+        # The try counts at once, because a failure may end the run.
+        self._knowledge.add(Memory(effects={SURVIVES_POWER_CUT: Tally(tries=int(cuts_power))}))
+        yield from self._play(scene, move.episode, counts=False, visit=move.visit)
+        self._knowledge.add(Memory(effects={SURVIVES_POWER_CUT: Tally(effects=int(cuts_power and self._verified))}))
+
+    def _complete_checks(self) -> Steps:
+        if self._tracker and self._tracker.pending_nodes:
+            self._extending = True
+            scene = self._scene()
+            yield from self._play_move(scene, Filler(self, scene, self._tracker.pending_nodes).restart())
 
     def _play_sequels(self, scene: Scene, episode: Episode) -> Steps:
         """Let a node lead that the episode has left in a rare state. Its scenario pays for that."""
@@ -427,8 +500,6 @@ class StormScheduler(LivePlan):
         node = self.node_of(LEADER, player.faults.from_ns)
         if node not in player.restarted:
             yield from self._promote(node, newcomers=set())
-            if Trait.LEAVES_WORK in episode.traits:
-                yield from self._test_node(node, recovery)
 
     def _promote(self, node: int, newcomers: set[str]) -> Steps:
         """Another node may win the election, so try until this one leads. It may not know the ``newcomers``."""
@@ -531,7 +602,15 @@ class StormScheduler(LivePlan):
         draw = stream(f"{self.plan.seed}/storm/episode/{self.now_ns}/{len(self.plan.faults)}")
         cluster = Cluster(len(self.names), [self._next_alias(node) for node in self._operator.removed])
         dice = Dice(draw, self._knowledge.failover_ns)
-        return Scene(self._offer, self._kinds, cluster, self._knowledge, dice, replaceable=self._replaceable(cluster))
+        kinds = self._kinds
+        if self._lacks_files() and not self._storm.kinds:
+            kinds = {kind: kinds[kind] for kind in kinds if KINDS[kind].device != "disk"} or kinds
+        return Scene(self._offer, kinds, cluster, self._knowledge, dice, replaceable=self._replaceable(cluster))
+
+    def _lacks_files(self) -> bool:
+        table = self._knowledge.known.table
+        is_surveyed = self._tracker is not None and bool(table.surveys) and all(table.surveys.values())
+        return is_surveyed and not any(section.rows for section in table.sections.values())
 
     def _replaceable(self, cluster: Cluster) -> str:
         """A follower whose disk the cluster can spare, or "". An operator replaces nodes only in a healthy cluster."""
@@ -556,14 +635,26 @@ class StormScheduler(LivePlan):
         self._player = Player(self, self._survey, scene, episode, next(self._numbers))
         return self._player
 
-    def _play(self, scene: Scene, episode: Episode, *, counts: bool = True) -> Steps:
+    def _play(self, scene: Scene, episode: Episode, *, counts: bool = True, visit: Visit | None = None) -> Steps:
         """The run is not extended after two unverified episodes in a row, as happens when a node keeps exiting."""
         verified_before = self._verified
-        yield from self._start(scene, episode, counts=counts).play()
+        if self._tracker:
+            self._tracker.begin(visit or Filler(self, with_system_traits(scene), ()).visit_of(episode))
+            yield from self._play_tracked(self._tracker, self._start(scene, episode, counts=counts), episode)
+        else:
+            yield from self._start(scene, episode, counts=counts).play(on_armed=lambda: None)
         if not (verified_before or self._verified or self._to_upgrade):
             self._extending = False
         if self._slow_actions:
             yield from self._await_slow_actions()
+
+    def _play_tracked(self, tracker: Tracker, player: Player, episode: Episode) -> Steps:
+        yield from player.play(tracker.on_armed)
+        if tracker.awaits_verification() or self._is_dead():  # a node has exited late, and this restarts it
+            yield from player.verify()
+            tracker.give_up()
+        had_no_transfer = episode.stimulus == TRANSFER and not player.had_effect
+        tracker.end(is_typical=self._verified and not had_no_transfer)
 
     def _await_slow_actions(self) -> Steps:
         """The next episode depends on who is a member, so it waits a while for the actions that may change that."""

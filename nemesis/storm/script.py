@@ -188,8 +188,6 @@ class Script:
         writes = rate * length_ns / SECOND
         if length_ns >= tuning.LONG_SURGE_NS:
             return value_bytes(self.scene, writes, tuning.LONG_SURGE_BYTES * length_ns / tuning.LONG_SURGE_NS)
-        if Trait.LARGE_STATE in self.scene.traits:
-            return value_bytes(self.scene, writes, max(tuning.BATCH_BYTES))
         if Trait.UNDISTURBED in self.scene.traits or not self.dice.chance(RARELY):
             return 0
         return value_bytes(self.scene, writes, self.dice.log_uniform(*tuning.SURGE_BYTES))

@@ -14,12 +14,12 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from nemesis.storm import replaced_files, sweeps, transfers, tuning
+from nemesis.storm import sweeps, transfers, tuning
 from nemesis.storm.avoidance import acceptance, causes_in, site_of
 from nemesis.storm.catalogue import stimuli_for
-from nemesis.storm.compaction import compacting_action, likely_stimuli, snapshot_steps
+from nemesis.storm.compaction import compacting_action, likely_stimuli
 from nemesis.storm.composer import compose
-from nemesis.storm.effects import SERVICE, failed_tries
+from nemesis.storm.effects import NEW_LEADER, SERVICE, failed_tries
 from nemesis.storm.endurance import tolerated_outages
 from nemesis.storm.episode import Episode
 from nemesis.storm.memory import BASELINE, LINES_KNOWN, SURGE, Memory, Tally
@@ -27,10 +27,9 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.races import has_threads
 from nemesis.storm.scenario import Playable, Scenario, declared_in
 from nemesis.storm.scene import Scene
-from nemesis.storm.traps import with_traps
 from nemesis.storm.tuning import EVENLY, FAR_LESS, TRIES
 
-SWEEPS: dict[str, Playable] = declared_in(sweeps, transfers, replaced_files)
+SWEEPS: dict[str, Playable] = declared_in(sweeps, transfers)
 UNTRIED_NOVELTY = 3
 JITTER = (1, 2)
 """A random factor on each priority, so that runs which start from the same memory differ."""
@@ -118,7 +117,7 @@ def next_episode(scene: Scene) -> Episode:
         for cause in causes_in(memory, episode):
             for _kind, site in cause:
                 scene.knowledge.note_miss(episode.stimulus, site)
-    return with_traps(episode, scene)
+    return episode
 
 
 def preference(memory: Memory, episode: Episode) -> float:
@@ -135,11 +134,22 @@ def preference(memory: Memory, episode: Episode) -> float:
     return tuning.SOMETIMES if preferred.isdisjoint(reached | awaited) else 1.0
 
 
+def _is_unreplicated(scene: Scene) -> bool:
+    sections = scene.knowledge.known.table.sections.values()
+    rows = [row for section in sections if section.context.route == BASELINE for row in section.rows.values()]
+    has_one_store = len({node for row in rows for node in row.nodes}) == 1
+    return has_one_store and not scene.offer.names_leader and not scene.election_events()
+
+
+def _lacks_failover(scene: Scene) -> bool:
+    never_came = failed_tries(scene.knowledge, NEW_LEADER) >= tuning.MEASUREMENTS
+    return not scene.offer.failover_ns or never_came or _is_unreplicated(scene)
+
+
 def with_system_traits(scene: Scene) -> Scene:
     holds = {
         Trait.NO_SURGES: not scene.has("surge"),
         Trait.COMPACTS_ON_REQUEST: bool(compacting_action(scene)),
-        Trait.KNOWS_SNAPSHOTS: bool(snapshot_steps(scene)),
         Trait.REMOVES_MEMBERS: bool(scene.offer.removals()),
         Trait.REPLACES_NODES: scene.offer.replaces_nodes,
         Trait.WATCHED: scene.offer.has_watchers,
@@ -149,8 +159,8 @@ def with_system_traits(scene: Scene) -> Scene:
         Trait.ONE_PROCESSOR: bool(scene.knowledge.count(LINES_KNOWN)) and not scene.can_stall_lines,
         Trait.ALONE: len(scene.cluster.members) == 1,
         Trait.SHRUNK: scene.cluster.has_shrunk_too_far,
-        Trait.NO_FAILOVER: not scene.offer.failover_ns,
-        Trait.FAILOVER_UNSEEN: not scene.knowledge.failover_ns,
+        Trait.NO_FAILOVER: _lacks_failover(scene),
+        Trait.UNREPLICATED: _is_unreplicated(scene),
         Trait.ELECTIONS_VISIBLE: bool(scene.election_events()) or scene.fails_over,
         Trait.SPARE_NODES: tolerated_outages(scene) > 0 and failed_tries(scene.knowledge, SERVICE) < TRIES,
     }

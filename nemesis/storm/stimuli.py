@@ -22,23 +22,20 @@ from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, INTRICATE, Scenario, Stimulus, scenario
 from nemesis.storm.scene import Scene
-from nemesis.storm.script import EVERY_PEER, ISOLATE, Script, group
+from nemesis.storm.script import ISOLATE, Script, group
 from nemesis.storm.tuning import (
     ANY_LENGTH,
-    AROUND_FAILOVER,
     BEYOND_FAILOVER,
     BRIEF,
     CENTRAL,
     DOMINANT,
     EVENLY,
-    FAR_MORE,
     FLASH,
     HIGH_COST,
     LESS,
     LONG,
     LOW_COST,
     MAJOR,
-    MARGINAL,
     MEDIUM,
     MINOR,
     MORE,
@@ -51,7 +48,6 @@ from nemesis.storm.tuning import (
     SMALLEST_CLUSTER,
     SOMETIMES,
     USUALLY,
-    VERY_HIGH_COST,
 )
 from nemesis.triggers import FAILOVER, ordinal
 
@@ -102,7 +98,7 @@ def surge(script: Script) -> Opening:
     needs=OUTAGES,
     min_nodes=PAIR,
     traits=(Trait.DEPOSES,),
-    affinity={Trait.SHRUNK: LESS},
+    affinity={Trait.SHRUNK: LESS, Trait.NO_FAILOVER: NEVER},
     cost=LOW_COST,
 )
 def election(script: Script) -> Opening:
@@ -150,7 +146,8 @@ def _probe_after_election(script: Script, linger_ns: int) -> None:
     needs=OUTAGES,
     min_nodes=PAIR,
     traits=(Trait.DEPOSES, *INTRICATE),
-    affinity={Trait.SHRUNK: NEVER},
+    affinity={Trait.SHRUNK: NEVER, Trait.NO_FAILOVER: NEVER},
+    model="raft_kv commit-past-new-entries",
     cost=HIGH_COST,
 )
 def leader_churn(script: Script) -> Opening:
@@ -200,24 +197,7 @@ def _cut_off_new_leader(script: Script, kind: str | None, event: str, **when: An
         script.take_away(TRIGGER_NODE, limit_ns, kind, until=event, **when)
 
 
-@scenario("congestion", weight=MINOR, needs=("delay",), min_nodes=PAIR, traits=INTRICATE)
-def congestion(script: Script) -> Opening:
-    """Delay random links, each by about a timeout. Nodes suspect each other although all are up, and requests and
-    replies arrive in later rounds."""
-    dice, cluster = script.dice, script.cluster
-    restarts = dice.chance(SOMETIMES)
-    script.delay(LEADER, AROUND_FAILOVER, by=AROUND_FAILOVER, way="out")
-    for _ in cluster.members:
-        node = dice.pick(cluster.members)
-        peer = dice.pick(cluster.peers_of(node)) if dice.chance(EVENLY) else EVERY_PEER
-        way = "out" if dice.chance(SOMETIMES) else "in"
-        script.delay(node, AROUND_FAILOVER, by=AROUND_FAILOVER, way=way, peer=peer, at_ns=dice.within(dice.patience_ns))
-        if restarts and dice.chance(EVENLY):
-            script.crash(dice.pick(cluster.members), at_ns=dice.within(dice.patience_ns))
-    return script.opening(window_ns=dice.patience_ns)
-
-
-@scenario("split", weight=MINOR, needs=("partition",), min_nodes=PAIR, traits=INTRICATE)
+@scenario("split", weight=MAJOR, needs=("partition",), min_nodes=PAIR, traits=INTRICATE)
 def split(script: Script) -> Opening:
     """The network has a partition of any shape, for long enough that each side may choose a leader."""
     dice, cluster = script.dice, script.cluster
@@ -239,17 +219,6 @@ def restart(script: Script) -> Opening:
     script.writes_in_flight()
     grace_ns = script.opening().grace_ns + script.scene.knowledge.restart_ns
     return script.opening(subject=node, strike_ns=down_ns, grace_ns=grace_ns)
-
-
-@scenario("blackout", weight=MAJOR, needs=CRASHES, min_nodes=PAIR)
-def blackout(script: Script) -> Opening:
-    """All nodes crash at once, and the leader tends to return last."""
-    kind = script.scene.crash_kind()
-    script.add(kind, LEADER, ANY_LENGTH)
-    script.writes_in_flight()
-    for node in script.cluster.followers:
-        script.add(kind, node, script.dice.downtime())
-    return Opening(window_ns=script.dice.failover_ns, grace_ns=script.dice.failover_ns)
 
 
 @scenario(
@@ -289,7 +258,7 @@ def catch_up(script: Script) -> Opening:
     needs=OUTAGES,
     min_nodes=SMALLEST_CLUSTER,
     traits=(Trait.MINORITY_DOWN, Trait.RETRIED, Trait.REBUILDS_STATE),
-    affinity={Trait.NO_SURGES: LESS, Trait.REPLACES_NODES: LESS},
+    affinity={Trait.NO_SURGES: LESS, Trait.REPLACES_NODES: LESS, Trait.UNREPLICATED: NEVER},
     after=(SURGE, NODE_RESTART),
     ladder=STATE_TRANSFER,
 )
@@ -390,24 +359,6 @@ def _without_quorum_ns(script: Script) -> int:
     return script.dice.failover_ns if Trait.LAGGING in script.scene.traits else 0
 
 
-@scenario(
-    "long outage",
-    weight=MARGINAL,
-    needs=OUTAGES,
-    min_nodes=PAIR,
-    traits=INTRICATE,
-    affinity={Trait.NO_FAILOVER: NEVER, Trait.FAILOVER_UNSEEN: FAR_MORE},
-    cost=VERY_HIGH_COST,
-)
-def long_outage(script: Script) -> Opening:
-    """Make a node unavailable for as long as a slow failure detector may need to notice."""
-    node = script.scene.node()
-    longest_ns = script.scene.offer.failover_ns
-    away_ns = int(script.dice.uniform(longest_ns / 4, longest_ns))
-    script.take_away(node, away_ns)
-    return script.opening(subject=node, strike_ns=away_ns, grace_ns=script.dice.short_ns)
-
-
 def operator_action(name: str, node: str, script: Script) -> Opening:
     """Run an operator action, mostly under a burst of requests, which shows whether it breaks consistency.
 
@@ -416,9 +367,6 @@ def operator_action(name: str, node: str, script: Script) -> Opening:
     scene = script.scene
     dice = script.dice
     node = node or _subject_of_action(scene, name)
-    if Trait.ON_IDLE_FOLLOWER in scene.traits:  # clients that the last verification has held back come first
-        script.act(name, node, at_ns=dice.moment_ns)
-        return Opening(subject=node, window_ns=0, grace_ns=dice.short_ns, strike_ns=dice.moment_ns)
     script.act(name, node)
     # The system may go on working long after the request, but a crash can wait for the log event of its end.
     is_crashed = Trait.CRASH in scene.traits
@@ -434,8 +382,6 @@ def operator_action(name: str, node: str, script: Script) -> Opening:
 def _subject_of_action(scene: Scene, action: str) -> str:
     """Often a node that is away, such as one to be removed, unless the action needs that node itself to work."""
     cluster = scene.cluster
-    if Trait.ON_IDLE_FOLLOWER in scene.traits:
-        return cluster.follower
     nodes = dict.fromkeys((LEADER, cluster.follower), NORMAL)
     if Trait.LAGGING not in scene.traits:
         return scene.choose("subject", nodes | {cluster.members[-1]: NORMAL})

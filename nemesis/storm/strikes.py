@@ -12,7 +12,7 @@ from nemesis.aliases import LEADER
 from nemesis.disk_risks import SYNC_UNORDERED, risk_of
 from nemesis.faults import KINDS, KINDS_ON_PROCESS
 from nemesis.sites import CODE, FILE
-from nemesis.storm import aiming, barriers, tuning
+from nemesis.storm import aiming, tuning
 from nemesis.storm.episode import BACKGROUND, STRUCK, TRIGGER_NODE, Aim, Hit
 from nemesis.storm.kinds import ACTION, CRASHES, DESTRUCTIVE, ERRORS, INTERLEAVE, OUTAGES, STALL, WITHHOLD
 from nemesis.storm.memory import SUBJECT
@@ -48,7 +48,7 @@ from nemesis.storm.tuning import (
     USUALLY,
     WITHIN_FAILOVER,
 )
-from nemesis.triggers import FAULT, SAID, event_of
+from nemesis.triggers import FAULT, event_of
 
 Strike = Part[Callable[[Script, Aim], Hit]]
 
@@ -77,14 +77,6 @@ def at_any_site(script: Script, aim: Aim) -> Hit:
     if class_of(aim.kind) not in (Trait.CRASH, Trait.OUTAGE) and dice.chance(USUALLY):
         script.probe_all(on=STRUCK)  # the node stays in service, and may answer wrongly
     return hit
-
-
-def at_given_site(site: str, script: Script, aim: Aim) -> Hit:
-    scene = script.scene
-    if Trait.HALF_RECOVERED in scene.traits:  # by a later occurrence, the follower has usually caught up
-        return strike_at(script, aim, [f"agent {aim.opening.subject} {site}"])
-    roles = scene.knowledge.sites_in(scene.stimulus)[site]
-    return strike_at(script, aim, [aiming.trigger_at(scene, site, roles, aim.opening.subject)])
 
 
 def strike_at(script: Script, aim: Aim, triggers: Sequence[str]) -> Hit:
@@ -156,7 +148,7 @@ def _parameters(scene: Scene, kind: str, site: str) -> Parameters:
     if kind == ACTION:
         return {"name": scene.choose("striking action", scene.action_weights())}
     if kind == "power" and risk_of(site) == SYNC_UNORDERED:
-        return {"unsynced": barriers.mode_at(scene, site)}
+        return {"unsynced": scene.dice.pick(scene.offer.reordering_modes or ("torn",))}
     if kind == "power" and risk_of(site):
         return {"unsynced": "lost"}
     if kind == "power" and site.startswith(f"{FILE}write "):  # tearing needs a recent write
@@ -231,31 +223,6 @@ def at_first_sign(script: Script, aim: Aim) -> Hit:
     return Hit(aim.kind)
 
 
-def cut_after_first_sync(role: str, script: Script, aim: Aim) -> Hit:
-    """The subject or the leader has stored its first step of an action, and crashes before it can send that."""
-    node = aim.opening.subject if role == SUBJECT else LEADER
-    script.add(aim.kind, TRIGGER_NODE, FLASH, on=f"agent {node} synced", at_ns=aim.opening.strike_ns)
-    return Hit(aim.kind)
-
-
-def on_every_node(script: Script, aim: Aim) -> Hit:
-    """Crash each node at a step of its own. Replicated work runs on all of them, so one episode tests several steps.
-
-    Half of the crashes wait for the log event that the system has declared for the action.
-    """
-    scene = script.scene
-    action = scene.stimulus.removeprefix(f"{ACTION} ")
-    for node in script.cluster.members:
-        if action in scene.offer.log_events and script.dice.chance(EVENLY):
-            triggers = [SAID + action]
-        else:
-            triggers = aiming.triggers(scene, aim.kind, scene.stimulus, aim.opening.subject)
-        for trigger in triggers[:1]:
-            own_trigger = f"agent {node} {event_of(trigger)}"
-            script.add(aim.kind, TRIGGER_NODE, BRIEF, on=own_trigger, at_ns=aim.opening.strike_ns)
-    return Hit(aim.kind, repeats=True)
-
-
 def at_each_step(script: Script, aim: Aim) -> Hit:
     """Strike the subject at several steps of its recovery: its own, and those that other nodes take for it. Recovery
     is retried after each strike and gets further each time, so one expensive episode tests several steps."""
@@ -292,7 +259,6 @@ def _recovery_steps(scene: Scene, aim: Aim) -> tuple[dict[str, float], dict[str,
 
 
 _INTERRUPTING = (Trait.PRECISE, Trait.INTERRUPTS)
-ON_EVERY_NODE = "on every node"
 AFTER_AN_ELECTION = "messages after an election"
 STRIKES: dict[str, Strike] = {
     "": Part(
@@ -343,13 +309,6 @@ STRIKES: dict[str, Strike] = {
         needs=("pause", *CRASHES),
         min_nodes=PAIR,
         traits=_INTERRUPTING,
-        requires=Trait.OPERATOR,
-    ),
-    ON_EVERY_NODE: Part(
-        on_every_node,
-        weight=MAJOR,
-        needs=("kill", "power"),
-        traits=(Trait.REPEATED, *_INTERRUPTING),
         requires=Trait.OPERATOR,
     ),
     "at each step": Part(

@@ -47,7 +47,7 @@ class Survey:
         self._reached: dict[str, int] = {}
         """The sites of the current episode, each with the count 1."""
         self.visitors: dict[str, set[int]] = defaultdict(set)
-        """Those sites, except the steps of phases, with the nodes that have reached them."""
+        """Those sites, with the nodes that have reached them."""
         self._discoveries: dict[str, Discovery] = {}
         self._known_roles: dict[str, set[str]] = defaultdict(set)
         for sites in knowledge.known.sites.values():
@@ -94,8 +94,7 @@ class Survey:
         """
         sites: dict[str, Roles] = defaultdict(dict)
         for node, site, times in self._sightings():
-            if split_anchor(site)[1]:  # only traps wait at the steps of phases, so those need no context
-                self._reached[site] = 1
+            if split_anchor(site)[1]:  # the table tells these apart by their contexts
                 continue
             self.visitors[site].add(node)
             role = roles.get(node, OTHER)

@@ -60,7 +60,6 @@ SHORT_HEAD_START = Span(0.2, 0.3, of_failover=True)
 HEAD_START = Span(0.25, 0.5, of_failover=True)
 LONG_HEAD_START = Span(0.6, 0.75, of_failover=True)  # about the shortest election timeout
 WITHIN_FAILOVER = Span(0.4, 1, of_failover=True)
-AROUND_FAILOVER = Span(0.6, 2, of_failover=True)
 BEYOND_FAILOVER = Span(1.15, 1.7, of_failover=True)
 ANY_LENGTH = Span(0.2, 2, of_failover=True)
 ANY_DELAY = Span(0.02, 3, of_failover=True)
@@ -87,16 +86,16 @@ LONGEST_CLOCK_JUMP_NS = 10 * SECOND
 CLOCK_RATE = (0.95, 1.05)  # leases are sound only while the drift is bounded
 TERMINATION_GRACE_NS = 2 * SECOND  # the scheduler blocks until the exit, which prolongs other active faults
 
-# Missing write barriers.
-BARRIER_CUTS = 6  # in one episode
-BARRIER_LOAD_NS = SECOND
-
-# Crash loops.
-TEARS = 3  # in one episode
-WRITES_BETWEEN_TEARS = (2, 8)
-FILES_TORN = 2  # those that are written most often
+# The table. Its shares of the cost hold while it has open cells.
+DOWN_NS = 10 * MILLISECOND
+TABLE_SHARE_ALONE = 0.9
+TABLE_SHARE = 0.5  # if elections and partitions need time too, or the races of a specification
+PAIRS_SHARE = 0.5  # of the table's share
+TABLE_EPISODE_NS = 450 * MILLISECOND  # at least
+TABLE_EPISODE = 0.5  # how much one of its episodes counts towards the length of a run
 
 # Messages about unsynced data.
+LOG_FILES = 2  # those that are written most often
 SENDS_BEFORE_CUT = (2, 4)
 BATCHING_SYNC_NS = (8 * MILLISECOND, 25 * MILLISECOND)
 
@@ -110,7 +109,6 @@ PERIODS_IN_BACKLOG = 2.5
 ONE_WRITER = {"clients": 1, "per_second": 500}
 LIGHT_WRITES = {"clients": 2, "per_second": 30}
 PATIENT_WRITES = {"clients": 24, "per_second": 30}  # enough clients to keep the rate while the answers are late
-PATIENT_BURST = {"clients": 48, "per_second": 120}
 BUSY_WRITES = {"clients": 8, "per_second": 80}
 CONTENDING_WRITES = {"clients": 8, "per_second": 150, "together": 3}
 WAKE_HOLD_NS = MILLISECOND  # enough for a woken thread to take a lock and finish a step
@@ -147,29 +145,16 @@ SURGE_BYTES = (16_000, 256_000)  # of an ordinary surge with large values
 LONG_SURGE_NS = 8 * SECOND  # from here on, values grow too, for the systems whose thresholds are in bytes
 LONG_SURGE_BATCH = 32
 LONG_SURGE_BYTES = 2_000_000
-UNCOMMITTED_BYTES = 1_500_000
 PAGE_SPANNING_BYTES = 5000
 SEVERED_BYTES = (300, 5000, 40_000)  # at least, and at most twice that
-BYTES_BEFORE_CRASH = 1000  # likewise; more than a greeting, and less than most snapshots
 SHORTEST_HOLD_NS = 8 * SECOND
 NO_QUORUM_NS = 5500 * MILLISECOND  # outlasts the usual timeouts of requests
-NO_QUORUM_REQUESTS = 150
 HOLD_FAILOVERS = 5
 HOLD_DOUBLINGS = 3
 HOLD_REQUESTS = 900  # in the shortest hold
 FIRST_LAG = (0.17, 0.3)  # of the failover time
 LAG_STAGES = 4
 LAGS_PER_STAGE = 2.2
-
-# Traps.
-RARE_SHARE = 0.1  # of the episodes
-UNSEEN_EPISODES = 15  # added to their number, so that whatever has happened once early on counts as rare
-MOST_WEAR = 30
-TRAP_ALLOWANCE = 12  # traps that may fire in a campaign, plus this many for each episode
-TRAPS_PER_EPISODE = 0.15
-MOST_TRAPS = 24
-MOST_TRAPS_IN_SWEEP = 48
-MOST_TRAPS_FIRED = 3  # in one episode, outside the transfer sweep
 
 # Strikes.
 ALTERNATIVES = 5  # rare sites at which one strike waits

@@ -25,6 +25,7 @@ from nemesis.storm.kinds import ERRORS
 from nemesis.storm.memory import Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.scheduler import StormScheduler
+from nemesis.storm.strikes import STRIKES
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 
@@ -35,6 +36,9 @@ TICK_NS = 20 * MILLISECOND
 
 class Model:
     """A leader that has been down, paused or cut off for ``failover_ns`` is replaced by the first healthy node."""
+
+    steps_seen: Any = None
+    """As in real time, there is no table. ``test_storm_table.py`` has a model with steps."""
 
     def __init__(self, nodes: int = 3, failover_ns: int = 300 * MILLISECOND, names_leader: bool = True) -> None:
         self.nodes, self.failover_ns, self.names_leader = nodes, failover_ns, names_leader
@@ -211,14 +215,10 @@ def unplayed_parts(plans):
     possible = {*BACKGROUNDS, *CONDITIONS, *STIMULI, *FOLLOW_UPS, "action compact"} - {
         "",
         "quiet period",  # without a strike, it leaves no fault in the plan
-        "long outage",
         "replaced member",  # this model has no `replace`
         "repeated action",
         "finished action",
         "overtaken action",
-        "failed snapshot",  # this model's action takes no snapshot
-        "interrupted snapshot",
-        "tail behind a snapshot",
         "lost replies",  # this model has no specification
         "overdue replies",
         "contention",
@@ -280,11 +280,6 @@ def test_first_surge_has_no_strike_so_that_it_shows_the_periodic_work(campaign):
     first = next(fault for plan in campaign[2] for fault in plan.faults if "surge" in parts_of(fault))
     assert parts_of(first) == ["surge"]
     assert "file:rename new -> snap-*" in campaign[0].sites["surge"]
-
-
-def test_rare_rename_keeps_being_tested_with_both_power_cuts_and_kills(campaign):
-    late = [fault.kind for plan in campaign[2][6:] for fault in plan.faults if "file:rename" in (fault.trigger or "")]
-    assert min(late.count("power"), late.count("kill")) > 3
 
 
 def test_clients_are_kept_away_from_a_snapshot_of_the_leader_until_the_strike(campaign):
@@ -377,8 +372,9 @@ def test_replaced_leader_gets_its_old_replies_when_it_leads_again_without_a_quor
     episodes = list(withheld((memory, models, plans), "comeback"))
     comebacks = 0
     for _, rows, begin, end in episodes:
+        is_cut_short = end[0] == rows[-1][0]
         leaders = [row[4] for row in rows if row[1] == "leader" and begin[0] < row[0] <= end[0]]
-        if len(leaders) == 2 and leaders[-1] == begin[4]:
+        if len(leaders) == 2 and leaders[-1] == begin[4] and not is_cut_short:
             partitions = [row for row in rows if row[3] == "partition" and row[0] <= end[0]]
             cut = [row for row in partitions if row[1] == "begin"][-1]
             assert ("end", cut[2]) not in [row[1:3] for row in partitions]
@@ -426,6 +422,8 @@ class SlowRecovery(Model):
             self.repairs_ns[self.renaming] = self.now + SECOND
         return super().kill(agents)
 
+    power_cut = kill
+
     def survey_code(self, skip):
         pass
 
@@ -450,8 +448,10 @@ class SlowRecovery(Model):
 
 
 @pytest.mark.slow
+@favouring("surge")
 def test_late_step_of_a_recovery_is_learned_and_struck_during_the_verification(monkeypatch):
     monkeypatch.setitem(FOLLOW_UPS, "strike again", replace(FOLLOW_UPS["strike again"], weight=100))
+    monkeypatch.delitem(STRIKES, "at rest")
     model, again, memory = SlowRecovery(), SlowRecovery(), Memory()
     plan = storm(model, 1, ("kill", "power", "surge"), seconds=100, known=memory)
     assert "line:repair.go:1" in memory.all_sites()
@@ -710,10 +710,13 @@ def test_invalid_chained_fault_gives_a_specific_error(fields: dict[str, Any], na
         validate(plan_of(faults=(Fault("kill", **{"at_ns": 0, "duration_ns": 1, **fields}),)))
 
 
-def test_cluster_comes_to_rely_on_writes_that_a_node_took_during_a_disk_error(campaign):
+@favouring("steady load")
+def test_cluster_comes_to_rely_on_writes_that_a_node_took_during_a_disk_error():
     """Only the node and one peer get them: the lagging node returns after the error, when that peer leaves."""
     reached = 0
-    for model, plan in zip(*campaign[1:], strict=True):
+    for seed in range(2):
+        model = Model()
+        plan = storm(model, seed, ("io_error", "sync_error", "partition", "surge"), seconds=20)
         episodes = defaultdict(list)
         for _time, step, index, kind, *_ in model.rows:
             fault = plan.faults[index]

@@ -38,15 +38,3 @@ def test_action_begins_on_an_isolated_follower_and_is_held_until_after_its_retur
     assert event_of(stall.trigger) in SAVE
     (restart,) = episode.after_recovery
     assert (restart.kind, restart.target) == ("kill", action.target)
-
-
-def test_slow_shutdown_has_time_for_several_syncs_and_follows_only_actions_on_files():
-    scene = scene_having("terminate", "slow_sync")
-    assert not STIMULI["slow shutdown"].untested(scene)
-    for action in scene.offer.actions:
-        play(scene, f"action {action}")
-    episodes = [play(scene, "slow shutdown") for _ in range(4)]
-    assert {action.params["name"] for episode in episodes for action in of_kind(episode, "action")} == {"snapshot"}
-    (disk,), (shutdown,) = (of_kind(episodes[0], kind) for kind in ("slow_sync", "terminate"))
-    assert disk.target == shutdown.target and end_ns(disk) > end_ns(shutdown)
-    assert shutdown.params["grace_ns"] > 3 * disk.params["delay_ns"] > 15 * SECOND

@@ -7,11 +7,9 @@ from itertools import pairwise
 import pytest
 from msgspec.structs import replace
 
-from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.faults.clients import READ_BACK
 from nemesis.plan import MILLISECOND, SECOND, Storm, Workload
 from nemesis.sites import SiteWatcher
-from nemesis.storm import selection
 from nemesis.storm.catalogue import STIMULI
 from nemesis.storm.effects import never_seen
 from nemesis.storm.fitting import Throughput, fitted, note_load
@@ -133,7 +131,7 @@ def test_state_transfer_asks_the_leader_to_compact_only_if_that_has_replaced_a_f
 
 
 @pytest.mark.slow
-@favouring("state transfer", "member sweep")
+@favouring("state transfer")
 def test_node_that_needs_a_state_transfer_is_soon_a_new_member():
     plan = storm(Compacting(works=True), 1, offered=(*CRASHES_AND_LOAD, "action"), seconds=40)
     transfers = map(dict, actions_of_transfers(plan))
@@ -146,49 +144,8 @@ def test_missing_state_transfer_is_reported():
     assert any("state transfer" in effect for effect in never_seen(memory))
 
 
-def test_every_step_of_a_rare_phase_is_interrupted_and_the_plan_replays():
-    model, again = Installing(SECOND // 2), Installing(SECOND // 2)
-    plan = storm(model, 1, offered=CRASHES_AND_LOAD, seconds=40)
-    assert model.interrupted_after >= set(range(len(INSTALLATION) + 1))
-    trapped = {fault.scenario for fault in plan.faults if "following log:installing" in (fault.trigger or "")}
-    assert any("state transfer" not in scenario for scenario in trapped)
-    again.run(ChainedScheduler(plan, again, again.record))
-    assert again.rows == model.rows
-
-
 @pytest.mark.slow
-@favouring("state transfer", "kill sweep", "steady load")
-def test_installation_is_interrupted_at_every_step_in_one_episode_without_other_faults(monkeypatch):
-    monkeypatch.setattr(selection, "with_traps", lambda episode, scene: episode)
-    model = Installing(2 * SECOND)
-    plan = storm(model, 1, offered=CRASHES_AND_LOAD, seconds=40)
-    begun = [(plan.faults[index], nodes) for _, edge, index, _, nodes, _ in model.rows if edge == "begin"]
-    kills = [(fault, nodes) for fault, nodes in begun if "kill sweep" in fault.scenario and fault.kind == "kill"]
-    kills = [(fault, nodes) for fault, nodes in kills if fault.scenario == kills[0][0].scenario]
-    fired = [fault.trigger for fault, _ in kills if fault.name == "trap"]
-    for step in ("log:installing", "file:create snap.tmp", "file:write snap.tmp", "file:rename snap.tmp"):
-        assert sum(trigger.startswith(f"agent @follower1 {step}") for trigger in fired) == 1
-    assert len({nodes for fault, nodes in kills if fault.name in ("stimulus", "trap")}) == 1
-
-
-@pytest.mark.slow
-@favouring("state transfer", "kill sweep", "steady load")
-def test_sites_of_the_restarts_that_traps_cause_are_not_credited_to_the_stimulus():
-    class Resuming(Installing):
-        def _tick(self, scheduler):
-            for node, step in list(self.steps.items()):
-                if step == -1 and self.interrupted_after and node not in self.down:
-                    self.sites.log_lines(node, b"found an unfinished download")
-            super()._tick(scheduler)
-
-    memory = Memory()
-    storm(Resuming(2 * SECOND), 1, offered=CRASHES_AND_LOAD, seconds=40, known=memory)
-    assert "log:found an unfinished download" in memory.reached
-    assert "log:found an unfinished download" not in memory.sites["state transfer"]
-
-
-@pytest.mark.slow
-@favouring("state transfer", "kill sweep", "steady load")
+@favouring("state transfer", "steady load")
 def test_follower_restarts_after_it_has_installed_a_snapshot_and_campaigned():
     model = Installing(SECOND)
     plan = storm(model, 1, offered=(*CRASHES_AND_LOAD, "pause"), seconds=40)
@@ -202,7 +159,7 @@ def test_follower_restarts_after_it_has_installed_a_snapshot_and_campaigned():
 
 
 @pytest.mark.slow
-@favouring("state transfer", "kill sweep", "steady load")
+@favouring("state transfer", "steady load")
 def test_second_promotion_has_another_voter(monkeypatch):
     monkeypatch.setattr(StormScheduler, "_leads", lambda self, node: False)
     model = Installing(SECOND)
@@ -214,7 +171,7 @@ def test_second_promotion_has_another_voter(monkeypatch):
     assert all(first != second for first, second in repeated)
 
 
-@favouring("state transfer", "kill sweep", "steady load")
+@favouring("state transfer", "steady load")
 def test_only_the_follower_that_has_installed_a_snapshot_is_then_left_to_campaign():
     model = Installing(SECOND)
     plan = storm(model, 1, offered=(*CRASHES_AND_LOAD, "pause"), seconds=40)
@@ -224,23 +181,6 @@ def test_only_the_follower_that_has_installed_a_snapshot_is_then_left_to_campaig
     absent = next(nodes for fault, nodes in before if fault.name == "stimulus")
     hit = {fault.kind: nodes for fault, nodes in begun if fault.scenario == begun[place][0].scenario}
     assert len({absent, hit["pause"], hit["kill"]}) == 3
-
-
-@favouring("state transfer", "kill sweep", "steady load")
-def test_node_that_crashed_amid_an_installation_recovers_a_second_time_in_the_same_episode():
-    model = Installing(2 * SECOND)
-    plan = storm(model, 1, offered=CRASHES_AND_LOAD, seconds=40)
-    kills = [
-        (plan.faults[index], nodes)
-        for _, edge, index, kind, nodes, _ in model.rows
-        if (edge, kind) == ("begin", "kill")
-    ]
-    place = next(place for place, (fault, _) in enumerate(kills) if "rename snap.tmp" in (fault.trigger or ""))
-    interrupting, (node,) = kills[place]
-    later = [
-        nodes for fault, nodes in kills[place + 1 :] if fault.scenario == interrupting.scenario and not fault.trigger
-    ]
-    assert any(node in nodes for nodes in later)
 
 
 def test_node_that_survives_a_disk_error_restarts_in_the_same_episode():
@@ -368,7 +308,7 @@ def test_slow_removal_is_awaited_and_not_repeated_on_another_node():
     assert ["action remove" in scenario for scenario in first_episodes] == [True, False]
 
 
-@favouring("state transfer", "kill sweep", "steady load")
+@favouring("state transfer", "steady load")
 def test_steps_of_a_transfer_are_learned_although_it_begins_only_during_the_verification():
     class BackingOff(Installing):
         def restart(self, agents):

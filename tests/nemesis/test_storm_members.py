@@ -2,12 +2,16 @@
 
 from msgspec.structs import replace
 
+from nemesis.aliases import LEADER
 from nemesis.draws import stream
 from nemesis.plan import SECOND, Storm
+from nemesis.storm.catalogue import STIMULI
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.offer import Offer
 from nemesis.storm.operator_actions import Operator
+from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.scheduler import StormScheduler
+from nemesis.storm.script import ISOLATE
 from nemesis.storm.tuning import MOST_REPAIRS
 from tests.nemesis.test_storm import Model, favouring, parts_of, plan_of
 
@@ -30,8 +34,16 @@ class Strict(Model):
             self.actions[key] = "refused"
 
 
+@scenario("lost removal", traits=COMPLETE)
+def lost_removal(script):
+    script.depose(LEADER, SECOND, "partition", shape=ISOLATE)
+    script.act("remove", script.cluster.follower, at_ns=1000)
+    return script.opening(subject=LEADER)
+
+
 @favouring("lost removal", "split")
-def test_node_is_verified_again_after_a_failed_removal_although_it_cannot_be_added():
+def test_node_is_verified_again_after_a_failed_removal_although_it_cannot_be_added(monkeypatch):
+    monkeypatch.setitem(STIMULI, lost_removal.name, lost_removal)
     model = Strict()
     scheduler = StormScheduler(plan_of(seconds=30, seed=1, storm=Storm()), model, model.record, OFFER)
     scheduler.verification.removed.undoes = OFFER.undoes

@@ -5,7 +5,6 @@ from typing import NamedTuple
 
 import pytest
 
-from nemesis.plan import MILLISECOND, SECOND
 from tests.nemesis.test_storm import Timers, favouring, parts_of, storm
 
 KINDS = ("kill", "power", "pause", "partition", "delay", "surge", "action", "slow_sync")
@@ -57,25 +56,16 @@ class Appending(Timers):
 
 @favouring(
     "forgotten vote",
-    "forgotten term",
     "send sweep",
-    "interrupted actions",
-    "hung start",
-    "late replies",
-    "lost removal",
-    "eventful absence",
     "lost tail",
-    "stale candidate",
     "writes in doubt",
-    "busy shutdown",
-    "lost quorum",
 )
-def episodes_of(model, kinds=KINDS, seconds=60):
+def episodes_of(model, kinds=KINDS, seconds=25):
     plan = storm(model, 1, offered=kinds, seconds=seconds)
     ends_ns = {index: time_ns for time_ns, edge, index, *_ in model.rows if edge == "end"}
     begun = defaultdict(list)
     for time_ns, edge, index, kind, nodes, _ in model.rows:
-        if edge == "begin" and plan.faults[index].name != "trap":
+        if edge == "begin":
             injected = Injected(kind, set(nodes), time_ns, ends_ns.get(index, time_ns))
             begun[plan.faults[index].scenario].append((index, injected))
     elections = [(time_ns, nodes[0]) for time_ns, edge, _, _, nodes, _ in model.rows if edge == "leader"]
@@ -135,62 +125,6 @@ def test_follower_that_syncs_first_gets_no_send_sweep(careful_episodes):
     assert not any("send sweep" in episode.parts for episode in careful_episodes)
 
 
-def test_leader_without_a_quorum_gets_requests_then_leads_again_and_only_then_restarts(careful_episodes):
-    lost = first(careful_episodes, "lost quorum")
-    promotion, recovery = careful_episodes[careful_episodes.index(lost) + 1 :][:2]
-    (cut,), requests = lost.of_kind("partition"), lost.of_kind("surge")[0]
-    assert cut.nodes == requests.nodes == {lost.leader}
-    assert cut.end_ns - requests.end_ns > 5 * SECOND
-    assert promotion.elections[-1][1] == lost.leader
-    assert [fault.nodes for fault in recovery.faults] == [{lost.leader}]
-
-
-def test_leader_that_was_deposed_amid_an_action_leads_again_without_a_restart(episodes):
-    interrupted = first(episodes, "interrupted actions")
-    promotion = episodes[episodes.index(interrupted) + 1]
-    (pause,) = interrupted.of_kind("pause")
-    assert pause.nodes == {interrupted.leader}
-    assert any(action.begin_ns < pause.begin_ns for action in interrupted.of_kind("action"))
-    assert promotion.parts == ["promotion"]
-    assert promotion.leader != interrupted.leader
-    crashes = [fault for fault in interrupted.faults + promotion.faults if fault.kind in ("kill", "power")]
-    assert all(interrupted.leader not in crash.nodes for crash in crashes)
-    assert promotion.elections[-1][1] == interrupted.leader
-
-
-def test_restarted_node_hangs_before_it_has_heard_anything_and_then_loses_power(episodes):
-    episode = first(episodes, "hung start")
-    (kill,), (delay,), (pause,), (power,) = map(episode.of_kind, ("kill", "delay", "pause", "power"))
-    assert kill.nodes == delay.nodes == pause.nodes == power.nodes
-    assert delay.begin_ns <= kill.end_ns < pause.begin_ns <= delay.end_ns
-    assert pause.begin_ns + 100 * MILLISECOND < power.begin_ns <= pause.end_ns
-
-
-def test_follower_forwards_requests_in_two_incarnations_while_its_peers_sync_slowly(episodes):
-    episode = first(episodes, "late replies")
-    (slow,), restarts, bursts = map(episode.of_kind, ("slow_sync", "kill", "surge"))
-    assert len(restarts) == len(bursts) == 2
-    assert all(fault.nodes == {"n1", "n2", "n3"} - slow.nodes for fault in restarts + bursts)
-    assert restarts[0].end_ns < slow.begin_ns
-    assert slow.begin_ns < bursts[0].end_ns < restarts[1].begin_ns <= bursts[1].begin_ns < slow.end_ns
-
-
-def test_leader_is_asked_to_remove_a_member_while_it_is_cut_off(episodes):
-    episode = first(episodes, "lost removal")
-    (cut,), (removal,) = episode.of_kind("partition"), episode.of_kind("action")
-    assert cut.nodes == {episode.leader} != removal.nodes
-    assert cut.begin_ns < removal.begin_ns < episode.elections[0][0]
-
-
-def test_first_absence_is_a_crashed_follower_on_which_actions_time_out(episodes):
-    episode = first(episodes, "eventful absence")
-    (away,) = episode.of_kind("kill")
-    actions = episode.of_kind("action")
-    assert away.nodes != {episode.leader}
-    assert set().union(*(action.nodes for action in actions)) == away.nodes | {episode.leader}
-    assert away.end_ns - actions[-1].begin_ns > 300 * MILLISECOND  # a failover
-
-
 def test_leader_with_a_lost_tail_is_the_only_witness_of_the_writes_that_replace_it(episodes):
     episode = first(episodes, "lost tail")
     (slow,), (old, new) = episode.of_kind("slow_sync"), episode.of_kind("partition")
@@ -202,36 +136,9 @@ def test_leader_with_a_lost_tail_is_the_only_witness_of_the_writes_that_replace_
     assert power.begin_ns == slow.end_ns == voter.end_ns == new.begin_ns
 
 
-def test_node_that_has_missed_writes_returns_before_the_only_other_voter(episodes):
-    episode = first(episodes, "stale candidate")
-    (stale, voter), (writes,), (cut,) = map(episode.of_kind, ("kill", "surge", "partition"))
-    assert cut.nodes == writes.nodes == {episode.leader}
-    assert len(stale.nodes | voter.nodes | cut.nodes) == 3
-    assert stale.begin_ns <= writes.begin_ns < writes.end_ns <= cut.begin_ns
-    assert cut.begin_ns <= stale.end_ns < voter.end_ns < cut.end_ns
-
-
 def test_leader_is_lost_while_writes_from_every_node_are_under_way(episodes):
     episode = first(episodes, "writes in doubt")
     (delay,), (kill,), writes = episode.of_kind("delay"), episode.of_kind("kill"), episode.of_kind("surge")[0]
     assert delay.nodes == writes.nodes == {"n1", "n2", "n3"}
     assert kill.nodes == {episode.leader}
     assert writes.begin_ns < writes.end_ns == delay.end_ns == kill.begin_ns
-
-
-def test_nodes_are_asked_to_stop_amid_writes():
-    episode = first(episodes_of(Appending(careless=False), ("terminate", "surge", "delay")), "busy shutdown")
-    (writes,), (stop,) = episode.of_kind("surge"), episode.of_kind("terminate")
-    assert writes.nodes == stop.nodes == {"n1", "n2", "n3"}
-    assert writes.begin_ns < stop.begin_ns <= writes.end_ns
-
-
-def test_voter_loses_power_and_is_left_with_the_leader_that_has_slept_through_the_election(episodes):
-    episode = first(episodes, "forgotten term")
-    (pause,), (voter,), (old, new) = map(episode.of_kind, ("pause", "power", "partition"))
-    elected_ns, winner = episode.elections[0]
-    assert pause.nodes == old.nodes == {episode.leader}
-    assert new.nodes == {winner}
-    assert voter.nodes.isdisjoint(old.nodes | new.nodes)
-    assert voter.begin_ns == new.begin_ns == elected_ns
-    assert voter.end_ns <= pause.end_ns == old.end_ns < new.end_ns

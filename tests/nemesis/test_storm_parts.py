@@ -18,18 +18,17 @@ from nemesis.storm.avoidance import site_of
 from nemesis.storm.catalogue import STIMULI
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode, Hit, Opening, is_strike
-from nemesis.storm.kinds import CRASHES, ERRORS, OUTAGES
+from nemesis.storm.kinds import CRASHES, ERRORS
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import EFFECTIVE, LEADING, STEADY, SUBJECT, SURGE, Discovery, Hits, Memory
+from nemesis.storm.needed_disk import needed_disk_fails
 from nemesis.storm.offer import Offer
 from nemesis.storm.outcome import Outcome, learn, record_of
-from nemesis.storm.pairs import eventful_absence, needed_disk_fails
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.script import Script
 from nemesis.storm.selection import next_episode
 from nemesis.storm.stimuli import state_transfer
-from nemesis.triggers import parse_trigger
 from reports.sites import reached
 from tests.nemesis.test_storm import favouring
 
@@ -72,7 +71,7 @@ def test_many_risky_states_of_one_kind_do_not_crowd_out_other_sites():
     assert memory.priority(RISK) > memory.priority(SYNC) > memory.priority(pairs[0])
 
 
-@favouring("file sweep", "steady load")
+@favouring("steady load")
 def test_avoided_cause_becomes_rare_but_its_kind_and_its_site_do_not(scene, tmp_path):
     campaign = campaign_after(scene, tmp_path)
     campaign.avoid([[("power", WRITE)]])
@@ -89,6 +88,7 @@ def test_each_episode_is_recorded_once_with_its_released_keys(scene, tmp_path):
     assert record["yield"] > 0
 
 
+@favouring("surge")
 def test_memory_with_a_corpus_is_continued(scene):
     stored = b'{"episodes":90,"observed":{"surge":1},"sites":{"surge":{"file:sync log":{"leader":[1,4]}}}'
     stored += b',"use_corpus":false,"corpus":{"7/1: kill":{"cost":1}}}'
@@ -131,42 +131,6 @@ def test_action_that_moves_much_data_becomes_rare(scene):
     )
 
 
-def test_few_episodes_cover_the_simple_pairs_of_an_outage_and_another_event(scene):
-    kinds = (*KINDS, "action", "clock_jump")
-    scene = replace(scene, offer=Offer(kinds, actions=("backup", "compact")), kinds=dict.fromkeys(kinds, 1.0))
-    covered = set()
-    for _ in range(12):
-        script = Script(scene, STIMULUS)
-        eventful_absence.build(script)
-        (outage,) = [fault for fault in script.faults if fault.kind in OUTAGES]
-        for fault in script.faults:
-            if fault.kind in ("action", "clock_jump"):
-                assert 0 < fault.at_ns < outage.duration_ns
-                event = fault.params.get("name") or ("back" if fault.params["offset_ns"] < 0 else "ahead")
-                covered.add((outage.target, event, fault.target))
-    leader, follower = "agent:@leader", "agent:@follower1"
-    assert covered >= {(node, action, node) for node in (leader, follower) for action in ("backup", "compact")}
-    assert covered >= {(leader, "back", leader), (leader, "ahead", follower)}
-
-
-def test_cluster_comes_to_depend_on_a_follower_that_crashed_at_each_step_of_catching_up(scene):
-    steps = ("file:rename epoch.tmp -> epoch", "file:create segment")
-    scene.knowledge.add(
-        Memory(observed={"catch-up": 3}, sites={"catch-up": {step: {SUBJECT: Hits(4, 4)} for step in steps}})
-    )
-    triggers = {f"agent @follower1 {step}" for step in steps}
-    tested = set()
-    for _ in range(600):
-        episode = next_episode(scene)
-        if Trait.HALF_RECOVERED in episode.traits and {"rely on it", "lagging minority"} <= set(episode.parts):
-            (strike,) = filter(is_strike, episode.faults)
-            assert strike.kind in CRASHES
-            tested.add(strike.trigger)
-        if tested >= triggers:
-            break
-    assert tested == triggers
-
-
 @pytest.mark.parametrize("kind", ERRORS)
 def test_disk_error_is_verified_before_any_crash_until_one_took_effect_and_often_afterwards(scene, kind):
     def crashes_before_verification(episode):
@@ -183,20 +147,6 @@ def test_disk_error_is_verified_before_any_crash_until_one_took_effect_and_often
     scene.knowledge.note(EFFECTIVE + kind)
     cured = [crashes_before_verification(episode) for episode in with_the_error(30)]
     assert 0 < sum(cured) < len(cured) / 2
-
-
-def test_action_is_followed_by_a_crash_of_every_node_at_a_site_of_its_own(scene):
-    kinds = (*KINDS, "action")
-    scene = replace(scene, offer=Offer(kinds, actions=("compact",)), kinds=dict.fromkeys(kinds, 1.0))
-    sites = {site: {LEADING: Hits(1, 1)} for site in ("log:compacting", "log:compacted")}
-    scene.knowledge.add(Memory(observed={"action compact": 1}, sites={"action compact": sites}))
-    struck = set()
-    for episode in episodes(scene):
-        if "on every node" in episode.parts:
-            triggers = [parse_trigger(fault.trigger) for fault in episode.faults if fault.name == STRIKE]
-            assert [trigger.agent for trigger in triggers] == scene.cluster.members
-            struck.add(frozenset(trigger.kind for trigger in triggers))
-    assert frozenset(sites) in struck
 
 
 def test_sole_member_gets_no_stimulus_that_needs_followers(scene):
@@ -222,17 +172,6 @@ def test_each_kind_of_disk_error_gets_its_turn_before_any_is_repeated(scene):
     for _ in ERRORS:
         needed_disk_fails.build(script)
     assert {fault.kind for fault in script.faults} >= set(ERRORS)
-
-
-def test_appends_are_soon_torn_in_a_crash_loop_and_then_recovered_once_more(scene):
-    scene.knowledge.add(Memory(reached={WRITE: 100}))
-    episode = next(episode for episode in episodes(scene, 30) if "append sweep" in episode.parts)
-    cuts = [fault for fault in episode.faults if fault.kind == "power" and fault.name == STRIKE]
-    assert len({cut.trigger for cut in cuts}) >= 3
-    assert all(cut.trigger.endswith(WRITE) and cut.params["unsynced"] == "torn" for cut in cuts)
-    new_clients_ns = {fault.trigger: fault.after_ns for fault in episode.faults if fault.kind == "surge"}
-    assert all(new_clients_ns[cut.trigger] >= cut.duration_ns for cut in cuts)
-    assert any(fault.kind in CRASHES for fault in episode.after_recovery)
 
 
 @pytest.mark.parametrize(

@@ -1,12 +1,15 @@
 """Episodes around snapshots, for a program that saves its own and the received ones with the same file operations."""
 
 from dataclasses import replace
+from unittest.mock import patch
 
 import pytest
 
 from nemesis.draws import stream
 from nemesis.plan import SECOND
+from nemesis.storm import member_changes
 from nemesis.storm.catalogue import STIMULI
+from nemesis.storm.composer import alone
 from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STIMULUS
 from nemesis.storm.knowledge import Knowledge
@@ -36,11 +39,8 @@ def scene_with(*actions):
         TRANSFER: dict.fromkeys((*APPEND, SAVING, INSTALLING, *SAVE), SUBJECT),
     }
     hits = {context: {site: {role: Hits(1, 1)} for site, role in roles.items()} for context, roles in sites.items()}
-    reached = {}
-    for anchor, episodes in {SAVING: 10, INSTALLING: 1}.items():
-        reached |= dict.fromkeys([anchor, *(f"{step} following {anchor}" for step in SAVE)], episodes)
     knowledge = Knowledge()
-    knowledge.add(Memory(episodes=20, observed=dict.fromkeys([*STIMULI, *sites], 1), sites=hits, reached=reached))
+    knowledge.add(Memory(episodes=20, observed=dict.fromkeys([*STIMULI, *sites], 1), sites=hits))
     STATE_TRANSFER.note(knowledge, STATE_TRANSFER.rungs_ns[5], worked=True)
     offer = Offer(
         KINDS,
@@ -61,8 +61,9 @@ def play(scene, stimulus):
     return episode_of(scenario, scene)
 
 
-def swept(scene, test):
-    return play(scene, f"{test} sweep")
+def transfer_with(scene, change):
+    with patch.object(member_changes, "_choose_change", return_value=change):
+        return alone(STIMULI[TRANSFER], scene.having(Trait.SWEPT))
 
 
 def of_kind(episode, kind):
@@ -77,39 +78,8 @@ def end_ns(fault):
     return fault.at_ns + fault.duration_ns
 
 
-@pytest.mark.parametrize("kind", ["kill", "io_error"])
-def test_sweep_interrupts_the_installation_although_own_snapshots_have_the_same_steps(kind):
-    triggers = {fault.trigger for fault in of_kind(swept(scene_with(), kind), kind)}
-    assert triggers >= {f"agent @follower1 {step} following {INSTALLING}" for step in SAVE}
-
-
-def test_snapshots_are_made_to_fail_although_a_surge_reaches_their_steps_too():
-    errors = of_kind(play(scene_with("snapshot"), "failed snapshot"), "io_error")
-    assert {error.trigger.split(" ", 2)[2] for error in errors} == set(SAVE)
-
-
-def test_requested_snapshot_is_held_from_before_the_transfer_until_after_it():
-    episode = swept(scene_with("snapshot"), "stall")
-    (down,), (cut,), (stall,) = (of_kind(episode, kind) for kind in ("kill", "partition", "stall"))
-    (request,) = [action for action in of_kind(episode, "action") if action.target == down.target]
-    assert stall.trigger == "agent @follower1 file:sync snap.tmp"
-    assert cut.at_ns < end_ns(down) < stall.wait_ns <= request.at_ns < end_ns(cut)
-    assert request.at_ns + stall.duration_ns > end_ns(cut) + episode.opening.grace_ns
-    assert [(fault.kind, fault.target) for fault in episode.after_recovery] == [("kill", down.target)]
-
-
-def test_without_an_action_the_follower_is_cut_off_when_writes_have_led_to_its_snapshot():
-    episode = swept(scene_with(), "stall")
-    (cut,), (stall,) = of_kind(episode, "partition"), of_kind(episode, "stall")
-    assert not of_kind(episode, "kill")
-    assert stall.trigger == "agent @follower1 file:sync snap.tmp"
-    assert (cut.target, cut.trigger) == ("agent:@follower1", f"fault:{stall.name}")
-    assert any(surge.trigger == cut.trigger for surge in of_kind(episode, "surge"))
-    assert stall.duration_ns > cut.duration_ns + episode.opening.grace_ns
-
-
 def test_node_stores_its_removal_before_it_goes_down_and_is_added_again():
-    episode = swept(scene_with("snapshot", "add", "remove"), "member")
+    episode = transfer_with(scene_with("snapshot", "add", "remove"), "join")
     own = [fault for fault in episode.faults if fault.target == "agent:@follower1" and fault.name == STIMULUS]
     own.sort(key=lambda fault: fault.at_ns)
     assert [fault.params.get("name", fault.kind) for fault in own] == ["remove", "snapshot", "kill", "add"]

@@ -48,19 +48,13 @@ class Watched(Compacting):
 @pytest.fixture(scope="module")
 @favouring(
     "lost tail",
-    "late requests",
-    "busy snapshot",
-    "failed snapshot",
-    "tail behind a snapshot",
     "state transfer",
-    "withhold sweep",
-    "io_error sweep",
     "action compact",
 )
 def episodes():
     """The faults of each episode of a short run, in order, with the episode's last part."""
     model = Watched()
-    plan = storm(model, 1, offered=KINDS, seconds=50)
+    plan = storm(model, 1, offered=KINDS, seconds=15)
     ends_ns = {index: time_ns for time_ns, edge, index, *_ in model.rows if edge == "end"}
     by_episode = defaultdict(list)
     for time_ns, edge, index, kind, nodes, _ in model.rows:
@@ -74,11 +68,10 @@ def episodes():
 
 
 def first(episodes, part):
-    """Fault kind -> those faults in the first episode with this part, except traps."""
+    """Fault kind -> those faults in the first episode with this part."""
     by_kind = defaultdict(list)
     for fault in next(faults for name, faults in episodes if name == part):
-        if fault.name != "trap":
-            by_kind[fault.kind].append(fault)
+        by_kind[fault.kind].append(fault)
     return by_kind
 
 
@@ -92,58 +85,6 @@ def test_cluster_comes_to_depend_on_a_leader_that_took_writes_while_it_was_cut_o
     lagging, helper = sorted((fault for fault in later if fault is not restart), key=lambda fault: fault.begin_ns)
     assert cut.end_ns < lagging.begin_ns < restart.begin_ns == helper.begin_ns
     assert len(cut.nodes | lagging.nodes | helper.nodes) == 3
-
-
-def test_other_nodes_take_snapshots_while_the_leader_is_cut_off_with_its_tail(episodes):
-    faults = first(episodes, "tail behind a snapshot")
-    cut = faults["partition"][0]
-    assert cut.nodes == {cut.leader}
-    assert any(surge.nodes == cut.nodes and surge.overlaps(cut) for surge in faults["surge"])
-    snapshots = [action for action in faults["action"] if cut.begin_ns < action.begin_ns < cut.end_ns]
-    assert set().union(*(action.nodes for action in snapshots)) == {"n1", "n2", "n3"} - cut.nodes
-
-
-def test_follower_restarts_from_a_snapshot_while_its_requests_are_withheld(episodes):
-    faults = first(episodes, "late requests")
-    (withheld,), (snapshot,), (restart,) = faults["withhold"], faults["action"], faults["kill"]
-    assert withheld.nodes == {withheld.leader}
-    assert any(surge.begin_ns == withheld.begin_ns and withheld.leader not in surge.nodes for surge in faults["surge"])
-    assert snapshot.nodes == restart.nodes != withheld.nodes
-    assert withheld.begin_ns < snapshot.begin_ns < restart.begin_ns <= restart.end_ns < withheld.end_ns
-
-
-def test_snapshots_fall_into_a_surge_and_only_some_nodes_restart_from_them(episodes):
-    faults = first(episodes, "busy snapshot")
-    (threads,), (restart,) = faults["interleave"], faults["kill"]
-    assert len(faults["action"]) == 3
-    for snapshot in faults["action"]:
-        for meanwhile in (threads, *faults["surge"], *faults["delay"]):
-            assert meanwhile.begin_ns < snapshot.begin_ns < meanwhile.end_ns
-    assert len(restart.nodes) == 2
-    assert restart.begin_ns > threads.end_ns
-
-
-def test_each_snapshot_meets_a_disk_error_after_a_backlog(episodes):
-    faults = first(episodes, "failed snapshot")
-    (backlog,) = faults["surge"]
-    assert set().union(*(error.nodes for error in faults["io_error"])) == {"n1", "n2", "n3"}
-    assert all(error.begin_ns > backlog.end_ns for error in faults["io_error"])
-
-
-def test_first_snapshot_is_withheld_until_the_follower_has_installed_another(episodes):
-    faults = first(episodes, "withhold sweep")
-    away, (snapshot,) = faults["kill"][0], faults["withhold"]
-    assert snapshot.nodes == away.nodes
-    assert snapshot.begin_ns == away.end_ns < snapshot.end_ns
-    assert snapshot.end_ns - snapshot.begin_ns < SECOND  # its limit is over two seconds
-
-
-def test_disk_of_the_follower_fails_during_an_installation(episodes):
-    faults = next(faults for part, faults in episodes if part == "io_error sweep")
-    away = next(fault for fault in faults if fault.kind == "kill")
-    errors = [fault for fault in faults if fault.kind == "io_error"]
-    assert len(errors) >= 3
-    assert all(error.nodes == away.nodes and error.begin_ns > away.end_ns for error in errors)
 
 
 def test_length_that_has_worked_only_once_gets_a_margin_if_the_transfer_must_happen():

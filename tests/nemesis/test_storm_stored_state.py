@@ -6,7 +6,6 @@ import pytest
 
 from nemesis.storm.memory import OTHER, Hits, Memory
 from nemesis.storm.scene import Cluster
-from nemesis.storm.selection import SWEEPS
 from tests.nemesis.test_storm_snapshots import end_ns, of_kind, play, scene_with, targets_of
 
 
@@ -17,20 +16,6 @@ def with_power(scene):
 def note_unsynced_rename(scene, stimulus, file):
     sites = {f"file:rename-unsynced tmp -> {file}": {OTHER: Hits(3, 3)}}
     scene.knowledge.add(Memory(observed={stimulus: 2}, sites={stimulus: sites}))
-
-
-def test_all_nodes_lose_power_after_each_unsynced_rename_in_turn():
-    scene = with_power(scene_with("snapshot", "merge"))
-    assert not SWEEPS["replaced file"].untested(scene)
-    note_unsynced_rename(scene, "action snapshot", "index")
-    note_unsynced_rename(scene, "action merge", "block")
-
-    episodes = [play(scene, "replaced file") for _ in range(2)]
-    assert {episode.stimulus for episode in episodes} == {"action snapshot", "action merge"}
-    for episode in episodes:
-        (cut,) = episode.after_recovery
-        assert (cut.kind, cut.params["unsynced"], targets_of(cut)) == ("power", "lost", set(scene.cluster.members))
-    assert SWEEPS["replaced file"].untested(scene) < 0.5
 
 
 @pytest.mark.parametrize("nodes", [3, 5])

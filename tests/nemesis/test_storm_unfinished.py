@@ -12,7 +12,7 @@ from nemesis.storm.promotion import among_former_members
 from nemesis.storm.scene import Cluster
 from nemesis.storm.sizes import note_trial
 from tests.nemesis.test_storm import Model, favouring, storm
-from tests.nemesis.test_storm_snapshots import SAVE, end_ns, of_kind, play, scene_with, swept, targets_of
+from tests.nemesis.test_storm_snapshots import end_ns, of_kind, play, scene_with, targets_of, transfer_with
 
 
 def with_large_values(scene, *kinds):
@@ -52,31 +52,11 @@ def test_comeback_settles_on_the_pace_that_works(working):
     assert paces.count(working) > 14
 
 
-def test_large_snapshot_is_severed_at_growing_offsets_once_the_follower_returns():
-    episode = swept(with_large_values(scene_with(), "sever"), "sever")
-    (down,), breaks = of_kind(episode, "kill"), of_kind(episode, "sever")
-    assert of_kind(episode, "surge")[0].params["value_bytes"] > 1000
-    assert {(fault.target, fault.at_ns) for fault in breaks} == {(down.target, end_ns(down))}
-    offsets = [fault.params["after_bytes"] for fault in breaks]
-    assert min(offsets) < 1000 < 30_000 < max(offsets)
-
-
-def test_sender_is_killed_when_the_transfer_has_begun():
-    down, sender = of_kind(swept(scene_with(), "sender"), "kill")
-    assert (sender.target, sender.trigger, sender.wait_ns) == ("agent:@leader", "log:installing snapshot", end_ns(down))
-
-
-def test_connections_to_every_node_break_within_a_large_value():
-    episode = play(with_large_values(scene_with(), "sever"), "broken connections")
-    (writes,), breaks = of_kind(episode, "surge"), of_kind(episode, "sever")
-    assert len({fault.target for fault in breaks}) == 3
-    assert all(fault.params["after_bytes"] <= writes.params["value_bytes"] for fault in breaks)
-    assert all(writes.at_ns <= fault.at_ns < end_ns(writes) for fault in breaks)
-
-
 @pytest.mark.parametrize(("size", "actions"), [(3, ["remove", "add"]), (5, ["remove", "remove"])])
 def test_members_are_removed_while_the_follower_is_down(size, actions):
-    episode = swept(replace(scene_with("add", "remove"), cluster=Cluster(size)), "removal")
+    episode = transfer_with(
+        replace(scene_with("add", "remove"), cluster=Cluster(size)), "rejoin" if size == 3 else "remove"
+    )
     (down,), changes = of_kind(episode, "kill"), of_kind(episode, "action")
     assert [change.params["name"] for change in changes] == actions
     assert all(down.at_ns < change.at_ns < end_ns(down) for change in changes)
@@ -90,26 +70,8 @@ def test_node_is_left_with_the_removed_ones_until_they_could_have_a_leader():
     assert scene.dice.failover_ns < requests.at_ns < end_ns(cut)
 
 
-def test_each_node_is_killed_at_another_step_of_its_snapshot():
-    kills = of_kind(play(scene_with("snapshot"), "interrupted snapshot"), "kill")
-    _, nodes, steps = zip(*(kill.trigger.split(" ", 2) for kill in kills), strict=True)
-    assert len(set(nodes)) == 3
-    assert set(steps) == set(SAVE)
-
-
 def test_writes_during_a_disk_error_need_new_pages():
     episode = play(with_large_values(scene_with("backup")), "needed disk fails")
     (error,) = [fault for fault in of_kind(episode, "io_error") if fault.name == "stimulus"]
     writes = [surge for surge in of_kind(episode, "surge") if surge.at_ns == error.at_ns]
     assert max(surge.params.get("value_bytes", 0) for surge in writes) > 4096
-
-
-def test_subject_and_leader_each_lose_power_at_their_first_sync_in_an_action():
-    scene = with_large_values(scene_with("transfer"), "power")
-    scene.knowledge.add(Memory(observed={"action transfer": 1}))
-    triggers = []
-    for _ in range(2):
-        action, cut = play(scene, "action sweep").faults
-        assert (action.target, action.at_ns, cut.kind) == ("agent:@follower1", cut.wait_ns, "power")
-        triggers.append(cut.trigger)
-    assert triggers == ["agent @follower1 synced", "agent @leader synced"]

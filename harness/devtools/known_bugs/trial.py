@@ -114,7 +114,7 @@ def search(
         check_deadline(deadline)
         with remembering(memory.packed()):
             done = execute(plan_for(row.asked(seed)), store, backend=_backend(row), adaptive=True, report=False)
-        memory.add(learned_in(done.directory), seed)
+        memory.add(learned_in(done.directory, has_passed=not done.results.violations), seed)
         results = done.results
         if results.interrupted:
             raise KeyboardInterrupt

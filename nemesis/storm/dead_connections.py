@@ -1,0 +1,33 @@
+"""A stimulus in which connections go silent while both ends stay up."""
+
+from nemesis.aliases import LEADER
+from nemesis.storm.episode import Opening
+from nemesis.storm.kinds import WITHHOLD
+from nemesis.storm.parameters import Parameters
+from nemesis.storm.scenario import COMPLETE, scenario
+from nemesis.storm.script import Script
+from nemesis.storm.tuning import MAJOR, NORMAL, SMALLEST_CLUSTER
+from nemesis.triggers import VERIFIED
+from nemesis.verification import DEAD_CONNECTION_NS
+
+
+@scenario(
+    "dead connections",
+    needs=(WITHHOLD,),
+    min_nodes=SMALLEST_CLUSTER,
+    traits=COMPLETE,
+    model="Open vSwitch 14b2b0aad",
+)
+def dead_connections(script: Script) -> Opening:
+    """The open connections to one node go silent, as behind a firewall that has forgotten them, while new ones work.
+
+    The program must notice that and connect again. The fault ends as soon as all nodes serve.
+    """
+    scene, dice = script.scene, script.dice
+    node = scene.take_turns("silenced", {script.cluster.follower: MAJOR, LEADER: NORMAL})
+    window_ns = dice.failover_ns // 2
+    params: Parameters = {"window_ns": window_ns, "senders": "silence"}
+    limit_ns = 2 * (scene.offer.outage_limit_ns + DEAD_CONNECTION_NS)  # the verification's own limit comes first
+    script.add(WITHHOLD, node, limit_ns, params=params, until=VERIFIED, least_ns=window_ns + dice.failover_ns)
+    script.probe_all(window_ns)  # only connections in use go silent
+    return script.opening(subject=node, grace_ns=0)

@@ -1,0 +1,122 @@
+"""Derives the cells of the table, and their states, from the stored counts.
+
+A step is listed in each context that usually reaches it. Periodic work also falls into other contexts by accident, so
+a step that none usually reaches is listed only once, where the chance is best.
+"""
+
+from collections.abc import Iterator
+from enum import StrEnum
+from typing import NamedTuple
+
+from nemesis.aim import Cell
+from nemesis.storm.kinds import ACTION
+from nemesis.storm.memory import ELECTION, ELSEWHERE, JOIN, QUIET, STEADY, SURGE, TRANSFER, WITHOUT_FAULTS
+from nemesis.storm.table.counts import Context, Counts, Row, Section, Table
+from nemesis.storm.tuning import TRIES
+
+START = "start"
+FIRST_REQUESTS = "first requests"
+SHUTDOWN = "shutdown"
+MAX_STRIKES = 2
+"""A cell whose strike has had no clear result gets this many."""
+
+
+class State(StrEnum):
+    OPEN = "open"
+    PASSED = "passed"
+    FAILED = "failed"
+    SUSPECT = "suspect"
+    UNCHECKED = "unchecked"
+    UNREACHED = "unreached"
+
+
+class Entry(NamedTuple):
+    """A cell in its context."""
+
+    section: Section
+    cell: Cell
+    counts: Counts
+
+    @property
+    def context(self) -> Context:
+        return self.section.context
+
+    @property
+    def row(self) -> Row:
+        return self.section.rows[self.cell.step]
+
+    @property
+    def is_usual(self) -> bool:
+        return 0 < self.section.visits < 2 * self.counts.seen
+
+    @property
+    def state(self) -> State:
+        counts = self.counts
+        if counts.failed:
+            return State.FAILED
+        if counts.passed:
+            return State.PASSED
+        if counts.suspect:
+            return State.SUSPECT
+        if counts.unchecked:
+            return State.UNCHECKED if counts.unchecked + counts.missed >= MAX_STRIKES else State.OPEN
+        return State.UNREACHED if self.misses >= TRIES or self.context.route == ELSEWHERE else State.OPEN
+
+    @property
+    def misses(self) -> int:
+        """Until some fault has struck the step, a miss counts for all its cells."""
+        neighbours = self.row.ways.values()
+        if any(counts.strikes for counts in neighbours):
+            return self.counts.missed
+        return sum(counts.missed for counts in neighbours)
+
+    @property
+    def is_due(self) -> bool:
+        state = self.state
+        deserves_retry = state == State.SUSPECT and self.counts.strikes + self.counts.missed < MAX_STRIKES
+        return state == State.OPEN or deserves_retry
+
+
+def entries(table: Table) -> list[Entry]:
+    known = list(_sighted(table))
+    usual = {(entry.context.route, entry.cell) for entry in known if entry.is_usual}
+
+    def belongs(entry: Entry) -> bool:
+        return entry.is_usual and not any((route, entry.cell) in usual for route in _included_routes(entry.context))
+
+    listed = [entry for entry in known if entry.counts.strikes or belongs(entry)]
+    covered = {entry.cell for entry in listed}
+    # A start may take the same steps as periodic work, but in other code.
+    covered -= {entry.cell for entry in known if _is_under_load(entry)}
+    covered |= {entry.cell for entry in listed if _is_under_load(entry)}
+    unlisted = (entry for entry in known if not entry.counts.strikes and not belongs(entry))
+    others = sorted((entry for entry in unlisted if entry.cell not in covered), key=_promise)
+    most_promising = {entry.cell: entry for entry in others}
+    return [*listed, *most_promising.values()]
+
+
+def _sighted(table: Table) -> Iterator[Entry]:
+    for section in table.sections.values():
+        for step, row in section.rows.items():
+            for way, counts in row.ways.items():
+                if counts.seen and way in table.ways:
+                    yield Entry(section, Cell(step, way), counts)
+
+
+def _included_routes(context: Context) -> tuple[str, ...]:
+    """The routes whose work goes on in this context too, where their cells would only be repeated."""
+    is_local_action = context.route.startswith(f"{ACTION} ") and not context.leadership
+    if context.route in (STEADY, START, FIRST_REQUESTS) or is_local_action:
+        return ()
+    if context.route in (SHUTDOWN, TRANSFER, JOIN):
+        return STEADY, START
+    return (STEADY, SURGE) if context.route in (QUIET, ELECTION) else (STEADY,)
+
+
+def _is_under_load(entry: Entry) -> bool:
+    return entry.context.route in WITHOUT_FAULTS and not entry.context.causes
+
+
+def _promise(entry: Entry) -> tuple[bool, bool, float]:
+    visits = max(entry.section.visits, entry.counts.seen)
+    return _is_under_load(entry), entry.state == State.OPEN, entry.counts.seen / (1 + visits + entry.misses)

@@ -1,0 +1,136 @@
+"""Routes: how to bring nodes into a context. Every stimulus of the catalogue is one too."""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from nemesis.aliases import LEADER
+from nemesis.removed_nodes import REMOVES_NODE
+from nemesis.storm import tuning
+from nemesis.storm.catalogue import stimuli_for
+from nemesis.storm.composer import alone
+from nemesis.storm.effects import success_rate
+from nemesis.storm.episode import AIMED, STIMULUS, Episode, Opening
+from nemesis.storm.kinds import ACTION, CRASHES
+from nemesis.storm.memory import ELECTION, JOIN, QUIET, STEADY, SURGE, TRANSFER
+from nemesis.storm.parts import Trait
+from nemesis.storm.scenario import Stimulus
+from nemesis.storm.scene import Scene
+from nemesis.storm.script import Script, group
+from nemesis.storm.table.cells import FIRST_REQUESTS, SHUTDOWN, START
+from nemesis.triggers import FAULT, ordinal
+
+SURVIVES_POWER_CUT = "a start after a power cut"
+"""An effect (``effects.py``)."""
+ON_SUBJECT = (TRANSFER, JOIN)
+"""These concern one node, which begins its work again after each fault."""
+SURVEYED_STIMULI = (SURGE, QUIET, ELECTION, *ON_SUBJECT)
+
+
+class Route(NamedTuple):
+    build: Callable[[Scene, Sequence[str]], Episode]
+    """It is given the aliases of the nodes."""
+    cost: float = 1
+    """Relative to that of the other routes."""
+    surveys: int = 2
+    """How often to play it without a fault, to learn its steps."""
+    chooses_nodes: bool = False
+    """Whether it ignores the given nodes."""
+
+
+def routes_for(scene: Scene) -> dict[str, Route]:
+    """The routes that are possible now."""
+    routes = {STEADY: Route(partial(_written, _steady_load))}
+    if scene.has(*CRASHES):
+        routes[START] = Route(partial(_written, _start))
+        if Trait.ALONE in scene.traits and scene.has("client_partition"):
+            routes[FIRST_REQUESTS] = Route(partial(_written, _first_requests), surveys=1)
+    offer = scene.offer
+    for action in scene.action_weights():
+        if not (offer.is_undo(action) or offer.has_undo(action) or REMOVES_NODE.search(action)):
+            routes[f"{ACTION} {action}"] = Route(partial(_written, partial(_action, action)))
+    if scene.has("terminate"):
+        routes[SHUTDOWN] = Route(partial(_written, _shutdown), cost=2, surveys=1)
+    if scene.has("surge"):
+        routes[SURGE] = Route(partial(_written, _surge), cost=1.5, surveys=1)
+    for name, stimulus in stimuli_for(scene).items():
+        if name not in routes and stimulus.untested(scene) and not is_spared(scene, name):
+            cost = 1 if name == QUIET and SURGE not in routes else 2
+            surveys = int(name in SURVEYED_STIMULI)
+            routes[name] = Route(partial(_played_alone, stimulus), cost, surveys=surveys, chooses_nodes=True)
+    return routes
+
+
+def is_spared(scene: Scene, route: str) -> bool:
+    """The commands of ``prepare()`` need not survive a fault, and their steps look like those of the program."""
+    return route == JOIN and scene.offer.prepares_nodes
+
+
+def depends_on_leadership(route: str) -> bool:
+    return route in (STEADY, SURGE) or route.startswith(f"{ACTION} ")
+
+
+def restart(script: Script, nodes: Sequence[str]) -> None:
+    """A power cut shows more than a kill. But if it often ends the run by itself, it would hide all other results."""
+    scene = script.scene
+    chance = success_rate(scene.knowledge, SURVIVES_POWER_CUT) ** tuning.SHARPNESS
+    kind = scene.prefer("power", chance, "kill") or scene.crash_kind()
+    script.add(kind, group(nodes), tuning.DOWN_NS, params={"unsynced": "lost"} if kind == "power" else None)
+
+
+def _written(write: Callable[[Script, Sequence[str]], Opening], scene: Scene, nodes: Sequence[str]) -> Episode:
+    script = Script(scene.having(Trait.UNDISTURBED), STIMULUS)
+    opening = write(script, nodes)
+    return Episode((), opening, tuple(script.faults))
+
+
+def _played_alone(stimulus: Stimulus, scene: Scene, nodes: Sequence[str]) -> Episode:
+    episode = alone(stimulus, scene.having(Trait.UNDISTURBED, Trait.SWEPT, Trait.PLAIN))
+    return Episode((), replace(episode.opening, attempt=None), episode.faults, after_recovery=episode.after_recovery)
+
+
+def _all_struck(nodes: Sequence[str]) -> str:
+    return f"{ordinal(len(nodes))} {FAULT}{AIMED}"
+
+
+def _steady_load(script: Script, nodes: Sequence[str]) -> Opening:
+    script.light_writes(LEADER, script.dice.short_ns, until=_all_struck(nodes))
+    return script.opening(grace_ns=script.dice.short_ns)
+
+
+def _surge(script: Script, nodes: Sequence[str]) -> Opening:
+    script.pile_up(script.full_surge_ns(), until=_all_struck(nodes))
+    return script.opening()
+
+
+def _start(script: Script, nodes: Sequence[str]) -> Opening:
+    restart(script, nodes)
+    return script.opening(strike_ns=tuning.DOWN_NS // 2)
+
+
+def _first_requests(script: Script, nodes: Sequence[str]) -> Opening:
+    """The clients stay away until the recovery is over, which may take the same steps as their requests."""
+    started_ns = script.dice.short_ns + script.scene.knowledge.recovery_ns
+    script.add("client_partition", "all", started_ns)
+    restart(script, nodes)
+    return script.opening(strike_ns=started_ns)
+
+
+def _action(name: str, script: Script, nodes: Sequence[str]) -> Opening:
+    _give_work(script)
+    script.act(name, group(nodes))
+    return script.opening()
+
+
+def _shutdown(script: Script, nodes: Sequence[str]) -> Opening:
+    _give_work(script)
+    script.add("terminate", group(nodes), script.dice.short_ns)
+    return script.opening()
+
+
+def _give_work(script: Script) -> None:
+    """A checkpoint does nothing unless something has changed."""
+    lead_ns = 2 * script.dice.moment_ns
+    script.light_writes(LEADER, lead_ns, at_ns=-lead_ns - tuning.IN_FLIGHT_NS)

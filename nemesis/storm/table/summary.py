@@ -1,0 +1,79 @@
+"""The state of the table in numbers, as a campaign's result has it."""
+
+from collections import Counter
+
+import msgspec
+
+from nemesis.storm.table.cells import State, entries
+from nemesis.storm.table.counts import Table
+
+MAX_NAMED = 100
+
+
+class NamedCell(msgspec.Struct, frozen=True):
+    step: str
+    context: str
+    fault: str
+
+
+class TableSummary(msgspec.Struct, frozen=True):
+    steps: int
+    cells: int
+    filled: int
+    """The cells whose fault has struck, and whose checks have followed: the passed, failed and suspect ones."""
+    passed: int
+    failed: int
+    suspect: int
+    unchecked: int
+    unreached: int
+    open: int
+    is_complete: bool
+    """Whether every route was surveyed, and no cell is open."""
+    always_recovered: bool
+    """Whether every strike, including those of pairs, was verified in a run that passed."""
+    is_truncated: bool
+    faults: list[str]
+    strikes: int
+    misses: int
+    pairs: int
+    failed_cells: list[NamedCell]
+    unchecked_cells: list[NamedCell]
+    unreached_cells: list[NamedCell]
+    """Each of these lists has at most ``MAX_NAMED``."""
+
+
+def summarize(table: Table) -> TableSummary | None:
+    """None if the table has no cell."""
+    listed = entries(table)
+    if not listed:
+        return None
+    states = [entry.state for entry in listed]
+    totals = Counter(states)
+    rows = [row for section in table.sections.values() for row in section.rows.values()]
+    all_counts = [counts for row in rows for counts in row.ways.values()]
+
+    def named(wanted: State) -> list[NamedCell]:
+        found = [entry for entry, state in zip(listed, states, strict=True) if state == wanted]
+        return [NamedCell(entry.cell.step, entry.context.name, entry.cell.way) for entry in found[:MAX_NAMED]]
+
+    return TableSummary(
+        steps=len({entry.cell.step for entry in listed}),
+        cells=len(listed),
+        filled=totals[State.PASSED] + totals[State.FAILED] + totals[State.SUSPECT],
+        passed=totals[State.PASSED],
+        failed=totals[State.FAILED],
+        suspect=totals[State.SUSPECT],
+        unchecked=totals[State.UNCHECKED],
+        unreached=totals[State.UNREACHED],
+        open=totals[State.OPEN],
+        is_complete=not totals[State.OPEN] and all(table.surveys.values()) and not table.is_truncated,
+        always_recovered=all(counts.strikes == counts.passed for counts in (*all_counts, table.pairs)),
+        is_truncated=table.is_truncated,
+        faults=table.ways,
+        strikes=sum(counts.strikes for counts in all_counts),
+        misses=sum(counts.missed for counts in all_counts),
+        pairs=table.pairs.strikes,
+        failed_cells=named(State.FAILED),
+        unchecked_cells=named(State.UNCHECKED),
+        unreached_cells=named(State.UNREACHED),
+    )

@@ -1,0 +1,86 @@
+"""The table of steps, contexts and faults (``nemesis/storm/table``), for a campaign's summary and page."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from harness.record.search_files import read_sites
+from nemesis.aim import WAYS
+from nemesis.storm.table.cells import State, entries
+from nemesis.storm.table.counts import MAX_ROWS
+from nemesis.storm.table.summary import NamedCell, TableSummary, summarize
+from reports.wording import count
+
+MAX_STEPS_NAMED = 3
+LEGEND = {
+    State.PASSED: ("✓", "recovered"),
+    State.FAILED: ("✗", "failed"),
+    State.SUSPECT: ("~", "struck in a run that failed at another time"),
+    State.UNCHECKED: ("?", "struck, but not verified"),
+    State.UNREACHED: ("∅", "not reached"),
+    State.OPEN: ("·", "not tried yet"),
+}
+
+
+@dataclass(frozen=True)
+class TableView:
+    sentence: str
+    faults: dict[str, str]
+    """The columns, each with its meaning."""
+    states: dict[str, dict[str, dict[str, State]]]
+    """By context, step and fault."""
+    legend = LEGEND
+
+
+def table_view(directory: Path) -> TableView | None:
+    memory = read_sites(directory)
+    summary = summarize(memory.table) if memory else None
+    if memory is None or summary is None:
+        return None
+    states: dict[str, dict[str, dict[str, State]]] = defaultdict(dict)
+    for entry in entries(memory.table):
+        states[entry.context.name].setdefault(entry.cell.step, {})[entry.cell.way] = entry.state
+    faults = {name: way.about for name, way in WAYS.items() if name in summary.faults}
+    return TableView(_sentence(summary), faults, dict(states))
+
+
+def table_lines(table: TableSummary) -> list[str]:
+    lists = {
+        "failed cells": table.failed_cells,
+        "cells not verified": table.unchecked_cells,
+        "cells not reached": table.unreached_cells,
+    }
+    return [f"table: {_sentence(table)}", *(f"{label}: {_named(cells)}" for label, cells in lists.items() if cells)]
+
+
+def _sentence(table: TableSummary) -> str:
+    progress = f"{table.filled:,} of {count(table.cells, 'cell')}"
+    pairs = f", and {count(table.pairs, 'pair')} of cells" if table.pairs else ""
+    if table.is_complete and table.always_recovered and table.passed == table.cells:
+        return f"{progress}{pairs}. {_claim(table)}"
+    parts = [f"{progress} at {count(table.steps, 'step')}{pairs}"]
+    numbers = {state: getattr(table, state) for state in LEGEND if state not in (State.PASSED, State.OPEN)}
+    parts += [f"{number:,} {LEGEND[state][1]}" for state, number in numbers.items() if number]
+    if table.is_truncated:
+        parts.append(f"the table holds only {MAX_ROWS:,} rows, so further steps were left out")
+    parts.append("it is complete" if table.is_complete else "--continue goes on with it")
+    return "; ".join(parts) + "."
+
+
+def _claim(table: TableSummary) -> str:
+    steps = "The one step" if table.steps == 1 else f"Each of the {table.steps:,} steps"
+    kinds = {way.kind for name, way in WAYS.items() if name in table.faults}
+    has_all_kinds = kinds == {way.kind for way in WAYS.values()}
+    faults = "each fault" if has_all_kinds else f"each allowed fault ({', '.join(sorted(kinds))})"
+    return f"{steps} at which it touches the disk was hit by {faults}, and it recovered every time."
+
+
+def _named(cells: Sequence[NamedCell]) -> str:
+    faults = defaultdict(list)
+    for cell in cells:
+        faults[f"`{cell.step}` in {cell.context}"].append(cell.fault)
+    named = [f"{', '.join(faults[place])} at {place}" for place in list(faults)[:MAX_STEPS_NAMED]]
+    if len(faults) > MAX_STEPS_NAMED:
+        named.append("the report has the others")
+    return "; ".join(named)

@@ -1,0 +1,301 @@
+"""The table of steps, contexts and faults, on models of random programs."""
+
+import random
+from collections import Counter
+
+import msgspec
+import pytest
+
+from nemesis.aim import Cell, StepSighting, aimed, cell_of
+from nemesis.chained_scheduler import ChainedScheduler
+from nemesis.plan import SECOND, Storm, validate
+from nemesis.storm import forgetting
+from nemesis.storm.kinds import ERRORS
+from nemesis.storm.memory import STEADY, Memory
+from nemesis.storm.offer import Offer
+from nemesis.storm.scheduler import StormScheduler
+from nemesis.storm.table.cells import START, State, entries
+from nemesis.storm.table.counts import MAX_ROWS, Context, Counts, Table, Trial
+from nemesis.storm.table.summary import summarize
+from reports.fault_table import table_lines
+from tests.nemesis.test_storm import OFFERED, Model, parts_of, plan_of
+
+WAYS = ("power-lost", "eio-once", "kill")
+APPEND = "file:write log"
+CLEAN_UP = "file:remove leftover"
+CLAIM = "was hit by each fault, and it recovered every time"
+
+
+class Program(Model):
+    """It takes random steps at a start and in an action. A start after an unfinished action takes one more."""
+
+    def __init__(self, shape=0, nodes=1, **options):
+        super().__init__(nodes, **options)
+        draw = random.Random(shape)
+        self.at_start = [f"file:truncate {name}" for name in draw.sample("abcde", draw.randint(1, 2))]
+        self.in_action = [f"file:create {name}" for name in draw.sample("abcde", draw.randint(1, 2))]
+        self.work = {node: [] for node in range(nodes)}
+        self.leftovers = set()
+        self.seen = Counter()
+
+    def steps_seen(self):
+        seen, self.seen = self.seen, Counter()
+        return [StepSighting(node, step, times, dict.fromkeys(WAYS, times)) for (node, step), times in seen.items()]
+
+    def call_at(self, node, event):
+        return {}
+
+    def restart(self, agents):
+        for node in agents:
+            self.work[node] = [*self.at_start, CLEAN_UP] if node in self.leftovers else [*self.at_start]
+        return super().restart(agents)
+
+    def send_to_clients(self, word):
+        super().send_to_clients(word)
+        if word.startswith("act "):
+            self.work[int(word.split()[-1])] += self.in_action
+
+    def _tick(self, scheduler):
+        super()._tick(scheduler)
+        for node in range(self.nodes):
+            steps, self.work[node] = self.work[node], []
+            for step in [*steps, APPEND]:
+                if node not in self.down:
+                    self.take(scheduler, node, step)
+
+    def take(self, scheduler, node, step):
+        self.seen[node, step] += 1
+        self._reach(scheduler, node, [f"before {step}", step])
+        if step in self.in_action and node in self.down:
+            self.leftovers.add(node)
+        elif step == CLEAN_UP:
+            self.leftovers.discard(node)
+
+
+def play(model, memory, seed, lane=(0, 1), kinds=()):
+    """One run of a campaign. Returns its plan, and what it has learned."""
+    known = msgspec.json.decode(msgspec.json.encode(memory), type=Memory)
+    known.table.lane = lane
+    offer = Offer(OFFERED, actions=("flush",), names_leader=model.names_leader, failover_ns=SECOND)
+    learned = []
+    plan = plan_of(model.nodes, seconds=1, seed=seed, storm=Storm(kinds, scenarios=10), durable_first_boot=True)
+    plan = model.run(StormScheduler(plan, model, model.record, offer, known=known, on_end=learned.append))
+    has_failed = any(row[5].get("outcome") == "failed" for row in model.rows)
+    learned[0].table.settle(has_passed=not has_failed, failed_ns=model.now if has_failed else None)
+    return plan, learned[0]
+
+
+def fill(make, **options):
+    """Run until the table is complete. Returns the memory, and each model with its plan."""
+    memory, runs = Memory(), []
+    for seed in range(40):
+        model = make()
+        plan, learned = play(model, memory, seed, **options)
+        memory.add(learned)
+        runs.append((model, plan))
+        if (summary := summarize(memory.table)) and summary.is_complete:
+            return memory, runs
+    raise AssertionError(summarize(memory.table))
+
+
+def checked_cells(model, plan):
+    """From the record alone: the strikes after which the node was verified, restarted, and verified again."""
+    for position, (_, edge, index, _, names, _) in enumerate(model.rows):
+        if edge != "begin" or plan.faults[index].name != "aimed":
+            continue
+        later = ""
+        for _, next_edge, _, kind, targets, evidence in model.rows[position + 1 :]:
+            if evidence.get("outcome") == "passed":
+                later += "v"
+            elif next_edge == "begin" and kind in ("kill", "power") and names[0] in targets:
+                later += "r"
+        if "r" in later.strip("r"):
+            yield cell_of(plan.faults[index])
+
+
+def sentence_of(memory):
+    return "\n".join(table_lines(summarize(memory.table)))
+
+
+@pytest.fixture(scope="module")
+def filled():
+    return fill(Program)
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize(("shape", "nodes", "names_leader"), [(1, 1, False), (2, 3, True), (5, 2, False)])
+def test_every_step_is_hit_by_every_fault_and_checked_and_the_plans_replay(shape, nodes, names_leader):
+    memory, runs = fill(lambda: Program(shape, nodes, names_leader=names_leader))
+    model, plan = runs[-1]
+    steps = {APPEND, CLEAN_UP, *model.at_start, *model.in_action}
+    checked = Counter(cell for run in runs for cell in checked_cells(*run))
+    assert checked.keys() == {Cell(step, way) for step in steps for way in WAYS}
+    assert Counter(entry.cell for entry in entries(memory.table) if entry.state == State.PASSED) <= checked
+    validate(plan)
+    again = Program(shape, nodes, names_leader=names_leader)
+    again.run(ChainedScheduler(plan, again, again.record))
+    assert again.rows == model.rows
+
+
+def test_summary_makes_its_claim_only_for_a_full_table(filled):
+    assert CLAIM in sentence_of(filled[0])
+    assert CLAIM not in sentence_of(play(Program(), Memory(), 0)[1])
+
+
+def test_step_that_a_fault_uncovers_is_reached_through_that_fault(filled):
+    uncovered = [entry for entry in entries(filled[0].table) if entry.cell.step == CLEAN_UP]
+    assert {entry.state for entry in uncovered} == {State.PASSED}
+    assert all(entry.context.causes[0].step in Program().in_action for entry in uncovered)
+
+
+def test_first_cell_is_at_the_step_that_carries_the_data(filled):
+    assert next(checked_cells(*filled[1][0])).step == APPEND
+
+
+def test_pairs_follow_the_single_faults_and_replay(filled):
+    memory, runs = filled
+    assert not any("pairs" in parts_of(fault) for _, plan in runs[:-1] for fault in plan.faults)
+    model, again = Program(), Program()
+    plan, learned = play(model, memory, 99)
+    assert learned.table.pairs.passed
+    again.run(ChainedScheduler(plan, again, again.record))
+    assert again.rows == model.rows
+
+
+class Fragile(Program):
+    """It stops serving after an I/O error in its action."""
+
+    is_broken = False
+
+    def record(self, *row):
+        super().record(*row)
+        self.is_broken |= row[-1].get("trigger", "").endswith(aimed(self.in_action[0], "eio-once").trigger)
+
+    def _works(self):
+        return super()._works() and not self.is_broken
+
+    def client_report(self):
+        report = super().client_report()
+        report["verification"]["missing"] = [("write", 0)]
+        return report
+
+
+def test_failed_cell_is_named_and_the_others_are_still_filled():
+    memory, _ = fill(Fragile)
+    (failed,) = summarize(memory.table).failed_cells
+    assert (failed.step, failed.context, failed.fault) == (Fragile().in_action[0], "action flush", "eio-once")
+    assert CLAIM not in sentence_of(memory)
+
+
+def test_step_that_no_fault_hits_is_reported_as_not_reached():
+    class Elusive(Program):
+        def _reach(self, scheduler, node, sites):
+            if self.at_start[0] not in sites:
+                super()._reach(scheduler, node, sites)
+
+    memory, _ = fill(Elusive)
+    summary = summarize(memory.table)
+    assert {cell.step for cell in summary.unreached_cells} == {Elusive().at_start[0]}
+    assert summary.filled == summary.cells - len(WAYS)
+    assert CLAIM not in sentence_of(memory)
+
+
+def test_rare_step_under_load_is_listed_although_a_start_takes_it_too():
+    table = Table(ways=["kill"])
+    for route, seen in {START: 4, STEADY: 1, "action flush": 1}.items():
+        table.add(Table.of_cell(Context(route), Cell(CLEAN_UP, "kill"), Counts(seen=seen)))
+        table.sections[route].visits = 4
+    assert [entry.context.route for entry in entries(table)] == [START, STEADY]
+
+
+def test_claim_names_the_faults_if_the_user_has_chosen_them():
+    assert "each allowed fault (kill)" in sentence_of(fill(Program, kinds=("kill",))[0])
+
+
+@pytest.mark.parametrize(
+    ("checked_ns", "has_passed", "failed_ns", "expected"),
+    [
+        (20, True, None, Counts(passed=1)),
+        (None, True, None, Counts()),
+        (20, False, None, Counts(unchecked=1)),
+        (20, False, 15, Counts(failed=1)),
+        (None, False, 30, Counts(failed=1)),
+        (20, False, 30, Counts(suspect=1)),
+        (None, False, 5, Counts()),
+    ],
+)
+def test_cell_passes_only_if_its_checks_and_its_run_do(checked_ns, has_passed, failed_ns, expected):
+    table = Table(trials=[Trial(Context(STEADY), Cell(APPEND, "kill"), "1", struck_ns=10, checked_ns=checked_ns)])
+    table.settle(has_passed=has_passed, failed_ns=failed_ns)
+    assert table.sections[STEADY].rows[APPEND].ways["kill"] == expected
+
+
+def test_simultaneous_runs_begin_with_different_cells():
+    _, memory = play(Program(), Memory(), 0)
+    firsts = []
+    for lane in range(2):
+        model = Program()
+        plan, _ = play(model, memory, 1, lane=(lane, 2))
+        firsts.append(set(list(checked_cells(model, plan))[:4]))
+    assert all(firsts) and firsts[0].isdisjoint(firsts[1])
+
+
+def test_no_result_holds_for_a_new_build(filled):
+    memory = Memory()
+    memory.add(filled[0])
+    forgetting.note_rebuild(memory)
+    assert summarize(memory.table) is None
+    memory.add(play(Program(shape=1), memory, 0)[1])
+    assert not summarize(memory.table).is_complete
+
+
+def test_table_is_bounded_and_then_never_complete():
+    table = Table(ways=["kill"])
+    for number in range(MAX_ROWS + 1):
+        table.add(Table.of_cell(Context(STEADY), Cell(f"file:write {number}", "kill"), Counts(seen=1, passed=1)))
+    summary = summarize(table)
+    assert (summary.cells, summary.is_complete) == (MAX_ROWS, False)
+
+
+def test_all_nodes_lose_power_after_a_rename_of_unsynced_data():
+    class Careless(Program):
+        def take(self, scheduler, node, step):
+            self.sites.file_operation(node, "rename-unsynced", "new", "old")
+
+    plan, _ = play(Careless(nodes=3), Memory(), 0)
+    cut, _verification = [fault for fault in plan.faults if "cut after a rename" in parts_of(fault)]
+    assert (cut.kind, len(cut.target.split(","))) == ("power", 3)
+
+
+def parts_and_kinds(make):
+    """Of some runs after the first."""
+    memory, found = Memory(), set()
+    for seed in range(4):
+        plan, learned = play(make(), memory, seed)
+        memory.add(learned)
+        if seed:
+            found |= {name for fault in plan.faults for name in (fault.kind, *parts_of(fault))}
+    return found
+
+
+def test_cluster_gets_cells_and_elections_from_the_start():
+    assert {"table", "election", "partition"} <= parts_and_kinds(lambda: Program(nodes=3))
+
+
+def test_servers_around_one_database_get_no_elections_or_transfers():
+    class Stack(Program):
+        def take(self, scheduler, node, step):
+            if node == 0:
+                super().take(scheduler, node, step)
+
+    found = parts_and_kinds(lambda: Stack(nodes=3, names_leader=False))
+    assert "table" in found
+    assert found.isdisjoint(("election", "leader churn", "state transfer"))
+
+
+def test_program_without_files_gets_no_disk_errors():
+    class InMemory(Program):
+        def take(self, scheduler, node, step):
+            pass
+
+    assert parts_and_kinds(InMemory).isdisjoint(ERRORS)
