@@ -840,6 +840,7 @@ NAMES: dict[str, dict[str, str]] = {
         "LAST_DEQUEUES": "EXTRA_FINAL_DEQUEUES",
         "SHARES": "ENQUEUE_SHARES",
     },
+    "harness.workloads.specified.states": {"fingerprint": "harness.workloads.equality.states:fingerprint"},
     "harness.workloads.workload": {
         "offers": "harness._compat.replaced:missing_methods",
         "missing_methods": "harness._compat.replaced:missing_methods",
