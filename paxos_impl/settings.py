@@ -8,6 +8,8 @@ from paxos_impl.errors import SetupError
 from paxos_impl.proposing.reads import BY_INDEX, IN_LOG
 
 NODES_MAX = 15
+_KEPT_INTERVALS = 5
+"""A node that has missed more snapshots than this installs one, instead of copying the log."""
 _ROLES = ("proposer", "acceptor", "learner")
 
 
@@ -69,6 +71,7 @@ def make_configs(nodes: int, separate_roles: bool, settings: Settings) -> list[C
             election_timeout_ns=settings.election_timeout_ns,
             retransmit_ns=settings.retransmit_ns,
             snapshot_every=settings.snapshot_every,
+            keep_slots=min(defaults.KEEP_SLOTS, _KEPT_INTERVALS * settings.snapshot_every),
             by_decree=not separate_roles,
             reads=IN_LOG if separate_roles else BY_INDEX,
             founded=True,

@@ -111,7 +111,8 @@ class PaxosServer(System):
 def server_of(machine: type[StateMachine]) -> type[PaxosServer]:
     """The system for ``--system FILE.py:Machine``. It belongs to the machine's file, as if the user had written it."""
     members = {"machine": machine, "workload": machine, "name": machine.__name__, "__module__": machine.__module__}
-    return type(machine.__name__, (PaxosServer,), members)
+    settings = PaxosServer.settings | {"snapshot_every": OneOf("20", "200", "5000", "3")}
+    return type(machine.__name__, (PaxosServer,), members | {"settings": settings})
 
 
 def _sends_commands(server: PaxosServer) -> bool:

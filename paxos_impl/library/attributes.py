@@ -4,15 +4,19 @@ import copy
 import dataclasses
 import inspect
 from collections.abc import Callable
+from contextvars import ContextVar
 from functools import cache, cached_property
 from types import MemberDescriptorType
 from typing import Any, ClassVar, get_origin
 
 from paxos_impl.errors import SetupError
 from paxos_impl.library.annotations import Annotation, hints_of
+from paxos_impl.library.readers import Builder, StateBuilder
 
 _MISSING = dataclasses.MISSING
 _RESERVED = ("code_version", "former_names", "transient_attributes", "cluster_version")
+state_builder: ContextVar[type[Builder] | None] = ContextVar("state_builder", default=StateBuilder)
+"""How to read the snapshot that is being restored. It cannot be an argument, because users extend ``restore``."""
 
 
 class Attributes:
@@ -31,10 +35,6 @@ class Attributes:
             for name in self._names
             if name not in self._not_state
         }
-
-    @property
-    def records(self) -> list[type]:
-        return [record for annotation in self.annotations.values() for record in annotation.records]
 
     def set_defaults(self, machine: object) -> None:
         for name in self._names:
@@ -74,18 +74,13 @@ class Attributes:
         for name in snapshot:
             if name not in self.annotations:
                 raise ValueError(f"the stored attribute {name!r} would be lost; add it to {self._name}, or {advice}")
-        values = {name: self.annotations[name].convert(value) for name, value in snapshot.items()}
-        if len(values) < len(self.annotations):
-            values = self._defaults_beside(values) | values
-        for name, value in values.items():
-            setattr(machine, name, value)
+        values = {name: self.annotations[name].convert(value, state_builder.get()) for name, value in snapshot.items()}
+        for name in self.annotations:
+            setattr(machine, name, values[name] if name in values else self.default_of(name))
 
-    def _defaults_beside(self, stored: dict[str, Any]) -> dict[str, Any]:
-        defaults = {}
-        for name in self.annotations.keys() - stored.keys():
-            default = self._new_default(name)
-            defaults[name] = getattr(self._class(), name) if default is _MISSING else default
-        return defaults
+    def default_of(self, name: str) -> Any:
+        default = self._new_default(name)
+        return getattr(self._class(), name) if default is _MISSING else default
 
     def _new_default(self, name: str) -> Any:
         default = getattr(self._class, name, _MISSING)

@@ -2,14 +2,16 @@
 
 import inspect
 from collections.abc import Callable, Mapping, Sequence
+from types import FunctionType
 from typing import Any
 
 from paxos_impl.errors import CommandFailed, NotExecuted
 from paxos_impl.library.calls import encode, problem_with_call
 from paxos_impl.library.failures import error_of
-from paxos_impl.library.methods import Method, commands_of, method_of, no_such_command, pack_arguments
+from paxos_impl.library.methods import Method, commands_of, mark_objects, method_of, no_such_command, pack_arguments
+from paxos_impl.library.readers import ResultBuilder
 from paxos_impl.library.stores import class_of
-from paxos_impl.library.values import unpack
+from paxos_impl.library.values import SCALARS, unpack
 from paxos_impl.state_machine import StateMachine, has_typed_commands
 
 Operation = str | Callable[..., Any]
@@ -21,6 +23,7 @@ class CallCodec:
         """Without ``machine``, only calls that name a method are typed. Raises SetupError."""
         self._class = StateMachine if machine is None else class_of(machine)
         self._commands = commands_of(self._class) if has_typed_commands(self._class) else {}
+        self._known: dict[Operation, tuple[str, Method]] = {}
 
     def encode(
         self, operation: Operation, args: Sequence[Any], kwargs: Mapping[str, Any] | None = None
@@ -30,6 +33,13 @@ class CallCodec:
         try:
             if type(operation) is str and not self._commands and not kwargs:
                 arguments = encode(args)
+                for value in args:
+                    if type(value) not in SCALARS:
+                        arguments = mark_objects(arguments, args)
+                        break
+            elif type(operation) in (str, FunctionType) and operation in self._known:
+                name, method = self._known[operation]
+                arguments = method.encode_arguments(args, kwargs or {})
             else:
                 name, arguments = self._encode_typed(operation, args, kwargs or {})
             problem = problem_with_call(name, arguments)
@@ -44,12 +54,12 @@ class CallCodec:
     def decode(self, operation: Operation, result: list[Any]) -> Any:
         """What the command returned, or its ``CallError``."""
         try:
-            method = None if type(operation) is str and not self._commands else self._method(operation)
+            method = self._known[operation][1] if operation in self._known else None
             encoded = result[0]
             if encoded is None:
                 return error_of(result, self._module_of(method))
             decoded = unpack(encoded)
-            return decoded if method is None else method.result.convert(decoded)
+            return decoded if method is None else method.result.convert(decoded, ResultBuilder)
         except Exception as error:
             name = getattr(operation, "__name__", operation)
             return CommandFailed(f"{name!r} was executed, but its result cannot be decoded: {error}")
@@ -59,6 +69,7 @@ class CallCodec:
         if self._commands and name not in self._commands:
             raise ValueError(no_such_command(self._class.__name__, name, self._commands))
         if method := self._method(operation):
+            self._known[operation] = (name, method)
             return name, method.encode_arguments(args, kwargs)
         if not kwargs:
             return name, encode(args)

@@ -25,6 +25,7 @@ CALL = "call"
 OPERATION_LENGTH_MAX = 256
 ARGUMENT_BYTES_MAX = 1 << 17
 RESULT_BYTES_MAX = 1 << 20
+AWAITS_UPGRADE = "this call must wait until every member runs the same code"
 UNENCODABLE = (msgspec.MsgspecError, TypeError, ValueError, OverflowError, RecursionError)
 
 _SHALLOW_BYTES = 400
@@ -80,11 +81,7 @@ class CallReads(Reads):
         return command.f == CALL and self.follows_nothing(command)
 
     def answer_read(self, read: WaitingRead) -> None:
-        result = self.store.read(read.command)
-        if result is None:
-            self.requests.enqueue(read.command)
-        else:
-            self.requests.reply(read.command, OK, result)
+        self.requests.reply(read.command, OK, self.store.read(read.command))
 
 
 class CallSessions(StateMachine):

@@ -11,7 +11,7 @@ from paxos_impl.agent import ProtocolViolation
 from paxos_impl.context import Context
 from paxos_impl.decrees import is_decree
 from paxos_impl.learner import Learner
-from paxos_impl.messages import NO_OP, StateChecksum, Value
+from paxos_impl.messages import StateChecksum, Value
 from paxos_impl.sessions import StateMachine
 from paxos_impl.tally import QuorumTest, Tally
 
@@ -27,8 +27,8 @@ class ResultsDiffer(ProtocolViolation):
 class ComparingLearner(Learner):
     def __init__(self, context: Context, machine: StateMachine, make_tally: Callable[[QuorumTest], Tally]) -> None:
         super().__init__(context, machine, make_tally)
-        self.recent: deque[tuple[int, int, Value]] = deque(maxlen=SLOTS_KEPT)
-        """(slot, checksum of the results up to it, its commands) of the latest slots."""
+        self.recent: deque[tuple[int, int]] = deque(maxlen=SLOTS_KEPT)
+        """(slot, checksum of the results up to it) of the latest slots."""
         self.ahead: dict[int, StateChecksum] = {}
         """Peer -> its checksum of a slot that has not been applied here yet."""
         self.agreed_slot: dict[int, int] = {}
@@ -44,7 +44,7 @@ class ComparingLearner(Learner):
         return f"r{node}" if self.config.collapsed else self.config.names[node]
 
     def on_applied(self, slot: int) -> None:
-        self.recent.append((slot, self.applier.outcomes, self.chosen.decided[slot]))
+        self.recent.append((slot, self.applier.outcomes))
         super().on_applied(slot)
         if "results" not in self.context.timers:
             self.set_timer("results", self.config.heartbeat_ns)
@@ -52,7 +52,7 @@ class ComparingLearner(Learner):
     def restore(self, data: bytes) -> None:
         """Reads take no slot, so a restored state is compared without waiting for a command."""
         super().restore(data)
-        self.recent.append((self.applier.applied, self.applier.outcomes, NO_OP))
+        self.recent.append((self.applier.applied, self.applier.outcomes))
         self.set_timer("results", self.config.heartbeat_ns)
 
     def on_comparison_due(self) -> None:
@@ -90,7 +90,7 @@ class ComparingLearner(Learner):
             self.ahead.setdefault(peer, theirs)
             return
         self.ahead.pop(peer, None)
-        own = next((checksum for slot, checksum, _ in reversed(self.recent) if slot == theirs.slot), None)
+        own = next((checksum for slot, checksum in reversed(self.recent) if slot == theirs.slot), None)
         if own == theirs.checksum:
             self.agreed_slot[peer] = theirs.slot
             self.differences.pop(peer, None)
@@ -104,7 +104,7 @@ class ComparingLearner(Learner):
         return len(agreeing) <= len(learners) // 2
 
     def describe_slots(self, first: int, last: int) -> str:
-        operations = name_operations(value for slot, _, value in self.recent if first <= slot <= last)
+        operations = name_operations(value for slot, value in self.chosen.decided.items() if first <= slot <= last)
         slots = f"slot {last}" if first == last else f"slots {first} to {last}"
         return f"in {slots}, whose operations were {operations}"
 
@@ -123,4 +123,4 @@ def name_operations(values: Iterable[Value]) -> str:
     named = ", ".join(operations[:OPERATIONS_NAMED])
     if len(operations) > OPERATIONS_NAMED:
         named += " and others"
-    return named or "internal"
+    return named or "internal, or no longer in the log"

@@ -15,6 +15,7 @@ import msgspec
 
 from paxos_impl.errors import CallError, CommandFailed, NotExecuted, PaxosError
 from paxos_impl.library.annotations import Annotation, hints_of
+from paxos_impl.library.readers import ResultBuilder
 from paxos_impl.library.results import encode_typed
 from paxos_impl.library.values import SCALARS, unpack
 
@@ -175,7 +176,7 @@ def _unpack_value(value: _Value, hint: Any) -> Any:
     decoded = unpack(packed)
     with suppress(ValueError, PaxosError):
         if hint is not None:
-            return Annotation(hint, kind).convert(decoded)
+            return Annotation(hint, kind).convert(decoded, ResultBuilder)
     with suppress(msgspec.ValidationError):
         return msgspec.convert(decoded, _KINDS.get(kind, Any))
     return decoded

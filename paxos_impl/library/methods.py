@@ -1,26 +1,56 @@
 """Method: an annotated method of a state machine, as a command.
 
 Its arguments are encoded as a list, or as ``{"args": [...], "kwargs": {...}}`` if some are passed by name.
+If they hold an object whose ``__post_init__`` has run, that list or map has MessagePack's widest header. Earlier
+releases, and a hand-written ``apply``, read it like any other.
 """
 
 import inspect
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cache
+from itertools import repeat
 from typing import Any
+
+import msgspec
 
 from paxos_impl.errors import SetupError
 from paxos_impl.library.annotations import Annotation, hints_of
-from paxos_impl.library.values import pack, unpack
+from paxos_impl.library.readers import Builder
+from paxos_impl.library.schema import Catalogue, Definition, Field, positions
+from paxos_impl.library.values import SCALARS, children, pack, post_init_of, unpack
+from paxos_impl.msgpack_headers import array_header
 
 READ_ONLY_MARK = "_paxos_read_only"
 _INVARIANT_MARK = "_torture_invariant"
 """Set by ``harness.invariant``. Such a method is part of a test, so no client may call it."""
 _NOT_COMMANDS = ("apply", "snapshot", "restore")
 _HELPER_ADVICE = "if it is not a command, begin its name with an underscore"
+_encode = msgspec.msgpack.Encoder().encode
+_WIDEST_ARRAY, _WIDEST_MAP = b"\xdd", b"\xdf"
 
 
 def pack_arguments(args: Sequence[Any], kwargs: Mapping[str, Any] | None) -> bytes:
-    return pack({"args": args, "kwargs": kwargs} if kwargs else args)
+    content = {"args": args, "kwargs": kwargs} if kwargs else args
+    return mark_objects(pack(content), content)
+
+
+def mark_objects(encoded: bytes, content: Collection[Any]) -> bytes:
+    if not _has_initialised_object(content):
+        return encoded
+    header = _WIDEST_MAP if isinstance(content, dict) else _WIDEST_ARRAY
+    return header + len(content).to_bytes(4) + encoded[len(array_header(len(content))) :]
+
+
+def _has_initialised_object(container: Any) -> bool:
+    for value in children(container):
+        if type(value) not in SCALARS and (post_init_of(value.__class__) or _has_initialised_object(value)):
+            return True
+    return False
+
+
+def unpack_arguments(encoded: bytes) -> tuple[Sequence[Any], dict[str, Any]]:
+    content = unpack(encoded)
+    return (content["args"], content["kwargs"]) if type(content) is dict else (content, {})
 
 
 class Method:
@@ -37,12 +67,19 @@ class Method:
         self._signature = inspect.Signature(parameters)
         self._annotations = {one.name: self._annotation_of(one, hints) for one in parameters}
         self._is_positional = all(one.kind <= one.POSITIONAL_OR_KEYWORD for one in parameters)
-        self._exact_types = [annotation.exact for annotation in self._annotations.values()]
+        exact_types = [annotation.exact for annotation in self._annotations.values()]
+        self.exact_types = exact_types if self._is_positional else None
+        """Positional arguments of these types need no conversion."""
         self._vague = [name for name, annotation in self._annotations.items() if annotation.is_vague]
         self.result = Annotation(hints.get("return", Any), f"the result of {self.name}")
 
     def encode_arguments(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bytes:
         """Raises ValueError or TypeError if the method would not receive these arguments."""
+        if not kwargs and [*map(type, args)] == self.exact_types:
+            try:
+                return _encode(args)
+            except OverflowError:
+                return pack(args)
         encoded = pack_arguments(args, kwargs)
         self.decode_arguments(encoded)
         if self._vague:
@@ -51,18 +88,23 @@ class Method:
                     self._annotations[name].check_round_trip(value)
         return encoded
 
-    def decode_arguments(self, encoded: bytes) -> tuple[Sequence[Any], dict[str, Any]]:
-        args, kwargs = unpack(encoded), {}
-        if type(args) is dict:
-            args, kwargs = args["args"], args["kwargs"]
-        elif self._is_positional and len(args) == len(self._annotations):
-            if [*map(type, args)] == self._exact_types:
-                return args, kwargs
-            return list(map(Annotation.convert, self._annotations.values(), args)), kwargs
+    def decode_arguments(self, encoded: bytes, keeps_objects: bool = True) -> tuple[Sequence[Any], dict[str, Any]]:
+        args, kwargs = unpack_arguments(encoded)
+        builder = Builder if keeps_objects and encoded[:1] in (_WIDEST_ARRAY, _WIDEST_MAP) else None
+        if not kwargs and self._is_positional and len(args) == len(self._annotations):
+            return list(map(Annotation.convert, self._annotations.values(), args, repeat(builder))), kwargs
         bound = self._bind(args, kwargs)
         for name, value in bound.arguments.items():
-            bound.arguments[name] = self._annotations[name].convert(value)
+            bound.arguments[name] = self._annotations[name].convert(value, builder)
         return bound.args, bound.kwargs
+
+    def describe(self, catalogue: Catalogue) -> Definition:
+        fields = {}
+        for name, one in self._signature.parameters.items():
+            is_required = one.default is one.empty and one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)
+            fields[name] = Field(catalogue.describe(self._annotations[name].info), is_required, one.kind.name)
+        positional = [name for name, field in fields.items() if "POSITIONAL" in field.passing]
+        return Definition(fields, positions(positional), result=catalogue.describe(self.result.info))
 
     def _bind(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> inspect.BoundArguments:
         try:

@@ -1,6 +1,6 @@
 """Encodes the result of a command, within limits that do not depend on a replica's memory or stack."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from typing import Any
 
 from paxos_impl.library.calls import RESULT_BYTES_MAX, encode
@@ -38,7 +38,7 @@ def encode_plain(result: Any, as_first_release: bool) -> bytes:
     return encoder.encode(result)
 
 
-def encode_typed(result: Any) -> bytes:
+def encode_typed(result: Any, pack: Callable[[Any], bytes] = pack) -> bytes:
     """The result of an annotated method."""
     if type(result) not in SCALARS:
         _survey(result, DEPTH_MAX)

@@ -1,25 +1,31 @@
 """The stores that execute calls on a user's state machine. Whatever a command does, it ends with a result."""
 
-from collections.abc import Callable, MutableMapping
+import copy
+from collections.abc import Callable, Collection, MutableMapping
+from contextlib import suppress
 from typing import Any
 
 import msgspec
 
+from paxos_impl.agent import ProtocolViolation
 from paxos_impl.errors import PaxosError, SetupError
 from paxos_impl.kv import KeyValueStore
-from paxos_impl.library.attributes import attributes_of
-from paxos_impl.library.calls import RESULT_BYTES_MAX, UNENCODABLE, decode, encode
+from paxos_impl.library.attributes import attributes_of, state_builder
+from paxos_impl.library.calls import AWAITS_UPGRADE, RESULT_BYTES_MAX, UNENCODABLE, decode, encode
 from paxos_impl.library.failures import failure, is_from_signal, raised, refusal, text_of
 from paxos_impl.library.key_value import ADAPTED, apply_adapted
 from paxos_impl.library.methods import commands_of, no_such_command
-from paxos_impl.library.read_guard import SMALL_STATE_BYTES, ReadGuard
+from paxos_impl.library.readers import ExactStateBuilder, StateBuilder
 from paxos_impl.library.results import encode_plain, encode_typed
-from paxos_impl.library.values import SCALARS, pack, unpack
+from paxos_impl.library.transition import Transition, describe, transition_from
+from paxos_impl.library.values import SCALARS, find_tuples, pack, unpack, with_tuples
 from paxos_impl.messages import Command
 from paxos_impl.state_machine import StateMachine, check_declarations, has_typed_commands, has_typed_state
 
-_STATE_KEY = "state"
+STATE_KEY, _SCHEMA_KEY, _TUPLES_KEY = "state", "schema", "tuples"
+"""The entries of a snapshot. Earlier releases write and read only the first."""
 _PLAIN_RESULTS = frozenset({str, bytes, bool, float})
+_NO_KEYWORDS: dict[str, Any] = {}
 _NONE = encode(None)
 _decode_arguments = msgspec.msgpack.Decoder(list).decode
 
@@ -28,14 +34,27 @@ class StateMachineError(PaxosError):
     """A state machine cannot be created, saved or restored, so its replica cannot continue."""
 
 
+class HistoryDiffers(ProtocolViolation):
+    """This code would give the stored commands or values another meaning than they had."""
+
+
 class CallStore:
-    """Gives a state machine the methods that sessions and snapshots use. Its snapshot is one entry, made in one step."""
+    """Gives a state machine the methods that sessions and snapshots use. Its snapshot is made in one step."""
 
     index_reads: frozenset[str] = frozenset()
     """The operations that a leader may give to ``read``."""
 
-    def __init__(self, machine: StateMachine) -> None:
+    def __init__(self, machine: StateMachine, make_machine: Callable[[], StateMachine]) -> None:
         self.machine = machine
+        self.on_new_machine: Callable[[], None] = lambda: None
+        self.own_schema = msgspec.json.encode(describe(machine.__class__)[0]).decode()
+        self.schema = ""
+        """The cluster's. Until it has one, values are converted as earlier releases do, because a member may run one."""
+        self.transition: Transition | None = None
+        self.may_change_history = False
+        self.keeps_tuples = False
+        """Whether a hand-written ``restore`` gets tuples where ``snapshot`` had them, instead of lists."""
+        self._make_machine = make_machine
         self.as_first_release = False
         """Give the results that a node of the first release gives, because one may execute the same commands."""
         self._name = type(machine).__name__
@@ -43,6 +62,24 @@ class CallStore:
         is_typed = has_typed_state(type(machine)) or has_typed_commands(type(machine))
         self._encode_state = pack if is_typed else encode
         self._decode_state = unpack if is_typed else decode
+
+    def use_schema(self, schema: str) -> None:
+        """Raises HistoryDiffers."""
+        self.transition = self.check_schema(schema)
+        self.schema = schema
+
+    def check_schema(self, schema: str) -> Transition | None:
+        """Raises HistoryDiffers unless this code may continue data of that schema."""
+        if schema in ("", self.own_schema):
+            return None
+        transition = transition_from(schema, self.machine.__class__)
+        if transition.refusal and not self.may_change_history:
+            raise HistoryDiffers(f"{self._name} does not fit the stored schema: {transition.refusal}")
+        return transition
+
+    def awaits_upgrade(self, command: Command) -> bool:
+        """Whether this node and one with the cluster's schema disagree on whether the call is valid."""
+        return False
 
     def execute(self, command: Command) -> list[Any]:
         machine: Any = self.machine
@@ -57,8 +94,8 @@ class CallStore:
             return raised(self._describe(command), error, type(machine).__module__)
         return [_NONE] if result is None else self._returned(command, result)
 
-    def read(self, command: Command) -> list[Any] | None:
-        """Execute a command on this replica alone. Returns None if it must go through the log after all."""
+    def read(self, command: Command) -> list[Any]:
+        """Execute a command on this replica alone."""
         return self.execute(command)
 
     def _returned(self, command: Command, value: Any) -> list[Any]:
@@ -91,7 +128,13 @@ class CallStore:
         except Exception as error:
             raise StateMachineError(f"{self._name}.snapshot raised {type(error).__name__}: {error}") from error
         try:
-            return {_STATE_KEY: self._encode_state(state)}
+            if self.transition and self.transition.keeps_layout and self._encode_state is pack:
+                entries = {STATE_KEY: self.transition.pack_state(state, type(self.machine)), _SCHEMA_KEY: self.schema}
+            else:
+                entries = {STATE_KEY: self._encode_state(state), _SCHEMA_KEY: self.own_schema}
+            if self.keeps_tuples and (tuples := find_tuples(state)):
+                entries[_TUPLES_KEY] = encode(tuples)
+            return entries
         except UNENCODABLE as error:
             raise StateMachineError(f"{self._name}.snapshot returned what cannot be encoded: {error}") from error
 
@@ -102,69 +145,89 @@ class CallStore:
         """A snapshot is a copy, so there is nothing to merge."""
 
     def restore(self, snapshot: dict[str, Any]) -> None:
+        """A new machine takes the state, so that nothing of the old one survives, not even a cache."""
+        version = self.machine.cluster_version
+        self.machine = _make_machine(self._make_machine)
+        if version > 1:
+            self.machine.cluster_version = version
+        self.on_new_machine()
+        self.load(snapshot)
+
+    def load(self, snapshot: dict[str, Any]) -> None:
+        written_with = snapshot.get(_SCHEMA_KEY, "")
+        transition = self.check_schema(written_with)
+        builder = ExactStateBuilder if transition is None or not transition.changes.in_state else StateBuilder
+        token = state_builder.set(builder if self.schema and written_with else None)
         try:
-            self.machine.restore(self._decode_state(snapshot[_STATE_KEY]))
+            state = self._decode_state(snapshot[STATE_KEY])
+            self.machine.restore(
+                with_tuples(state, decode(snapshot[_TUPLES_KEY])) if _TUPLES_KEY in snapshot else state
+            )
         except Exception as error:
             raise StateMachineError(f"{self._name}.restore raised {type(error).__name__}: {error}") from error
+        finally:
+            state_builder.reset(token)
 
 
 class TypedStore(CallStore):
     """Executes the annotated methods of a machine that has no ``apply`` of its own."""
 
-    def __init__(self, machine: StateMachine) -> None:
-        super().__init__(machine)
+    def __init__(self, machine: StateMachine, make_machine: Callable[[], StateMachine]) -> None:
+        super().__init__(machine, make_machine)
         kind: type = type(machine)
         self._commands = commands_of(kind)
-        classes = [kind, *attributes_of(kind).records] if has_typed_state(kind) else None
-        self._guard = ReadGuard(self._commands, classes)
-        self.index_reads = self._guard.index_reads()
+        self._attributes = list(attributes_of(kind).annotations) if has_typed_state(kind) else []
+        self.index_reads = frozenset(name for name, method in self._commands.items() if method.is_read_only)
 
-    def execute(self, command: Command) -> list[Any]:
+    def awaits_upgrade(self, command: Command) -> bool:
+        if self.transition is None or command.key not in self.transition.changed_commands:
+            return False
+        is_allowed = self.transition.allows(command.key, command.value)
+        try:
+            self._commands[command.key].decode_arguments(command.value)
+        except Exception:
+            return is_allowed and command.key in self.transition.changes.narrowed
+        return not is_allowed
+
+    def execute(self, command: Command, is_logged: bool = True) -> list[Any]:
+        if self.transition is not None and is_logged and self.awaits_upgrade(command):
+            if self.transition.allows(command.key, command.value) and not self.may_change_history:
+                raise HistoryDiffers(
+                    f"the cluster has accepted a call of {command.key!r} that this code cannot execute. Start the "
+                    "earlier code, and upgrade with a stop and a higher code_version"
+                )
+            return refusal(AWAITS_UPGRADE)
         method = self._commands.get(command.key)
         if method is None:
             return refusal(no_such_command(self._name, command.key, self._commands))
-        args = None
+        has_begun = False
         try:
-            args, kwargs = method.decode_arguments(command.value)
+            args, kwargs = unpack(command.value), _NO_KEYWORDS
+            if type(args) is not list or [*map(type, args)] != method.exact_types:
+                args, kwargs = method.decode_arguments(command.value, keeps_objects=bool(self.schema))
+            has_begun = True
             result = method.function(self.machine, *args, **kwargs)
         except BaseException as error:
             if is_from_signal(error):
                 raise
-            if args is None:
+            if not has_begun:
                 return refusal(text_of(error))
             return raised(self._describe(command), error, method.function.__module__)
         return [_NONE] if result is None else self._returned(command, result)
 
-    def read(self, command: Command) -> list[Any] | None:
-        before = self._state_to_compare() if self._guard.is_comparison_due(command.key) else None
-        if command.key not in self.index_reads:
-            return None
-        result = self.execute(command)
-        if before is None or self._try_snapshot() == before:
-            return result
-        self._guard.distrust(command.key)
-        problem = f"{self._describe(command)} is marked read_only, but changed the state"
-        self.restore(before)
-        if self._try_snapshot() != before:
-            raise StateMachineError(f"{problem}, which cannot be undone; remove the mark, and restart this node")
-        return failure(f"{problem}. The change was undone; remove it, or the mark")
-
-    def _state_to_compare(self) -> dict[str, Any] | None:
-        state = self._try_snapshot()
-        if state is not None and len(state[_STATE_KEY]) <= SMALL_STATE_BYTES:
-            return state
-        self._guard.can_compare = False
-        self.index_reads = self._guard.index_reads()
-        return None
-
-    def _try_snapshot(self) -> dict[str, Any] | None:
-        try:
-            return self.snapshot()
-        except StateMachineError:
-            return None
+    def read(self, command: Command) -> list[Any]:
+        """An assignment to an attribute is undone. Only an examination of the whole state finds a deeper change."""
+        before = {name: getattr(self.machine, name, None) for name in self._attributes}
+        result = self.execute(command, is_logged=False)
+        for name, value in before.items():
+            if (now := getattr(self.machine, name, None)) is not value and now != value:
+                setattr(self.machine, name, value)
+                problem = f"{self._describe(command)} is marked read_only, but changed the state"
+                result = failure(f"{problem}. The assignment to {name} was undone; remove it, or the mark")
+        return result
 
     def _encode_result(self, command: Command, value: Any) -> bytes:
-        encoded = encode_typed(value)
+        encoded = encode_typed(value, self.transition.pack if self.transition else pack)
         annotation = self._commands[command.key].result
         if annotation.is_vague:
             annotation.check_round_trip(value)
@@ -211,7 +274,18 @@ def _make_machine(make_machine: Callable[[], StateMachine]) -> StateMachine:
         raise StateMachineError(f"{name}() raised {type(error).__name__}: {error}") from error
     if not isinstance(machine, StateMachine):
         raise StateMachineError(f"{name} must be a subclass of paxos_impl.StateMachine")
+    _copy_transient_defaults(machine)
     return machine
+
+
+def _copy_transient_defaults(machine: StateMachine) -> None:
+    """A cache that all instances share would outlive the state from which it was filled."""
+    names = machine.transient_attributes
+    for name in names if isinstance(names, Collection) else ():
+        with suppress(Exception):  # it may have no default, or one that cannot be copied
+            default = getattr(type(machine), name)
+            if getattr(machine, name) is default:
+                setattr(machine, name, copy.deepcopy(default))
 
 
 def class_of(make_machine: Any) -> type[StateMachine]:
@@ -228,9 +302,10 @@ def make_store(make_machine: Callable[[], StateMachine]) -> CallStore:
     """Raises StateMachineError."""
     machine = _make_machine(make_machine)
     if type(machine) is KeyValueStore:  # a subclass may change its values in place, which a frozen store forbids
-        return KeyValueCallStore(machine)
+        return KeyValueCallStore(machine, make_machine)
     try:
         check_declarations(machine)
-        return TypedStore(machine) if has_typed_commands(type(machine)) else CallStore(machine)
+        store = TypedStore if has_typed_commands(type(machine)) else CallStore
+        return store(machine, make_machine)
     except SetupError as error:
         raise StateMachineError(str(error)) from error.__cause__

@@ -18,6 +18,8 @@ import msgspec
 _BIG_INTEGER, _ZONED_TIME, _COMPOUND_KEY = 113, 114, 115
 """MessagePack extension codes. They are stored in logs and snapshots."""
 SCALARS = frozenset({type(None), bool, int, float, str, bytes, Decimal, UUID, date, time, timedelta})
+LEAVES = {kind.__name__.lower().removesuffix("type"): kind for kind in (*SCALARS, datetime, bytearray, memoryview)}
+"""The types without parts, by their name in a schema."""
 
 
 class _Extension:
@@ -76,6 +78,11 @@ def field_names(kind: Any) -> tuple[str, ...]:
     return tuple(field.name for field in getattr(kind, "__attrs_attrs__", ()))
 
 
+@lru_cache(maxsize=1024)
+def post_init_of(kind: Any) -> Any:
+    return getattr(kind, "__post_init__", None) or getattr(kind, "__attrs_post_init__", None)
+
+
 def children(value: Any) -> Collection[Any]:
     """The values directly inside a container or a record."""
     if isinstance(value, (list, tuple, set, frozenset)):
@@ -88,8 +95,8 @@ def children(value: Any) -> Collection[Any]:
 class SortingEncoder:
     """Encodes like msgspec, but sorts every set."""
 
-    def __init__(self, scalars: frozenset[type] = SCALARS) -> None:
-        self._scalars = scalars
+    def __init__(self) -> None:
+        self._scalars = SCALARS
 
     def encode(self, value: Any) -> bytes:
         return _encode(self.prepare(value))
@@ -136,7 +143,16 @@ class SortingEncoder:
         return self._scalars.issuperset(map(type, values))
 
 
-class _LosslessEncoder(SortingEncoder):
+class LosslessEncoder(SortingEncoder):
+    def pack(self, value: Any) -> bytes:
+        """Encode a value so that ``unpack`` and its annotation bring it back."""
+        try:
+            return _encode(self.prepare(value))
+        except OverflowError:
+            with_big_integers = copy.copy(self)
+            with_big_integers._scalars = SCALARS - {int}
+            return with_big_integers.encode(value)
+
     def prepare_key(self, key: Any) -> Any:
         if type(key) in self._scalars or (type(key) is tuple and self._are_scalars(key)):
             return key
@@ -158,13 +174,21 @@ class _LosslessEncoder(SortingEncoder):
         return value
 
 
-_LOSSLESS = _LosslessEncoder()
-_WITH_BIG_INTEGERS = _LosslessEncoder(SCALARS - {int})
+pack = LosslessEncoder().pack
 
 
-def pack(value: Any) -> bytes:
-    """Encode a value so that ``unpack`` and its annotation bring it back."""
-    try:
-        return _LOSSLESS.encode(value)
-    except OverflowError:
-        return _WITH_BIG_INTEGERS.encode(value)
+def find_tuples(value: Any) -> Any:
+    """Where a plain value has tuples: whether it is one, and the same for its items by position. None if nowhere."""
+    if not isinstance(value, dict | list | tuple):
+        return None
+    items = value.values() if isinstance(value, dict) else value
+    inside = {place: found for place, item in enumerate(items) if (found := find_tuples(item))}
+    return (type(value) is tuple, inside) if inside or type(value) is tuple else None
+
+
+def with_tuples(decoded: Any, found: Any) -> Any:
+    is_tuple, inside = found
+    keys = list(decoded) if isinstance(decoded, dict) else range(len(decoded))
+    for place, inner in inside.items():
+        decoded[keys[place]] = with_tuples(decoded[keys[place]], inner)
+    return tuple(decoded) if is_tuple else decoded

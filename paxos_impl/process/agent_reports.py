@@ -1,7 +1,9 @@
 """What the agents of a ``Cluster`` report to the process that has started them."""
 
+import mmap
 import queue
 import threading
+import time
 import warnings
 from contextlib import suppress
 from typing import Any
@@ -18,9 +20,10 @@ _REPORTED_EVENTS = frozenset({"memory_lost", "rejoined", "snapshot_unfaithful", 
 class ReportingMonitor(Monitor):
     """The agent's side."""
 
-    def __init__(self, name: str, mailbox: Mailbox) -> None:
+    def __init__(self, name: str, mailbox: Mailbox, active_s: "memoryview[float]") -> None:
         super().__init__(name)
         self._mailbox = mailbox
+        self._active_s = active_s
 
     def trace(
         self, kind: str, ballot: Ballot | None = None, slot: int = 0, value: Value | None = None, extra: Any = None, /
@@ -29,6 +32,8 @@ class ReportingMonitor(Monitor):
             super().trace(kind, ballot, slot, value, extra)
         if kind in _REPORTED_EVENTS:
             self._report(kind, str(extra))
+        elif kind == "not_stuck":
+            self._active_s[0] = time.monotonic()
 
     def on_ready(self) -> None:
         self._report("ready", "")
@@ -53,6 +58,8 @@ class AgentReports:
         self.without_vote: set[str] = set()
         self.slow_commands: dict[str, str] = {}
         """Agent -> the last command that took it seconds."""
+        self.active_s = memoryview(mmap.mmap(-1, 8)).cast("d")
+        """When any agent was last seen outside a long command. It is shared memory, which outlasts the router."""
         self._warnings: dict[str, str] = {}
         self._control = control
         self._names = names

@@ -22,7 +22,6 @@ from typing import TYPE_CHECKING, Self
 from paxos_impl.config import Config
 from paxos_impl.errors import NodeFailed, SetupError
 from paxos_impl.ipc.seq_queue import SeqQueue
-from paxos_impl.library.set_shuffler import with_shuffled_sets
 from paxos_impl.process.admin.console import LocalConsole
 from paxos_impl.process.admin.desk import operated
 from paxos_impl.process.admin.link import QueueLink
@@ -55,7 +54,9 @@ if TYPE_CHECKING:
 _CLOSED = "the cluster is closed"
 _POLL_S = 0.05
 _STOP_S = 5.0
-"""How long agents get to record their state when the cluster is closed."""
+"""When the cluster is closed, an agent is killed once it has been paused, or in one command, for this long."""
+_SAVE_S = 3600.0
+"""The limit for saving a state."""
 
 _parent_of: weakref.WeakKeyDictionary[BaseProcess, int] = weakref.WeakKeyDictionary()
 
@@ -89,7 +90,7 @@ class Cluster:
         settings: Settings | None = None,
     ) -> None:
         configs = make_configs(nodes, separate_roles, settings or Settings())
-        self._parts = make_parts(machine, settings)
+        self._parts = make_parts(machine, settings, runs_everywhere=True)
         self._configs = {config.names[config.node]: config for config in configs}
         self._machine = machine
         self._owner = os.getpid()
@@ -157,9 +158,10 @@ class Cluster:
             time.sleep(self._settle_s)  # so that the followers learn the last command, and save a state that has it
             self._reports.read()
             self._router.kill()  # the agents stop when their queues end
-            until_s = time.monotonic() + _STOP_S
+            closed_s = time.monotonic()
             for process in self.processes.values():
-                process.join(max(0.0, until_s - time.monotonic()))
+                while process.is_alive() and time.monotonic() < self._stop_deadline_s(closed_s):
+                    process.join(_POLL_S)
         self._reports.warn()
 
     def __enter__(self) -> Self:
@@ -276,9 +278,9 @@ class Cluster:
 
         def prepare(mailbox: Mailbox) -> Monitor:
             self._enter_child(inherited, [own_end.fileno()])
-            return ReportingMonitor(name, mailbox)
+            return ReportingMonitor(name, mailbox, self._reports.active_s)
 
-        parts = operated(with_shuffled_sets(self._parts, config.node))
+        parts = operated(self._parts)
         process = AgentProcess(config, incarnation, directory, own_end, prepare, parts)
         _parent_of[process] = self._owner
         with closing(own_end):
@@ -321,6 +323,9 @@ class Cluster:
         if name not in self._configs:
             raise SetupError(f"the cluster has no agent {name!r}; it has {', '.join(self._configs)}")
         return name
+
+    def _stop_deadline_s(self, closed_s: float) -> float:
+        return min(max(closed_s, self._reports.active_s[0]) + _STOP_S, closed_s + _SAVE_S)
 
     def _kill_all(self) -> None:
         for name in self.processes:

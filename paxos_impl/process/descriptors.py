@@ -3,19 +3,28 @@
 A socket or pipe ends, and a file's lock is released, only when every process has closed it.
 """
 
+import errno
+import fcntl
 import gc
+import io
 import logging
 import os
 import socket
 import stat
 import sys
+import time
+from collections import Counter
+from collections.abc import Callable
 from contextlib import suppress
 from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 _STANDARD_STREAMS = (0, 1, 2)
 _USUAL_LIMIT = 1024
+_RELEASE_ATTEMPTS = 25
+_RELEASE_PAUSE_S = 0.02
+_Resource = TypeVar("_Resource")
 
 
 class Descriptor(NamedTuple):
@@ -39,22 +48,34 @@ def open_descriptors() -> set[Descriptor]:
 
 
 def shared_descriptors() -> set[Descriptor]:
-    """What a state machine may write to: the open files and pipes, and the sockets of logging and multiprocessing."""
+    """What a state machine may write to: files, pipes with both ends here, and what logging and multiprocessing use."""
     descriptors = open_descriptors()
-    sockets = {descriptor.number for descriptor in descriptors if descriptor.is_socket}
-    if sockets:
-        sockets -= _reporting_sockets()
-    return {descriptor for descriptor in descriptors if descriptor.number not in sockets}
+    connections = {descriptor for descriptor in descriptors if descriptor.is_socket} | _pipes_to_others(descriptors)
+    reporting = _reporting_numbers() if any(one.number not in _STANDARD_STREAMS for one in connections) else set()
+    return descriptors - {descriptor for descriptor in connections if descriptor.number not in reporting}
 
 
-def _reporting_sockets() -> set[int]:
+def _pipes_to_others(descriptors: set[Descriptor]) -> set[Descriptor]:
+    modes = {}
+    for descriptor in descriptors:
+        with suppress(OSError):
+            if stat.S_ISFIFO(os.fstat(descriptor.number).st_mode):
+                modes[descriptor] = fcntl.fcntl(descriptor.number, fcntl.F_GETFL) & os.O_ACCMODE
+    ends = Counter(inode for inode, _ in {(pipe.inode, mode) for pipe, mode in modes.items()})
+    return {pipe for pipe in modes if ends[pipe.inode] == 1}
+
+
+def _reporting_numbers() -> set[int]:
     numbers = set()
     for candidate in gc.get_objects():
         kind = type(candidate)  # isinstance would wake lazy proxies
         if kind is Connection and not candidate.closed:
             numbers.add(candidate.fileno())
         elif issubclass(kind, logging.Handler):
-            numbers.update(value.fileno() for value in vars(candidate).values() if isinstance(value, socket.socket))
+            for value in vars(candidate).values():
+                if isinstance(value, socket.socket | io.IOBase):
+                    with suppress(OSError, ValueError):  # it is closed, or in memory
+                        numbers.add(value.fileno())
     return numbers
 
 
@@ -75,3 +96,15 @@ def drop_descriptors(before_fork: set[Descriptor], shared: set[Descriptor], own:
         if is_inherited and descriptor.number not in kept:
             os.dup2(null, descriptor.number, inheritable=False)
     os.close(null)
+
+
+def once_released(acquire: Callable[[], _Resource]) -> _Resource:
+    """Retry briefly for a lock or a port. A node that was killed just after a fork leaves them to its child for a moment."""
+    for _ in range(_RELEASE_ATTEMPTS):
+        try:
+            return acquire()
+        except OSError as error:
+            if error.errno not in (errno.EAGAIN, errno.EADDRINUSE):
+                raise
+        time.sleep(_RELEASE_PAUSE_S)
+    return acquire()

@@ -15,6 +15,7 @@ import msgspec
 
 from paxos_impl.errors import SetupError
 from paxos_impl.marker import FIRST_MARKER
+from paxos_impl.process.descriptors import once_released
 
 FILE_NAME = ".identity"
 LOCAL_CLUSTER = "local"
@@ -71,6 +72,7 @@ def write_identity(directory: Path, identity: Identity) -> None:
     """Replace the file atomically and durably."""
     content = msgspec.json.encode(identity) + b"\n"
     with (directory / _NEW_FILE_NAME).open("wb") as file:
+        os.fchmod(file.fileno(), 0o600)
         file.write(b"%08x " % zlib.crc32(content) + content)
         file.flush()
         os.fsync(file.fileno())
@@ -104,7 +106,7 @@ def begin_incarnation(directory: Path, identity: Identity) -> int:
 
 def skip_incarnations(directory: Path, identity: Identity, last: int) -> None:
     """Let the next start follow that incarnation, as a node that has forgotten everything before it."""
-    (directory / f"marker-{last + 1}").touch()
+    (directory / f"marker-{last + 1}").touch(0o600)
     sync_directory(directory)
     identity.incarnation = last
 
@@ -117,7 +119,7 @@ def _create(directory: Path, cluster: str, agent: str, agents: list[str], rejoin
     if rejoin:
         (directory / FIRST_MARKER).unlink(missing_ok=True)
     else:
-        (directory / FIRST_MARKER).touch()
+        (directory / FIRST_MARKER).touch(0o600)
     sync_directory(directory)
     # The count of starts was lost with the directory. The clock gives a number above all earlier ones.
     incarnation = int(time.time()) if rejoin else 0
@@ -149,7 +151,7 @@ class DirectoryLock:
     def __init__(self, directory: Path) -> None:
         self._fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
         try:
-            fcntl.flock(self._fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            once_released(lambda: fcntl.flock(self._fd, fcntl.LOCK_EX | fcntl.LOCK_NB))
         except BlockingIOError:
             os.close(self._fd)
             raise SetupError(f"{directory} is in use; stop the node or cluster that has it, or use another") from None

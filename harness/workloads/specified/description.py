@@ -13,6 +13,8 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
+import msgspec
+
 from harness.errors import UserError
 from harness.workloads.specified.declarations import INVARIANT_MARK, OPERATION_MARK, Earlier, Key, Specification, Unique
 from nemesis.suggest import did_you_mean
@@ -261,6 +263,8 @@ def _parameters(
             )
         else:
             source = _annotated_source(f"{place}, {name}", annotation)
+        if typing.get_origin(annotation) is typing.Annotated and not isinstance(source, Drawn):
+            annotation, *_ = typing.get_args(annotation)
         yield Parameter(name, source, annotation, needs_keyword=has_skipped or parameter.kind is parameter.KEYWORD_ONLY)
 
 
@@ -317,7 +321,10 @@ def _annotated_source(place: str, annotation: Any) -> Source:
     if typing.get_origin(annotation) is typing.Annotated:
         base, *notes = typing.get_args(annotation)
         given = [note for note in notes if isinstance(note, Key | Unique | Earlier) or _is_strategy(note)]
-        return _given_source(place, given[0]) if given else _annotated_source(place, base)
+        if given:
+            return _given_source(place, given[0])
+        if not any(isinstance(note, msgspec.Meta) for note in notes):
+            return _annotated_source(place, base)
     return Drawn()
 
 

@@ -15,7 +15,7 @@ from typing import Any
 
 from harness.errors import UserError
 from harness.workloads.specified.description import Description, Drawn, Operation, Parameter
-from harness.workloads.specified.values import encode
+from harness.workloads.specified.values import encode, init_arguments
 
 Examples = dict[str, list[Any]]
 """``operation.parameter`` -> encoded values."""
@@ -44,6 +44,8 @@ def examples_for(description: Description, seed: int, stored: Examples | None = 
 def _draw(description: Description, operation_name: str, parameter_name: str, seed: int) -> list[Any]:
     import hypothesis  # slow, and most runs do not need it
 
+    from harness.workloads.specified.typed_examples import strategy_for_type
+
     operation = description.operations[operation_name]
     parameter = next(one for one in operation.parameters if one.name == parameter_name)
     assert isinstance(parameter.source, Drawn)
@@ -67,7 +69,7 @@ def _draw(description: Description, operation_name: str, parameter_name: str, se
             warnings.simplefilter("ignore")
             strategy = parameter.source.strategy
             if strategy is None:
-                strategy = _strategy_for(parameter.annotation)
+                strategy = (strategy_for_type if description.is_service else _strategy_for)(parameter.annotation)
             given: Callable[[Any], Callable[[Any], Any]] = hypothesis.given
             test: Callable[[], None] = settings(given(strategy)(collect))
             with_seed: Callable[[int], Callable[[Any], Any]] = hypothesis.seed
@@ -136,6 +138,6 @@ def _strategy_for(annotation: Any) -> Any:
         keys, values = map(_strategy_for, arguments or (str, int))
         return strategies.dictionaries(keys, values, max_size=3)
     if hasattr(annotation, "__dataclass_fields__") or hasattr(annotation, "__struct_fields__"):
-        hints = typing.get_type_hints(annotation)
+        hints = init_arguments(annotation, typing.get_type_hints(annotation))
         return strategies.builds(annotation, **{name: _strategy_for(hint) for name, hint in hints.items()})
     return strategies.from_type(annotation)

@@ -27,6 +27,7 @@ from harness.workloads.workload import Request
 from paxos_impl import CommandFailed, SetupError, StateMachine
 from paxos_impl.library.annotations import Annotation, hints_of
 from paxos_impl.library.methods import Method, command_functions, method_of, pack_arguments
+from paxos_impl.library.readers import StateBuilder
 from paxos_impl.library.results import encode_typed
 from paxos_impl.library.values import unpack
 from paxos_impl.state_machine import check_declarations, has_typed_commands
@@ -112,7 +113,7 @@ def _generated_signature(method: Method) -> inspect.Signature:
     can_drop_default = True
     for parameter in signature.parameters.values():
         hint = hints.get(parameter.name, Any)
-        parameter = parameter.replace(annotation=Any if hint is object else hint)
+        parameter = parameter.replace(annotation=object if hint is Any else hint)
         if parameter.default is not parameter.empty:
             can_drop_default = can_drop_default and not Annotation(parameter.annotation, parameter.name).is_vague
             parameter = parameter.replace(default=parameter.empty if can_drop_default else parameter.default)
@@ -149,6 +150,6 @@ def _as_received(method: Method, result: Any) -> Any:
     try:
         if method.result.is_vague:
             return method.result.check_round_trip(result)
-        return method.result.convert(unpack(encode_typed(result)))
+        return method.result.convert(unpack(encode_typed(result)), StateBuilder)
     except (ValueError, TypeError) as error:
         raise Crash(f"{place_of(method.function)} returns what no client can receive: {error}") from error

@@ -6,6 +6,7 @@ compared, so ``plain`` reduces it to what a JSON interface would return.
 
 import dataclasses
 import importlib
+import inspect
 import math
 import sys
 from collections import deque
@@ -14,7 +15,7 @@ from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
-from functools import reduce
+from functools import lru_cache, reduce
 from typing import Any
 from uuid import UUID
 
@@ -44,6 +45,7 @@ _AS_TEXT: dict[str, tuple[type, Callable[[Any], str], Callable[[str], Any]]] = {
         lambda text: timedelta(microseconds=int(text)),
     ),
 }
+_signature = lru_cache(inspect.signature)
 _COLLECTIONS: dict[str, type] = {"<tuple>": tuple, "<set>": set, "<frozenset>": frozenset}
 
 
@@ -60,11 +62,23 @@ def _fields(value: Any) -> dict[str, Any] | None:
     """The fields of a dataclass, a named tuple, a msgspec struct or a Pydantic model. None for any other value."""
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    if hasattr(type(value), "__attrs_attrs__"):
+        return {field.name: getattr(value, field.name) for field in value.__attrs_attrs__}
     for attribute in ("_fields", "__struct_fields__", "model_fields"):
         names = getattr(type(value), attribute, None)
         if names is not None:
             return {name: getattr(value, name) for name in names}
     return None
+
+
+def init_arguments(class_: Any, fields: dict[str, Any]) -> dict[str, Any]:
+    """Those of the fields that the class's constructor takes."""
+    if hasattr(class_, "__attrs_attrs__"):
+        return {field.alias: fields[field.name] for field in class_.__attrs_attrs__ if field.init}
+    if not dataclasses.is_dataclass(class_) and not issubclass(class_, msgspec.Struct):
+        return fields
+    parameters = _signature(class_).parameters
+    return {name: value for name, value in fields.items() if name in parameters}
 
 
 def encode(value: Any) -> Any:
@@ -128,7 +142,8 @@ def decode(value: Any, owner: type) -> Any:
         return _find_class(class_name, owner)[member]
     if tag == "<object>":
         class_name, fields = content
-        return _find_class(class_name, owner)(**decode(fields, owner))
+        class_ = _find_class(class_name, owner)
+        return class_(**init_arguments(class_, decode(fields, owner)))
     return {key: decode(value[key], owner) for key in sorted(value)}
 
 

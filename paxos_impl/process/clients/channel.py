@@ -159,7 +159,8 @@ class Channel:
             finished = self._retries.on_due(session, self._leader, now_ns) if _is_due(session, now_ns) else None
             if finished is not None:
                 reason = reason or self._explain_timeout()
-                answers.append(self._finish(session, finished, reason))
+                seq, leaders_reason = session.postponed
+                answers.append(self._finish(session, finished, leaders_reason if seq == session.seq else reason))
             elif _is_due(session, now_ns):  # it waits for a scout
                 self._wake_ns = min(self._wake_ns, now_ns + PAUSE_NS)
             else:

@@ -5,13 +5,15 @@ from typing import Any
 from msgspec.structs import replace
 
 from paxos_impl.client import QUICK_REDIRECTS, ClientSession, Finished
-from paxos_impl.messages import EXPIRED, NO_NODE, Command, Reply, Request
+from paxos_impl.messages import BUSY, EXPIRED, NO_NODE, Command, Reply, Request
 from paxos_impl.sessions import CLOSE
 
 
 class CallSession(ClientSession):
     ticket: Any = None
     """What the caller knows the current command by."""
+    postponed: tuple[int, str] = (-1, "")
+    """The last command that a leader has put off with a reason, and that reason."""
     retried_ns = 0
     """When a request was last repeated."""
 
@@ -48,6 +50,8 @@ class CallSession(ClientSession):
         """
         command = self._operation
         assert command is not None
+        if reply.status == BUSY and reply.result:
+            self.postponed = (reply.seq, str(reply.result))
         has_expired = reply.status == EXPIRED and reply.result is None and reply.seq == command.seq
         is_only_attempt = self._unanswered - self._refused == 1
         if not (has_expired and is_only_attempt):

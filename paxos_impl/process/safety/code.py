@@ -8,18 +8,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from paxos_impl.agent import ProtocolViolation
 from paxos_impl.context import Context
 from paxos_impl.errors import SetupError
 from paxos_impl.kv import KeyValueStore
-from paxos_impl.library.stores import CallStore, make_store
+from paxos_impl.library.stores import CallStore, HistoryDiffers, make_store
 from paxos_impl.state_machine import StateMachine
 
 VERSION_MAX = 2**63 - 1
-
-
-class HistoryDiffers(ProtocolViolation):
-    """This code would give the stored commands another meaning than they had."""
 
 
 @dataclass(frozen=True)
@@ -66,13 +61,20 @@ class Code:
 class Program:
     """A user's class, as ``Parts.store``: each call makes a new store. Raises StateMachineError or SetupError."""
 
-    def __init__(self, make_machine: Callable[[], StateMachine], accept_replay: str = "") -> None:
+    def __init__(
+        self, make_machine: Callable[[], StateMachine], accept_replay: str = "", runs_everywhere: bool = False
+    ) -> None:
         self._make_machine = make_machine
-        self.code = Code.of(self().machine)
+        self.runs_everywhere = runs_everywhere
+        first = make_store(make_machine)
+        self.code = Code.of(first.machine)
+        self.schema = "" if self.code.is_built_in else first.own_schema
         self.may_change_history = accept_replay == self.code.digest
 
     def __call__(self) -> CallStore:
-        return make_store(self._make_machine)
+        store = make_store(self._make_machine)
+        store.may_change_history = self.may_change_history
+        return store
 
 
 def program_of(context: Context) -> Program:

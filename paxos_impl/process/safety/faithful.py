@@ -11,11 +11,11 @@ import msgspec
 
 from paxos_impl.kv import KeyValueStore
 from paxos_impl.library.attributes import attributes_of as declarations_of
-from paxos_impl.library.stores import CallStore, StateMachineError
+from paxos_impl.library.stores import STATE_KEY, CallStore, StateMachineError
 from paxos_impl.process.safety.differences import Comparison
 from paxos_impl.process.safety.fingerprints import Fingerprint, sum_attributes, sum_without_order
-from paxos_impl.process.safety.shapes import Shape, attributes_of, is_named_cache, plain_attributes_of, shape_of
-from paxos_impl.process.safety.variables import OuterVariables
+from paxos_impl.process.safety.outside import OutsideVariables
+from paxos_impl.process.safety.shapes import Shape, attributes_of, plain_attributes_of, shape_of
 from paxos_impl.state_machine import has_typed_state
 
 _SEARCH_DEPTH = 8
@@ -27,6 +27,8 @@ class Findings(msgspec.Struct, frozen=True):
     fingerprint: Fingerprint | None = None
     size_bytes: int | None = None
     """The size of the snapshot, if one could be made."""
+    keeps_tuples: bool = False
+    """The ``CallStore.keeps_tuples`` with which it was made."""
 
 
 class Examiner:
@@ -35,11 +37,28 @@ class Examiner:
     def __init__(self, store: CallStore, make_store: Callable[[], CallStore]) -> None:
         self.store = store
         self._make_store = make_store
-        self._initial = plain_attributes_of(store.machine)
         self._is_typed = has_typed_state(type(store.machine))
-        self.variables = OuterVariables(store.machine, make_store)
+        self.variables = OutsideVariables(type(store.machine))
+        make_store()
+        self.variables.ignore_changed()  # by the constructor, such as a count of instances
+        store.on_new_machine = self._note_initial
+        self._note_initial()
+
+    def _note_initial(self) -> None:
+        self._initial = plain_attributes_of(self.store.machine)
 
     def examine(self) -> Findings:
+        """A hand-written ``restore`` may need lists or tuples for the tuples in its snapshot, so both are tried."""
+        store = self.store
+        findings = self._examine()
+        if not findings.fault or self._is_typed or not store.schema:
+            return findings
+        store.keeps_tuples = not findings.keeps_tuples
+        other = self._examine()
+        store.keeps_tuples = findings.keeps_tuples
+        return findings if other.fault else other
+
+    def _examine(self) -> Findings:
         fingerprint = None
         size_bytes = None
         try:
@@ -56,7 +75,9 @@ class Examiner:
             fingerprint = _with_unsaved(fingerprint, unsaved - self._named_in_snapshot())
         except Exception as error:  # from a user's __eq__ or __repr__, for example
             fault = f"it cannot be checked: {type(error).__name__}: {error}"
-        return Findings(fault.encode(errors="backslashreplace").decode(), fingerprint, size_bytes)
+        return Findings(
+            fault.encode(errors="backslashreplace").decode(), fingerprint, size_bytes, self.store.keeps_tuples
+        )
 
     def fingerprint(self) -> Fingerprint:
         snapshot, _ = self._try_snapshot()
@@ -67,7 +88,7 @@ class Examiner:
         try:
             return _sum_of(self.store.snapshot())
         except (StateMachineError, msgspec.DecodeError, TypeError, RecursionError):
-            return sum(self._fingerprint(None, {}).attributes.values())
+            return sum(self._fingerprint(None, {}).without_classes().values())
 
     def _try_snapshot(self) -> tuple[dict[str, Any] | None, str]:
         try:
@@ -76,12 +97,7 @@ class Examiner:
             return None, f"{error}{self._name_unencodable()}"
 
     def _outer_state(self) -> dict[str, Any]:
-        names = [name for name in self.variables.changed() if not self._is_cache(name.lower().replace(".", "_"))]
-        return self.variables.values(names, self.store.machine)
-
-    def _is_cache(self, name: str) -> bool:
-        """A name excuses only what the author of a hand-written snapshot has left out."""
-        return not self._is_typed and is_named_cache(name)
+        return self.variables.values(self.variables.changed(), self.store.machine)
 
     def _named_in_snapshot(self) -> set[str]:
         machine = self.store.machine
@@ -92,21 +108,21 @@ class Examiner:
 
     def _fingerprint(self, snapshot: dict[str, Any] | None, outer: dict[str, Any]) -> Fingerprint:
         machine = self.store.machine
-        attributes = {name: value for name, value in attributes_of(machine).items() if not self._is_cache(name)}
-        checksum = None if snapshot is None else zlib.crc32(b"".join(snapshot.values()))
-        return Fingerprint(sum_attributes(outer | (attributes or attributes_of(machine)), machine), checksum)
+        checksum = None if snapshot is None else zlib.crc32(snapshot[STATE_KEY])
+        return Fingerprint(sum_attributes(outer | attributes_of(machine), machine), checksum)
 
     def _try_restore(self, snapshot: dict[str, Any], outer: dict[str, Any]) -> tuple[str, set[str]]:
         """Returns the fault, and the attributes that ``restore`` leaves alone. Raises StateMachineError."""
         live = self.store.machine
         with self.variables.reset(outer):
             copy = self._make_store()
+            copy.use_schema(self.store.schema)
             machine = copy.machine
             machine.cluster_version = live.cluster_version
             copy_initial = plain_attributes_of(machine)
             new = self.variables.values(outer, machine) | attributes_of(machine)
             new_sums = {name: sum_attributes({name: value}, machine) for name, value in new.items()}
-            copy.restore(snapshot)
+            copy.load(snapshot)
             restored_outer = self.variables.values(outer, machine)
         restored = restored_outer | attributes_of(machine)
         kept = [name for name, value in new.items() if restored.get(name) is value]
@@ -122,11 +138,10 @@ class Examiner:
         either = attributes_of(live) | attributes_of(copy.machine)  # the live one may still use a default of its class
         names = [name for name in either if name not in constants and hasattr(live, name)]
         ordered = _with_order(live, names)
-        compared = [name for name in names if not self._is_cache(name) or getattr(copy.machine, name, None)]
-        for name in compared:
+        for name in names:
             if difference := comparison.difference_in(name, name in ordered):
                 return difference
-        if comparison.met_opaque or compared != names or not names:
+        if comparison.met_opaque or not names:
             again = copy.snapshot()
             if again != snapshot and _sum_of(again) != _sum_of(snapshot):
                 return f"{type(live).__name__}.snapshot returns another state after restore than before"
@@ -172,7 +187,7 @@ def _with_unsaved(fingerprint: Fingerprint, names: set[str]) -> Fingerprint:
 
 
 def _sum_of(snapshot: dict[str, Any]) -> int:
-    return sum_without_order([msgspec.msgpack.decode(entry) for entry in snapshot.values()])
+    return sum_without_order([msgspec.msgpack.decode(snapshot[STATE_KEY])])
 
 
 def _parts_of(value: Any) -> list[tuple[str, Any]]:

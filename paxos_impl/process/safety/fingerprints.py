@@ -1,12 +1,14 @@
 """Checksums of a state that are the same in every process, whatever its hash seed."""
 
 import hashlib
+import zlib
 from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
 import msgspec
 
+from paxos_impl.library.values import SCALARS
 from paxos_impl.process.safety.shapes import Shape, attributes_of, content_of, is_mutable, shape_of
 
 _SUM_BYTES = 6
@@ -14,6 +16,7 @@ _MODULUS = 1 << 8 * _SUM_BYTES
 _PATH_LENGTH_MAX = 100
 _PATHS_MAX = 200
 _PATHS_SENT = 300
+_CLASS = ".__class__"
 
 
 class Fingerprint(msgspec.Struct, frozen=True, array_like=True):
@@ -40,6 +43,13 @@ class Fingerprint(msgspec.Struct, frozen=True, array_like=True):
         compared = (self.attributes.keys() & other.attributes.keys()) - (self.unsaved & other.unsaved)
         return min((path for path in compared if self.attributes[path] != other.attributes[path]), default=None)
 
+    def reinterpreted_path(self, later: "Fingerprint") -> str | None:
+        """Where the later state has other values, even if they are stored alike."""
+        return Fingerprint(self.without_classes(), None, self.unsaved).differing_path(later)
+
+    def without_classes(self) -> dict[str, int]:
+        return {path: total for path, total in self.attributes.items() if not path.endswith(_CLASS)}
+
     def abridged(self) -> "Fingerprint":
         """Only the shortest paths, so that it fits in a message."""
         paths = sorted(self.attributes, key=lambda path: (len(path), path))[:_PATHS_SENT]
@@ -58,10 +68,11 @@ def sum_attributes(attributes: Mapping[str, Any], owner: object) -> dict[str, in
     return sums
 
 
-def sum_without_order(value: Any) -> int:
-    """The checksum of a decoded snapshot. It ignores the order of lists, because they may have been sets."""
-    if isinstance(value, dict):
-        parts = [b"%d:%d" % (sum_without_order(key), sum_without_order(item)) for key, item in value.items()]
+def sum_without_order(value: Any, keeps_lists: bool = False) -> int:
+    """The checksum of a decoded value. By default it ignores even the order of lists, which may have been sets."""
+    if isinstance(value, dict) or (keeps_lists and isinstance(value, list | tuple)):
+        entries = value.items() if isinstance(value, dict) else enumerate(value)
+        parts = [b"%d:%d" % tuple(sum_without_order(one, keeps_lists) for one in entry) for entry in entries]
     elif isinstance(value, list | tuple):
         parts = [b"%d" % sum_without_order(item) for item in value]
     elif isinstance(value, msgspec.msgpack.Ext):
@@ -74,6 +85,7 @@ def sum_without_order(value: Any) -> int:
 def _sum_by_path(name: str, root: Any, seen: set[int], is_key: bool = False) -> dict[str, int]:
     """Each value is hashed with its *place*, the keys and indexes that lead to it, and added to its path's sum."""
     sums: Counter[str] = Counter()
+    classes: Counter[str] = Counter()
     pending = [(name, b"", root)]
     while pending:
         path, place, value = pending.pop()
@@ -88,14 +100,29 @@ def _sum_by_path(name: str, root: Any, seen: set[int], is_key: bool = False) -> 
         place = _hash(place)
         if shape is Shape.OBJECT or hasattr(value, "_field_defaults"):
             sums[path] += int.from_bytes(place)
+            classes[path] += _sum_of_class(place, value)
             has_room = len(path) < _PATH_LENGTH_MAX and len(sums) < _PATHS_MAX  # a tree has a path for each node
             for field, item in _fields(value, is_key).items():
                 pending.append((f"{path}.{field}" if has_room else path, place + content_of(field), item))
         else:
             sums[path] += int.from_bytes(_hash(b"%b#%d" % (place, len(value))))
             inner = f"{path}[]"[:_PATH_LENGTH_MAX]
-            pending += [(inner, place + key, item) for key, item in _entries(value, shape, seen)]
+            entries = _entries(value, shape, seen)
+            pending += [(inner, place + key, item) for key, item in entries]
+            if shape is not Shape.SEQUENCE and not SCALARS.issuperset(map(type, value)):
+                classes[path] += sum(map(_sum_of_class, (place + key for key, _ in entries), value))
+    if not is_key:  # paths of their own, which earlier releases ignore
+        sums.update({path + _CLASS: total for path, total in classes.items() if total})
     return {path: total % _MODULUS for path, total in sums.items()}
+
+
+def _sum_of_class(place: bytes, record: Any) -> int:
+    """A tag stands for its class, which may be renamed."""
+    kind = record.__class__
+    if shape_of(kind) is not Shape.OBJECT and not hasattr(kind, "_field_defaults"):
+        return 0
+    tag = kind.__struct_config__.tag if isinstance(record, msgspec.Struct) else None
+    return zlib.crc32(content_of(kind.__name__ if tag is None else tag)) * int.from_bytes(_hash(place))
 
 
 def _fields(record: Any, is_key: bool) -> dict[str, Any]:

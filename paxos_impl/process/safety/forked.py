@@ -73,6 +73,8 @@ def _run_child(function: Callable[[], bytes], writer: int, parent: int) -> NoRet
         _release_descriptors(writer)
         with os.fdopen(writer, "wb") as pipe:
             pipe.write(function() + _COMPLETE)
+    except BrokenPipeError:
+        pass  # the parent has ended, or no longer wants the result
     except Exception:
         traceback.print_exc()
     finally:

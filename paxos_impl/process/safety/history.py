@@ -97,6 +97,8 @@ class History:
             self.owner = owner
             self.unwritten.append(owner)
             self.flush()
+            with suppress(OSError):
+                self.files.sync(FILE_NAME)
 
     def add_state(self, state: State) -> None:
         self.states[state.slot] = state

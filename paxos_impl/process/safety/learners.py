@@ -12,22 +12,20 @@ from contextlib import suppress
 from paxos_impl.context import Context
 from paxos_impl.library.calls import CALL
 from paxos_impl.library.comparing import ComparingLearner, ResultsDiffer, name_operations
-from paxos_impl.library.stores import StateMachineError
+from paxos_impl.library.stores import HistoryDiffers, StateMachineError
 from paxos_impl.log import AnyRecord, Checkpoint, StorageFault
 from paxos_impl.messages import Reply, Value
-from paxos_impl.process.safety.code import HistoryDiffers, program_of
+from paxos_impl.process.safety.code import program_of
 from paxos_impl.process.safety.fingerprints import Fingerprint
 from paxos_impl.process.safety.history import Forecast, History, Owner, Results, State, identify
 from paxos_impl.process.safety.peer_states import PeerStates
 from paxos_impl.process.safety.slices import SlicingApplier
 from paxos_impl.process.safety.snapshots import CheckedSnapshots
-from paxos_impl.process.safety.versions import COMPARE_STATES, PLEASE_COMPARE_STATES, VersionedState
+from paxos_impl.process.safety.versions import COMPARE_STATES, NEW_CHECKSUM, PLEASE_COMPARE_STATES, VersionedState
 from paxos_impl.sessions import StateMachine
-from paxos_impl.state_machine import has_typed_commands
+from paxos_impl.state_machine import has_typed_commands, has_typed_state
 from paxos_impl.tally import QuorumTest, Tally
 
-PARTING_BYTES_MAX = 4 << 20
-"""A larger state is not examined when the node stops, because that would take many seconds."""
 OPERATIONS_MAX = 64
 """The first uses of so many operations are each followed by an examination."""
 EXAMINED_USES = (1, 2, 4, 8)
@@ -110,6 +108,7 @@ class CheckingLearner(LibraryLearner):
         self.peers = PeerStates(context, self.learners, self.on_other_state)
         self.handlers[Reply] = self.on_state_report
         self._uses: dict[str, int] = {}
+        self._reads: set[str] = set()
         self._familiar = {""}
         """The operations whose first uses have been examined."""
         self._expected_state: State | None = None
@@ -183,6 +182,9 @@ class CheckingLearner(LibraryLearner):
         self.take_decrees()
 
     def take_decrees(self) -> None:
+        if NEW_CHECKSUM in self.machine.decrees:
+            self.applier.outcomes = 0
+            self.forget_differences()
         if COMPARE_STATES in self.machine.decrees:
             self.applier.outcomes = self.snapshots.examiner.checksum() & 0xFFFF_FFFF
             self.forget_differences()
@@ -191,7 +193,7 @@ class CheckingLearner(LibraryLearner):
 
     def restore(self, data: bytes) -> None:
         super().restore(data)
-        self.snapshots.size_bytes = len(data)
+        self.snapshots.restored_bytes = len(data)
 
     # -- recording ----------------------------------------------------------------------------------------------------
 
@@ -213,6 +215,13 @@ class CheckingLearner(LibraryLearner):
             self._familiar.add(operation)
         return uses in EXAMINED_USES
 
+    def note_read(self, operation: str) -> None:
+        """A read takes no slot, so the same one is examined again."""
+        self._reads.add(operation)
+        self.snapshots.examined_slot = 0
+        if "examine" not in self.context.timers:
+            self.set_timer("examine", self.config.heartbeat_ns)
+
     def examine_when_rested(self) -> None:
         """The last commands before a pause are examined too, as soon as the budget allows."""
         if not self.applier.unfinished:
@@ -221,6 +230,14 @@ class CheckingLearner(LibraryLearner):
             self.set_timer("examine", max(self.config.heartbeat_ns, self.snapshots.rested_ns - self.context.now_ns))
 
     def record_state(self, slot: int, fingerprint: Fingerprint) -> None:
+        if self._reads and (earlier := self.peers.own.get(slot)):
+            path = earlier.differing_path(fingerprint)
+            if path is None or earlier.snapshot is None:
+                return
+            raise ResultsDiffer(
+                f"{self.name_of(self.node)} has another value in {self.code.name}.{path} after the read_only methods "
+                f"{', '.join(sorted(self._reads))}. Remove the change or the mark, and start the node again"
+            )
         if self._recovered_slot in (None, slot) and slot not in self.history.states:
             self._newly_recorded.add(slot)
         self.history.add_state(State(slot, self.code.version, fingerprint))
@@ -245,12 +262,11 @@ class CheckingLearner(LibraryLearner):
         self.history.flush()
         if self.applier.is_changing or not self.applier.applied:
             return
-        with suppress(OSError, StateMachineError, HistoryDiffers):
+        with suppress(OSError, StateMachineError, HistoryDiffers, ResultsDiffer):
             self.finish_slot()
             self.snapshots.cancel()
             self.record_owner()
-            if self.snapshots.size_bytes <= PARTING_BYTES_MAX:
-                self.write_parting_snapshot()
+            self.write_parting_snapshot()
             if self.awaited_leader is None:
                 self.write_forecast()
 
@@ -263,16 +279,14 @@ class CheckingLearner(LibraryLearner):
 
     def write_forecast(self) -> None:
         results = []
-        first = self.applier.applied + 1
-        for slot in range(first, first + self.config.window):
-            if slot not in self.chosen.votes:
-                break
-            _, value = self.chosen.votes[slot]
+        values = {slot: value for slot, (_, value) in self.chosen.votes.items()} | self.chosen.decided
+        while (slot := self.applier.applied + 1) in values:
+            value = values[slot]
             self.execute_silently(value)
             results.append(Results(slot, identify(value), self.applier.outcomes))
         if results:
             state = None
-            if self.snapshots.is_quick and (fingerprint := self.snapshots.examiner.examine().fingerprint):
+            if fingerprint := self.snapshots.examiner.examine().fingerprint:
                 state = State(self.applier.applied, self.code.version, fingerprint)
             self.history.unwritten.append(Forecast(results, state))
         self.history.flush()
@@ -317,23 +331,31 @@ class CheckingLearner(LibraryLearner):
 
     def check_state(self, recorded: State) -> None:
         examiner = self.snapshots.examiner
-        path = recorded.fingerprint.changed_path(examiner.fingerprint())
+        path = self.changed_path(recorded.fingerprint, examiner.fingerprint())
         if path is not None and (examined := examiner.examine().fingerprint):  # this also knows what is not state
-            path = recorded.fingerprint.changed_path(examined)
+            path = self.changed_path(recorded.fingerprint, examined)
         if path is not None:
             raise self.refusal(f"has another value in {path} after slot {recorded.slot}")
+
+    def changed_path(self, recorded: Fingerprint, now: Fingerprint) -> str | None:
+        """Equal snapshots mean the same only if a schema says so."""
+        store = self.machine.store
+        is_vouched_for = store.schema and (store.transition is None or store.transition.keeps_layout)
+        if is_vouched_for or not has_typed_state(type(store.machine)):
+            return recorded.changed_path(now)
+        return recorded.changed_path(now) or recorded.reinterpreted_path(now)
 
     def refusal(self, what: str) -> HistoryDiffers:
         owner = self.history.owner
         if owner is not None and owner.digest == self.code.digest:
             advice = (
                 "Its source is unchanged, so a command depends on the time, random numbers or the order of a set, "
-                "or on a module or setting that has changed. Correct that first"
+                "or on a module or setting that has changed, or a read_only method changes the state. Correct that first"
             )
         else:
             advice = (
                 "Its source has changed. To upgrade, start the earlier code, stop it cleanly while it is idle, "
-                "and give the new code a higher code_version"
+                "and give the new code a higher code_version. If a type has changed, also convert the state in restore"
             )
         return HistoryDiffers(
             f"{self.code.name} {what} than when the commands were acknowledged. {advice}. To change history, "
@@ -389,7 +411,10 @@ class CheckingLearner(LibraryLearner):
         if self.peers.has_other_code():
             advice = "It runs other code: start it with the code of the others, or change behaviour by cluster_version"
         else:
-            advice = "Make sure that no command uses the time, random numbers or the order of a set, and start it again"
+            advice = (
+                "Make sure that no command uses the time, random numbers or the order of a set, and that no "
+                "read_only method changes the state, and start it again"
+            )
         raise ResultsDiffer(
             f"{self.name_of(self.node)} {self.describe_other_state(self.peers.differing_members()[0])}. {advice}. "
             "If it stops again, empty its directory and let it rejoin; if all nodes do, restore a backup of one of them"

@@ -41,14 +41,14 @@ class PeerStates(Component):
         self._members = members
         self._on_difference = on_difference
         self._digest = program_of(context).code.digest
-        self._own: dict[int, Fingerprint] = {}
+        self.own: dict[int, Fingerprint] = {}
         self._theirs: dict[int, dict[int, Fingerprint]] = {}
         self._last_report: dict[int, _Report] = {}
         self._compared_slot: dict[int, int] = {}
         self.on_timer("states", self.ask_peers)
 
     def add_own(self, slot: int, fingerprint: Fingerprint) -> None:
-        _remember(self._own, slot, fingerprint.abridged())
+        _remember(self.own, slot, fingerprint.abridged())
         for peer in self._peers():
             self._compare(peer, slot)
             self._report(peer, slot, asks=self._compared_slot.get(peer, 0) < slot)
@@ -56,7 +56,7 @@ class PeerStates(Component):
 
     def ask_peers(self) -> None:
         """Reports can be lost, so repeat the latest until every peer has been compared."""
-        slot = max(self._own, default=0)
+        slot = max(self.own, default=0)
         for peer in self._peers():
             if self.context.forgot or self._compared_slot.get(peer, 0) < slot:
                 self._report(peer, slot, asks=True)
@@ -98,7 +98,7 @@ class PeerStates(Component):
     def has_majority_against(self) -> bool:
         """Whether a majority has shared one state that this node did not have."""
         peers = self.differing_members()
-        for slot, own in self._own.items():
+        for slot, own in self.own.items():
             reported = [self._theirs[peer][slot] for peer in peers if slot in self._theirs[peer]]
             others = [other for other in reported if own.differing_path(other)]
             for candidate in others:
@@ -114,7 +114,7 @@ class PeerStates(Component):
         return [self._last_report[peer] for peer in self._peers() if peer in self._last_report]
 
     def _report(self, peer: int, slot: int, asks: bool) -> None:
-        report = _Report(self._digest, not self.context.forgot, slot, self._own.get(slot), asks)
+        report = _Report(self._digest, not self.context.forgot, slot, self.own.get(slot), asks)
         self.send(peer, Reply(0, 0, STATE_REPORT, msgspec.msgpack.encode(report), self.node))
 
     def _forget(self, peer: int) -> None:
@@ -125,10 +125,10 @@ class PeerStates(Component):
 
     def _compare(self, peer: int, slot: int) -> None:
         theirs = self._theirs.get(peer, {}).get(slot)
-        if theirs is None or slot not in self._own or slot < self._compared_slot.get(peer, 0):
+        if theirs is None or slot not in self.own or slot < self._compared_slot.get(peer, 0):
             return
         self._compared_slot[peer] = slot
-        path = self._own[slot].differing_path(theirs)
+        path = self.own[slot].differing_path(theirs)
         if path is None:
             self.agreed_slot[peer] = slot
             self.differences.pop(peer, None)

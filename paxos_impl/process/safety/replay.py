@@ -1,8 +1,9 @@
 """A trial replay before a node starts, which refuses code that would change history. It writes nothing."""
 
 import random
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing, suppress
+from itertools import count, takewhile
 from pathlib import Path
 from typing import cast
 
@@ -12,18 +13,24 @@ from paxos_impl.config import Config
 from paxos_impl.errors import SetupError
 from paxos_impl.files import Files
 from paxos_impl.library.calls import CALL
-from paxos_impl.library.stores import StateMachineError
+from paxos_impl.library.comparing import name_operations
+from paxos_impl.library.stores import HistoryDiffers, StateMachineError
 from paxos_impl.log import Checkpoint, Log, StorageFault
 from paxos_impl.messages import Value
 from paxos_impl.parts import Parts
 from paxos_impl.process.monitor import Monitor
-from paxos_impl.process.safety.code import HistoryDiffers, Program
+from paxos_impl.process.safety.code import Program
 from paxos_impl.process.safety.forked import Forked
 from paxos_impl.process.safety.history import identify
 from paxos_impl.process.safety.learners import CheckingLearner, LibraryLearner
 from paxos_impl.process.safety.versions import UPGRADE
 from paxos_impl.process.safety.watchdog import watching_commands
 from paxos_impl.sessions import APPLIED, StateImage
+from paxos_impl.state_machine import StateMachine
+
+
+class EffectUnknown(HistoryDiffers):
+    """The directory cannot tell whether this code changes history. A running majority can."""
 
 
 class ReadOnlyFiles:
@@ -47,7 +54,13 @@ class ReadOnlyFiles:
     create = append = truncate = rename = sync = sync_directory = _ignore
 
 
-def check_directory(parts: Parts, config: Config, directory: Path, others: Iterable[Path] = ()) -> None:
+def check_directory(
+    parts: Parts,
+    config: Config,
+    directory: Path,
+    others: Iterable[Path] = (),
+    is_majority_running: Callable[[], bool] = lambda: False,
+) -> None:
     """Raises SetupError if the code must not continue this directory, or OSError.
 
     A separate learner has no log, so ``others`` are the directories of the acceptors.
@@ -62,7 +75,8 @@ def check_directory(parts: Parts, config: Config, directory: Path, others: Itera
         try:
             try_replay(parts, config, files, logs)
         except (HistoryDiffers, StateMachineError, OSError) as error:
-            return str(error).encode(errors="backslashreplace")
+            if not (isinstance(error, EffectUnknown) and is_majority_running()):
+                return str(error).encode(errors="backslashreplace")
         return b""
 
     def find_problem_watched() -> bytes:
@@ -96,15 +110,21 @@ def try_replay(parts: Parts, config: Config, files: Files, other_logs: Sequence[
         with suppress(StorageFault):
             _, votes = learner.chosen.recover_chosen(*Log(other).recover())
             logs.append(votes)
+    values = max(logs, key=len)
+    decreed_version = _check_decrees(learner, checkpoint.slot, values)
     if isinstance(learner, CheckingLearner) and (learner.history.results or learner.history.states):
-        _compare_with_history(learner, checkpoint, commit, logs)
+        verified_slot = _compare_with_history(learner, checkpoint, commit, logs)
     else:
-        _check_class(learner, checkpoint, max(logs, key=len))
+        _check_class(learner, checkpoint, values)
+        verified_slot = checkpoint.slot
+    if learner.machine.name or decreed_version:
+        _check_clean_stop(learner, max(learner.machine.version, decreed_version), verified_slot, values)
 
 
 def _compare_with_history(
     learner: CheckingLearner, checkpoint: Checkpoint, commit: int, logs: list[dict[int, Value]]
-) -> None:
+) -> int:
+    """Returns the last slot after which the state is known to be what it was."""
     history = learner.history
     if image := history.read_parting(checkpoint.slot, learner.code.version) or checkpoint.state:
         learner.applier.load(image)
@@ -113,7 +133,8 @@ def _compare_with_history(
     values = _recorded_values(learner, commit, logs)
     state_slot = max((slot for slot in history.states if first_slot <= slot <= first_slot + len(values)), default=0)
     state = history.states.get(state_slot)
-    if state is not None and state.version < learner.code.version:
+    has_restore = type(learner.machine.store.machine).restore is not StateMachine.restore
+    if state is not None and state.version < learner.code.version and has_restore:
         has_calls = any(command.f == CALL for value in values[: state_slot - first_slot] for command in value)
         if not has_calls:
             state = None  # a new version may convert the state as it restores it
@@ -125,6 +146,37 @@ def _compare_with_history(
             learner.check_results(history.results[slot], value)
         if state is not None and state.slot == slot:
             learner.check_state(state)
+    return max(first_slot, state_slot)
+
+
+def _check_clean_stop(learner: LibraryLearner, version: int, verified_slot: int, values: dict[int, Value]) -> None:
+    """A higher version may behave differently, so it must not execute an old command whose effect is not recorded."""
+    code, history = learner.code, learner.history
+    has_run = history.owner is not None and history.owner.digest == code.digest
+    if has_run or learner.program.may_change_history:
+        return
+    if code.version <= max([version, *(state.version for state in history.states.values())]):
+        return
+    unverified = [values[slot] for slot in takewhile(values.__contains__, count(verified_slot + 1))]
+    if any(command.f == CALL for value in unverified for command in value):
+        raise EffectUnknown(
+            f"the state after the last commands ({name_operations(unverified)}) was not saved, and code_version "
+            f"{code.version} may give them another effect. Start the earlier class once, and stop it cleanly. "
+            f"To let this code execute them, start with --accept-replay {code.digest}"
+        )
+
+
+def _check_decrees(learner: LibraryLearner, after_slot: int, values: dict[int, Value]) -> int:
+    """Check the last upgrade that the node has voted for. Returns its version, or 0."""
+    for slot in sorted(values, reverse=True):
+        for command in values[slot]:
+            if slot > after_slot and command.f != CALL and command.key == UPGRADE:
+                name, version, _ = command.value
+                _, schema = command.expected or (0, "")
+                learner.code.check_continues(name, version)
+                learner.machine.store.check_schema(schema)
+                return int(version)
+    return 0
 
 
 def _include_forecast(learner: CheckingLearner) -> None:
@@ -156,11 +208,6 @@ def _recorded_values(learner: CheckingLearner, commit: int, logs: list[dict[int,
 def _check_class(learner: LibraryLearner, checkpoint: Checkpoint, values: dict[int, Value]) -> None:
     """Without a history, refuse a class that cannot restore the snapshot, or that fails at every command."""
     code = learner.code
-    for value in values.values():
-        for command in value:
-            if command.f != CALL and command.key == UPGRADE:
-                name, version, _ = command.value
-                code.check_continues(name, version)
     if checkpoint.state:
         entries = msgspec.msgpack.decode(checkpoint.state, type=StateImage).data
         is_of_built_in = not isinstance(entries.get("state"), bytes)

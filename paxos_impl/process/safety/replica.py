@@ -7,14 +7,18 @@ Rules
   until it hears a leader. Otherwise the followers could outvote the one node that knows that the code changes history.
 """
 
+from typing import Any
+
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.context import Context
 from paxos_impl.learner import Learner
+from paxos_impl.library.calls import CallReads
 from paxos_impl.log import CommitRecord
 from paxos_impl.messages import Heartbeat, StateChecksum
 from paxos_impl.process.safety.learners import LibraryLearner
 from paxos_impl.process.safety.versions import UpgradingProposer
 from paxos_impl.proposer import Proposer
+from paxos_impl.proposing.reads import WaitingRead
 from paxos_impl.replica import Replica
 
 
@@ -64,3 +68,10 @@ class LibraryReplica(Replica):
             log.append(CommitRecord(self.chosen_in_log()))
             self._commit_offset = log.end
         return self._commit_offset is not None and log.durable >= self._commit_offset
+
+
+class WatchedReads(CallReads):
+    def answer_read(self, read: WaitingRead) -> None:
+        super().answer_read(read)
+        replica: Any = self.local
+        replica.learner.note_read(read.command.key)

@@ -6,7 +6,6 @@ import io
 import itertools
 import queue
 import random
-import re
 import sys
 import types
 from collections import ChainMap, UserDict, UserList, deque
@@ -34,7 +33,6 @@ _SHAPES: list[tuple[tuple[type, ...], Shape]] = [
     ((set, frozenset), Shape.SET),
     ((StateMachine, types.SimpleNamespace, queue.Queue), Shape.OBJECT),
 ]
-_CACHE_NAME = re.compile(r"(^|_)(cache|caches|cached|memoized)($|_)")
 
 
 @functools.cache
@@ -88,10 +86,6 @@ def plain_attributes_of(machine: StateMachine) -> dict[str, bytes]:
     """The content of each attribute that holds a plain value."""
     attributes = attributes_of(machine).items()
     return {name: content_of(value) for name, value in attributes if shape_of(value.__class__) is Shape.VALUE}
-
-
-def is_named_cache(name: str) -> bool:
-    return _CACHE_NAME.search(name) is not None
 
 
 @functools.cache

@@ -1,15 +1,29 @@
 """SlicingApplier: pauses between slow commands, so that a batch of them does not delay heartbeats."""
 
+import zlib
+from contextlib import suppress
 from time import monotonic_ns
+from typing import Any
+
+import msgspec
 
 from paxos_impl.context import Context
 from paxos_impl.learning.applier import FORGET_EVERY
-from paxos_impl.library.calls import CallApplier
+from paxos_impl.library.calls import UNENCODABLE, CallApplier, decode, encode
+from paxos_impl.library.values import unpack
 from paxos_impl.messages import Value
+from paxos_impl.process.safety.fingerprints import sum_without_order
+from paxos_impl.process.safety.versions import LEVEL, VersionedState
 from paxos_impl.sessions import Outcome, StateMachine
+
+_CONTAINERS = frozenset({*range(0x81, 0xA0), *range(0xDC, 0xE0)})
+"""The first bytes of MessagePack's maps and arrays."""
+_encode_sorted = msgspec.msgpack.Encoder(order="sorted").encode
 
 
 class SlicingApplier(CallApplier):
+    machine: VersionedState
+
     def __init__(self, context: Context, machine: StateMachine) -> None:
         super().__init__(context, machine)
         self.unfinished: list[Outcome] = []
@@ -49,6 +63,17 @@ class SlicingApplier(CallApplier):
             self._note_if_slow()
         return True
 
+    def note_outcomes(self, outcomes: list[Any]) -> None:
+        """Dictionaries that differ only in their order are the same result."""
+        for place, outcome in enumerate(outcomes):
+            if type(outcome.result) is list:
+                encoded = outcome.result[0]
+                if encoded is None:
+                    outcomes[place] = None
+                elif encoded[0] in _CONTAINERS and self.machine.level >= LEVEL:
+                    outcomes[place] = _sorted(encoded)
+        self.outcomes = zlib.crc32(encode(outcomes), self.outcomes)
+
     def _note_if_slow(self) -> None:
         """A single command cannot be sliced, so the election timeouts must allow for it."""
         overrun_ns = monotonic_ns() - self._pause_at_ns
@@ -67,3 +92,13 @@ class SlicingApplier(CallApplier):
 
     def state_digest(self) -> None:
         """Only the harness reads this digest, and computing it would call the user's ``snapshot``."""
+
+
+def _sorted(encoded: bytes) -> Any:
+    """The same for equal results. msgspec sorts only maps whose keys are strings."""
+    try:
+        return _encode_sorted(decode(encoded))
+    except UNENCODABLE:
+        with suppress(*UNENCODABLE):
+            return sum_without_order(unpack(encoded), keeps_lists=True)
+    return encoded

@@ -4,7 +4,7 @@ Rules
 * Every snapshot is examined whole. If it is not faithful, the node keeps its log and goes on serving.
 * The state is also examined **between snapshots**, so that a mistake shows at once. These examinations have a budget.
 * Replicas prefer the same **round slots** for them, so that they can compare their states (``peer_states.py``).
-* A **large state** is examined in a forked process, so that the node keeps answering.
+* An examination that may be **slow** runs in a forked process, so that the node keeps answering. It finds the same.
 """
 
 import time
@@ -22,7 +22,8 @@ from paxos_impl.process.safety.faithful import Examiner, Findings
 from paxos_impl.process.safety.fingerprints import Fingerprint
 from paxos_impl.process.safety.forked import Forked
 
-SMALL_STATE_BYTES = 1 << 15
+NS_PER_BYTE = 40
+"""What a byte that has arrived since the last examination may add to the next."""
 QUICK_NS = 20_000_000
 REST_FACTOR = 300
 """An examination uses up the budget of this many times its duration."""
@@ -55,8 +56,10 @@ class CheckedSnapshots(Snapshots):
         self.rested_ns = -BURST_NS
         """When the budget allows the next examination."""
         self.is_quick = True
-        """Whether the state was small when it was last examined."""
-        self.size_bytes = 0
+        """Whether the last examination was."""
+        self.restored_bytes = 0
+        """The size of a snapshot that was loaded since the last examination."""
+        self._size_bytes = 0
         self._rest_factor = REST_FACTOR
         self._cost_ns = 0
         self._passed_ns: dict[int, int] = {}
@@ -64,13 +67,6 @@ class CheckedSnapshots(Snapshots):
         self._logged_when_examined = 0
         self._running: _Running | None = None
         self._reported_ns: int | None = None
-        # Instances share a container in the class, so restoring one of them could change the live state.
-        members = [member for base in type(store.machine).__mro__ for member in vars(base).items()]
-        self._shares_state = any(
-            isinstance(value, dict | list | set) and getattr(store.machine, name) is value
-            for name, value in members
-            if not name.startswith("__") and not self.examiner.variables.watches(name)
-        )
         self.on_timer("examination", self._poll)
 
     def take_snapshot(self) -> None:
@@ -80,7 +76,6 @@ class CheckedSnapshots(Snapshots):
         self.cancel()
         try:
             image = self.applier.snapshot_content()
-            self.size_bytes = len(image)
         except StateMachineError:
             image = None  # the examination says why
         self.examine(image)
@@ -119,10 +114,11 @@ class CheckedSnapshots(Snapshots):
         if self._running is not None:
             return
         slot = self.examined_slot = self.applier.applied
-        grown_bytes = 0 if image else self.logged_bytes() - self._logged_when_examined
+        logged_bytes = self.logged_bytes() - self._logged_when_examined
+        new_bytes = len(image) - self._size_bytes if image else logged_bytes + self.restored_bytes
         self._logged_when_examined = self.logged_bytes()
-        is_small = self.size_bytes <= SMALL_STATE_BYTES and grown_bytes <= 16 * SMALL_STATE_BYTES
-        if is_small and self.is_quick and not self._shares_state and not self.examiner.variables.changed():
+        self.restored_bytes = 0
+        if self.is_quick and new_bytes * NS_PER_BYTE <= QUICK_NS and not self.examiner.variables.changed():
             self._conclude(slot, image, *self._timed_examination())
             return
         try:
@@ -175,14 +171,16 @@ class CheckedSnapshots(Snapshots):
         self._cost_ns = took_ns
         if image is None or findings.fault:
             self._charge(took_ns)
-        self.size_bytes = findings.size_bytes or self.size_bytes
-        self.is_quick = took_ns <= QUICK_NS and self.size_bytes <= SMALL_STATE_BYTES
+        self._size_bytes = findings.size_bytes or self._size_bytes
+        self.is_quick = took_ns <= QUICK_NS
+        is_image_examined = findings.keeps_tuples == self.examiner.store.keeps_tuples
         self.note_findings(slot, findings)
-        if image is not None and not findings.fault and slot >= self.slot:
+        if image is not None and is_image_examined and not findings.fault and slot >= self.slot:
             self.adopt(slot, image, None)
 
     def note_findings(self, slot: int, findings: Findings) -> None:
         self.fault = findings.fault
+        self.examiner.store.keeps_tuples = findings.keeps_tuples
         is_repeat = self._reported_ns is not None and self.context.now_ns - self._reported_ns < PATIENCE_NS
         if findings.fault and not is_repeat:
             self._reported_ns = self.context.now_ns

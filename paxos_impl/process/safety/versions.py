@@ -1,13 +1,14 @@
-"""The cluster's class, version and level. They are replicated state, so they change at the same slot on every node.
+"""The cluster's class, version, schema and level. They are replicated, so they change at the same slot on every node.
 
 The *version* is the user's ``code_version``. The *level* is the library's own: 0 as long as a member may run the first
-release, which knows none of this, and 1 afterwards.
+release, which knows none of this, 1 as long as one may know no schemas, and 2 afterwards. The built-in store needs only 1.
 
 Rules
 * They rise by a decree, which a leader proposes once **every member** has announced that it runs such code.
-* A new cluster has no history to protect, so its first slot sets the class and the version without waiting.
+* A new cluster has no history to protect, so its first slot sets all but the level without waiting.
 * Nodes of the first release must ignore all this. So the decrees are checksum decrees with a key, the notices are
   checksums of slots below 1, and a snapshot has the values in a further field.
+* Likewise, the schema and a level above 1 are in the decree's ``expected``, and in yet another field of a snapshot.
 """
 
 import zlib
@@ -18,15 +19,17 @@ import msgspec
 
 from paxos_impl.context import Context
 from paxos_impl.decrees import CHECKSUM, CHECKSUMS
-from paxos_impl.library.calls import CallSessions
-from paxos_impl.messages import Command, StateChecksum
+from paxos_impl.library.calls import AWAITS_UPGRADE, CallSessions
+from paxos_impl.messages import BUSY, Command, StateChecksum
 from paxos_impl.process.safety.code import Code, program_of
 from paxos_impl.promises import PromiseBook
 from paxos_impl.proposer import Proposer
 from paxos_impl.proposing.leadership import LEADING
 from paxos_impl.sessions import StateImage, StateWithMembers
 
-LEVEL = 1
+LEVEL = 2
+NEW_CHECKSUM = "new-checksum"
+"""Level 2 has begun, whose checksum of results ignores the order of dictionaries."""
 UPGRADE = "upgrade"
 """The decree that sets the class, the version and the level."""
 COMPARE_STATES = "compare-states"
@@ -36,6 +39,8 @@ PLEASE_COMPARE_STATES = StateChecksum(slot=0, checksum=0, asks=True)
 
 class _VersionedImage(StateWithMembers, array_like=True):
     code: tuple[str, int, int] = ("", 1, 0)
+    extension: tuple[int, str] | None = None
+    """The level and the schema."""
 
 
 _decode = msgspec.msgpack.Decoder(_VersionedImage).decode
@@ -50,11 +55,12 @@ class VersionedState(CallSessions):
         super().__init__(store, max_sessions)
         self.decrees: set[str] = set()
         """The decrees that have taken effect in the current slot. The learner takes them."""
-        self._set("", 1, 0)
+        self._set("", 1, 0, "")
 
-    def _set(self, name: str, version: int, level: int) -> None:
+    def _set(self, name: str, version: int, level: int, schema: str) -> None:
         if name:
             self.code.check_continues(name, version)
+        self.store.use_schema(schema)
         self.name = name
         self.version = version
         self.level = level
@@ -64,30 +70,40 @@ class VersionedState(CallSessions):
 
     def is_current(self) -> bool:
         """Whether the cluster has moved on to this node's code."""
-        return (self.name, self.version, self.level) == (self.code.name, self.code.version, LEVEL)
+        if (self.name, self.version) != (self.code.name, self.code.version):
+            return False
+        return self.level > 0 if self.code.is_built_in else self.level == LEVEL and self.store.transition is None
 
     def apply_decree(self, slot: int, decree: Command) -> bool:
         if decree.key == UPGRADE:
             name, version, level = decree.value
-            is_new_code = version > self.version or self.name not in ("", name)
+            level, schema = decree.expected or (level, "")
+            if version < self.version:
+                schema = self.store.schema
+            is_new_code = version > self.version or self.name not in ("", name) or schema != self.store.schema
             if is_new_code and slot > 1:
                 self.decrees.add(UPGRADE)
-            self._set(name, max(version, self.version), max(level, self.level))
+            if self.level < LEVEL <= level and slot > 1:
+                self.decrees.add(NEW_CHECKSUM)
+            self._set(name, max(version, self.version), max(level, self.level), schema)
         elif decree.key == COMPARE_STATES and self.level:
             self.decrees.add(COMPARE_STATES)
         return super().apply_decree(slot, decree)
 
     def optional_fields(self) -> list[Any]:
-        return [self.members.terms, (self.name, self.version, self.level)]
+        fields: list[Any] = [self.members.terms, (self.name, self.version, min(self.level, 1))]
+        return [*fields, (self.level, self.store.schema)] if self.store.schema else fields
 
     def image(self, slot: int, outcomes: int) -> bytes:
         return self.encode([slot, outcomes, self.store.snapshot(), self.sessions, *self.optional_fields()])
 
     def restore(self, data: bytes) -> StateImage:
         image = _decode(data)
-        self._set(*image.code)  # before the wrong class sees the state
+        name, version, level = image.code
+        level, schema = image.extension or (level, "")
+        self._set(name, version, level, schema)  # before the wrong class sees the state
         self.store.restore(image.data)
-        self._set(*image.code)  # the user's restore may have replaced all attributes
+        self._set(name, version, level, schema)  # the user's restore may have replaced all attributes
         self.sessions = image.sessions
         self.members.terms = image.members
         self.decrees.clear()
@@ -100,7 +116,8 @@ class UpgradingProposer(Proposer):
         self.code = program_of(context).code
         self.replicated: VersionedState | None = None
         """None with separate roles. Only a ``Cluster`` has those, and all of its agents run the same code."""
-        self._announcement = (-self.code.version, zlib.crc32(self.code.name.encode(), LEVEL))
+        self._schema = program_of(context).schema
+        self._announcement = (-self.code.version, zlib.crc32((self.code.name + self._schema).encode(), 1))
         self._same_code: dict[int, tuple[int, int]] = {}
         """Peer -> (its incarnation, the time) when it last announced this node's code."""
         self.handlers[StateChecksum] = self.on_notice
@@ -150,8 +167,25 @@ class UpgradingProposer(Proposer):
             self.propose_upgrade(level=0)
 
     def propose_upgrade(self, level: int) -> None:
-        self.propose_decree(UPGRADE, [self.code.name, self.code.version, level])
+        extension = [level, self._schema] if self._schema else None
+        self.propose_decree(UPGRADE, [self.code.name, self.code.version, min(level, 1)], extension)
 
-    def propose_decree(self, key: str, value: Any = None) -> None:
+    def propose_decree(self, key: str, value: Any = None, extension: Any = None) -> None:
         if self.leadership.state == LEADING and CHECKSUMS not in self.requests.in_progress:
-            self.requests.enqueue(Command(CHECKSUMS, self.slots.next_slot, 0, CHECKSUM, key, value))
+            self.requests.enqueue(Command(CHECKSUMS, self.slots.next_slot, 0, CHECKSUM, key, value, extension))
+
+
+class SchemaProposer(UpgradingProposer):
+    """The proposer for a user's class. A call on which old and new members disagree waits at its client."""
+
+    def is_unanimous(self) -> bool:
+        return program_of(self.context).runs_everywhere or super().is_unanimous()
+
+    def take(self, command: Command) -> None:
+        store = self.replicated.store if self.replicated else None
+        if self.read_only.skips_log(command):
+            self.read_only.add(command)
+        elif store and store.transition and store.awaits_upgrade(command):
+            self.requests.reply(command, BUSY, AWAITS_UPGRADE)
+        else:
+            self.requests.enqueue(command)

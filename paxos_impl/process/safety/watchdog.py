@@ -35,19 +35,21 @@ def watching_commands(trace: Trace) -> Iterator[None]:
 
 
 def _watch(thread: int, stop: threading.Event, trace: Trace) -> None:
-    signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGTERM, signal.SIGINT, signal.SIGALRM))
+    signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGALRM))
     previous = None
     intervals = 0
     while not stop.wait(INTERVAL_S):
-        frames = _frames_of_command(thread)
+        frames = frames_of_command(thread)
         current = frames[0] if frames else None
         intervals = intervals + 1 if current is previous else 0
         previous = current
-        if frames and intervals == PATIENCE_INTERVALS:
+        if not frames or not intervals:
+            trace("not_stuck")
+        elif intervals == PATIENCE_INTERVALS:
             trace("command_hangs", None, 0, None, _describe(frames))
 
 
-def _frames_of_command(thread: int) -> list[FrameType]:
+def frames_of_command(thread: int) -> list[FrameType]:
     """The store's frame and those that it has called. Empty between commands."""
     frames = []
     for frame, _ in traceback.walk_stack(sys._current_frames().get(thread, sys._getframe())):

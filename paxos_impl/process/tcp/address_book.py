@@ -31,20 +31,23 @@ class AddressBook:
         self._advertised: dict[int, Address] = {}
         self._answered: dict[int, Address] = {}
         self._members = ""
+        self._founding_disks: set[tuple[str, str]] = set()
 
     def wait_briefly_for_names(self) -> None:
         """Most lookups take less time than the pause after a failed attempt."""
         next(iter(self.lookups.values())).wait(_QUICK_LOOKUP_S)
 
     def note_greeting(self, address: Address, hello: Hello) -> None:
-        """Raises BadInput."""
-        self._members = self._members or hello.members
-        if hello.members != self._members:
+        """Raises BadInput. A cluster whose nodes have moved is known by the directories with which it was created."""
+        is_related = not self._founding_disks.isdisjoint(hello.founding_disks.items())
+        if self._members not in ("", hello.members) and not is_related:
             raise BadInput("it belongs to another cluster than the node that answered first")
-        self._answered[hello.sender] = address
+        self._members = hello.members
+        self._founding_disks.update(hello.founding_disks.items())
         for node, text in enumerate(hello.addresses):
             with suppress(SetupError):
                 self._note_advertised(node, parse_address(text))
+        self._answered[hello.sender] = address
         self.note_tried(address)
 
     def note_tried(self, address: Address) -> None:

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from paxos_impl.errors import NodeFailed, SetupError
 from paxos_impl.process.admin.desk import operated
 from paxos_impl.process.agent_process import run_node
+from paxos_impl.process.descriptors import once_released
 from paxos_impl.process.identity import (
     DirectoryLock,
     begin_incarnation,
@@ -24,12 +25,13 @@ from paxos_impl.process.identity import (
     read_identity,
     skip_incarnations,
 )
-from paxos_impl.process.monitor import Monitor
+from paxos_impl.process.monitor import LOG_LINES, Monitor
 from paxos_impl.process.safety.code import Program
 from paxos_impl.process.safety.parts import make_parts
 from paxos_impl.process.safety.replay import check_directory
+from paxos_impl.process.safety.signals import DeferredSignals
 from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addresses
-from paxos_impl.process.tcp.admin import Newcomer
+from paxos_impl.process.tcp.admin import Admin, Newcomer
 from paxos_impl.process.tcp.admission import Admission, ClockBehind
 from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
 from paxos_impl.process.tcp.node_network import CONNECTIONS_MAX, NodeNetwork
@@ -39,12 +41,15 @@ from paxos_impl.settings import Settings, make_configs
 from paxos_impl.state_machine import StateMachine
 
 CLUSTER_NAME_LENGTH_MAX = 80
+_INQUIRY_S = 2.0
 _PROGRESS_LINES = {
     "leader": "is now the leader, with ballot {ballot}",
     "step_down": "is no longer a leader or candidate: {extra}",
     "members": "knows that the members from slot {slot} on are the nodes {extra}",
     "snapshot": "took a snapshot of slot {slot}",
     "installed": "installed a snapshot of slot {slot}",
+    "memory_lost": LOG_LINES["memory_lost"] + ". If this cluster has never run, no member can readmit it: "
+    "empty the directories, and start the nodes without --rejoin",
 }
 
 
@@ -77,6 +82,7 @@ def serve(
     everyone = parse_addresses(addresses)
     _check_arguments(len(everyone) > 1 or join, cluster, ssl, peer_ssl)
     parts = make_parts(machine, settings)
+    code = cast("Program", parts.store).code
     path = Path(directory).absolute()
     newcomer = Newcomer(map(str, everyone), cluster=cluster, ssl=peer_ssl) if join else None
     roster = _find_roster(str(own), [str(one) for one in everyone], path, newcomer)
@@ -93,17 +99,20 @@ def serve(
             make_directory(path)
             cleanup.enter_context(closing(DirectoryLock(path)))
             identity = open_identity(path, cluster, name, founders, rejoin or roster.has_served)
-            check_directory(parts, config, path)
+            check_directory(parts, config, path, (), partial(_is_majority_running, roster, cluster, peer_ssl))
         identity.addresses = identity.addresses or roster.addresses
         if identity.origin is None and not identity.starts:
             # In milliseconds, the starts of a replaced directory cannot catch up with those of this one.
             identity.incarnation = time.time_ns() // 1_000_000
+        signals = DeferredSignals()
+        if not code.is_built_in:
+            cleanup.enter_context(signals)
         while True:
             with _using(path):
                 incarnation = begin_incarnation(path, identity)
-            admission = Admission(node, everyone, identity, path, cast("Program", parts.store).code.names)
+            admission = Admission(node, everyone, identity, path, code.names)
             wiring = Wiring(admission)
-            monitor = _ServerMonitor(name, where, wiring.on_ready)
+            monitor = _ServerMonitor(name, where, wiring.on_ready, signals)
             timeout_s = config.election_timeout_ns / 1e9
             with closing(NodeNetwork(listener, everyone, admission, monitor.log, ssl, peer_ssl, timeout_s)) as network:
                 wired = operated(parts, partial(wiring.connect, network))
@@ -134,6 +143,11 @@ def _find_roster(own: str, given: list[str], directory: Path, newcomer: Newcomer
     return newcomer.enrol(own)
 
 
+def _is_majority_running(roster: Roster, cluster: str, ssl: SSLContext | None) -> bool:
+    admin = Admin(roster.addresses, cluster=cluster, ssl=ssl, timeout_s=_INQUIRY_S)
+    return any(admin.status().leader for _ in range(2))  # this node may have been the leader until just now
+
+
 def _check_arguments(has_peers: bool, cluster: str, ssl: SSLContext | None, peer_ssl: SSLContext | None) -> None:
     if not 0 < len(cluster) <= CLUSTER_NAME_LENGTH_MAX or not cluster.isprintable():
         raise SetupError(f"a cluster's name has 1 to {CLUSTER_NAME_LENGTH_MAX} printable characters")
@@ -146,22 +160,27 @@ def _check_arguments(has_peers: bool, cluster: str, ssl: SSLContext | None, peer
 def _listen(address: Address) -> socket.socket:
     try:
         (family, target), *_ = address.resolve()
-        return socket.create_server(target, family=socket.AddressFamily(family), backlog=CONNECTIONS_MAX)
+        return once_released(partial(socket.create_server, target, family=family, backlog=CONNECTIONS_MAX))
     except OSError as error:
         raise SetupError(f"cannot listen on {address}: {error.strerror or error}") from error
 
 
 class _ServerMonitor(Monitor):
-    def __init__(self, name: str, address: Address, on_ready: Callable[[], None]) -> None:
+    def __init__(self, name: str, address: Address, on_ready: Callable[[], None], signals: DeferredSignals) -> None:
         super().__init__(name)
         self.error: Exception | None = None
         self._address = address
         self._on_ready = on_ready
+        self._signals = signals
         self.log_lines = self.log_lines | _PROGRESS_LINES
 
     def on_ready(self) -> None:
         self._on_ready()
         self.log(f"is listening on {self._address}")
+
+    def on_idle(self) -> None:
+        if self._signals.pending:
+            self._signals.deliver()
 
     def on_exit(self, code: int, error: Exception | None) -> int:
         self.error = error

@@ -10,6 +10,7 @@ from paxos_impl.messages import Command
 class OneStore:
     def __init__(self, machine, knows_class=True):
         self.store = make_store(machine)
+        self.store.use_schema(self.store.own_schema)
         self.codec = CallCodec(machine if knows_class else None)
 
     def call(self, operation, /, *args, **kwargs):

@@ -18,7 +18,7 @@ from tests.processes import wait_until
 
 
 def test_node_that_cannot_fork_takes_no_unchecked_snapshot_and_keeps_serving(monkeypatch):
-    monkeypatch.setattr("paxos_impl.process.safety.snapshots.SMALL_STATE_BYTES", -1)
+    monkeypatch.setattr("paxos_impl.process.safety.snapshots.QUICK_NS", -(10**9))
     monkeypatch.setattr("paxos_impl.process.safety.snapshots.Forked", Mock(side_effect=OSError("no memory")))
     nodes = Nodes(Till, snapshot_every=2)
     assert [nodes.call("add", 1) for _ in range(4)] == [1, 2, 3, 4]

@@ -8,10 +8,11 @@ import pytest
 from paxos_impl import CommandFailed, KeyValueStore, StateMachine, read_only
 from paxos_impl.library.call_codec import CallCodec
 from paxos_impl.library.calls import CALL
-from paxos_impl.library.read_guard import SMALL_STATE_BYTES
+from paxos_impl.library.comparing import ResultsDiffer
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, Command
 from paxos_impl.process.safety.parts import make_parts
 from tests.paxos_impl.conftest import ELECTION_NS, HandCluster
+from tests.paxos_impl.process.safety.nodes import SECOND_NS, Nodes
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
 
@@ -41,6 +42,10 @@ class Wiki(StateMachine):
             self.page.visit()
         return self.page.views
 
+    @read_only
+    def blank(self) -> None:
+        self.page = Page()
+
 
 class Replicas:
     def __init__(self, machine):
@@ -65,11 +70,8 @@ class Replicas:
         values = self.cluster.agent(0).learner.chosen.decided.values()
         return [command.key for value in values for command in value if command.f == CALL]
 
-    def views(self):
-        return [self.cluster.agent(agent).learner.machine.store.machine.page.views for agent in range(3)]
 
-
-@pytest.mark.parametrize("size", [5, SMALL_STATE_BYTES])
+@pytest.mark.parametrize("size", [5, 100_000])
 def test_read_sees_the_last_write_and_takes_no_slot(size):
     wiki = Replicas(Wiki)
     wiki.call("edit", "x" * size)
@@ -90,15 +92,23 @@ def test_isolated_leader_does_not_answer():
     assert wiki.call("length") == "no answer"
 
 
-def test_rare_change_to_a_small_state_is_undone_and_reported():
+@pytest.mark.parametrize("size", [5, 100_000])
+def test_assignment_is_undone_and_reported(size):
     wiki = Replicas(Wiki)
-    assert [wiki.call("views", False), wiki.call("views", False)] == [0, 0]
-    assert isinstance(wiki.call("views", True), CommandFailed)
-    assert wiki.views() == [0, 0, 0]
+    wiki.call("edit", "x" * size)
+    assert isinstance(wiki.call("blank"), CommandFailed)
+    assert wiki.call("length") == size
 
 
-def test_change_to_a_large_state_reaches_every_replica():
-    wiki = Replicas(Wiki)
-    wiki.call("edit", "x" * SMALL_STATE_BYTES)
-    assert [wiki.call("views", True), wiki.call("views", True)] == [1, 2]
-    assert wiki.views() == [2, 2, 2]
+@pytest.mark.parametrize("size", [5, 100_000])
+def test_deeper_change_stops_the_leader_and_is_not_saved(size):
+    nodes = Nodes(Wiki)
+    nodes.call("edit", "x" * size)
+    nodes.call("views", False)
+    nodes.pass_time(SECOND_NS)
+    nodes.call("views", True)
+    with pytest.raises(ResultsDiffer, match=r"page\.views after the read_only methods views"):
+        nodes.pass_time(60 * SECOND_NS)
+    nodes.kill(0, 1, 2)
+    nodes.run(Wiki, 0, 1, 2)
+    assert nodes.call("views", False) == 0

@@ -18,6 +18,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from paxos_impl import CommandFailed, NotExecuted, PaxosError, StateMachine, read_only
+from paxos_impl.library.stores import HistoryDiffers
 from tests.paxos_impl.library.one_store import OneStore
 
 
@@ -235,7 +236,7 @@ def test_upgrade_may_add_an_attribute_but_not_drop_one():
     old.call("add", "ann")
     new = old.restarted_as(Audited)
     assert new.store.machine.snapshot() == {"balances": {"ann": 1}, "notes": ["new"]}
-    with pytest.raises(PaxosError, match="notes"):
+    with pytest.raises(HistoryDiffers, match="notes"):
         new.restarted_as(Bank)
 
 
@@ -246,5 +247,5 @@ def test_upgrade_may_add_a_field_but_not_drop_one():
     old.call("put", short("mail"))
     new = old.restarted_as(holder_of(long | None))
     assert new.store.machine.held == [long("mail", 0)]
-    with pytest.raises(PaxosError, match="tries"):
+    with pytest.raises(HistoryDiffers, match="tries"):
         new.restarted_as(holder_of(short | None))

@@ -150,6 +150,10 @@ class CarelessUser(RuleBasedStateMachine):
     @rule(kill=st.booleans(), renames=st.booleans())
     def upgrade(self, kill, renames):
         self.stop(kill=kill)
+        if kill and not renames:  # a higher version needs a clean stop
+            self.start()
+            self.nothing_is_lost()
+            self.stop()
         name = self.machine.__name__
         if renames:
             self.machine = self.edited(f"New{name}", former_names=(*self.machine.former_names, name))

@@ -120,6 +120,62 @@ def test_parameter_with_a_default_gets_values_if_its_type_says_which(write):
     assert {name for call in calls for name in call.request.value} == {"urgent"}
 
 
+TYPES = """
+import enum
+from dataclasses import dataclass, field
+from datetime import date, datetime, time, timedelta
+from typing import *
+from uuid import UUID
+from msgspec import Meta, Struct
+
+Rights = enum.Flag("Rights", "READ WRITE")
+Content = TypeVar("Content")
+
+@dataclass(frozen=True)
+class Line:
+    count: int
+    left: int = field(init=False)
+    LIMIT: ClassVar[int] = 5
+
+    def __post_init__(self):
+        if not self.count:
+            raise ValueError("it is empty")
+        object.__setattr__(self, "left", self.count)
+
+class Tree(Struct, Generic[Content], rename="upper"):
+    content: Content
+    branches: "list[Tree[Content]]"
+
+class Point(NamedTuple):
+    x: Annotated[float, Meta(gt=0, lt=0.01)]
+
+class Options(TypedDict, total=False):
+    rights: Rights
+"""
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize(
+    "hint",
+    [
+        "Annotated[int, Meta(gt=1000, multiple_of=7)]",
+        "Annotated[int, 'cents']",
+        "tuple[Annotated[str, Meta(pattern='^[A-Z]{3}$')], Annotated[bytes, Meta(min_length=4)], bytearray]",
+        "Annotated[set[Annotated[int, Meta(lt=0)]], Meta(min_length=4)]",
+        "dict[Line, Point | None]",
+        "Tree[Options]",
+        "tuple[Annotated[datetime, Meta(tz=True)], date, time, timedelta, UUID, Decimal, Literal['a', 1]]",
+        "Mapping[NewType('Name', str), Sequence[Any]]",
+        "Any",
+    ],
+)
+def test_every_type_of_the_library_gets_valid_values(write, hint):
+    method = f"    def put(self, value: {hint}) -> {hint}:\n        return value\n"
+    calls = calls_of(workload_for(write(f"{TYPES}\nclass Machine(StateMachine):\n{method}")).description, calls=10)
+    assert len({repr(call.result) for call in calls}) > 1
+    assert not any(error_of(call.result) for call in calls)
+
+
 def test_transient_attributes_are_not_state(write):
     file = write("""
         import threading
@@ -170,7 +226,6 @@ class Tested(Machine):
     [
         ("def put(self, value): ...", r"line 9: Machine.put needs an annotation for 'value'"),
         ("def put(self, *values: int): ...", r"line 9: Machine.put takes \*values.*weight=0"),
-        ("def put(self, value: object): ...", r"line 9: Machine.put: nothing says which values value takes.*weight=0"),
         ("def get(self) -> int: return 'one'", r"line 9: Machine.get returns what no client can receive"),
         ("@operation(to=['one'])\n    def put(self, to: int): ...", r"line 9: Machine.put: .*does not fit"),
         ("def apply(self, operation, *args): ...", r"Machine has its own apply"),

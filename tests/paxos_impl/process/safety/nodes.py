@@ -1,14 +1,16 @@
 """The library's replicas in this process, with simulated disks and time."""
 
 import copy
+import time
 from types import SimpleNamespace
 
 import msgspec
 
-from paxos_impl import Settings, StateMachine
-from paxos_impl.messages import FIRST_CLIENT_ADDRESS, OK, Command
+from paxos_impl import NotExecuted, Settings, StateMachine
+from paxos_impl.library.call_codec import CallCodec
+from paxos_impl.messages import BUSY, FIRST_CLIENT_ADDRESS, OK, Command
 from paxos_impl.process.safety.parts import make_parts
-from paxos_impl.process.safety.replay import try_replay
+from paxos_impl.process.safety.replay import EffectUnknown, try_replay
 from paxos_impl.settings import make_configs
 from tests.paxos_impl.conftest import HandCluster
 
@@ -57,7 +59,11 @@ class Nodes(HandCluster):
         """Start these nodes as a server does, and give them time for an election."""
         self.parts = make_parts(machine, Settings(accept_replay=accept_replay))
         for node in nodes:
-            try_replay(self.parts, self.configs[node], copy.deepcopy(self.disks[node]))
+            try:
+                try_replay(self.parts, self.configs[node], copy.deepcopy(self.disks[node]))
+            except EffectUnknown:
+                if self.nodes.count(None) > 1:
+                    raise
         self.start(*nodes)
         self.pass_time(SECOND_NS)
 
@@ -92,6 +98,27 @@ class Nodes(HandCluster):
         assert reply.status == OK
         encoded, *_ = reply.result
         return FAILED if encoded is None else msgspec.msgpack.decode(encoded)
+
+    def call_as(self, machine, operation, *args):
+        """The result or the error that a client with this class gets."""
+        codec = CallCodec(machine)
+        self.seq += 1
+        command = Command(CLIENT, self.seq, self.session, "call", *codec.encode(operation, args))
+        reply = self.execute(self.leader(), command)
+        return NotExecuted(reply.result) if reply.status == BUSY else codec.decode(operation, reply.result)
+
+    def settle(self):
+        """Let the followers learn the last command, and wait for forked examinations."""
+        self.pass_time(SECOND_NS // 5)
+        while any(node and node.agent.learner.snapshots.is_encoding() for node in self.nodes):
+            time.sleep(0.01)
+            self.pass_time(SECOND_NS // 20)
+
+    def kill(self, *nodes):
+        for node in nodes:
+            if self.nodes[node]:
+                self.learner(node).on_exit(is_clean=False)  # ends its forked examination
+        super().kill(*nodes)
 
     def events(self, wanted):
         return [extra for _, kind, _, _, _, extra in self.trace if kind == wanted]

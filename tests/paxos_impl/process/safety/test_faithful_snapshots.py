@@ -67,6 +67,7 @@ def examine(machine=Box, **attributes):
         ({"content": defaultdict(int)}, "(defaultdict)"),
         ({"content": [[]] * 2}, "Box.content[1] is the same object as Box.content[0]"),
         ({"_next_id": 5}, "Box._next_id is 5 (int), but is not restored"),
+        ({"price_cache": {1: 2}}, "Box.price_cache"),
         ({"dice": random.Random(2)}, "Box.dice"),
     ],
 )
@@ -75,7 +76,7 @@ def test_fault_names_the_value(attributes, fault):
 
 
 def test_resources_caches_and_transient_attributes_are_not_state():
-    machine = edited(Box, transient_attributes=("hits",))
+    machine = edited(Box, transient_attributes=("hits", "price_cache"))
     content = {"b": [float("nan"), None, b"x"], (1, 2): {}}
     assert examine(machine, content=content, price_cache={1: 2}, size=2, hits=3).fault == ""
 
@@ -159,7 +160,7 @@ def test_large_state_is_examined_in_another_process(monkeypatch, machine, is_fai
     nodes = Nodes(machine)
     nodes.call("add", 1)
     nodes.pass_time(SECOND_NS)
-    monkeypatch.setattr(snapshots, "SMALL_STATE_BYTES", 0)
+    monkeypatch.setattr(snapshots, "QUICK_NS", -SECOND_NS)
     checked = nodes.learner(0).snapshots
     checked.fault = ""
     checked.take_snapshot()

@@ -9,10 +9,11 @@ import pytest
 from harness.paxos.backends.simulated.disk import SimulatedDisk
 from paxos_impl import Cluster, KeyValueStore, SetupError
 from paxos_impl.library.comparing import ResultsDiffer
+from paxos_impl.library.stores import HistoryDiffers
 from paxos_impl.messages import MALFORMED, Command, Request
 from paxos_impl.process.safety import slices
-from paxos_impl.process.safety.code import HistoryDiffers
 from paxos_impl.process.safety.history import FILE_NAME, History, Results
+from paxos_impl.process.safety.replay import EffectUnknown
 from tests.paxos_impl.process.safety.nodes import CLIENT, SECOND_NS, Nodes, Till, edited
 
 ALL = (0, 1, 2)
@@ -74,12 +75,13 @@ def strand_a_command(nodes, draw):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
-def test_compatible_code_is_never_refused_and_loses_nothing(seed, monkeypatch):
+def test_compatible_code_needs_at_most_a_clean_stop_and_loses_nothing(seed, monkeypatch):
     draw = random.Random(seed)
     monkeypatch.setattr(slices, "monotonic_ns", itertools.count(step=SECOND_NS // 50).__next__)
     machine = draw.choice([Till, Till, edited(Till, restore=lambda self, snapshot: None)])
     nodes = Nodes(machine, snapshot_every=draw.choice([3, 5000]))
     total = 0
+    running = dict.fromkeys(ALL, machine)
     for _ in range(20):
         possible = [total + 2] if strand_a_command(nodes, draw) else [total + 1, total + 2]
         victims = draw.sample(ALL, draw.randint(1, 3))
@@ -88,7 +90,15 @@ def test_compatible_code_is_never_refused_and_loses_nothing(seed, monkeypatch):
             draw.choice([*ends, nodes.lose_disk] if len(victims) == 1 else ends)(node)
         if draw.random() < 0.3:
             machine = edited(machine, code_version=machine.code_version + 1)
-        nodes.run(machine, *victims)
+        try:
+            nodes.run(machine, *victims)
+        except EffectUnknown:
+            assert any(running[node] is not machine for node in victims)
+            for node in victims:
+                nodes.run(running[node], node)
+            nodes.stop(*victims)
+            nodes.run(machine, *victims)
+        running |= dict.fromkeys(victims, machine)
         nodes.pass_time(2 * SECOND_NS)
         total = nodes.call("add", 1)
         assert total in possible

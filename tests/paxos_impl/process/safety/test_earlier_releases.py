@@ -1,4 +1,4 @@
-"""Nodes and directories of the library's first release, which is taken from the git history."""
+"""Nodes and directories of the library's earlier releases, which are taken from the git history."""
 
 import contextlib
 import os
@@ -7,16 +7,18 @@ import subprocess
 import sys
 import threading
 import time
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from paxos_impl import Cluster, KeyValueStore, SetupError, connect
+from paxos_impl import Cluster, KeyValueStore, SetupError, backup_directory, connect, restore
 from tests.paxos_impl.process import machines
+from tests.paxos_impl.process.safety.designs import Design, module_of
 
 pytestmark = pytest.mark.slow
 
-RELEASE = "59b63bc1"
+FIRST, TYPED = "59b63bc1", "836d97cc"
 ROOT = Path(__file__).parents[4]
 PATIENCE_S = 60
 FILL = """
@@ -28,11 +30,20 @@ with Cluster(runpy.run_path(file)["Journal"], 3, directory, settings=Settings(sn
     for value in range(25):
         client.call("add", value)
 """
+FILL_TYPED = """
+import sys
+from paxos_impl import Cluster, Settings
+with Cluster(Shop, 3, sys.argv[1] + "/data", settings=Settings(snapshot_every=7)) as cluster:
+    client = cluster.client(60)
+    for serial in range(9):
+        client.call("put", Item(serial, Status.DONE))
+    cluster.backup(sys.argv[1] + "/backup", 60)
+"""
 
 
-@pytest.fixture(scope="module")
-def release(tmp_path_factory):
-    command = ["git", "archive", RELEASE, "paxos_impl", "harness"]
+@pytest.fixture(scope="module", params=[FIRST, TYPED])
+def release(request, tmp_path_factory):
+    command = ["git", "archive", request.param, "paxos_impl", "harness/__init__.py", "harness/_compat"]
     archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
     if archive.returncode:
         pytest.skip("this clone has no history")
@@ -46,14 +57,33 @@ def start_python(source, *words):
 
 
 @pytest.mark.parametrize("snapshot_every", ["10", "5000"])
-def test_old_directory_opens_only_with_its_class(release, tmp_path, snapshot_every):
+def test_old_directory_opens_only_with_its_class(release, tmp_path, tmp_path_factory, snapshot_every):
     assert start_python(release, "-c", FILL, machines.__file__, tmp_path, snapshot_every).wait(PATIENCE_S) == 0
-    assert not list(tmp_path.glob("*/history"))
     with pytest.raises(SetupError, match="unchanged"):
         Cluster(KeyValueStore, 3, tmp_path)
-    for _ in range(2):
-        with Cluster(machines.Journal, 3, tmp_path) as cluster:
+    backup = tmp_path_factory.mktemp("backup")
+    backup_directory(tmp_path, backup / "file")
+    restore(backup / "file", backup / "restored")
+    for directory in (tmp_path, tmp_path, backup / "restored"):
+        with Cluster(machines.Journal, 3, directory) as cluster:
             assert cluster.client(PATIENCE_S).call("values") == list(range(25))
+
+
+@pytest.mark.parametrize("release", [TYPED], indirect=True)
+def test_typed_directory_and_backup_without_a_schema_keep_their_meaning(release, tmp_path):
+    design = Design("dataclass", "dict[int, Item] = {}", (("status", "Status"),))
+    assert start_python(release, "-c", design.source() + FILL_TYPED, tmp_path).wait(PATIENCE_S) == 0
+    restore(tmp_path / "backup", tmp_path / "restored")
+    for version in (1, 2):
+        with pytest.raises(SetupError, match="status"):
+            Cluster(module_of(replace(design, members=("DONE", "OPEN"), version=version)).Shop, 3, tmp_path / "data")
+    for name in ("data", "restored"):
+        for code in (design, replace(design, fields=(*design.fields, ("note", "str")))):
+            shop = module_of(code)
+            with Cluster(shop.Shop, 3, tmp_path / name) as cluster:
+                client = cluster.client(PATIENCE_S)
+                client.call("pay", 0, 0)
+                assert client.call("content") == ([shop.Item(serial, shop.Status.DONE) for serial in range(9)], 0)
 
 
 def test_rolling_upgrade_under_load_keeps_every_command(release, tmp_path):

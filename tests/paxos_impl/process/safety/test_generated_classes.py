@@ -1,0 +1,180 @@
+"""Generated classes and edits: each value keeps its meaning, or the new code is refused."""
+
+import itertools
+from collections import Counter
+from dataclasses import dataclass, field, replace
+
+import pytest
+from hypothesis import HealthCheck, Phase, seed, settings
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
+
+from paxos_impl import NotExecuted
+from paxos_impl.library.stores import HistoryDiffers, StateMachineError
+from tests.paxos_impl.process.safety.designs import (
+    DESIGNS,
+    KINDS,
+    meaning_of,
+    module_of,
+    safe_edits,
+    unsafe_edits,
+    values_of,
+)
+from tests.paxos_impl.process.safety.nodes import Nodes
+
+ALL = (0, 1, 2)
+ENDS = st.sampled_from(["stop", "kill"])
+REFUSALS = (HistoryDiffers, StateMachineError)
+
+
+@dataclass
+class PlainShop:
+    items: list[dict] = field(default_factory=list)
+    total: int = 0
+
+
+class EditingUser(RuleBasedStateMachine):
+    def __init__(self, seen, sizes):
+        super().__init__()
+        self.seen = seen
+        self.sizes = sizes
+        self.expected = PlainShop()
+        self.names = (f"new{number}" for number in itertools.count())
+
+    @initialize(design=DESIGNS, snapshot_every=st.sampled_from([3, 5000]), draw=st.randoms(use_true_random=True))
+    def create(self, design, snapshot_every, draw):
+        self.draw = draw
+        self.design = design
+        self.clients = [design]
+        self.running = dict.fromkeys(ALL, design)
+        self.nodes = Nodes(module_of(design).Shop, snapshot_every)
+        self.nodes.call("pad", draw.choice(self.sizes))
+        self.write()
+
+    def start(self, design, *nodes):
+        self.nodes.run(module_of(design).Shop, *nodes)
+        self.running |= dict.fromkeys(nodes, design)
+
+    def end(self, how, *nodes):
+        self.nodes.settle()
+        getattr(self.nodes, how)(*nodes)
+
+    def adopt(self, design, step):
+        self.design = design
+        self.clients.append(design)
+        self.seen[step] += 1
+
+    def write(self, client=None):
+        """Any earlier client must be served. The given one, which is ahead of the cluster, may be refused."""
+        design = client or self.draw.choice(self.clients)
+        module = module_of(design)
+        fields = {name: eval(self.draw.choice(values_of(kind)), vars(module)) for name, kind in design.fields}
+        item = module.Item(len(self.expected.items), **fields)
+        answer = self.nodes.call_as(module.Shop, "put", item)
+        if not (client and isinstance(answer, NotExecuted)):
+            assert answer == item
+            self.expected.items.append(meaning_of(item, design))
+        amounts = [50 if parameter.startswith("plus") else 8 for parameter in design.parameters]
+        answer = self.nodes.call_as(module.Shop, "pay", *amounts)
+        if not (client and isinstance(answer, NotExecuted)):
+            assert answer is None
+            self.expected.total += 42 - self.design.fee
+
+    @invariant()
+    def every_replica_equals_the_plain_object(self):
+        self.nodes.settle()
+        for node, design in self.running.items():
+            learner = self.nodes.learner(node)
+            items, total = learner.machine.store.machine.content()
+            defaults = meaning_of(module_of(design).Item(0), design)
+            assert [meaning_of(item, design) for item in items] == [defaults | one for one in self.expected.items]
+            assert total == self.expected.total
+            assert not learner.problems()
+
+    @rule()
+    def install_snapshot(self):
+        leader = self.nodes.leader()
+        self.nodes.cut = {(node, (leader + 1) % 3) for node in ALL}
+        self.write()
+        self.nodes.cut = set()
+        self.nodes.learner((leader + 1) % 3).install(self.nodes.learner(leader).applier.snapshot_content())
+        self.seen["installed"] += 1
+
+    @rule(kind=KINDS, how=ENDS, order=st.permutations(ALL), upgraded=st.sampled_from([3, 2, 1]), raises=st.booleans())
+    def roll_out_safe_edit(self, kind, how, order, upgraded, raises):
+        step, design = self.draw.choice(list(safe_edits(self.design, next(self.names), kind).items()))
+        if raises:
+            design = replace(design, version=design.version + 1)
+        for node in order[:upgraded]:
+            self.end(how, node)
+            self.start(design, node)
+            self.write(design)
+            self.install_snapshot()
+        if upgraded == len(ALL):
+            self.adopt(design, step)
+            return
+        for node in order[:upgraded]:
+            self.end(how, node)
+            self.start(self.design, node)
+        self.seen["rolled back"] += 1
+
+    @rule(kind=KINDS, how=ENDS, raises=st.booleans())
+    def try_unsafe_edit(self, kind, how, raises):
+        step, design = self.draw.choice(list(unsafe_edits(self.design, next(self.names), kind).items()))
+        design = replace(design, version=design.version + raises, conversion="")
+        self.end(how, *ALL)
+        try:
+            self.start(design, *ALL)
+        except REFUSALS:
+            self.seen["refused"] += 1
+            self.start(self.design, *ALL)
+        else:
+            self.adopt(design, step)
+        self.write()
+
+    @rule(how=ENDS, renames=st.booleans())
+    def upgrade_with_a_stop(self, how, renames):
+        old = self.design
+        design = replace(old, fee=old.fee + 1, version=old.version + 1)
+        if renames:
+            name = next(self.names)
+            conversion = f"if {old.attribute!r} in snapshot: snapshot[{name!r}] = snapshot.pop({old.attribute!r})"
+            design = replace(design, attribute=name, conversion=conversion)
+        self.write()
+        self.end(how, *ALL)
+        try:
+            self.start(design, *ALL)
+        except REFUSALS:
+            assert how == "kill"
+            self.start(old, *ALL)
+            self.end("stop", *ALL)
+            self.start(design, *ALL)
+            self.seen["followed advice"] += 1
+        self.adopt(design, "changed behaviour")
+
+    def teardown(self):
+        if hasattr(self, "nodes"):
+            self.nodes.kill(*ALL)
+
+
+def explore(examples, sizes, first_seed=1):
+    seen = Counter()
+    limits = settings(
+        max_examples=examples,
+        stateful_step_count=5,
+        phases=[Phase.generate],
+        deadline=None,
+        suppress_health_check=list(HealthCheck),
+    )
+    run_state_machine_as_test(seed(first_seed)(lambda: EditingUser(seen, sizes)), settings=limits)
+    return set(seen)
+
+
+@pytest.mark.slow
+def test_values_keep_their_meaning_through_edits():
+    assert explore(15, sizes=[0]) >= {"installed", "refused", "changed behaviour"}
+
+
+@pytest.mark.nightly
+def test_values_keep_their_meaning_through_many_edits_at_any_size():
+    assert explore(300, sizes=[0, 0, 0, 50_000, 5_000_000]) >= {"add field", "rolled back", "followed advice"}
