@@ -59,7 +59,9 @@ class CallCodec:
             if encoded is None:
                 return error_of(result, self._module_of(method))
             decoded = unpack(encoded)
-            return decoded if method is None else method.result.convert(decoded, ResultBuilder)
+            if method is None or type(decoded) is method.result.exact:
+                return decoded
+            return method.result.convert(decoded, ResultBuilder)
         except Exception as error:
             name = getattr(operation, "__name__", operation)
             return CommandFailed(f"{name!r} was executed, but its result cannot be decoded: {error}")

@@ -36,8 +36,10 @@ class Changes:
         if old.state is not None and new.state is not None:
             self._begin()
             self.in_state += self._compare_fields("self", old.state, new.state)
-        for name in sorted(old.definitions.keys() & new.definitions.keys()):
-            self.moved += _moved(name, old.definitions[name], new.definitions[name])
+        namesakes = {name.rstrip("'") for name in old.definitions | new.definitions if name.endswith("'")}
+        for name in sorted(old.definitions.keys() & new.definitions.keys()):  # its place may have been renamed
+            if name.rstrip("'") not in namesakes:
+                self.moved += _moved(name, old.definitions[name], new.definitions[name])
 
     def refusal(self, has_restore: bool) -> str:
         """Why the new code must not run, and what to do. Empty if it may."""

@@ -113,7 +113,7 @@ class Catalogue:
 
 
 def _define_enum(definition: Definition, kind: Any) -> None:
-    definition.codes = {member.name: member.value for member in kind.__members__.values()}
+    definition.codes = {member.name: member.value for _, member in sorted(kind.__members__.items())}
     if issubclass(kind, enum.Flag):
         definition.form = "flag"
     elif kind._missing_.__module__ != "enum":

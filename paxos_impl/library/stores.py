@@ -25,7 +25,6 @@ from paxos_impl.state_machine import StateMachine, check_declarations, has_typed
 STATE_KEY, _SCHEMA_KEY, _TUPLES_KEY = "state", "schema", "tuples"
 """The entries of a snapshot. Earlier releases write and read only the first."""
 _PLAIN_RESULTS = frozenset({str, bytes, bool, float})
-_NO_KEYWORDS: dict[str, Any] = {}
 _NONE = encode(None)
 _decode_arguments = msgspec.msgpack.Decoder(list).decode
 
@@ -202,11 +201,11 @@ class TypedStore(CallStore):
             return refusal(no_such_command(self._name, command.key, self._commands))
         has_begun = False
         try:
-            args, kwargs = unpack(command.value), _NO_KEYWORDS
+            args, kwargs = unpack(command.value), None
             if type(args) is not list or [*map(type, args)] != method.exact_types:
                 args, kwargs = method.decode_arguments(command.value, keeps_objects=bool(self.schema))
             has_begun = True
-            result = method.function(self.machine, *args, **kwargs)
+            result = method.function(self.machine, *args, **kwargs) if kwargs else method.function(self.machine, *args)
         except BaseException as error:
             if is_from_signal(error):
                 raise

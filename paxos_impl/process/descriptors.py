@@ -94,7 +94,8 @@ def drop_descriptors(before_fork: set[Descriptor], shared: set[Descriptor], own:
         # The fork itself opens only pipes. A newer socket is another thread's.
         is_inherited = descriptor in before_fork or descriptor.is_socket
         if is_inherited and descriptor.number not in kept:
-            os.dup2(null, descriptor.number, inheritable=False)
+            with suppress(OSError):  # it is above this process's limit, as those of a profiler are
+                os.dup2(null, descriptor.number, inheritable=False)
     os.close(null)
 
 

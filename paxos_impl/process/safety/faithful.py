@@ -109,7 +109,9 @@ class Examiner:
     def _fingerprint(self, snapshot: dict[str, Any] | None, outer: dict[str, Any]) -> Fingerprint:
         machine = self.store.machine
         checksum = None if snapshot is None else zlib.crc32(snapshot[STATE_KEY])
-        return Fingerprint(sum_attributes(outer | attributes_of(machine), machine), checksum)
+        fingerprint = Fingerprint(sum_attributes(outer | attributes_of(machine), machine), checksum)
+        # Until there is a schema, the node may go back to a release that would miss the paths of classes.
+        return fingerprint if self.store.schema else Fingerprint(fingerprint.without_classes(), checksum)
 
     def _try_restore(self, snapshot: dict[str, Any], outer: dict[str, Any]) -> tuple[str, set[str]]:
         """Returns the fault, and the attributes that ``restore`` leaves alone. Raises StateMachineError."""

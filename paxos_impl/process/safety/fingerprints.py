@@ -3,7 +3,7 @@
 import hashlib
 import zlib
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 import msgspec
@@ -43,9 +43,10 @@ class Fingerprint(msgspec.Struct, frozen=True, array_like=True):
         compared = (self.attributes.keys() & other.attributes.keys()) - (self.unsaved & other.unsaved)
         return min((path for path in compared if self.attributes[path] != other.attributes[path]), default=None)
 
-    def reinterpreted_path(self, later: "Fingerprint") -> str | None:
-        """Where the later state has other values, even if they are stored alike."""
-        return Fingerprint(self.without_classes(), None, self.unsaved).differing_path(later)
+    def reinterpreted_path(self, later: "Fingerprint", names: Collection[str]) -> str | None:
+        """Where these attributes of the later state have other values, even if they are stored alike."""
+        sums = {path: total for path, total in self.without_classes().items() if attribute_of(path) in names}
+        return Fingerprint(sums, None).differing_path(later)
 
     def without_classes(self) -> dict[str, int]:
         return {path: total for path, total in self.attributes.items() if not path.endswith(_CLASS)}
@@ -58,6 +59,10 @@ class Fingerprint(msgspec.Struct, frozen=True, array_like=True):
 
     def _has_snapshot_of(self, other: "Fingerprint") -> bool:
         return self.snapshot is not None and self.snapshot == other.snapshot
+
+
+def attribute_of(path: str) -> str:
+    return path.partition(".")[0].partition("[")[0]
 
 
 def sum_attributes(attributes: Mapping[str, Any], owner: object) -> dict[str, int]:

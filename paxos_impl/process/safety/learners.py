@@ -10,6 +10,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from paxos_impl.context import Context
+from paxos_impl.library.attributes import attributes_of
 from paxos_impl.library.calls import CALL
 from paxos_impl.library.comparing import ComparingLearner, ResultsDiffer, name_operations
 from paxos_impl.library.stores import HistoryDiffers, StateMachineError
@@ -343,7 +344,9 @@ class CheckingLearner(LibraryLearner):
         is_vouched_for = store.schema and (store.transition is None or store.transition.keeps_layout)
         if is_vouched_for or not has_typed_state(type(store.machine)):
             return recorded.changed_path(now)
-        return recorded.changed_path(now) or recorded.reinterpreted_path(now)
+        return recorded.changed_path(now) or recorded.reinterpreted_path(
+            now, attributes_of(type(store.machine)).annotations
+        )
 
     def refusal(self, what: str) -> HistoryDiffers:
         owner = self.history.owner

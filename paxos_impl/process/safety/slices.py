@@ -59,7 +59,7 @@ class SlicingApplier(CallApplier):
             self.note_outcomes(outcomes)
             self.unfinished = []
         self.is_changing = False
-        if may_pause:  # not during recovery, which is one long event
+        if may_pause and monotonic_ns() > pause_at_ns:  # not during recovery, which is one long event
             self._note_if_slow()
         return True
 

@@ -97,6 +97,13 @@ def test_name_keeps_its_value_in_every_version(versions):
     assert "has changed from" in refusal(holder(old), converting(new))
 
 
+def test_enums_of_one_name_are_not_confused():
+    one, other = (enum.Enum("Status", names) for names in ("A B", "B A"))
+    old = make_dataclass("Order", [("order", one)])
+    new = make_dataclass("Order", [("payment", other, other.A), ("order", one)], kw_only=True)
+    assert not refusal(holder(old), holder(new))
+
+
 def test_stored_form_of_a_schema_does_not_change():
     kind = '{"kind":"union","parts":[{"kind":"none"},{"kind":"record","name":"Debit"}]}'
     assert make_store(holder(Debit | None)).own_schema == (
