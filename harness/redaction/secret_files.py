@@ -8,6 +8,7 @@ import os
 import re
 import time
 from collections.abc import Iterable, Iterator, Mapping
+from contextvars import ContextVar
 from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
@@ -28,6 +29,8 @@ SEARCHED_ENTRIES_MAX = 2000
 SEARCHED_DEPTH = 3
 SEARCHED_BYTES_MAX = 32 << 10
 """The size of the largest file that a search of a directory reads."""
+IS_SEARCHING: ContextVar[bool] = ContextVar("is_searching", default=False)
+"""True while a file is opened only to look for secrets. That does not make it a part of the tested build."""
 _TIMESTAMP_STEP_NS = 50_000_000
 _KEY_SUFFIXES = ("", ".pem", ".crt", ".asc", ".priv")
 _FOREIGN_DIRECTORIES = ("node_modules", "site-packages", "__pycache__", ".git")
@@ -126,12 +129,15 @@ def label_of(name: str) -> str:
 
 def start_of(file: Path) -> bytes:
     """The part of a regular file that is searched. Empty if it cannot be read."""
+    token = IS_SEARCHING.set(True)
     try:
         if file.is_file():
             with file.open("rb") as stream:
                 return stream.read(READ_BYTES)
     except OSError:
         pass
+    finally:
+        IS_SEARCHING.reset(token)
     return b""
 
 

@@ -12,6 +12,7 @@ from typing import Any
 
 from harness.backends.restored_files import Original, links_and_target
 from harness.failures.reproducing.pinning.pins import PinList
+from harness.redaction.secret_files import IS_SEARCHING
 
 
 @contextmanager
@@ -25,7 +26,7 @@ def reading_pinned_files(pins: PinList, restored: Mapping[str, Original], sought
         if is_read and os.path.basename(file) in names:  # noqa: PTH119
             name = os.path.abspath(file)  # noqa: PTH100
             *_, path = links_and_target(name, restored)
-            if path in pins.pins and not pins.pins[path].obstacle:
+            if path in pins.pins and not pins.pins[path].obstacle and not IS_SEARCHING.get():
                 sought.add(name)
             if path in restored and restored[path].copy:
                 file = restored[path].copy

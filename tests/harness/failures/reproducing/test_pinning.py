@@ -21,6 +21,7 @@ from harness.failures.reproducing.pinning.start import on_one_build
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt
 from harness.record.results import Verdict
+from harness.redaction.secret_files import likely_secret_files, secrets_in_files
 from harness.runs.opened_files import SOUGHT, opened_files
 from nemesis.plan import load_plan
 from tests.harness.failures.reproducing.bug_model import BugModel, plan_of
@@ -140,6 +141,21 @@ def test_run_during_a_change_is_repeated_with_the_copy(tmp_path, project, change
     program.during_runs = [lambda: program.file.write_text("newest")]
     assert pinned_attempt(pins, program).sentence == "old"
     assert program.runs == 3
+
+
+def test_search_for_secrets_does_not_make_a_file_part_of_the_build(tmp_path, project):
+    plan = project / "plan.json"
+    plan.write_text('{"password": "x7Kq9-secret-Zp"}')
+    program = Program(project / "template")
+    pins = pin(tmp_path, spares=[project])
+
+    def search_and_edit():
+        assert "x7Kq9-secret-Zp" in secrets_in_files(likely_secret_files(project))
+        plan.write_text("{}")
+
+    program.during_runs = [search_and_edit]
+    pinned_attempt(pins, program)
+    assert (program.runs, pins.changes()) == (1, ())
 
 
 def test_change_to_an_unused_file_costs_no_run(tmp_path, project):
