@@ -155,7 +155,7 @@ def simulate(
 
     It ends after ``runs`` runs or ``time_limit``, whichever comes first; by default after 100 runs (built-in Paxos:
     1000). ``fail_fast`` ends it at the first new finding. Otherwise each finding is shrunk on one core, for up to
-    ``shrink_for`` (default four minutes; 0: not at all). Seeds start at 0. ``hang`` is the real time after which a run
+    ``shrink_for`` (default four minutes; 0: not at all). Seeds start at 0. ``hang`` is the running time after which a run
     of the built-in Paxos counts as hung. ``repeat_all`` runs every plan twice, to check that the system is
     deterministic. ``corpus`` is accepted, and has no effect. Without ``explain``, new findings
     get no ``explanation``. The other arguments are those of ``run``.

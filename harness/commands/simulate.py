@@ -65,7 +65,7 @@ EXAMPLES = {
 @click.option(
     "--hang",
     type=Duration(),
-    help="Fail a run that takes longer than this in real time (in lockstep, 20 times this).  [default: 60s]",
+    help="Fail a run that computes or blocks for longer than this (in lockstep, 20 times this).  [default: 60s]",
 )
 @click.option(
     "--lockstep",

@@ -13,7 +13,7 @@ def measure_simulated(plan: Plan) -> Measured:
         with time_limit(HANG_S):
             run, observed = observe(plan)
     except Hang:
-        return Measured(NOTHING, "harness/hang", f"the schedule did not end within {HANG_S:g} s of real time")
+        return Measured(NOTHING, "harness/hang", f"the schedule did not end within {HANG_S:g} s of running time")
     figures = figures_from(plan, observed)
     if not run.violations:
         return Measured(figures, "", "")

@@ -119,7 +119,7 @@ def _attempt_within(limit_s: float, run: Callable[[Plan], SimulatedRun], plan: P
         with time_limit(limit_s):
             return _attempt_of(run(plan))
     except Hang:
-        sentence = f"the schedule did not end within {limit_s:g} s of real time"
+        sentence = f"the schedule did not end within {limit_s:g} s of running time"
         return Attempt("harness/hang", sentence, verdict=Verdict.FAIL)
 
 

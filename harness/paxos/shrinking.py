@@ -102,7 +102,7 @@ class SimulatorTactics:
                 simulation = Simulation(plan, parts=parts, as_recorded=self._as_recorded, stop_at_first=True)
                 run = simulation.run()
         except Hang:
-            return Attempt("harness/hang", f"the schedule did not end within {limit_s:g} s of real time")
+            return Attempt("harness/hang", f"the schedule did not end within {limit_s:g} s of running time")
         except (*NOT_THE_TESTED_CODE, MutantError):
             raise
         except (Exception, SystemExit) as error:

@@ -1,11 +1,12 @@
-"""A real-time limit on work that should terminate, so that a run that loops forever becomes a finding."""
+"""A time limit on work that should terminate, so that a run that loops forever becomes a finding."""
 
 import contextlib
 import ctypes
-import math
 import signal
 import threading
+import time
 from collections.abc import Iterator
+from pathlib import Path
 from types import FrameType
 
 from harness.errors import UserError
@@ -18,36 +19,56 @@ class Hang(BaseException):
     """The block did not end in time. It is not an Exception, because backends treat those as crashes of a node."""
 
 
+class _Allowance:
+    """The time that is left to the thread which creates this object."""
+
+    def __init__(self, seconds: float) -> None:
+        self.tick_s = min(LONGEST_TICK_S, seconds / 10)
+        self._left_s = seconds
+        self._statistics = Path(f"/proc/self/task/{threading.get_native_id()}/schedstat")
+        self._last_s: float | None = None
+
+    def is_spent_after_tick(self) -> bool:
+        """The first tick only starts the clock, so that a short block costs no reading of it."""
+        now_s = time.monotonic() - self._queued_s()
+        if self._last_s is not None:
+            self._left_s -= min(2 * self.tick_s, now_s - self._last_s)
+        self._last_s = now_s
+        return self._left_s <= 0
+
+    def _queued_s(self) -> float:
+        """How long the thread has waited for a processor; 0 if the kernel does not say."""
+        with contextlib.suppress(OSError):
+            return int(self._statistics.read_bytes().split()[1]) / 1e9
+        return 0.0
+
+
 @contextlib.contextmanager
 def time_limit(seconds: float) -> Iterator[None]:
-    """Raise Hang in the block after ``seconds`` of real time.
+    """Raise Hang in the block once it has computed or slept for ``seconds``. Waiting for a processor does not count.
 
     In the main thread this uses a signal, which also interrupts blocking calls. In other threads, such as a Dask
     worker's, it uses an asynchronous exception, which interrupts only Python code. Time is counted in short ticks, so
-    the time for which the process is stopped (Ctrl-Z, a sleeping laptop) counts as one tick.
+    the time for which the process is stopped (Ctrl-Z, a sleeping laptop) counts as two ticks.
     """
-    tick_s = min(LONGEST_TICK_S, seconds / 10)
-    ticks = math.ceil(seconds / tick_s)
     is_main_thread = threading.current_thread() is threading.main_thread()
     limit = _limit_by_signal if is_main_thread else _limit_by_watcher
-    with limit(ticks, tick_s):
+    with limit(_Allowance(seconds)):
         yield
 
 
 @contextlib.contextmanager
-def _limit_by_signal(ticks: int, tick_s: float) -> Iterator[None]:
+def _limit_by_signal(allowance: _Allowance) -> Iterator[None]:
     """A process has one timer. If it is in use, for example by pytest-timeout, it stands still during the block."""
 
     def on_tick(signum: int, frame: FrameType | None) -> None:
-        nonlocal ticks
-        ticks -= 1
-        if ticks <= 0:
+        if allowance.is_spent_after_tick():
             signal.setitimer(signal.ITIMER_REAL, 0)
             raise Hang
 
     outer_timer = signal.setitimer(signal.ITIMER_REAL, 0)
     outer_handler = signal.signal(signal.SIGALRM, on_tick)
-    signal.setitimer(signal.ITIMER_REAL, tick_s, tick_s)
+    signal.setitimer(signal.ITIMER_REAL, allowance.tick_s, allowance.tick_s)
     try:
         yield
     finally:
@@ -57,14 +78,16 @@ def _limit_by_signal(ticks: int, tick_s: float) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def _limit_by_watcher(ticks: int, tick_s: float) -> Iterator[None]:
+def _limit_by_watcher(allowance: _Allowance) -> Iterator[None]:
     thread = ctypes.c_ulong(threading.get_ident())
     throw = ctypes.pythonapi.PyThreadState_SetAsyncExc
     ended = threading.Event()
 
     def watch() -> None:
-        if not any(ended.wait(tick_s) for _ in range(ticks)):
-            throw(thread, ctypes.py_object(Hang))
+        while not ended.wait(allowance.tick_s):
+            if allowance.is_spent_after_tick():
+                throw(thread, ctypes.py_object(Hang))
+                return
 
     watcher = threading.Thread(target=watch, daemon=True)
     watcher.start()

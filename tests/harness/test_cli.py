@@ -395,7 +395,7 @@ def test_planted_bug_from_a_users_file_works_in_every_command(
     [
         ("import os; os._exit(77)", "harness/worker: the process that ran this schedule died (exit code 77)"),
         ("raise SystemError('boom')", "harness/worker: SystemError: boom"),
-        ("while True: pass", "harness/hang: the schedule did not end within 1 s of real time"),
+        ("while True: pass", "harness/hang: the schedule did not end within 1 s of running time"),
     ],
 )
 def test_run_that_cannot_finish_suggests_replay_instead_of_shrink(

@@ -229,7 +229,7 @@ def _first_violation(plan: Plan, parts: Parts, *, as_recorded: bool) -> tuple[Vi
             simulation = Simulation(plan, parts=parts, stop_at_first=True, as_recorded=as_recorded)
             run = simulation.run()
     except Hang:
-        found = Violation("harness/hang", f"the schedule did not end within {HANG_S:g} s of real time")
+        found = Violation("harness/hang", f"the schedule did not end within {HANG_S:g} s of running time")
     except (Exception, SystemExit) as error:
         if parts is CORRECT or isinstance(error, HarnessFault):
             raise

@@ -1,4 +1,4 @@
-"""A limit in real time: what takes too long is stopped, what is done in time is not."""
+"""A time limit: what takes too long is stopped, what is done in time is not."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import sys
 import threading
 import time
 from contextlib import suppress
+from pathlib import Path
 
 import pytest
 
@@ -51,6 +52,31 @@ def test_endless_loop_is_stopped_even_if_it_catches_exceptions() -> None:
     with pytest.raises(Hang), time_limit(0.05), suppress(Exception):
         while True:
             pass
+
+
+ON_A_BUSY_PROCESSOR = """
+import os, time
+from harness.workers.time_limit import time_limit
+
+def compute():
+    until_s = time.process_time() + 0.08
+    while time.process_time() < until_s:
+        pass
+
+os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])
+for _ in range(9):
+    if not os.fork():
+        compute()
+        os._exit(0)
+with time_limit(0.4):
+    compute()
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not Path("/proc/self/schedstat").exists(), reason="needs scheduler statistics")
+def test_waiting_for_a_processor_does_not_count_toward_the_limit() -> None:
+    subprocess.run([sys.executable, "-c", ON_A_BUSY_PROCESSOR], check=True, capture_output=True)
 
 
 STOPS_ITSELF = """
