@@ -350,6 +350,8 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
     New plans set it. Without it, a line begins at its lowest address, which may be in a branch that does not run.
     """
+    processor_s: float = 0.0
+    """The real processor time after which the run ends without a verdict. 0: a limit that grows with virtual time."""
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

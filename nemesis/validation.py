@@ -321,12 +321,15 @@ def is_name(text: str) -> bool:
 
 SIZES_MB = range(1, 10**6 + 1)
 SIZES_MB_TEXT = "must be a whole number of megabytes between 1 and 1,000,000"
+PROCESSOR_S_TEXT = "must be a positive number of seconds, or 0 for the default limit"
 
 
 def _virtual(plan: Plan) -> Iterator[str]:
     for name in ("memory_mb", "disk_mb"):
         if getattr(plan.virtual, name) not in SIZES_MB:
             yield f"virtual.{name}: {SIZES_MB_TEXT}, not {getattr(plan.virtual, name)}"
+    if not 0 <= plan.virtual.processor_s < math.inf:
+        yield f"virtual.processor_s: {PROCESSOR_S_TEXT}, not {plan.virtual.processor_s}"
     try:
         date_ns(plan.virtual.start_date)
     except ValueError as error:

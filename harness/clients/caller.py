@@ -13,6 +13,7 @@ from uuid import UUID
 
 from harness.clients.client import NOT_IN_LOAD, Client, Outcome
 from harness.clients.follower_errors import FollowerErrors
+from harness.clients.lost_connections import is_lost_connection
 from harness.record.rows import NO_CONNECTION as NO_CONNECTION
 from harness.redaction.masking import cut
 from harness.systems.awaiting import awaited
@@ -68,12 +69,12 @@ class Caller:
 
 
 def _specified_answer(workload: SpecifiedWorkload, connection: Any, request: Request) -> Any:
-    """Make the call, and return its answer. An error that the operation expects counts as an answer."""
+    """Make the call, and return its answer. An expected error is an answer, unless the connection was lost."""
     try:
         returned = awaited(workload.invoke(connection, request))
     except Exception as error:
         answer = workload.answer_of_error(request, error)
-        if answer is None:
+        if answer is None or is_lost_connection(error):
             raise
         return answer
     return workload.answer_of(request, returned)

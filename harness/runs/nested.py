@@ -10,6 +10,8 @@ import queue
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from msgspec.structs import replace
+
 from harness.backends.contract import BackendError
 from harness.backends.probe.abilities import require_virtual_time
 from harness.backends.registry import BACKENDS
@@ -66,9 +68,17 @@ def _run_once(plan: Plan, backend: str, directory: Path, adaptive: bool) -> Nest
     temporary = TemporaryDirectory(SHORT_PARENT)
     try:
         setup = Setup(
-            plan.seed, str(directory), str(Path.cwd()), nodes=(), log_events={}, environment=environment, trace=()
+            plan.seed,
+            str(directory),
+            str(Path.cwd()),
+            nodes=(),
+            log_events={},
+            environment=environment,
+            trace=(),
+            nested_nodes=plan.cluster.nodes,
         )
-        tracer.begin(setup)
+        limited = replace(setup.virtual, processor_s=plan.virtual.processor_s)
+        tracer.begin(setup._replace(virtual=limited))
         call = pickle.dumps((_run_traced, (encode_plan(plan), backend, str(directory), temporary.path, adaptive)))
         tracer.simulation.start_helper("harness", call, Descriptor(helpers_end.fileno()))
         while not any(ended.first for ended in tracer.reply.ended):

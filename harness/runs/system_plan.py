@@ -5,6 +5,7 @@ varies with the seed. The default strategy, ``storm``, only leaves its settings 
 during the run, one *episode* (fault scenario) at a time.
 """
 
+import math
 import time
 from pathlib import Path
 
@@ -32,7 +33,7 @@ from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.storm import varied_load
 from nemesis.strategies.torture import TIMING
-from nemesis.validation import SIZES_MB, SIZES_MB_TEXT, is_name
+from nemesis.validation import PROCESSOR_S_TEXT, SIZES_MB, SIZES_MB_TEXT, is_name
 
 DEFAULT_STRATEGY = "storm"
 RATE = 200.0
@@ -114,6 +115,7 @@ def base_plan(asked: PlanOptions) -> Plan:
             start_date=_start_date(system, used),
             memory_mb=_size(system, used, "memory_mb"),
             disk_mb=_size(system, used, "disk_mb"),
+            processor_s=_processor_s(system, used),
             java_lines=True,
             go_statements=True,
             cached_failed_pages=storage.DROPS_FAILED_PAGES not in system.storage_promises,
@@ -157,6 +159,13 @@ def _size(system: System, used: SystemUsed, name: str) -> int:
     if type(size) is not int or size not in SIZES_MB:
         raise UserError(f"{used.name}: {name}: {SIZES_MB_TEXT}, not {size!r}")
     return size
+
+
+def _processor_s(system: System, used: SystemUsed) -> float:
+    limit_s = system.processor_s
+    if type(limit_s) not in (int, float) or not 0 <= limit_s < math.inf:
+        raise UserError(f"{used.name}: processor_s: {PROCESSOR_S_TEXT}, not {limit_s!r}")
+    return float(limit_s)
 
 
 def _start_date(system: System, used: SystemUsed) -> str:

@@ -22,6 +22,11 @@ def awaited(result: Any) -> Any:
     return _local.loop.run(result)
 
 
+def event_loop_thread() -> int:
+    """The kernel's id of the thread that runs this thread's coroutines, or 0."""
+    return int(_local.loop.thread.native_id) if hasattr(_local, "loop") else 0
+
+
 class _Loop:
     """An event loop that runs until the thread that owns this object ends."""
 
@@ -40,7 +45,8 @@ class _Loop:
                 loop.run_until_complete(asyncio.wait(tasks, timeout=1.0))
             loop.close()
 
-        threading.Thread(target=serve, name="event loop", daemon=True).start()
+        self.thread = threading.Thread(target=serve, name="event loop", daemon=True)
+        self.thread.start()
         weakref.finalize(self, loop.call_soon_threadsafe, loop.stop).atexit = False
 
     def run(self, awaitable: Awaitable[Any]) -> Any:

@@ -15,7 +15,7 @@ from harness.backends.boxes.disks import Disks
 from harness.backends.boxes.members import BoxedNode
 from harness.backends.boxes.supervisor import Supervisor
 from harness.backends.client_processes import Helper
-from harness.backends.contract import BackendError, Note
+from harness.backends.contract import BackendError, LimitReached, Note
 from harness.backends.exits import BUG_LINES, KILL_NOTE, check_not_killed, exit_evidence
 from harness.systems.incarnation import source_name
 from nemesis.port import Evidence
@@ -77,6 +77,8 @@ class BoxHost:
                     self._note(KILL_NOTE, (self._nodes[notice.number].name,), {})
                 case messages.SitesListed():
                     self.sightings = notice.sightings
+                case messages.Failed(is_limit=True):
+                    raise LimitReached(notice.text)
                 case messages.Failed() if notice.number == messages.NO_NODE:
                     raise BackendError(notice.text)
                 case messages.Failed():

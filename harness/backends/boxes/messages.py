@@ -212,6 +212,8 @@ class Failed(msgspec.Struct, frozen=True, tag=True):
     text: str
     number: int = NO_NODE
     incarnation: int = 0
+    is_limit: bool = False
+    """The cause lies in the node's files, and not in the harness."""
 
 
 Request = Setup | Start | RestartProcess | ClockStarted | ResetNetwork | StartHelper | Watch | ListSites

@@ -23,7 +23,7 @@ from harness.backends.boxes.messages import Notice, Program, Setup, Start
 from harness.backends.boxes.sync_calls import forward_syncs, sync_disk
 from harness.backends.exits import CRASHES, shell_code
 from harness.backends.isolation import namespaces
-from harness.backends.isolation.image_root import ASSERTIONS, enter_image, mount_volumes
+from harness.backends.isolation.image_root import ASSERTIONS, UnusablePath, enter_image, mount_volumes
 from harness.backends.isolation.namespaces import Mount, Space
 from harness.backends.isolation.private_files import make_private
 from harness.backends.launcher_protocol import receive_request
@@ -53,6 +53,9 @@ def run_node(
     all_streams = _streams_by_program(output)
     try:
         _enter_box(setup, order, network, tell)
+    except UnusablePath as error:
+        tell(messages.Failed(f"{setup.nodes[order.node].name} cannot start: {error}", is_limit=True))
+        return CANNOT_RUN
     except OSError as error:
         tell(messages.Failed(f"cannot create the box of {setup.nodes[order.node].name}: {error}"))
         return CANNOT_RUN

@@ -7,8 +7,8 @@ Of the host, the node sees only ``/proc``, ``/sys``, a few devices, and the dire
 import fcntl
 import os
 import shutil
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from itertools import count
 from pathlib import Path
 from urllib.parse import quote
@@ -52,7 +52,8 @@ def enter_image(root: Root, scratch: Path, shared: Mapping[Path, Path], boot: st
         file.unlink(missing_ok=True)
         file.write_text(text)
     for path in (*root.volumes, root.working_directory):
-        _directory(top, path)
+        with _setting_up(path):
+            _directory(top, path)
     for inside, source in shared.items():
         target = _directory_without_links(top, inside) if inside.is_relative_to("/run") else _directory(top, inside)
         bind(source, target)
@@ -156,13 +157,31 @@ def mount_volumes(root: Root, folder: Path) -> None:
     """
     disk = resolve_in(ROOT, str(folder))
     for volume, place in root.volumes.items():
-        bind(_directory(disk, place), _directory(ROOT, volume))
+        with _setting_up(volume):
+            bind(_directory(disk, place), _directory(ROOT, volume))
     staging = _Staging(root)
     places = staging.mounts | staging.texts | staging.shared
     sources = {path: resolve_in(ROOT, place) for path, place in places.items()}
     for path, source in sorted(sources.items()):  # parents first
-        bind(source, _mount_point(ROOT, path, source))
-    os.chdir(_directory(ROOT, root.working_directory))
+        with _setting_up(path):
+            bind(source, _mount_point(ROOT, path, source))
+    with _setting_up(root.working_directory):
+        os.chdir(_directory(ROOT, root.working_directory))
+
+
+class UnusablePath(OSError):
+    """A mount point or the working directory cannot be used."""
+
+
+@contextmanager
+def _setting_up(path: str) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise UnusablePath(
+            f"{path} cannot be set up in its image ({error.strerror or error}). "
+            "Check whether the program or the image puts a file or a link in its way."
+        ) from error
 
 
 def _directory(top: Path, path: Path | str) -> Path:

@@ -236,6 +236,8 @@ class VirtualBackend:
         for node, event in reply.logged:
             if self._logged_leader.observe(node, self._controls[node].incarnations, event):
                 self._has_new_logged_leader = True
+        for accident in reply.accidents:
+            self._controls[accident.node].on_accident(accident, self.note)
         for ended in reply.ended:
             if ended.node == CLIENTS:
                 self._traced_clients.on_process_end(ended)

@@ -75,6 +75,8 @@ class Setup(NamedTuple):
     trace_all: bool = False
     watch: Watch | None = None
     """If set, the run is observed."""
+    nested_nodes: int = 0
+    """How many nodes run on the clients' machine; see ``runs/nested.py``."""
     sees_reads: bool = False
     """Whether reads at an offset reach the tracer, so that faults can hit them."""
 
@@ -117,6 +119,14 @@ class Ended(NamedTuple):
     loop: Loop | None = None
 
 
+class Accident(NamedTuple):
+    """Any process of a node has died of a bad pointer or a division by zero; see ``fatal_signals.py``."""
+
+    node: int
+    program: str
+    signal: int
+
+
 class Reply(NamedTuple):
     """The answer to a ``Request``, with all that happened while the tracer carried it out."""
 
@@ -127,6 +137,7 @@ class Reply(NamedTuple):
     ended: list[Ended]
     logged: tuple[tuple[int, str], ...] = ()
     """The node and name of each of the system's ``log_events``, even if no trigger waits for it."""
+    accidents: tuple[Accident, ...] = ()
 
 
 class Binary(NamedTuple):

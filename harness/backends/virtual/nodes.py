@@ -14,12 +14,13 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from harness.backends.contract import LimitReached, Note
-from harness.backends.exits import BUG_LINES, exit_evidence
+from harness.backends.exits import BUG_LINES, EXIT_OUTPUT_LINES, exit_evidence
 from harness.backends.restored_files import which
 from harness.backends.virtual.kernel import x86_64
 from harness.backends.virtual.kernel.limits import limit_message
-from harness.backends.virtual.messages import FOLDERS, DiskSetting, Ended, Program
+from harness.backends.virtual.messages import FOLDERS, Accident, DiskSetting, Ended, Program
 from harness.backends.virtual.tracer_handle import USE_BOXES
+from harness.checkers.blackbox.facts import SIGNAL_NOTE
 from harness.checkers.blackbox.runtime_errors import reason
 from harness.record import assertions
 from harness.record.log_lines import last_lines
@@ -249,6 +250,14 @@ class MachineControl:
             program.expected_to_die = True
             program.kept_down = bool(process)
 
+    def on_accident(self, accident: Accident, note: Note) -> None:
+        said = "\n".join(self._last_lines(accident.program, EXIT_OUTPUT_LINES))
+        note(SIGNAL_NOTE, (source_name(self.name, accident.program),), {"signal": accident.signal, "said": said})
+
+    def _last_lines(self, program: str, count: int) -> list[str]:
+        log = f"{source_name(self.name, program)}.{self.programs[program].starts}.log"
+        return last_lines(self._directory / "logs" / log, count)
+
     def on_process_end(self, ended: Ended, note: Note) -> None:
         """Raises LimitReached if the exit's likely cause is an unsupported system call or too small a disk."""
         program = self.programs[ended.program]
@@ -265,7 +274,7 @@ class MachineControl:
 
     def _on_unexpected_end(self, program: ProgramState, ended: Ended, note: Note) -> None:
         source = source_name(self.name, ended.program)
-        lines = last_lines(self._directory / "logs" / f"{source}.{program.starts}.log", REASON_LINES)
+        lines = self._last_lines(ended.program, REASON_LINES)
         has_failed = ended.code or not ended.processes_left  # otherwise it has only become a daemon
         if ended.refused and has_failed:
             printed = f" It printed: {reason(lines)!r:.300}." if lines else ""

@@ -28,12 +28,14 @@ from harness.checkers.blackbox.excused_exits import (
     CLEAN_CODES,
     CRASH_CODES,
     Stop,
+    fatal_signal,
+    is_expected,
     rule_for_exit,
     rule_for_stop,
     unfinished_restart,
     was_cured_by_fault,
 )
-from harness.checkers.blackbox.facts import node_of, notes, restarts, shutdown_ns
+from harness.checkers.blackbox.facts import SIGNAL_NOTE, node_of, notes, restarts, shutdown_ns
 from harness.checkers.blackbox.last_words import ROUNDING_NS, last_words
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
@@ -75,11 +77,12 @@ def check(case: Case) -> CheckResult:
             violations.append(violation)
     for ended in _requested_exits(case):
         if _is_unreported_crash(case, ended, reported):
-            text = f"{ended.node} {_describe_exit(ended)} while it shut down, by {seconds(ended.time_ns)}"
+            text = f"{ended.node} {_describe_exit(case, ended)} while it shut down, by {seconds(ended.time_ns)}"
             violations.append(run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash"))
         elif ended.code not in CLEAN_CODES:
-            what = "had to be killed" if ended.code is None else _describe_exit(ended)
+            what = "had to be killed" if ended.code is None else _describe_exit(case, ended)
             excused.append(notable("exit/on-request", f"{ended.node} {what} by {seconds(ended.time_ns)}", symptom=what))
+    violations += _hidden_crashes(case, run, [*reported, *violations])
     excused += [excuse for stop, excuse in excused_reports if not _ends_in_exit(case, run, stop)]
     violations = sorted([*_earliest_per_rule_and_node(reported), *violations], key=lambda violation: violation.time_ns)
     summary = "no panic, failed assertion or crash"
@@ -117,13 +120,30 @@ def _check_exits(
             continue
         rule = rule_for_exit(case, _stop(case, ended))
         if not rule:
-            text = f"{ended.node} {_describe_exit(ended)} at {seconds(ended.time_ns)}"
+            text = f"{ended.node} {_describe_exit(case, ended)} at {seconds(ended.time_ns)}"
             crash = run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash")
             return _with_reason(crash, case, ended), excuses
         if rule == "exit/failed-start" and was_cured_by_fault(case, _stop(case, ended)):
             return _cannot_restart(case, run, [ended]), excuses
         excuses.append(_excuse(rule, case, ended))
     return None, excuses
+
+
+def _hidden_crashes(case: Case, run: Recording, found: list[Violation]) -> Iterator[Violation]:
+    """The first fatal signal on each node that has no violation yet, such as that of a worker whose parent lives on."""
+    failed_nodes = {node_of(name) for violation in found for name in violation.agents}
+    for row in notes(case, SIGNAL_NOTE):
+        ended = Exit(row.time_ns - case.started_ns, row.targets[0], -row.evidence["signal"], row.evidence["said"])
+        node = node_of(ended.node)
+        is_checked = _counts(case, ended) and row.time_ns <= shutdown_ns(case, default=row.time_ns)
+        if node in failed_nodes or not is_checked:
+            continue
+        words = "\n".join(last_words(case, ended.node, ended.time_ns, ended.output))
+        if is_expected(case, Stop(ended.node, row.time_ns, f"{words}\n{signal.strsignal(row.evidence['signal'])}")):
+            continue
+        failed_nodes.add(node)
+        text = f"a process of {ended.node} {_describe_exit(case, ended)} at {seconds(ended.time_ns)}"
+        yield _with_reason(run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash"), case, ended)
 
 
 def _requested_exits(case: Case) -> Iterator[Exit]:
@@ -150,8 +170,8 @@ def _stop(case: Case, ended: Exit) -> Stop:
 
 
 def _excuse(rule: str, case: Case, ended: Exit) -> Excuse:
-    text = f"{ended.node} {_describe_exit(ended)} at {seconds(ended.time_ns)}"
-    symptom = _describe_exit(ended)
+    text = f"{ended.node} {_describe_exit(case, ended)} at {seconds(ended.time_ns)}"
+    symptom = _describe_exit(case, ended)
     if quote := _reason(case, ended):
         output = CrashOutput.find(case.logs, [node_of(ended.node)], quote, ended.time_ns)
         if output and output.has_last_words(ended.time_ns):  # a routine line would make each exit look distinct
@@ -260,7 +280,7 @@ def _cannot_restart(case: Case, run: Recording, failed: list[Exit]) -> Violation
     cause = [fault for fault in crashes if fault.start_ns <= first.time_ns][-1:]
     times = "" if len(failed) == 1 else f" ({len(failed)} attempts)"
     when = f"while starting at {seconds(first.time_ns)}{times}"
-    text = f"{first.node} {_describe_exit(first)} {when}"
+    text = f"{first.node} {_describe_exit(case, first)} {when}"
     violation = run.violation(text, *cause, first, rule="crash/cannot-restart", anomaly="Failed restart")
     return _with_reason(violation, case, first)
 
@@ -272,10 +292,12 @@ def _is_already_reported(case: Case, ended: Exit, reported: list[Violation]) -> 
     return any(node in report.agents and abs(exit_ns - report.time_ns) < SAME_CRASH_NS for report in reported)
 
 
-def _describe_exit(ended: Exit) -> str:
+def _describe_exit(case: Case, ended: Exit) -> str:
+    number = fatal_signal(case, _stop(case, ended))
+    cause = f" on {signal.Signals(number).name}" if number and ended.code != -number else ""
     if ended.code is not None and -ended.code in set(signal.Signals):
-        return f"died of {signal.Signals(-ended.code).name}"
-    return f"exited with code {ended.code}"
+        return f"died of {signal.Signals(-ended.code).name}{cause}"
+    return f"exited with code {ended.code}{cause}"
 
 
 def _reason(case: Case, ended: Exit) -> str:

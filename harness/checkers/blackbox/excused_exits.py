@@ -12,6 +12,7 @@ from typing import NamedTuple
 from harness.checkers.blackbox import damaged_disks, disk_faults, refused_disks, runtime_errors
 from harness.checkers.blackbox.facts import (
     IO_ERRORS,
+    SIGNAL_NOTE,
     Downtime,
     declared,
     hits,
@@ -42,6 +43,8 @@ CRASH_CODES = tuple(code for number in _CRASH_SIGNALS for code in (-number, 128 
 """A process that dies of signal N has the code -N. A shell that has started it exits with 128 + N."""
 _SHUTDOWN_NS = 3_000_000_000
 """A node that announces its exit may go on serving for this long."""
+_DYING_NS = 100_000_000
+"""A fatal signal that is further from any exit or panic is reported by itself."""
 _NOT_AN_ANSWER = re.compile(r"connect|time.?out|timed out|closed|broken pipe|\bEOF|loading|starting", re.IGNORECASE)
 _BLAMES_SURROUNDINGS = re.compile(
     r"\bin use\b|\bbind\b|connect|unreachable|unavailable|time.?out|timed out|resolve|\bpeers?\b|cluster|leader|quorum",
@@ -61,9 +64,9 @@ class Stop(NamedTuple):
 
 def rule_for_stop(case: Case, stop: Stop) -> str:
     """The rule that lets the process stop and stay down, or "" if there is none."""
-    if _is_expected(case, stop):
+    if is_expected(case, stop):
         return "exit/expected"
-    if _is_accident(stop):
+    if _is_accident(case, stop):
         return ""
     reason = _reason(case, stop)
     if damaged_disks.may_stop(case, stop.process, stop.time_ns, reason):
@@ -79,10 +82,12 @@ def rule_for_stop(case: Case, stop: Stop) -> str:
 
 def rule_for_exit(case: Case, stop: Stop) -> str:
     """The rule that lets the process exit provided that it starts again, or "" if there is none."""
+    if fatal_signal(case, stop):
+        return ""
     if stop.code in CLEAN_CODES and _is_provoked(case, stop):
         return "exit/clean"
     was_signalled = stop.code is not None and (stop.code < 0 or stop.code in CRASH_CODES)
-    if not was_signalled and not _is_accident(stop) and _gave_up_starting(case, stop):
+    if not was_signalled and not _is_accident(case, stop) and _gave_up_starting(case, stop):
         return "exit/failed-start"
     return ""
 
@@ -93,12 +98,29 @@ def _reason(case: Case, stop: Stop) -> str:
     return f"{runtime_errors.reason(lines)}\n{stop.output}"
 
 
-def _is_accident(stop: Stop) -> bool:
+def _is_accident(case: Case, stop: Stop) -> bool:
     """No correct program stops with a segmentation fault, a null pointer or an index out of range."""
-    return stop.code in _MEMORY_ERRORS or runtime_errors.is_programming_error(stop.output)
+    if fatal_signal(case, stop) or stop.code in (*_MEMORY_ERRORS, -signal.SIGFPE):
+        return True
+    if runtime_errors.is_programming_error(stop.output):
+        return True
+    lines = last_words(case, stop.process, stop.time_ns - case.started_ns, stop.output)
+    return runtime_errors.names_fatal_signal(lines)
 
 
-def _is_expected(case: Case, stop: Stop) -> bool:
+def fatal_signal(case: Case, stop: Stop) -> int:
+    """The signal behind this stop, as the kernel has seen it, or 0.
+
+    A panic is printed before its process dies. An exit may be that of a wrapper, and come afterwards.
+    """
+    for row in notes(case, SIGNAL_NOTE):
+        gap_ns = row.time_ns - stop.time_ns if stop.code is None else stop.time_ns - row.time_ns
+        if row.targets[0] == stop.process and 0 <= gap_ns < _DYING_NS:
+            return int(row.evidence["signal"])
+    return 0
+
+
+def is_expected(case: Case, stop: Stop) -> bool:
     pattern = declared(case).expected_errors
     if not pattern or not re.search(pattern, stop.output, re.MULTILINE):
         return False

@@ -29,6 +29,11 @@ FINAL_FAULTS = kinds_with(Trait.CRASHES)
 LOSES_DATA = kinds_with(Trait.DAMAGES_DATA)
 """Faults that damage what a node had made durable."""
 IO_ERRORS = kinds_with(Trait.FAILS_DISK_CALLS)
+SIGNAL_NOTE = "fatal_signal"
+"""In virtual time: some process of a program has died of a bad pointer or a division by zero, whatever its exit code.
+
+The evidence has the ``signal``, and what the program last ``said``.
+"""
 
 
 class FinalFault(NamedTuple):

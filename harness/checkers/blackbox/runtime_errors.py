@@ -74,6 +74,8 @@ _PROGRAMMING_ERROR = re.compile(
     rf"|^( +\| )?{python_tracebacks.PROGRAMMING_ERROR}",
     re.MULTILINE,
 )
+_CAUGHT_ACCIDENT = re.compile(r"(\[signal |#  )?SIG(SEGV|FPE)(: | \(0x)")
+"""How Go and the JVM name the signal of which they die. A long dump follows."""
 _WITHOUT_REPORTS: WeakSet[LogFile] = WeakSet()
 """The checks between a run's episodes ask about the same files again and again."""
 
@@ -81,6 +83,10 @@ _WITHOUT_REPORTS: WeakSet[LogFile] = WeakSet()
 def is_programming_error(output: str) -> bool:
     """Whether the runtime ended the program for a mistake in its code, so that it did not choose to stop."""
     return _PROGRAMMING_ERROR.search(output) is not None
+
+
+def names_fatal_signal(lines: Sequence[str]) -> bool:
+    return any(map(_CAUGHT_ACCIDENT.match, lines))
 
 
 def reports(file: LogFile) -> Iterator[Report]:

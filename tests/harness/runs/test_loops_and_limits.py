@@ -7,9 +7,11 @@ import pytest
 from msgspec.structs import replace
 
 from harness.backends.contract import CannotRun
+from harness.errors import UserError
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.findings.symptoms import CRASH, is_similar
 from harness.runs.checking import check_run
+from nemesis.plan import SECOND
 from nemesis.reproducer import Symptom
 from tests.harness.runs.habits import BACKENDS, plan_with, results_of, violations
 
@@ -79,6 +81,26 @@ def test_limit_under_load_is_the_result_of_the_run(tmp_path, server, named):
     for checked in (results, check_run((tmp_path / "store" / "latest").resolve())):
         assert (checked.verdict, checked.exit_code, violations(checked)) == ("INCONCLUSIVE", 3, {})
         assert named in checked.sentence
+
+
+@pytest.mark.parametrize(
+    ("loop", "system", "named"),
+    [
+        pytest.param("print(sum(range(10**5)))", "processor_s = 2", "n1 used the most", marks=pytest.mark.slow),
+        pytest.param("print('retrying')", "", "n1 calls `write` in a tight loop", marks=pytest.mark.nightly),
+    ],
+)
+def test_run_ends_at_its_processor_limit(tmp_path, loop, system, named):
+    server = f"after_first_write()\nwhile True: {loop}"
+    results = results_of(tmp_path, "virtual", server, system, duration_ns=60 * SECOND)
+    assert results.verdict == "INCONCLUSIVE"
+    assert named in results.sentence and "`processor_s`" in results.sentence
+
+
+@pytest.mark.parametrize("value", ["-1", "'60'", "float('nan')"])
+def test_processor_limit_must_be_a_number_of_seconds(tmp_path, value):
+    with pytest.raises(UserError, match="processor_s"):
+        plan_with(tmp_path, system=f"processor_s = {value}")
 
 
 @pytest.mark.slow

@@ -47,7 +47,7 @@ _NICE_ZERO = 20
 def end_process(thread: Thread, *_: int) -> Result:
     supervisor = thread.machine.supervisor
     check_limits(thread.machine)
-    supervisor.before_death(thread.process)
+    supervisor.before_exit(thread)
     thread.respond(None)
     supervisor.reap(thread.process)
 

@@ -55,6 +55,8 @@ class Machine:
         self.powered = True
         self.boots: int = 0
         self.processes: list[Process] = []
+        self.last_death_ns = 0
+        """When a process last failed or was killed, or the last process ended."""
         self.shared_futexes: dict[int, list[Thread]] = {}
         self.calls_per_turn = 10**9
         """The average number of system calls after which a runnable thread is preempted."""

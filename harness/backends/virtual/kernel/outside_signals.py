@@ -45,12 +45,17 @@ def _is_killed(thread: Thread) -> bool:
         return True
 
 
-def check_delivered(thread: Thread, number: int) -> None:
-    """Raises Disturbed if the signal for which the thread has stopped comes from outside."""
+def signal_info(thread: Thread) -> bytes:
+    """The siginfo_t of the signal for which the thread has stopped."""
     info = ctypes.create_string_buffer(_INFO.size)
     if ptrace(_GETSIGINFO, thread.tid, None, info) < 0:
         raise killed(thread.process)
-    code, sender = _INFO.unpack(info.raw)
+    return info.raw
+
+
+def check_delivered(thread: Thread, number: int) -> None:
+    """Raises Disturbed if the signal for which the thread has stopped comes from outside."""
+    code, sender = _INFO.unpack(signal_info(thread))
     if code in _SENT_BY_A_PROCESS and not sender:
         raise _signalled(thread.process, number)
 

@@ -212,9 +212,9 @@ class Thread:
     """A thread's scheduling state, and access to its memory and registers. Creating one adds it to its process."""
 
     __slots__ = (
-        "alive", "calls", "coroutine", "deadline", "deadline_is_wall", "futex", "held", "machine", "notification",
-        "process", "registers", "retry_until", "short_sleeps", "signal", "signalled", "spin_length", "spins",
-        "syscall", "tid", "wait_count", "waits", "waker", "yield_streak",
+        "alive", "calls", "connected", "coroutine", "deadline", "deadline_is_wall", "futex", "held", "machine",
+        "notification", "process", "registers", "retry_until", "sent_on", "short_sleeps", "signal", "signalled",
+        "spin_length", "spins", "syscall", "tid", "wait_count", "waits", "waker", "yield_streak",
     )  # fmt: skip
 
     def __init__(self, tid: int, process: Process) -> None:
@@ -252,6 +252,9 @@ class Thread:
         """How many short sleeps the thread has asked for in a row."""
         self.held = 0
         """The number of active faults that starve or stall the thread."""
+        self.sent_on: Description | None = None
+        self.connected: Description | None = None
+        """The TCP sockets on which the thread has last tried to send, and to connect."""
         process.threads.append(self)
 
     # -- memory

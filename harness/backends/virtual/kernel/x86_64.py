@@ -57,6 +57,7 @@ NUMBERS = {name: number for number, name in NAMES.items()}
 # Indexes into user_regs_struct.
 REGISTER_COUNT = 27
 FLOATING_POINT_BYTES = 512
+R14 = 1
 RBP = 4
 RBX = 5
 R10 = 7

@@ -17,6 +17,7 @@ import select
 import socket
 from _socket import socket as RawSocket
 from contextlib import suppress
+from dataclasses import dataclass
 
 from harness.backends.virtual.kernel.descriptors import DONT_WAIT, NO_FLAGS, PEEK, Result
 from harness.backends.virtual.kernel.injected_code import DEFERRED_WRITE, DIRECT_READ, NO_SHORTCUTS
@@ -75,6 +76,18 @@ _LOW_WATER = (socket.SOL_SOCKET, socket.SO_RCVLOWAT)
 _STARTS_KEEPALIVE = (None, (socket.SOL_SOCKET, socket.SO_KEEPALIVE), (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE))
 
 
+@dataclass(slots=True)
+class Traffic:
+    """What a socket has seen until its program closed it. ``request_fate.py`` reads this."""
+
+    has_opened: bool = False
+    has_sent: bool = False
+    has_failed: bool = False
+    peer_has_closed: bool = False
+    received_ns: int = 0
+    closed_ns: int = 0
+
+
 class TcpSocket(InetSocket):
     """One end of a connection, or a listener whose ``items`` are the connections that wait for accept.
 
@@ -105,6 +118,7 @@ class TcpSocket(InetSocket):
         self._received = ReceiveBuffer(self)
         self._keepalive = Keepalive(self)
         self.last_sent_ns = 0
+        self.traffic = Traffic()
         self._listener: TcpSocket | None = None
         """The listener that has created this end, if any."""
         self._backlog = 0
@@ -232,6 +246,7 @@ class TcpSocket(InetSocket):
         port = self.local_port or self.network.free_port(self.machine, self.kind)
         self.local = (self.source_for(remote_ip), port)
         self.state = CONNECTING
+        thread.connected = self
         self.transmitter.retry_ns = FIRST_SYN_RETRY_NS
         self.last_sent_ns = self.machine.scheduler.now
         self._plug(thread, fd)  # the socket becomes writable when the handshake ends
@@ -336,6 +351,8 @@ class TcpSocket(InetSocket):
         return done or -errno.EAGAIN
 
     def _send_error(self, thread: Thread, fd: int, flags: int) -> int:
+        thread.sent_on = self
+        self.traffic.has_sent = True
         error = self.take_error(thread, fd) or errno.EPIPE
         if error == errno.EPIPE:
             raise_sigpipe(thread, flags)
@@ -349,6 +366,8 @@ class TcpSocket(InetSocket):
 
     def queue(self, thread: Thread, fd: int, data: bytes, flags: int = 0, *, is_deferred: bool = False) -> None:
         """Send bytes that a call has accepted. Deferred writes may exceed the window by a page."""
+        thread.sent_on = self
+        self.traffic.has_sent = True
         if self.state == CLOSED:
             return
         machine = self.machine
@@ -433,6 +452,7 @@ class TcpSocket(InetSocket):
 
     def _on_hang_up(self, *, left_data_unread: bool) -> None:
         """The program has closed the socket, or both directions are shut down. The tracer cannot tell which."""
+        self.traffic.closed_ns = self.machine.scheduler.now
         self._drain()
         may_still_have_descriptor = self._sent_fin and not left_data_unread
         self.close_end()
@@ -468,6 +488,7 @@ class TcpSocket(InetSocket):
     def fail(self, error: int) -> None:
         """Drop the connection without telling the peer. As on Linux, a reset after the peer's FIN reads as EPIPE."""
         self.error = errno.EPIPE if error == errno.ECONNRESET and self._received.has_fin else error
+        self.traffic.has_failed = True
         self.state = CLOSED
         self._connection_lost = True
         self._withdraw_shortcuts()
@@ -582,11 +603,16 @@ class TcpSocket(InetSocket):
         if isinstance(segment, bytes) or segment == FIN:
             if self.machine.observer is not None and self.peer is not None and isinstance(segment, bytes):
                 self.machine.observer.received(self.peer, len(segment))
+            if segment == FIN:
+                self.traffic.peer_has_closed = True
+            else:
+                self.traffic.received_ns = self.machine.scheduler.now
             self._received.unread.append(segment)
             self._received.deliver()
         elif segment == RESET:
             self.fail(errno.ECONNREFUSED if self.state == CONNECTING else errno.ECONNRESET)
         elif segment == SYN_ACK:
+            self.traffic.has_opened = True
             self.state = OPEN
             self.option_changed()
             self.window.unplug()

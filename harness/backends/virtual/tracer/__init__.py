@@ -3,7 +3,9 @@
 main.py            the launcher's loop, and the tracer's main function
 simulation.py      the methods that the harness calls: nodes, faults (faults.py), clients
 thread_runner.py   runs a thread from one system call to the next
-supervisor.py      follows fork, exec, signals and exit
+supervisor.py      follows fork, exec, signals and exit; fatal_signals.py tells which signals were crashes
+request_fate.py    tells a client whether its connection broke
+processor_limit.py ends a run that costs too much
 sandbox.py         namespaces and mounts
 programs.py        starts a node's program; client_starter.py starts clients, and node_exec.py commands of hooks
 tracee_setup.py    what each of those processes does to become traced

@@ -25,7 +25,9 @@ from harness.backends.virtual.kernel.clock import ClockPages
 from harness.backends.virtual.runtimes import cpython
 from harness.backends.virtual.tracer.instructions import Instructions
 from harness.backends.virtual.tracer.node_exec import submit
+from harness.backends.virtual.tracer.request_fate import ask_fate
 from harness.backends.virtual.tracer.tracee_setup import become_tracee
+from harness.clients import lost_connections
 from harness.ipc.syscalls import close_range, memfd_create
 from harness.systems import node_exec
 from paxos_impl.ipc.seq_queue import SeqQueue
@@ -120,6 +122,7 @@ def _become_client(arguments_fd: int, queue: int, run_directory: int, working_di
         pages.map_here(shared=True)
         cpython.patch_this_process()
         node_exec.connect(submit)
+        lost_connections.connect(ask_fate)
         Instructions().enable_traps()
         os.environ.update(environment, PYTHONDONTWRITEBYTECODE="1")
         sys.dont_write_bytecode = True  # a new .pyc file would change how the next run imports

@@ -196,10 +196,12 @@ def _answer_requests(connection: Connection, channel: socket.socket, simulation:
         arguments = [receive_descriptor(channel) if type(value) is Descriptor else value for value in request.arguments]
         result = request.method(request.locate(simulation), *arguments, **request.keywords)
         sys.stdout.flush()
-        reply = Reply(result, scheduler.now, scheduler.events, simulation.ended, tuple(simulation.logged))
+        accidents = tuple(simulation.accidents)
+        reply = Reply(result, scheduler.now, scheduler.events, simulation.ended, tuple(simulation.logged), accidents)
         connection.send_bytes(pickle.dumps(reply))
         scheduler.events.clear()
         simulation.ended.clear()
+        simulation.accidents.clear()
         simulation.logged.clear()
 
 

@@ -31,9 +31,11 @@ from harness.backends.virtual.messages import (
     CLOCK,
     FOLDERS,
     PROCESS_ENDED,
+    Accident,
     Descriptor,
     DiskSetting,
     Ended,
+    LimitExceeded,
     Loop,
     LoopingThread,
     Program,
@@ -56,6 +58,7 @@ from harness.backends.virtual.tracer.instructions import Instructions
 from harness.backends.virtual.tracer.interleaving import interleave
 from harness.backends.virtual.tracer.loop_place import describe_looping, locate_loop
 from harness.backends.virtual.tracer.node_exec import EXEC_CALL, Execs
+from harness.backends.virtual.tracer.processor_limit import ProcessorLimit
 from harness.backends.virtual.tracer.programs import fork_program, give_identity
 from harness.backends.virtual.tracer.supervisor import Supervisor, processor_s
 from harness.backends.virtual.tracer.watchdog import Looping
@@ -106,11 +109,15 @@ class Simulation:
         self.network.configure(setup.virtual)
         self.ended: list[Ended] = []
         """Processes whose end the harness has not seen yet."""
+        self.accidents: list[Accident] = []
         self.logged: list[tuple[int, str]] = []
         """Log events that the harness has not seen yet, each after its node."""
         self.clients = self._add_machine(CLIENTS, "clients", CLIENTS_ADDRESS)
         self.clients.interfaces = sandbox.set_up_clients_network()
         self.nodes = [self._add_machine(number, *node) for number, node in enumerate(setup.nodes)]
+        limit = ProcessorLimit(setup, [self.clients, *self.nodes])
+        self.supervisor.watchdog.each_second = limit.check
+        self.supervisor.watchdog.on_busy_calls = limit.count_busy_calls
         self.breakpoints = self.supervisor.breakpoints
         self.breakpoints.nodes = self.nodes
         homes = [sandbox.make_disk(machine.name) for machine in self.nodes]
@@ -185,6 +192,7 @@ class Simulation:
             if scheduler.now >= check_at_ns:
                 for machine in self.nodes:
                     check_limits(machine)
+                self.supervisor.watchdog.check_each_second()
             if scheduler.events or scheduler.now >= until_ns:
                 break
             step_ns *= 2  # a long idle wait stays cheap
@@ -297,6 +305,8 @@ class Simulation:
             os.close(fd)
         if process is None:
             printed = os.read(tracer_ends[-1], 4096).decode(errors="replace")
+            if machine.image is not None:
+                raise LimitExceeded(f"{machine.name} cannot start: {printed.strip()}")
             raise OSError(f"a process for {machine.name} cannot be set up: {printed}")
         self._running[machine, name] = _RunningProgram(log, streams, process.pid)
         return process
@@ -319,10 +329,14 @@ class Simulation:
     def _on_end(self, process: Process, code: int) -> None:
         """Report the exit to the harness if it matters (see ``Ended``). A program's last exit closes its log."""
         self._execs.process_ended(process, code)
+        fatal_signal = self.supervisor.fatal_signals.take(process)
         if process.from_hook:
             return
         machine = process.machine
         name = process.program
+        if fatal_signal and machine.is_node:
+            self.accidents.append(Accident(machine.number, name, fatal_signal))
+            self.scheduler.events.append((machine.number, PROCESS_ENDED))
         first_pid = self._running[machine, name].first_pid
         others = self._processes(machine, name)
         is_first = process.pid == first_pid

@@ -39,6 +39,7 @@ from harness.backends.virtual.runtimes.shortcuts import SHORTCUT_HANDLERS
 from harness.backends.virtual.tracer import spinning
 from harness.backends.virtual.tracer.breakpoints import TRAPPED, Breakpoints
 from harness.backends.virtual.tracer.call_printer import CallPrinter
+from harness.backends.virtual.tracer.fatal_signals import FatalSignals
 from harness.backends.virtual.tracer.instructions import Instructions
 from harness.backends.virtual.tracer.thread_runner import ThreadRunner
 from harness.backends.virtual.tracer.watchdog import Watchdog
@@ -99,6 +100,7 @@ class Supervisor:
         self.runtimes = Runtimes()
         self.watchdog = Watchdog(self.runtimes)
         self.breakpoints = Breakpoints(self.runtimes)
+        self.fatal_signals = FatalSignals()
         self.real_start_ns = pages.created_ns
         """The host's wall clock when the run began. A later file timestamp would reveal real time to the program."""
         self.terminals: int | None = None
@@ -152,7 +154,7 @@ class Supervisor:
         if process.threads:
             if self.print_call is not None:
                 self.print_call.killed(process)
-            self.before_death(process)
+            self._before_death(process)
             os.kill(process.pid, signal.SIGKILL)
             self.reap(process)
 
@@ -179,6 +181,8 @@ class Supervisor:
         _reap_orphans()
         machine.usage.processor_s += processor_s(resource.RUSAGE_CHILDREN) - before_s
         code = os.waitstatus_to_exitcode(status)
+        if code or not machine.processes:
+            machine.last_death_ns = self.scheduler.now
         self.log.rows.append((self.scheduler.now, machine.number, process.pid, call_log.EXIT, code))
         self._release_vfork_parent(process)
         wake_all_shared(machine)
@@ -251,7 +255,12 @@ class Supervisor:
             if tid == thread.process.pid:
                 self.watchdog.abort_run(thread, "was killed by the kernel while it called exec")
 
-    def before_death(self, process: Process) -> None:
+    def before_exit(self, thread: Thread, by_signal: int = 0) -> None:
+        """The thread is about to end its own process."""
+        self._before_death(thread.process)
+        self.fatal_signals.process_ends(thread, by_signal)
+
+    def _before_death(self, process: Process) -> None:
         """Record the binaries that the process has loaded. If it is multithreaded, keep its files open until ``reap``.
 
         Threads die in any order, so epoll could otherwise report the closed files either before or after the exit.
@@ -327,6 +336,7 @@ class Supervisor:
             self.print_call.signal(thread, number)
         if state.caught & bit(number):
             thread.signal = number
+            self.fatal_signals.handler_begins(thread, number)
             self.log.add(self.scheduler.now, thread, call_log.SIGNAL, number)
         elif (state.ignored | IGNORED_BY_DEFAULT) & bit(number):
             return
@@ -337,6 +347,6 @@ class Supervisor:
             self.scheduler.runnable.append(thread)
             yield
         else:
-            self.before_death(thread.process)
+            self.before_exit(thread, number)
             ptrace(CONT, thread.tid, None, number)
             self.reap(thread.process)

@@ -45,6 +45,7 @@ from harness.backends.virtual.kernel.tracee import ALL_CHILDREN, CONT, Thread, W
 from harness.backends.virtual.runtimes.shortcuts import complete_deferred
 from harness.backends.virtual.tracer import spinning
 from harness.backends.virtual.tracer.breakpoints import HANDLED, TRAPPED, Breakpoints
+from harness.backends.virtual.tracer.request_fate import FATE_CALL, answer_fate
 from harness.backends.virtual.tracer.watchdog import Watchdog
 from harness.errors import Disturbed
 
@@ -67,7 +68,12 @@ time.
 EXAMINED_PER_S = 4000
 """The longest spin loop to look for, in instructions per second that the thread has been computing."""
 _MPROTECT = x86_64.NUMBERS["mprotect"]
-_OUTSIDE_SCHEDULE = {_MPROTECT: HANDLERS[_MPROTECT], **user_calls.HANDLERS, **observed_reads.HANDLERS}
+_OUTSIDE_SCHEDULE: dict[int, Callable[..., Any]] = {
+    _MPROTECT: HANDLERS[_MPROTECT],
+    FATE_CALL: answer_fate,
+    **user_calls.HANDLERS,
+    **observed_reads.HANDLERS,
+}
 """Calls that must not affect the schedule. Allocators call mprotect at moments that may differ in a replay."""
 
 

@@ -104,6 +104,10 @@ class Watchdog:
         self.load_has_begun = False
         self.was_stopped = False
         """Whether the tracer itself has been stopped and continued."""
+        self.each_second: Callable[[], None] = lambda: None
+        self.on_busy_calls: Callable[[Thread], None] = lambda thread: None
+        """These two may raise an exception, which ends the run."""
+        self._checked_second = 0
         self._max_compute_s = MAX_COMPUTE_S
         self._busy_since: dict[Thread, tuple[int, int]] = {}
         """For a thread that makes many calls without blocking: a recent virtual time, and its count of calls then."""
@@ -148,6 +152,7 @@ class Watchdog:
             return 0
         self._checked_at = self._ticks
         check_limits(thread.machine)
+        self.check_each_second()
 
         usage = _usage_of(thread)
         if usage.state in _DEAD:
@@ -163,6 +168,13 @@ class Watchdog:
             return 0
         stretch.examine_after_s *= 2
         return computing_s
+
+    def check_each_second(self) -> None:
+        """Call ``each_second`` if it is due. The tick itself cannot, since it may interrupt any code."""
+        second = int(self._ticks * TICK_S)
+        if second != self._checked_second:
+            self._checked_second = second
+            self.each_second()
 
     def _abort_if_stuck(self, thread: Thread, stretch: _Stretch, usage: _Usage) -> None:
         if usage.processor_s - stretch.at_last_growth.processor_s > self._max_compute_s:
@@ -195,6 +207,8 @@ class Watchdog:
 
     def count_busy_calls(self, thread: Thread, now_ns: int) -> None:
         """Call this when a thread has made many calls without blocking. Raises Looping if time hardly passes."""
+        self.on_busy_calls(thread)
+        self.check_each_second()
         since_ns, calls = self._busy_since.setdefault(thread, (now_ns, thread.calls))
         if now_ns - since_ns > CALLS_WITHIN_NS:
             self._busy_since[thread] = (now_ns, thread.calls)

@@ -63,6 +63,13 @@ def expected_line_does_not_cover_a_segmentation_fault(run, code):
     exits(run, 3, "lease expired", code)
 
 
+@edge("exit/io-error", "crash/unprovoked", "[signal SIGBUS: bus error]", "[signal SIGSEGV: segmentation violation]")
+def signal_that_a_runtime_names_above_its_dump_is_no_deliberate_stop(run, line):
+    run.fault("io_error", 2, 3, "n2")
+    run.log(2.4, "n2", line)
+    exits(run, 2.5, "runtime.goexit()", code=2)
+
+
 def kill_child(run, node):
     run.fault("kill", 2, 3, node)
     run.rows[-1].evidence.update(process="child:any", children={node: {"title": "worker", "alike": 1}})

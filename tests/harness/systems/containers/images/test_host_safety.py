@@ -7,6 +7,7 @@ from pathlib import Path
 import psutil
 import pytest
 
+from harness.backends.contract import LimitReached
 from harness.backends.isolation.leftovers import sanitize
 from harness.errors import UserError
 from tests.harness.systems.containers.images.building import entry
@@ -94,6 +95,27 @@ def test_links_that_a_node_makes_stay_inside_it(tmp_path, host, backend, in_imag
     host.assert_unchanged()
     assert not (node.directory / "data/n1/program").stat().st_mode & (stat.S_ISUID | stat.S_ISGID)
     assert not [path for path in node.directory.rglob("*") if path.is_symlink() or path.is_fifo()]
+
+
+@both_backends
+@pytest.mark.parametrize(
+    ("place", "command"),
+    [
+        pytest.param("/conf", "ln -s conf /conf", marks=pytest.mark.slow),
+        pytest.param("/conf", "touch /conf", marks=pytest.mark.nightly),
+        pytest.param("/srv", "ln -s srv /srv", marks=pytest.mark.nightly),
+        pytest.param("/work", "ln -s work /work", marks=pytest.mark.nightly),
+        pytest.param("{folder}/srv", "ln -s srv {folder}/srv", marks=pytest.mark.nightly),
+    ],
+)
+def test_node_that_ruins_a_mount_point_gets_a_message(tmp_path, host, backend, place, command):
+    write_image(tmp_path, WorkingDir="/work")
+    with ShellNode(tmp_path, backend, IMAGE) as node:
+        folder = node.backend.cluster.nodes[0].folder
+        node.sh(f"set -e; cd /; mv {place} {place}.old; {command}; sync".format(folder=folder))
+        with pytest.raises(LimitReached, match=f"n1 cannot start: /{Path(place).name}.* cannot be set up"):
+            node.reboot()
+    host.assert_unchanged()
 
 
 @both_backends
