@@ -25,21 +25,23 @@ class _Allowance:
     def __init__(self, seconds: float) -> None:
         self.tick_s = min(LONGEST_TICK_S, seconds / 10)
         self._left_s = seconds
-        self._statistics = Path(f"/proc/self/task/{threading.get_native_id()}/schedstat")
-        self._last_s: float | None = None
+        self._thread_id = threading.get_native_id()
+        self._at_last_tick = (time.monotonic(), self._queued_s())
 
     def is_spent_after_tick(self) -> bool:
-        """The first tick only starts the clock, so that a short block costs no reading of it."""
-        now_s = time.monotonic() - self._queued_s()
-        if self._last_s is not None:
-            self._left_s -= min(2 * self.tick_s, now_s - self._last_s)
-        self._last_s = now_s
+        """Charge one tick, less the share of it in which the thread has waited for a processor."""
+        before_s, queued_before_s = self._at_last_tick
+        now_s, queued_s = self._at_last_tick = (time.monotonic(), self._queued_s())
+        if now_s > before_s:
+            queued_share = (queued_s - queued_before_s) / (now_s - before_s)
+            self._left_s -= self.tick_s * max(0.0, 1 - queued_share)
         return self._left_s <= 0
 
     def _queued_s(self) -> float:
         """How long the thread has waited for a processor; 0 if the kernel does not say."""
         with contextlib.suppress(OSError):
-            return int(self._statistics.read_bytes().split()[1]) / 1e9
+            _running_ns, queued_ns, *_ = Path(f"/proc/self/task/{self._thread_id}/schedstat").read_bytes().split()
+            return int(queued_ns) / 1e9
         return 0.0
 
 
@@ -49,7 +51,7 @@ def time_limit(seconds: float) -> Iterator[None]:
 
     In the main thread this uses a signal, which also interrupts blocking calls. In other threads, such as a Dask
     worker's, it uses an asynchronous exception, which interrupts only Python code. Time is counted in short ticks, so
-    the time for which the process is stopped (Ctrl-Z, a sleeping laptop) counts as two ticks.
+    the time for which the process is stopped (Ctrl-Z, a sleeping laptop) counts as one tick.
     """
     is_main_thread = threading.current_thread() is threading.main_thread()
     limit = _limit_by_signal if is_main_thread else _limit_by_watcher

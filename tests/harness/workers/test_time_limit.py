@@ -68,7 +68,7 @@ for _ in range(9):
     if not os.fork():
         compute()
         os._exit(0)
-with time_limit(0.4):
+with time_limit(0.3):
     compute()
 """
 
