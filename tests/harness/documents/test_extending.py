@@ -67,12 +67,14 @@ def test_example_fault_and_checker_from_the_extension_guide_work(extended: Path)
 def test_correct_system_passes_with_the_example_disk_fault(extended: Path) -> None:
     if why := BACKENDS["boxes"].unsupported_kinds().get("disk_full"):
         pytest.skip(why)
-    words = ["run", "--system", "raft_kv", "--faults", "write_error", "--duration", "4s"]
-    words += ["--seed", "1"]
+    fault = {"kind": "write_error", "target": "follower", "at": "1s", "duration": "2s"}
+    plan = {"duration": "4s", "workload": {"rate": 40}, "faults": [fault]}
+    (extended / "writes.json").write_text(json.dumps(plan))
+    words = ["run", "--system", "raft_kv", "--plan", "writes.json", "--seed", "1"]
     script = "import sys; from harness.cli import main\ntry: main(sys.argv[1:])\nexcept SystemExit: pass"
     run_python(["-c", script, *words], extended, extended)
     results = json.loads((extended / "store/latest/results.json").read_text())
     assert results["verdict"] == "PASS", results["sentence"]
+    assert "exit/io-error" in json.dumps(results["excused"])
     assert "patience" in [check["name"] for check in results["checks"]]
-    seen = [one for fault in results["faults"] for one in fault["evidence"].values() if isinstance(one, dict)]
-    assert any(one.get("writes_failed") for one in seen)
+    assert any(results["faults"][0]["evidence"]["met"].values())
