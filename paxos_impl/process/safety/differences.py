@@ -77,6 +77,8 @@ class Comparison:
             yield _attribute_pair(path, "maxlen", live, restored)
         if isinstance(live, defaultdict) and live.default_factory and not restored.default_factory:
             raise _Different(path, "is restored without its default_factory")
+        for name in attributes_of(live) if hasattr(live, "__dict__") else ():  # those of a subclass
+            yield _attribute_pair(path, name, live, restored)
         if shape is Shape.SEQUENCE:
             for index, (item, copy) in enumerate(zip(live, restored, strict=True)):
                 yield (path, "[{}]", index), item, copy

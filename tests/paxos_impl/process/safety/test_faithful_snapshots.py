@@ -87,6 +87,17 @@ def test_dictionary_must_keep_its_order():
     assert examine(sorting, content={"a": 2, "b": 1}).fault == ""
 
 
+def test_attribute_of_a_container_is_compared():
+    class Labelled(dict):
+        label = ""
+
+    machine = edited(Box, restore=lambda self, snapshot: setattr(self, "content", Labelled(snapshot)))
+    content = Labelled(a=1)
+    assert examine(machine, content=content).fault == ""
+    content.label = "new"
+    assert "Box.content.label" in examine(machine, content=content).fault
+
+
 def test_index_may_be_rebuilt_in_another_order():
     def restore(self, snapshot):
         self.content = snapshot

@@ -12,6 +12,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from paxos_impl import NotExecuted
 from paxos_impl.library.stores import HistoryDiffers, StateMachineError
 from tests.paxos_impl.process.safety.designs import (
+    CONTAINERS,
     DESIGNS,
     KINDS,
     meaning_of,
@@ -152,6 +153,31 @@ class EditingUser(RuleBasedStateMachine):
             self.seen["followed advice"] += 1
         self.adopt(design, "changed behaviour")
 
+    @rule(step=st.sampled_from(["remove field", "rename field", "retype field"]))
+    def convert_field(self, step):
+        old = self.design
+        *others, (last, kind) = old.fields
+        if len(others) < 2 or old.is_positional or kind.startswith("bytes"):
+            return
+        name = next(self.names)
+        design = replace(unsafe_edits(old, name, "bytes")[step], conversion="")
+        self.end("stop", *ALL)
+        with pytest.raises(HistoryDiffers, match=f"code_version = {old.version + 1} and a restore"):
+            self.start(design, *ALL)
+        statement = {
+            "remove field": f"fields.pop({last!r}, None)",
+            "rename field": f"fields.update({name}=fields.pop({last!r})) if {last!r} in fields else None",
+            "retype field": f"isinstance(fields.get({last!r}), bytes) or fields.update({last}=b'old')",
+        }[step]
+        _, listed = CONTAINERS[old.container]
+        conversion = f"for fields in {listed.format(f'snapshot[{old.attribute!r}]')}: {statement}"
+        design = replace(design, version=old.version + 1, conversion=conversion)
+        self.start(design, *ALL)
+        for fields in self.expected.items:
+            exec(statement, {"fields": fields})
+        self.clients.clear()
+        self.adopt(design, "converted")
+
     def teardown(self):
         if hasattr(self, "nodes"):
             self.nodes.kill(*ALL)
@@ -177,4 +203,9 @@ def test_values_keep_their_meaning_through_edits():
 
 @pytest.mark.nightly
 def test_values_keep_their_meaning_through_many_edits_at_any_size():
-    assert explore(300, sizes=[0, 0, 0, 50_000, 5_000_000]) >= {"add field", "rolled back", "followed advice"}
+    assert explore(300, sizes=[0, 0, 0, 50_000, 5_000_000]) >= {
+        "add field",
+        "rolled back",
+        "followed advice",
+        "converted",
+    }
