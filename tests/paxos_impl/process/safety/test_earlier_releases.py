@@ -41,7 +41,7 @@ with Cluster(Shop, 3, sys.argv[1] + "/data", settings=Settings(snapshot_every=7)
 """
 
 
-@pytest.fixture(scope="module", params=[FIRST, TYPED])
+@pytest.fixture(scope="module")
 def release(request, tmp_path_factory):
     command = ["git", "archive", request.param, "paxos_impl", "harness/__init__.py", "harness/_compat"]
     archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
@@ -56,6 +56,7 @@ def start_python(source, *words):
     return subprocess.Popen([sys.executable, *words], cwd=source, env={**os.environ, "PYTHONPATH": str(source)})
 
 
+@pytest.mark.parametrize("release", [FIRST, pytest.param(TYPED, marks=pytest.mark.nightly)], indirect=True)
 @pytest.mark.parametrize("snapshot_every", ["10", "5000"])
 def test_old_directory_opens_only_with_its_class(release, tmp_path, tmp_path_factory, snapshot_every):
     assert start_python(release, "-c", FILL, machines.__file__, tmp_path, snapshot_every).wait(PATIENCE_S) == 0
@@ -86,6 +87,7 @@ def test_typed_directory_and_backup_without_a_schema_keep_their_meaning(release,
                 assert client.call("content") == ([shop.Item(serial, shop.Status.DONE) for serial in range(9)], 0)
 
 
+@pytest.mark.parametrize("release", [pytest.param(FIRST, marks=pytest.mark.nightly), TYPED], indirect=True)
 def test_rolling_upgrade_under_load_keeps_every_command(release, tmp_path):
     with contextlib.ExitStack() as listeners:
         ports = [listeners.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(3)]
