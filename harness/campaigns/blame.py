@@ -7,9 +7,7 @@ from harness.findings.signature import Cause
 from harness.findings.symptoms import is_same
 from nemesis.plan import Plan
 from nemesis.reproducer import Symptom
-from nemesis.storm.episode import AIMED
 from nemesis.storm.features import FORMING_FAULTS, LARGE_VALUES, culprit, features_of
-from nemesis.storm.kinds import ERRORS
 
 
 @dataclass
@@ -31,8 +29,6 @@ class Blame:
             self._by_symptom.append(failures)
         suspects = {feature for step in before for feature in features_of(step.fault, step.action)}
         last_episode = [fault for fault in plan.faults if fault.scenario == plan.faults[-1].scenario]
-        if any(fault.name == AIMED and fault.kind in ERRORS for fault in last_episode):
-            suspects.clear()  # the table does not repeat a failed cell, and needs these faults for its other cells
         if any(fault.while_forming for fault in last_episode):
             suspects.add(FORMING_FAULTS)
         if any(fault.params.get("value_bytes") for fault in last_episode):

@@ -21,6 +21,8 @@ from harness.runs.result import RunResult
 from nemesis.storm.table.summary import TableSummary
 
 DIGEST_BYTES = 16
+CELLS_FOR_ESTIMATE = 10
+"""Before that many are filled, the time has mostly gone into starting and surveying."""
 
 
 class FailureCluster(msgspec.Struct):
@@ -216,7 +218,7 @@ class CampaignState:
         if self.table is None or not self.table.open:
             return None
         done = self.table.cells - self.table.open - self.inherited_cells
-        return self.wall_s * self.table.open / done if done > 0 else None
+        return self.wall_s * self.table.open / done if done >= CELLS_FOR_ESTIMATE else None
 
     def add(self, task: Task, row: RunRow) -> None:
         self.runs += 1

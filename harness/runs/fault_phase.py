@@ -116,7 +116,8 @@ class FaultPhase:
         has_grown = 0 < len(so_far.faults) < len(self.scheduler.plan.faults)
         if self.original_plan.storm is None or not has_grown:
             return False
-        return so_far.faults[-1].kind == VERIFY and not self.scheduler.active()
+        verifies_again = self.scheduler.plan.faults[-1].kind == VERIFY  # after a node has exited
+        return so_far.faults[-1].kind == VERIFY and not verifies_again and not self.scheduler.active()
 
     def _next_step_ns(self) -> int | None:
         """The time until the scheduler has work again, or None if the faults are over."""

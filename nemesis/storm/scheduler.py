@@ -51,7 +51,7 @@ from nemesis.storm.kinds import (
 )
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.live_plan import LivePlan
-from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, SHORTENED, TRANSFER, Memory, Tally
+from nemesis.storm.memory import EFFECTIVE, ELECTION, LEADING, SHORTENED, STEADY, TRANSFER, Memory, Tally
 from nemesis.storm.offer import Offer
 from nemesis.storm.operator_actions import Operator
 from nemesis.storm.parts import Trait
@@ -78,7 +78,7 @@ from nemesis.storm.table.routes import SURVIVES_POWER_CUT
 from nemesis.storm.table.tracker import Tracker, Visit
 from nemesis.storm.tuning import ANY_LENGTH, EVENLY, KIND_WEIGHTS, MARGINAL, NORMAL, PAIR, SOMETIMES, WITHIN_FAILOVER
 from nemesis.triggers import FAILOVER, SERVED, VERIFIED
-from nemesis.verification import PASSED
+from nemesis.verification import PASSED, TIMED_OUT
 
 MEASURED = "failover measured"
 
@@ -285,6 +285,8 @@ class StormScheduler(LivePlan):
         is_under_fault = self._awaits_verification()
         super()._end_verification(evidence)
         self._verified = evidence["outcome"] == PASSED
+        if self._tracker and evidence.get(TIMED_OUT):
+            self._tracker.on_timed_out()
         if self._verified and not is_under_fault:
             self._knowledge.add(Memory(recoveries_ns=[evidence["took_ns"]]))
             if self._tracker:
@@ -412,7 +414,7 @@ class StormScheduler(LivePlan):
         if isinstance(self.backend, StepHost) and allowed_ways(self._offer, self._kinds):
             can_restart = not self._kinds.keys().isdisjoint(CRASHES)
             self._tracker = Tracker(self.backend, self._knowledge, self.names, can_restart=can_restart)
-            self._knowledge.add(Memory(table=Table(ways=self._ways)))
+            self._knowledge.add(Memory(table=Table(ways=self._ways, surveys={STEADY: 0})))
 
     def _table_move(self, scene: Scene) -> Move | None:
         """The table's next episode, or None if it is a scenario's turn."""

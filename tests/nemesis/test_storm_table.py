@@ -6,18 +6,20 @@ from collections import Counter
 import msgspec
 import pytest
 
+from harness.commands.progress_views import CampaignView
+from harness.record.search_files import SITES, write_json
 from nemesis.aim import Cell, StepSighting, aimed, cell_of
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.plan import SECOND, Storm, validate
 from nemesis.storm import forgetting
 from nemesis.storm.kinds import ERRORS
-from nemesis.storm.memory import STEADY, Memory
+from nemesis.storm.memory import ELSEWHERE, STEADY, Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.scheduler import StormScheduler
 from nemesis.storm.table.cells import START, State, entries
 from nemesis.storm.table.counts import MAX_ROWS, Context, Counts, Table, Trial
 from nemesis.storm.table.summary import summarize
-from reports.fault_table import table_lines
+from reports.fault_table import table_lines, table_view
 from tests.nemesis.test_storm import OFFERED, Model, parts_of, plan_of
 
 WAYS = ("power-lost", "eio-once", "kill")
@@ -187,6 +189,24 @@ def test_failed_cell_is_named_and_the_others_are_still_filled():
     assert CLAIM not in sentence_of(memory)
 
 
+def test_cell_that_ends_each_run_without_a_verdict_is_given_up():
+    class Excused(Fragile):
+        client_report = Program.client_report
+
+        def record(self, *row):
+            super().record(*row)
+            if row[-1].get("timed_out"):
+                self.scheduler.verification.failed = True  # ends the run
+
+        def run(self, scheduler):
+            self.scheduler = scheduler
+            return super().run(scheduler)
+
+    summary = summarize(fill(Excused)[0].table)
+    assert [cell.fault for cell in summary.unchecked_cells] == ["eio-once"]
+    assert summary.filled == summary.cells - 1
+
+
 def test_step_that_no_fault_hits_is_reported_as_not_reached():
     class Elusive(Program):
         def _reach(self, scheduler, node, sites):
@@ -206,6 +226,22 @@ def test_rare_step_under_load_is_listed_although_a_start_takes_it_too():
         table.add(Table.of_cell(Context(route), Cell(CLEAN_UP, "kill"), Counts(seen=seen)))
         table.sections[route].visits = 4
     assert [entry.context.route for entry in entries(table)] == [START, STEADY]
+
+
+def test_chance_sighting_is_listed_only_until_a_route_to_its_step_is_known():
+    table = Table(ways=list(WAYS))
+    table.add(Table.of_cell(Context(ELSEWHERE), Cell(APPEND, "kill"), Counts(seen=1)))
+    assert [entry.state for entry in entries(table)] == [State.UNREACHED]
+    table.add(Table.of_cell(Context(START), Cell(APPEND, "eio-once"), Counts(seen=1)))
+    assert [entry.state for entry in entries(table)] == [State.OPEN]
+
+
+def test_page_and_progress_show_the_table(filled, tmp_path):
+    write_json(tmp_path / SITES, filled[0])
+    assert table_view(tmp_path).states[STEADY] == {APPEND: dict.fromkeys(WAYS, State.PASSED)}
+    view = CampaignView(0, 1, None, None, 0, {}, 0, 0, (), cells=(112, 160), cells_left_s=45)
+    assert "112 of 160, 0:45 left" in view.line()
+    assert "112 of 160, 0:45 left" in view.frame(80).plain
 
 
 def test_claim_names_the_faults_if_the_user_has_chosen_them():

@@ -87,16 +87,27 @@ def entries(table: Table) -> list[Entry]:
     listed = [entry for entry in known if entry.counts.strikes or belongs(entry)]
     covered = {entry.cell for entry in listed}
     # A start may take the same steps as periodic work, but in other code.
-    covered -= {entry.cell for entry in known if _is_under_load(entry)}
+    covered -= {entry.cell for entry in known if _is_under_load(entry) and entry.section.visits}
     covered |= {entry.cell for entry in listed if _is_under_load(entry)}
-    unlisted = (entry for entry in known if not entry.counts.strikes and not belongs(entry))
+    usual_steps = {cell.step for _, cell in usual}
+    routed_steps = {entry.cell.step for entry in known if entry.context.route != ELSEWHERE}
+
+    def is_superseded(entry: Entry) -> bool:
+        """Whether it is a chance sighting of a step to which a better route is known."""
+        better = routed_steps if entry.context.route == ELSEWHERE else usual_steps
+        return not entry.section.visits and entry.cell.step in better
+
+    unlisted = (entry for entry in known if not (entry.counts.strikes or belongs(entry) or is_superseded(entry)))
     others = sorted((entry for entry in unlisted if entry.cell not in covered), key=_promise)
     most_promising = {entry.cell: entry for entry in others}
     return [*listed, *most_promising.values()]
 
 
 def _sighted(table: Table) -> Iterator[Entry]:
+    is_surveyed = all(table.surveys.values())
     for section in table.sections.values():
+        if section.context.route == ELSEWHERE and not is_surveyed:  # a survey will find a route to most of its steps
+            continue
         for step, row in section.rows.items():
             for way, counts in row.ways.items():
                 if counts.seen and way in table.ways:

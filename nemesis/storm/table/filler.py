@@ -16,7 +16,7 @@ from nemesis.storm import tuning
 from nemesis.storm.episode import AIMED, FOLLOW_UP, Episode
 from nemesis.storm.kinds import CRASHES
 from nemesis.storm.live_plan import LivePlan
-from nemesis.storm.memory import STEADY, Memory
+from nemesis.storm.memory import STEADY, SURGE, Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
@@ -78,7 +78,9 @@ class Filler:
         tried = {(trial.context, trial.cell) for trial in knowledge.learned.table.trials}
         due = [entry for entry in listed if entry.is_due and (entry.context, entry.cell) not in tried]
         order = Order(listed, self._costs(), self._scene)
-        due = order.sorted([entry for entry in due if self._is_playable(entry)])
+        due = [entry for entry in due if self._is_playable(entry)]
+        # A kind that this run avoids because of a finding comes last. The table cannot be completed without it.
+        due = order.sorted([entry for entry in due if self._has_kinds(entry)] or due)
         survey_ranks = self._survey_ranks()
         route = min(survey_ranks, key=survey_ranks.__getitem__, default="")
         if route and (not due or survey_ranks[route] <= order.rank(due[0])):
@@ -92,7 +94,7 @@ class Filler:
         """A second fault hits the recovery from a crash, or the work that goes on after an error."""
         dice = self._scene.dice
         passed = [one for one in entries(self._table) if one.state == State.PASSED and self._is_playable(one)]
-        passed = [one for one in passed if not one.context.causes]
+        passed = [one for one in passed if not one.context.causes and self._has_kinds(one)]
         firsts = [one for one in passed if not self._routes[one.context.route].chooses_nodes]
         if not firsts:
             return None
@@ -176,8 +178,11 @@ class Filler:
         return not all(section and section.visits for section in sections)
 
     def _is_playable(self, entry: Entry) -> bool:
-        has_kinds = all(WAYS[cell.way].kind in self._scene.kinds for cell in (*entry.context.causes, entry.cell))
-        return has_kinds and entry.context.route in self._routes and bool(self._candidates(entry))
+        has_causes = all(cause.way in self._table.ways for cause in entry.context.causes)
+        return has_causes and entry.context.route in self._routes and bool(self._candidates(entry))
+
+    def _has_kinds(self, entry: Entry) -> bool:
+        return all(WAYS[cell.way].kind in self._scene.kinds for cell in (*entry.context.causes, entry.cell))
 
     def _candidates(self, entry: Entry) -> list[str]:
         """The nodes at which the cell may strike."""
@@ -239,7 +244,10 @@ class Filler:
     def _strike(self, batch: Sequence[tuple[str, Entry]], scenario: str = TABLE) -> Move:
         context = batch[0][1].context
         nodes = [node for node, _ in batch]
-        episode = self._routes[context.route].build(self._scene, list(dict.fromkeys([*nodes, *self._pending])))
+        # A few writes may never need a new block or file.
+        needs_surge = context.route == STEADY and batch[0][1].misses > 0 and SURGE in self._routes
+        route = self._routes[SURGE if needs_surge else context.route]
+        episode = route.build(self._scene, list(dict.fromkeys([*nodes, *self._pending])))
         if context.route in routes.ON_SUBJECT:
             nodes = [episode.opening.subject] * len(batch)
         wait_ns = episode.opening.strike_ns
@@ -255,7 +263,7 @@ class Filler:
         parts = (scenario, context._replace(causes=()).name)
         faults = (*script.faults, *episode.faults)
         episode = replace(episode, parts=parts, faults=faults, scenario=scenario, traits=(Trait.FILLS_TABLE,))
-        surveyed = [self._nodes[node] for node in nodes if node]
+        surveyed = [self._nodes[node] for node in nodes if node and not needs_surge]
         if context.route in routes.SURVEYED_STIMULI and not surveyed:
             surveyed = [self._nodes[node] for node in self._members]
         aims = [entry for _, entry in batch]

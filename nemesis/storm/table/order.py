@@ -61,8 +61,9 @@ class Order:
     def rank(self, entry: Entry) -> float:
         context, counts = entry.context, entry.counts
         cost = self._costs[context.route] * (1 + len(context.causes))
-        # Routes and steps take turns, so that a short campaign gets to all of them.
-        turns = math.sqrt(1 + self._strikes[context.route] / MORE + self._strikes[entry.cell.step])
+        # Routes, fault kinds and steps take turns, so that a short campaign gets to all of them.
+        similar = self._strikes[context.route] + self._strikes[WAYS[entry.cell.way].kind]
+        turns = math.sqrt(1 + similar / MORE + self._strikes[entry.cell.step])
         repetition = 1 + FAR_MORE * (entry.misses + counts.strikes) + counts.earlier + self._strikes[entry.cell] / 2
         doubt = 1 if entry.is_usual else MORE
         return cost * turns * repetition * doubt * self._way_rank(entry) * self._step_rank(entry)

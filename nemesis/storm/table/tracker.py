@@ -107,11 +107,15 @@ class Tracker:
     def awaits_verification(self) -> bool:
         return any(checks.due != _Due.RESTART for checks in self._pending)
 
+    def on_timed_out(self) -> None:
+        """Noted at once, because the run may end before another try. The same cell would then end every run."""
+        for checks in self._pending:
+            checks.trial.is_unverifiable |= checks.due != _Due.RESTART
+
     def give_up(self) -> None:
         """The nodes that still await a verification cannot be verified."""
-        for checks in self._pending:
-            checks.trial.is_unverifiable = checks.due != _Due.RESTART
-        self._pending = [checks for checks in self._pending if not checks.trial.is_unverifiable]
+        self.on_timed_out()
+        self._pending = [checks for checks in self._pending if checks.due == _Due.RESTART]
 
     def end(self, *, is_typical: bool) -> None:
         """``is_typical``: the route has done what it is meant to do, and the system has recovered."""
