@@ -20,6 +20,7 @@ from harness.clients import (
     finale,
     processes,
     rewrites,
+    routing,
     side_loads,
     streams,
     survey,
@@ -172,7 +173,7 @@ def run(row, store_class, directory, monkeypatch, *, power_cut, seed=1, rate=60,
         for module in (black_box, final_reads, finale, rewrites, side_loads, streams, survey, verifier):
             monkeypatch.setattr(module, "time", loop.time)
             monkeypatch.setattr(module, "threading", loop.threading)
-        for module in (arrivals, courier, lease):
+        for module in (arrivals, courier, lease, routing):
             monkeypatch.setattr(module, "time", loop.time)
         monkeypatch.setattr(processes, "open_system", lambda _: (plan, backend.system, None))
         entry = BackendEntry("memory", "", lambda: backend, ("system",))
