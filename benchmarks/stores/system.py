@@ -1,6 +1,6 @@
 """One node with an embedded store. Choose it with ``--set store=NAME-VERSION``, after you have installed it::
 
-pip install --target build/stores/NAME-VERSION NAME==VERSION
+pip install --target build/lib/python/NAME-VERSION NAME==VERSION
 """
 
 import json
@@ -14,7 +14,8 @@ from harness import System
 from harness.errors import UserError
 
 SERVER = Path(__file__).resolve().with_name("server.py")
-INSTALLED = SERVER.parents[2] / "build/stores"
+INSTALLED = SERVER.parents[2] / "build/lib/python"
+"""Virtual time uses cached bytecode only below a directory lib/python, and each restart would compile without it."""
 PORT = 7400
 WITH_PYTHON = ("sqlite", "sqlite_wal")
 NEWEST = ("lmdb-3.0.0", "rocksdict-0.3.29", "duckdb-2.0.1", "pyturso-0.8.4")
