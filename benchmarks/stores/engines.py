@@ -66,7 +66,12 @@ class DuckDb(SqlStore):
 class RocksDb:
     def __init__(self):
         rocksdict = import_module("rocksdict")
-        self.database = rocksdict.Rdict("store", rocksdict.Options())
+        try:
+            self.database = rocksdict.Rdict("store", rocksdict.Options())
+        except Exception as error:
+            if "existing comparator" not in str(error):  # see benchmarks/hunt/rocksdict-torn-config
+                raise
+            self.database = rocksdict.Rdict("store", rocksdict.Options())
         self.durably = rocksdict.WriteOptions()
         self.durably.sync = True
 
