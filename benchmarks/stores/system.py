@@ -20,8 +20,13 @@ PORT = 7400
 WITH_PYTHON = ("sqlite", "sqlite_wal")
 NEWEST = ("lmdb-3.0.0", "rocksdict-0.3.29", "duckdb-2.0.1", "pyturso-0.8.4")
 WITH_KNOWN_BUGS = ("rocksdict-0.3.23", "duckdb-1.1.3", "pyturso-0.4.3")
-FATAL_ERRORS = ("MDB_PANIC", "database has been invalidated", "failed: IO error.*Input/output error")
-"""After these, the manuals of LMDB, DuckDB and RocksDB tell you to reopen the store."""
+FATAL_ERRORS = (
+    "MDB_PANIC",
+    "database has been invalidated",
+    "failed: IO error.*Input/output error",
+    r"While open a file for appending: \S+\.log",
+)
+"""LMDB, DuckDB and RocksDB treat these as fatal by design, so the store must be reopened."""
 
 
 class StoreError(Exception):
