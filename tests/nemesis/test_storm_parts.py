@@ -88,9 +88,9 @@ def test_each_episode_is_recorded_once_with_its_released_keys(scene, tmp_path):
     assert record["yield"] > 0
 
 
-@favouring("surge")
+@favouring("steady load")
 def test_memory_with_a_corpus_is_continued(scene):
-    stored = b'{"episodes":90,"observed":{"surge":1},"sites":{"surge":{"file:sync log":{"leader":[1,4]}}}'
+    stored = b'{"episodes":90,"observed":{"steady load":1},"sites":{"steady load":{"file:sync log":{"leader":[1,4]}}}'
     stored += b',"use_corpus":false,"corpus":{"7/1: kill":{"cost":1}}}'
     scene = replace(scene, knowledge=Knowledge(msgspec.json.decode(stored, type=Memory)))
     played = (next_episode(scene) for _ in range(400))

@@ -11,6 +11,7 @@ from harness.record.search_files import SITES, write_json
 from nemesis.aim import Cell, StepSighting, aimed, cell_of
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.plan import SECOND, Storm, validate
+from nemesis.sites import file_site
 from nemesis.storm import forgetting
 from nemesis.storm.kinds import ERRORS
 from nemesis.storm.memory import ELSEWHERE, STEADY, Memory
@@ -20,7 +21,8 @@ from nemesis.storm.table.cells import START, State, entries
 from nemesis.storm.table.counts import MAX_ROWS, Context, Counts, Table, Trial
 from nemesis.storm.table.summary import summarize
 from reports.fault_table import table_lines, table_view
-from tests.nemesis.test_storm import OFFERED, Model, parts_of, plan_of
+from tests.nemesis.test_storm import OFFERED, Model, favouring, parts_of, plan_of
+from tests.nemesis.test_storm_loops import INSTALLATION, Installing
 
 WAYS = ("power-lost", "eio-once", "kill")
 APPEND = "file:write log"
@@ -301,6 +303,32 @@ def test_all_nodes_lose_power_after_a_rename_of_unsynced_data():
     plan, _ = play(Careless(nodes=3), Memory(), 0)
     cut, _verification = [fault for fault in plan.faults if "cut after a rename" in parts_of(fault)]
     assert (cut.kind, len(cut.target.split(","))) == ("power", 3)
+
+
+class Receiving(Installing):
+    def __init__(self):
+        super().__init__(needed_ns=SECOND)
+        self.seen = Counter()
+
+    call_at = Program.call_at
+
+    def steps_seen(self):
+        seen, self.seen = self.seen, Counter()
+        return [StepSighting(node, step, times, {"kill": times}) for (node, step), times in seen.items()]
+
+    def _reach(self, scheduler, node, sites):
+        if 0 < self.steps.get(node, 0) <= len(INSTALLATION) and "sent" not in sites:
+            operation, *paths = INSTALLATION[self.steps[node] - 1]
+            self.seen[node, file_site(operation, tuple(paths))] += 1
+        super()._reach(scheduler, node, sites)
+
+
+@favouring("state transfer")
+def test_one_transfer_is_interrupted_at_each_of_its_steps():
+    memory, runs = fill(Receiving, kinds=("kill", "surge"))
+    cells = [(entry.context.route, entry.state) for entry in entries(memory.table)]
+    assert cells == [("state transfer", State.PASSED)] * len(INSTALLATION)
+    assert len({fault.scenario for _, plan in runs for fault in plan.faults if fault.name == "aimed"}) == 1
 
 
 def parts_and_kinds(make):
