@@ -93,6 +93,8 @@ class OnTcp:
         self.cluster = self._running.enter_context(cluster)
 
     def restart_all(self, machine: Any) -> None:
+        if machine is not self.cluster.machine:
+            self.cluster.stop_all(TIMEOUT_S)  # a higher code_version is refused after all nodes were killed
         self.cluster.machine = machine
         for node in self.cluster.processes:
             self.cluster.restart(node)

@@ -73,9 +73,16 @@ class TcpCluster:
         process.kill()
         process.join()
         _wait_until_unlocked(self._directory / name)
-        if process.exitcode not in (0, -signal.SIGKILL):
+        if process.exitcode not in (0, -signal.SIGKILL, -signal.SIGTERM):
             *_, last_words = ["", *self._log_of(name).read_text(errors="replace").strip().splitlines()]
             self._failures.append(f"the TCP server {name} has exited after printing {last_words!r}")
+
+    def stop_all(self, timeout_s: float) -> None:
+        """Let the servers save their state and exit."""
+        for process in self.processes.values():
+            process.terminate()
+        for process in self.processes.values():
+            process.join(timeout_s)
 
     def restart(self, name: str, *, join: bool = False) -> None:
         self.kill(name)

@@ -12,7 +12,7 @@ from paxos_impl.library.comparing import ResultsDiffer
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, Command
 from paxos_impl.process.safety.parts import make_parts
 from tests.paxos_impl.conftest import ELECTION_NS, HandCluster
-from tests.paxos_impl.process.safety.nodes import SECOND_NS, Nodes
+from tests.paxos_impl.process.safety.nodes import SECOND_NS, Nodes, examine_in_a_millisecond
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
 
@@ -101,7 +101,8 @@ def test_assignment_is_undone_and_reported(size):
 
 
 @pytest.mark.parametrize("size", [5, 100_000])
-def test_deeper_change_stops_the_leader_and_is_not_saved(size):
+def test_deeper_change_stops_the_leader_and_is_not_saved(size, monkeypatch):
+    examine_in_a_millisecond(monkeypatch)
     nodes = Nodes(Wiki)
     nodes.call("edit", "x" * size)
     nodes.call("views", False)

@@ -11,6 +11,7 @@ from paxos_impl.library.call_codec import CallCodec
 from paxos_impl.messages import BUSY, FIRST_CLIENT_ADDRESS, OK, Command
 from paxos_impl.process.safety.parts import make_parts
 from paxos_impl.process.safety.replay import EffectUnknown, try_replay
+from paxos_impl.process.safety.snapshots import CheckedSnapshots
 from paxos_impl.settings import make_configs
 from tests.paxos_impl.conftest import HandCluster
 
@@ -42,6 +43,11 @@ class Till(StateMachine):
 def edited(machine, **members):
     """The same class after an edit."""
     return type(machine.__name__, (machine,), members)
+
+
+def examine_in_a_millisecond(monkeypatch):
+    """A slow moment of the test would otherwise move examinations to another process, and postpone them."""
+    monkeypatch.setattr(CheckedSnapshots, "_timed_examination", lambda self: (self.examiner.examine(), 10**6))
 
 
 class Nodes(HandCluster):

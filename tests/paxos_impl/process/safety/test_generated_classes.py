@@ -21,7 +21,7 @@ from tests.paxos_impl.process.safety.designs import (
     unsafe_edits,
     values_of,
 )
-from tests.paxos_impl.process.safety.nodes import Nodes
+from tests.paxos_impl.process.safety.nodes import Nodes, examine_in_a_millisecond
 
 ALL = (0, 1, 2)
 ENDS = st.sampled_from(["stop", "kill"])
@@ -197,7 +197,8 @@ def explore(examples, sizes, first_seed=1):
 
 
 @pytest.mark.slow
-def test_values_keep_their_meaning_through_edits():
+def test_values_keep_their_meaning_through_edits(monkeypatch):
+    examine_in_a_millisecond(monkeypatch)
     assert explore(10, sizes=[0]) >= {"installed", "refused"}
 
 

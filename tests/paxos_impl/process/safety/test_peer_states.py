@@ -10,8 +10,7 @@ import pytest
 from paxos_impl import StateMachine
 from paxos_impl.library.comparing import ResultsDiffer
 from paxos_impl.process.safety.peer_states import PeerStates
-from paxos_impl.process.safety.snapshots import CheckedSnapshots
-from tests.paxos_impl.process.safety.nodes import FAILED, SECOND_NS, Nodes, Till, edited
+from tests.paxos_impl.process.safety.nodes import FAILED, SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
 
 ALL = (0, 1, 2)
 
@@ -44,7 +43,7 @@ def doubling(machine, **members):
 
 @pytest.fixture(autouse=True)
 def _examinations_take_a_millisecond(monkeypatch):
-    monkeypatch.setattr(CheckedSnapshots, "_timed_examination", lambda self: (self.examiner.examine(), 10**6))
+    examine_in_a_millisecond(monkeypatch)
 
 
 def reasons_for_stopping(nodes):

@@ -18,7 +18,7 @@ from paxos_impl.library.transition import Transition
 from paxos_impl.library.values import pack
 from paxos_impl.messages import Command
 from tests.paxos_impl.library.one_store import OneStore
-from tests.paxos_impl.process.safety.nodes import SECOND_NS, Nodes, Till, edited
+from tests.paxos_impl.process.safety.nodes import SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
 
 ALL = (0, 1, 2)
 Credit, Debit = (defstruct(name, [("cents", int)], tag=True, frozen=True) for name in ("Credit", "Debit"))
@@ -46,6 +46,7 @@ def converting(hint):
     ("old", "new", "old_value", "new_value"),
     [
         (int, int | None, 1, None),
+        (defstruct("Job", [("a", int, 0)]), defstruct("Job", [("a", int | None, 0)]), {}, {"a": None}),
         (Literal["a"], Literal["b", "a"], "a", "b"),
         (Annotated[int, Meta(le=5)], Annotated[int, Meta(le=9)], 5, 6),
         (Annotated[list[int], Meta(max_length=1)], list[int], [1], [1, 2]),
@@ -147,6 +148,22 @@ def test_post_init_changes_a_record_only_once(knows_class):
     assert repr(first.restarted_as(holder(Crate)).store.machine.held) == repr(crates)
 
 
+def test_post_init_changes_a_struct_only_once():
+    price = defstruct("Price", ["cents"], namespace={"__post_init__": lambda self: self.cents.append(0)})
+    first = OneStore(holder(price))
+    first.call("put", price([1]))
+    assert first.restarted_as(holder(price)).store.machine.held == [price([1])]
+
+
+def test_value_without_a_type_may_get_only_the_one_that_it_has():
+    nodes = Nodes(holder(Any))
+    nodes.call("put", "1.5")
+    nodes.stop(*ALL)
+    with pytest.raises(HistoryDiffers, match="another value in held"):
+        nodes.run(holder(Decimal), *ALL)
+    nodes.run(holder(str), *ALL)
+
+
 def test_cache_in_the_class_does_not_outlive_a_restore():
     store = make_store(holder(int, transient_attributes=("recent",), recent=OrderedDict()))
     store.machine.recent["total"] = 5
@@ -194,7 +211,8 @@ def test_higher_version_executes_no_command_whose_effect_is_unknown():
         nodes.run(edited(Till, code_version=2, worth=lambda self, amount: 0), *ALL)
 
 
-def test_hand_written_snapshot_keeps_its_tuples():
+def test_hand_written_snapshot_keeps_its_tuples(monkeypatch):
+    examine_in_a_millisecond(monkeypatch)
     machine = edited(Till, apply=lambda self, operation: setattr(self, "total", {"pairs": [(1, [2])]}))
     nodes = Nodes(machine, snapshot_every=2)
     for _ in range(4):

@@ -10,13 +10,16 @@ from multiprocessing.context import ForkProcess
 
 import pytest
 
-from paxos_impl import Cluster, KeyValueStore, SetupError
+from harness.paxos.meters.tcp_cluster import TcpCluster
+from paxos_impl import Admin, Cluster, KeyValueStore, SetupError
 from paxos_impl.process import cluster as cluster_module
 from paxos_impl.process import descriptors
 from paxos_impl.process.identity import DirectoryLock
 from paxos_impl.process.safety import forked, signals
+from paxos_impl.process.safety.snapshots import CheckedSnapshots
 from tests.paxos_impl.library.one_store import OneStore
 from tests.paxos_impl.process.safety.nodes import Till, edited
+from tests.processes import wait_until
 
 
 def signalled(number, then=lambda: None):
@@ -98,3 +101,16 @@ def test_closing_waits_for_a_slow_save(tmp_path, monkeypatch):
         cluster.client(60).call("tip", 5)
         (tmp_path / "slow").touch()
     assert (tmp_path / "data/r0/parting-snapshot").exists()
+
+
+@pytest.mark.slow
+def test_killed_server_takes_a_higher_version_while_the_others_serve(tmp_path, monkeypatch):
+    monkeypatch.setattr(CheckedSnapshots, "examine", lambda *_: None)  # as between two examinations
+    with TcpCluster(Till, directory=tmp_path, settings=None) as servers, servers.client(60) as client:
+        admin = Admin(list(servers.addresses.values()))
+        client.call("tip", 5)
+        wait_until(lambda: all(node.lag == 0 for node in admin.status().nodes), "all have the command")
+        servers.machine = edited(Till, code_version=2)
+        servers.restart("r1" if admin.status().leader == "r0" else "r0")
+        wait_until(lambda: admin.status().health == "healthy", "the server has started")
+        assert client.call("add") == 5
