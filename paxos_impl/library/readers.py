@@ -9,7 +9,7 @@ from typing import Annotated, Any
 import msgspec
 
 from paxos_impl.library.schema import COLLECTIONS, RECORDS, Catalogue, Definition, Type, default_of
-from paxos_impl.library.values import LEAVES, pack, post_init_of
+from paxos_impl.library.values import LEAVES, pack, post_init_of, unpack
 
 _ARRAYS = (list, tuple, set, frozenset)
 _CLOCKS = {"now", "utcnow", "today", "time", "time_ns", "monotonic"}
@@ -164,7 +164,7 @@ class Builder(FieldChecker):
             for one in declared:
                 if one.name in before and pack(getattr(record, one.name)) != before[one.name]:
                     field = self._definitions[name].fields[one.encode_name]
-                    _set_field(record, one.name, self.read(fields[one.encode_name], field.type))
+                    _set_field(record, one.name, self.read(unpack(before[one.name]), field.type))
         return record
 
 
