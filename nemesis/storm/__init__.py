@@ -1,8 +1,8 @@
 """The default strategy for users' systems: a search that learns the program while it runs.
 
 A run is a sequence of *episodes* (``episode``), each followed by a verification. Those of the ``table`` hit each step
-of the program with each fault. ``composer`` builds the others from four
-lists of parts, which know each other only by their traits (``parts``):
+of the program with each fault. ``composer`` builds the others from four lists of parts, which know each other
+only by their traits (``parts``):
 
 * ``stimuli``: what makes the system leave its steady state, such as an election or an operator action;
 * ``backgrounds``: a condition that holds meanwhile, such as a lagging minority or slow disks;

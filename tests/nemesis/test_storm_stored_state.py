@@ -4,18 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from nemesis.storm.memory import OTHER, Hits, Memory
 from nemesis.storm.scene import Cluster
 from tests.nemesis.test_storm_snapshots import end_ns, of_kind, play, scene_with, targets_of
-
-
-def with_power(scene):
-    return replace(scene, kinds={**scene.kinds, "power": 1.0})
-
-
-def note_unsynced_rename(scene, stimulus, file):
-    sites = {f"file:rename-unsynced tmp -> {file}": {OTHER: Hits(3, 3)}}
-    scene.knowledge.add(Memory(observed={stimulus: 2}, sites={stimulus: sites}))
 
 
 @pytest.mark.parametrize("nodes", [3, 5])

@@ -66,11 +66,14 @@ class Filler:
         self._nodes = {alias: live.node_of(alias, live.next_start_ns()) for alias in scene.cluster.nodes}
         self._pending = [alias for alias, node in self._nodes.items() if node in pending]
         running = {view.id for view in live.backend.agents() if view.up}
+        running -= live.verification.removed.current().keys()  # no verification would cover those
         # The leader comes last, because a fault there costs an election.
         self._members = [alias for alias in (*scene.cluster.followers, LEADER) if self._nodes[alias] in running]
 
     def next_single(self) -> Move | None:
         """None if this run can add nothing to the table of single faults."""
+        if not self._members:
+            return None
         knowledge = self._scene.knowledge
         surveyed = [name for name, route in self._routes.items() if route.surveys]
         knowledge.add(Memory(table=Table(surveys=dict.fromkeys(surveyed, 0))))
@@ -126,7 +129,7 @@ class Filler:
         renames = [site for site in knowledge.learned.reached if risk_of(site) == RENAME_UNSYNCED]
         untested = [site for site in renames if knowledge.count(_CUT_AFTER + site) < tuning.MEASUREMENTS]
         untested = [site for site in untested if _CUT_AFTER + site not in knowledge.learned.tried]
-        if not untested or not self._scene.has("power"):
+        if not untested or not self._members or not self._scene.has("power"):
             return None
         for site in untested:
             knowledge.note(_CUT_AFTER + site)
@@ -217,7 +220,7 @@ class Filler:
         return list(batch.items())
 
     def _contexts(self, route: str) -> dict[int, Context]:
-        return {self._nodes[node]: self._context(route, node) for node in self._members}
+        return {node: self._context(route, alias) for alias, node in self._nodes.items()}
 
     def _context(self, route: str, node: str) -> Context:
         offer = self._scene.offer

@@ -45,7 +45,7 @@ def routes_for(scene: Scene) -> dict[str, Route]:
     routes = {STEADY: Route(partial(_written, _steady_load))}
     if scene.has(*CRASHES):
         routes[START] = Route(partial(_written, _start))
-        if Trait.ALONE in scene.traits and scene.has("client_partition"):
+        if len(scene.cluster.nodes) == 1 and scene.has("client_partition"):
             routes[FIRST_REQUESTS] = Route(partial(_written, _first_requests), surveys=1)
     offer = scene.offer
     for action in scene.action_weights():
