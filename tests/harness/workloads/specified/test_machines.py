@@ -171,7 +171,7 @@ class Options(TypedDict, total=False):
 )
 def test_every_type_of_the_library_gets_valid_values(write, hint):
     method = f"    def put(self, value: {hint}) -> {hint}:\n        return value\n"
-    calls = calls_of(workload_for(write(f"{TYPES}\nclass Machine(StateMachine):\n{method}")).description, calls=10)
+    calls = calls_of(workload_for(write(f"{TYPES}\nclass Machine(StateMachine):\n{method}")).description, calls=40)
     assert len({repr(call.result) for call in calls}) > 1
     assert not any(error_of(call.result) for call in calls)
 
