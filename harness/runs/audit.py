@@ -37,7 +37,8 @@ class Audit:
         if not plan.workload.audit or plan.cluster.deployment == "maelstrom":
             return
         self._has_old_keys = workload.old_keys is not Workload.old_keys and not plan.calls
-        self._reads.asks_model = may_lag and (plan.has_final_calls or not plan.calls)
+        has_final_reads = plan.has_final_calls or not plan.calls
+        self._reads.asks_model = may_lag and has_final_reads and not workload.final_reads_write
         self.needs_complete_last_round = may_lag
         if issubclass(workload, SpecifiedWorkload):
             self._reads.asks_model &= bool(workload.queries_with(plan.workload.examples))

@@ -19,7 +19,7 @@ class Decisions(Workload):
     needs: ClassVar[tuple[str, ...]] = ("read", "cas")
     model = "cas-register"
     mix: ClassVar[dict[str, float]] = {"read": 0.3, "cas": 0.7}
-    stateless_clients = final_reads_agree = True
+    stateless_clients = final_reads_agree = final_reads_write = True
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)

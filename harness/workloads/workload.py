@@ -111,6 +111,8 @@ class Workload:
     """The isolation level of transactions, or the consistency level of registers and sets; None: the system's."""
     final_reads_agree: ClassVar[bool] = False
     """Whether the system has converged only once all nodes give equal answers to the final requests (``last``)."""
+    final_reads_write: ClassVar[bool] = False
+    """Whether the final requests change data. They could then hide a loss, and so are not sent before the power cut."""
     reads_may_lag: ClassVar[bool] = False
     """Whether the model accepts stale reads. The final reads are then repeated until all nodes agree."""
     has_consumers: ClassVar[bool] = False
