@@ -143,7 +143,10 @@ class Elections(BaseOracle):
         is_member = self.electorate.latest.has(agent)  # a removed voter is no alternative as leader
         own = self.decisions.learned_by(agent, inc) if self.lag_slots and is_member else None
         learned = self.position.get(ballot)
-        if own is not None and learned is not None and own - learned > 2 * self.lag_slots:
+        if own is None or learned is None:
+            return
+        knows_it_is_member = self.electorate.at(own + self.electorate.window).has(agent)
+        if knows_it_is_member and own - learned > 2 * self.lag_slots:
             _, candidate = ballot
             what = (
                 f"grants a pre-vote for {show(ballot)} to the lagging candidate {self.sink.name(candidate)}, which has "

@@ -51,10 +51,11 @@ class AdaptiveTiming:
         self._excuse(process, message.sync_ns)
 
     def sync_begun(self, process: SimulatedProcess) -> None:
-        self._begin(process, "sync", 0)
+        self.began_ns.setdefault((process.sender, "sync", 0), self._clock_ns(process))
 
     def sync_ended(self, process: SimulatedProcess) -> None:
         self._end(process, "sync", 0)
+        self.began_ns.pop((process.sender, "sync", 0), None)
 
     def worked_slowly(self, process: SimulatedProcess) -> None:
         until_ns = self.loop.now_ns + REMEMBERED_TIMEOUTS * self.timeout_ns

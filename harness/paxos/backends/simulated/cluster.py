@@ -199,6 +199,8 @@ class SimulatedCluster:
             clock_ns = now_ns if process.clock_is_true else process.clock.read_ns(now_ns)
             event(argument, clock_ns)
             if process.node is not node or process.paused:
+                if process.node is node and node.log.wants_sync and self.seen_messages.adaptive is not None:
+                    self.seen_messages.adaptive.sync_begun(process)  # the agent takes the pause for a part of its sync
                 return  # a trigger has killed or paused the agent during the event
             processor = process.processor
             if processor is not None:
