@@ -26,6 +26,8 @@ class Attributes:
         self._hints = hints_of(machine, self._name)
         self._not_state = {*_RESERVED, *getattr(machine, "transient_attributes", ())}
         self._names = [name for name, hint in self._hints.items() if ClassVar not in (hint, get_origin(hint))]
+        self.restores = 0
+        """Counts the calls of ``restore``, which shows whether an override has called it."""
 
     @cached_property
     def annotations(self) -> dict[str, Annotation]:
@@ -68,6 +70,7 @@ class Attributes:
 
     def restore(self, machine: object, snapshot: Any) -> None:
         """An attribute that the snapshot lacks gets its default. Raises ValueError rather than drop anything."""
+        self.restores += 1
         advice = "override restore to convert the old state"
         if not isinstance(snapshot, dict):
             raise ValueError(f"the stored state is a {type(snapshot).__name__}, not a set of attributes; {advice}")

@@ -50,7 +50,9 @@ class Changes:
                 f"{self.moved[0]}, which would change the meaning of stored values and of old clients' calls. Keep "
                 "the old values and positions, and add new members, fields and parameters at the end"
             )
-        if self.in_state and not (is_higher and has_restore):
+        if self.in_state and is_higher and not has_restore:
+            return f"{self.in_state[0]}. Undo that, or add a restore that converts the old state"
+        if self.in_state and not is_higher:
             return f"{self.in_state[0]}. Undo that, or {raise_version} and a restore that converts the old state"
         if self.in_arguments and not is_higher:
             return f"{self.in_arguments[0]}. Undo that, or {raise_version}"

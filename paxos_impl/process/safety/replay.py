@@ -12,9 +12,11 @@ import msgspec
 from paxos_impl.config import Config
 from paxos_impl.errors import SetupError
 from paxos_impl.files import Files
+from paxos_impl.library.attributes import attributes_of
 from paxos_impl.library.calls import CALL
 from paxos_impl.library.comparing import name_operations
-from paxos_impl.library.stores import HistoryDiffers, StateMachineError
+from paxos_impl.library.stores import STATE_KEY, HistoryDiffers, StateMachineError
+from paxos_impl.library.values import pack
 from paxos_impl.log import Checkpoint, Log, StorageFault
 from paxos_impl.messages import Value
 from paxos_impl.parts import Parts
@@ -26,7 +28,7 @@ from paxos_impl.process.safety.learners import CheckingLearner, LibraryLearner
 from paxos_impl.process.safety.versions import UPGRADE
 from paxos_impl.process.safety.watchdog import watching_commands
 from paxos_impl.sessions import APPLIED, StateImage
-from paxos_impl.state_machine import StateMachine
+from paxos_impl.state_machine import StateMachine, has_typed_state
 
 
 class EffectUnknown(HistoryDiffers):
@@ -127,7 +129,7 @@ def _compare_with_history(
     """Returns the last slot after which the state is known to be what it was."""
     history = learner.history
     if image := history.read_parting(checkpoint.slot, learner.code.version) or checkpoint.state:
-        learner.applier.load(image)
+        _load(learner, image)
     first_slot = learner.applier.applied
     _include_forecast(learner)
     values = _recorded_values(learner, commit, logs)
@@ -147,6 +149,26 @@ def _compare_with_history(
         if state is not None and state.slot == slot:
             learner.check_state(state)
     return max(first_slot, state_slot)
+
+
+def _load(learner: CheckingLearner, image: bytes) -> None:
+    """Refuse a ``restore`` that ignores the stored state. No checksum shows that after a conversion."""
+    kind = learner.machine.store.machine.__class__
+    if not has_typed_state(kind) or learner.program.may_change_history:
+        learner.applier.load(image)
+        return
+    attributes = attributes_of(kind)
+    earlier_restores = attributes.restores
+    learner.applier.load(image)
+    if attributes.restores > earlier_restores or learner.code.version <= learner.machine.version:
+        return
+    initial = learner.program().machine.snapshot()
+    stored = msgspec.msgpack.decode(image, type=StateImage).data[STATE_KEY]
+    if learner.machine.store.machine.snapshot() == initial and stored != pack(initial):
+        raise HistoryDiffers(
+            f"{kind.__name__}.restore has kept nothing of the stored state. End it with super().restore(snapshot). "
+            f"To begin again with a new state, start with --accept-replay {learner.code.digest}"
+        )
 
 
 def _check_clean_stop(learner: LibraryLearner, version: int, verified_slot: int, values: dict[int, Value]) -> None:
