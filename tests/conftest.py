@@ -67,17 +67,19 @@ def _import_share(root, worker, workers):
 def pytest_collection_modifyitems(items):
     """Leave some cases of each ``sampled`` test to `make test`, and the others to `make test-slow`.
 
+    If they are slow already, the others become nightly.
     A hash of the name ranks the cases. So their order does not matter, and a new case displaces at most one other.
     """
     tables = defaultdict(list)
     for item in items:
         marks = {mark.name for mark in item.iter_markers()}
-        if "sampled" in marks and marks.isdisjoint(("slow", "nightly")):
-            tables[item.function].append(item)
-    for cases in tables.values():
+        if "sampled" in marks and "nightly" not in marks:
+            next_tier = "nightly" if "slow" in marks else "slow"
+            tables[item.function, next_tier].append(item)
+    for (_, next_tier), cases in tables.items():
         cases.sort(key=lambda case: hashlib.sha256(case.name.encode()).digest())
         for case in cases[math.ceil(len(cases) / SAMPLE_ONE_IN) :]:
-            case.add_marker(pytest.mark.slow)
+            case.add_marker(next_tier)
 
 
 def pytest_collection_finish():

@@ -112,7 +112,7 @@ def test_interval_of_the_mean_ratio_holds_the_true_ratio_and_tells_one_from_thre
     assert factor / 2 < mean.low < factor < mean.high < 2 * factor
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_campaign_on_the_witness_counts_triggers_but_learns_no_site_from_them(tmp_path):
     run_campaign(ROOT, "--runs 1 --duration 1s", 1, 600, tmp_path / "1")
     runs = read_runs(tmp_path)

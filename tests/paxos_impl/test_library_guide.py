@@ -69,7 +69,7 @@ def test_guides_test_passes(folder):
     assert "1 passed" in printed, printed
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @needs_virtual_time
 def test_torture_finds_a_restore_that_forgets_the_state(folder):
     source = (folder / "ledger.py").read_text()

@@ -121,6 +121,7 @@ def test_each_regression_plan_has_a_description_of_its_bug() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [179862087110208, 179862088020041])
+@pytest.mark.sampled
 def test_readers_do_not_starve_in_a_cluster_with_a_tiny_queue_or_batch(seed):
     plan = generate("portfolio", seed)
     assert plan.cluster.reads != "log"

@@ -229,7 +229,7 @@ def test_calibration_runs_are_stored_and_resumed(fake: Fake, tmp_path: Path) -> 
         repeated_runs(tmp_path, 1, SECOND, lambda text: None)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_two_revisions_of_this_project_measure_the_same_plans(plans: Path) -> None:
     repository = Path(__file__).parents[3]
     if not (repository / ".git").exists():

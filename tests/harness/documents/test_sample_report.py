@@ -12,7 +12,7 @@ import pytest
 from harness.documents.sample_report import KEPT, TARGET, write_sample
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_sample_report_is_deterministic_and_machine_independent(tmp_path: Path) -> None:
     for name in ("one", "other"):
         assert write_sample(tmp_path / name) == []

@@ -122,6 +122,7 @@ def test_correct_node_passes(workload: str, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", WORKLOADS)
+@pytest.mark.sampled
 def test_buggy_node_is_found(workload: str, tmp_path: Path) -> None:
     wrong = {"echo": "--deaf", "unique-ids": "--twice"}.get(workload, "--alone")
     said = maelstrom(tmp_path, workload, "--time-limit", "2", *arguments(workload), wrong)

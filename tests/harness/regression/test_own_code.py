@@ -60,6 +60,7 @@ def torture(tmp_path, monkeypatch, capsys):
     return run
 
 
+@pytest.mark.nightly
 def test_src_layout_works_with_pythonpath_and_is_refused_when_installed(torture, tmp_path, monkeypatch):
     system = system_running('sys.executable, "-m", "kv"')
     commit(
@@ -113,6 +114,7 @@ def test_build_that_names_the_working_tree_does_not_pass(torture, tmp_path, monk
     assert exit_code == 4 or "ran one build" in result["error"]
 
 
+@pytest.mark.nightly
 def test_gate_finds_the_bug_behind_a_stale_binary(torture):
     write_history(Path.cwd(), 0, {})
     subprocess.run(BUILD, shell=True, check=True)

@@ -96,7 +96,7 @@ def only_costs(monkeypatch):
     monkeypatch.setattr("harness.regression.system.stages.Stages._search_until", lambda *_: None)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @needs_programs
 @pytest.mark.usefixtures("only_costs")
 def test_two_small_increases_fail_against_the_release(gate, tmp_path):

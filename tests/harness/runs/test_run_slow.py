@@ -53,6 +53,7 @@ def storm(rounds: int) -> Iterator[Fault]:
 @pytest.mark.parametrize(
     "rounds", [pytest.param(8, marks=pytest.mark.slow), pytest.param(50, marks=pytest.mark.nightly)]
 )
+@pytest.mark.nightly
 def test_many_kills_under_full_load_cause_no_hang_or_data_loss(rounds: int, tmp_path: Path) -> None:
     """Fifty rounds kill a thousand agents."""
     faults = tuple(storm(rounds))
@@ -182,6 +183,7 @@ def ballots_mixed() -> Iterator[Plan]:
         ("L01", ballots_mixed),
     ],
 )
+@pytest.mark.sampled
 def test_a_planted_bug_is_found_and_the_correct_code_is_not_blamed(mutant: str, plans: object, tmp_path: Path) -> None:
     assert callable(plans)
     tried = []

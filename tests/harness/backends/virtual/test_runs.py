@@ -139,7 +139,7 @@ def test_a_trace_shows_the_signal_that_ends_a_node(tmp_path, capfd):
     assert "signal 11 (Segmentation fault)" in capfd.readouterr().out
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_a_maelstrom_run_replays_exactly(tmp_path):
     load = ["-w", "broadcast", "--node-count", 2, "--time-limit", 1.5]
     faults = ["--nemesis", "partition", "--nemesis-interval", 0.5]

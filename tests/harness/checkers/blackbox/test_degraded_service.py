@@ -94,7 +94,7 @@ def test_stalled_host_is_not_charged_to_the_system(tmp_path):
     assert judged(run) == "not judged"
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @pytest.mark.parametrize("tries", [4, pytest.param(1, marks=pytest.mark.nightly)])
 def test_retry_storm_of_a_real_server_is_reported(tmp_path, tries):
     if why := why_no_virtual_time():

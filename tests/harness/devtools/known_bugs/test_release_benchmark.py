@@ -140,7 +140,7 @@ def test_release_is_installed_once_and_only_if_it_has_the_right_version(tmp_path
     assert (install(RELEASE, tmp_path / "cache") / "bin/server").is_file()
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
 def test_real_campaign_stops_at_its_budget_continues_and_keeps_every_failed_run(tmp_path, monkeypatch):
     system = tmp_path / "release/forgetful.py"

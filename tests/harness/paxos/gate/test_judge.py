@@ -270,7 +270,7 @@ def test_only_scenarios_that_enter_a_changed_function_are_measured(project, monk
     assert any(note.startswith("1 of 2 cost scenarios") for note in result.notes)
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_change_to_the_tcp_layer_is_searched_and_measured_only_there(project, monkeypatch):
     monkeypatch.setattr(search, "why_no_virtual_time", lambda: "it is slow")
     monkeypatch.setattr(scenarios, "LIBRARY", ())

@@ -101,6 +101,7 @@ def test_many_planted_bugs_have_their_results_compared_with_the_original_method(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ONE_FOR_EACH_METHOD)
+@pytest.mark.sampled
 def test_comparing_with_the_original_method_has_no_side_effects(name: str) -> None:
     mutants = find(name)
     first_seed = FIRST_SEEDS.get(name, 0)

@@ -38,7 +38,7 @@ def test_flaky_bug_is_found_in_straight_and_merged_histories():
     assert wrong_answers(HISTORIES, odds=1000) == 0
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_wrong_answers_are_no_more_frequent_than_stated():
     assert wrong_answers(1000, odds=20) <= 1000 / 20
 

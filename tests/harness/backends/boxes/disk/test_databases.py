@@ -150,6 +150,7 @@ def installed(kind: type) -> pytest.param:
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", [installed(Redis), installed(OneEtcd), installed(Postgres)])
 @inside
+@pytest.mark.sampled
 def test_database_keeps_acknowledged_writes_after_power_cut(tmp_path: Path, kind: type) -> None:
     seen = acknowledged_and_found(kind, tmp_path, sync=True)
     assert all(told == found for told, found in seen), seen

@@ -129,6 +129,7 @@ def future_poller(tmp_path_factory):
 
 @needs_go
 @pytest.mark.parametrize("command", [("simulate", "--runs", "2", "--jobs", "1"), ("run", "--backend", "virtual")])
+@pytest.mark.sampled
 def test_user_is_told_once_of_a_newer_version_and_a_missing_patch(future_poller, tmp_path, command):
     subprocess.run(["gcc", "-pthread", PROGRAMS / "counter.c", "-o", tmp_path / "counter"], check=True, timeout=120)
     system = tmp_path / "system.py"

@@ -65,6 +65,7 @@ def test_every_sync_call_is_among_the_edits():
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("file", "source"), EDITS)
+@pytest.mark.sampled
 def test_run_fails_without_a_sync_even_if_the_power_never_fails(tmp_path, file, source):
     verdict, *rules = run_with(tmp_path, file, source)
     assert (verdict, set(rules)) == ("FAIL", {"durability/sent-before-synced"})
