@@ -16,18 +16,16 @@ class Surges:
     def __init__(self, workload: Workload, draw: Draw) -> None:
         self._workload = workload
         self._draw = draw
-        self._active: dict[tuple[str, int], Surge] = {}
+        self._active: dict[str, list[Surge]] = {}
         self.operations: dict[str, int] = {}
         """The number of operations so far, by key."""
 
     def add(self, surge: Surge) -> None:
-        self._active[surge.key, surge.position] = surge
+        self._active.setdefault(surge.key, []).append(surge)
 
     def end(self, key: str) -> None:
-        for surge in list(self._active.values()):
-            if surge.key == key:
-                del self._active[key, surge.position]
-                surge.max_clients = 0
+        for surge in self._active.pop(key, ()):
+            surge.max_clients = 0
 
     def next_request(self, surge: Surge, client_index: int, position: int) -> Request | None:
         """Generate and count a request for the node at ``position``. The caller holds the clients' lock."""

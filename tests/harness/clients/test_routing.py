@@ -5,6 +5,7 @@ import pytest
 from harness.clients import routing
 from harness.clients.client import Client, Surge
 from harness.clients.routing import FIRST_GENERATION, OPERATIONS_ELSEWHERE, Routing
+from harness.clients.surges import Surges
 
 AT_LEADER = Client(2, 0)
 
@@ -39,8 +40,12 @@ def test_declined_surge_moves_to_the_leader_unless_it_reads(reads, position):
     rules.note_success(AT_LEADER, is_change=True)
     client = declined("surge")
     client.surge = Surge("1", position=0, max_clients=4, rate=100, reads=reads, due_ns=0, reads_first=False)
+    surges = Surges(workload=None, draw=None)
+    surges.add(client.surge)
     rules.redirect_surge(client)
     assert client.node_index == client.surge.position == position
+    surges.end("1")
+    assert client.surge.max_clients == 0
 
 
 @pytest.mark.parametrize(("operations", "position"), [(1, 1), (OPERATIONS_ELSEWHERE, 0)])
