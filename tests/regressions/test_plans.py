@@ -98,6 +98,7 @@ WHAT_WENT_WRONG = {
     ),
     "a-read-arrives-with-the-last-promise": "A checker forgot that copy, and judged its answer by the arrival of a retry.",
     "a-node-gives-way-to-one-candidate-after-another": "A checker called that node idle, although elections were going on.",
+    "a-voter-learns-before-its-grant-leaves": "A false election/lagging: it compared when the grant was sent.",
     "a-voter-has-not-learned-of-its-return": "A false election/lagging: it knew only of its removal.",
     "a-pause-before-a-sync-lengthens-the-wait": "A false leader/deaf: the check timed the sync without the pause.",
     "a-removed-leader-wins-again-and-again": "It resigned and campaigned at once, and its leases kept all others out.",

@@ -14,8 +14,8 @@ Rules
 Assumptions about the events
 * Nothing is checked unless sent pre-vote requests and grants are reported (``told_pre_vote``, ``told_grant``).
 * A pre-vote is granted before the candidate can count it. The candidate's own grant is not seen.
-* The candidate's progress is sampled when it sends the request, and the voter's when it sends the grant. The voter may
-  have learned more since it decided, so twice the lag limit is allowed.
+* The candidate's progress is sampled when it sends the request, and the voter's when it receives it. A grant answers
+  the oldest request for its ballot that has none yet. "Far behind" is twice the lag limit.
 * The current leader may repeat phase 1 without a pre-vote, if it lacks promises from the next membership or if it needs
   earlier slots than its phase 1 covered.
 * Pre-votes are not logged. So an agent may request pre-votes for the same ballot again after a restart, and late grants
@@ -25,6 +25,7 @@ Assumptions about the events
   clock is wrong.
 """
 
+from collections import defaultdict, deque
 from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
@@ -54,6 +55,8 @@ class Elections(BaseOracle):
         self.lag_slots = lag_slots
         self.position: dict[Ballot, int] = {}
         """For each ballot, the last slot that its candidate had learned when it asked for pre-votes."""
+        self.voter_positions: dict[tuple[int, int, Ballot], deque[int | None]] = defaultdict(deque)
+        """(voter, incarnation, ballot) -> the last slot that it had learned at each request without a grant."""
         self.promises = promises
         self.electorate = promises.electorate
         self.timeout_ns = election_timeout_ns
@@ -120,14 +123,22 @@ class Elections(BaseOracle):
             )
             self.sink.blame("election/idle", agent, what, time_ns, ballot=ballot)
 
+    def on_heard_pre_vote(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+    ) -> None:
+        if self.lag_slots:
+            self.voter_positions[agent, inc, ballot].append(self.decisions.learned_by(agent, inc))
+
     def on_told_grant(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
     ) -> None:
         """``extra``: (ballot, time) of the last message that the agent received from a leader."""
         self.granted[ballot] = self.granted.get(ballot, 0) | 1 << agent
+        positions = self.voter_positions.get((agent, inc, ballot))
+        own_position = positions.popleft() if positions else None
         if extra is None:
             return
-        self._check_lag(agent, inc, time_ns, ballot)
+        self._check_lag(agent, own_position, time_ns, ballot)
         led, heard_ns = extra
         silence_ns = time_ns - heard_ns
         leader_is_current = led >= self.promises.promise.get(agent, led)
@@ -139,11 +150,10 @@ class Elections(BaseOracle):
             )
             self.sink.blame("election/granted-too-soon", agent, what, time_ns, other=candidate, ballot=ballot, led=led)
 
-    def _check_lag(self, agent: int, inc: int, time_ns: int, ballot: Ballot) -> None:
+    def _check_lag(self, agent: int, own: int | None, time_ns: int, ballot: Ballot) -> None:
         is_member = self.electorate.latest.has(agent)  # a removed voter is no alternative as leader
-        own = self.decisions.learned_by(agent, inc) if self.lag_slots and is_member else None
         learned = self.position.get(ballot)
-        if own is None or learned is None:
+        if own is None or learned is None or not is_member:
             return
         knows_it_is_member = self.electorate.at(own + self.electorate.window).has(agent)
         if knows_it_is_member and own - learned > 2 * self.lag_slots:

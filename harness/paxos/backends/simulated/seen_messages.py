@@ -161,6 +161,7 @@ class SeenMessages:
             Heartbeat: self._received_from_leader,
             Learn: self._note_commit_source,
             Request: self._received_request,
+            PreVote: self._received_pre_vote,
             Promise: self._received_promise,
             Accepted: self._received_vote,
             Vote: self._received_vote,
@@ -348,6 +349,9 @@ class SeenMessages:
         if source != process.commit_source:
             process.commit_source = source
             process.commit_source_changes += 1
+
+    def _received_pre_vote(self, process: SimulatedProcess, sender: Sender, message: PreVote) -> None:
+        self._report("heard_pre_vote", process, message.ballot)
 
     def _received_pace(self, process: SimulatedProcess, sender: Sender, message: Pace) -> None:
         self._report("heard_pace", process, message.ballot, extra=process.clock_is_true)
