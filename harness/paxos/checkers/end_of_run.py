@@ -11,16 +11,16 @@ linearizability, which runs only if reads bypass the log.
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
-from harness.checkers.agreed_log import Chosen, Learner
+from harness.checkers.agreed_log import Chosen, Learner, Value
 from harness.checkers.case import Case
 from harness.checkers.recorded import linearizable
 from harness.paxos.checkers.registry import SIMULATED
 from harness.paxos.checkers.violations import problems_as_violations
+from harness.paxos.oracles.events import Floor, LastSlot, Outcome, Started, Unused
 from harness.paxos.oracles.oracle import handlers_of
 from harness.record.results import Violation
-from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun
+from harness.record.rows import AgentEvent, Ballot, FaultEvent, Operation, RecordedRun
 from nemesis.plan import Plan
 
 CHECKS = SIMULATED
@@ -76,46 +76,62 @@ class Ledger:
     def learner_positions(self) -> list[tuple[int, tuple[int, int]]]:
         return [(agent, where) for agent, where in self.position.items() if agent in self.learners]
 
-    def on_chosen(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_chosen(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Value, extra: Unused
+    ) -> None:
         if slot not in self.log:
             self.log[slot] = Chosen(value, (self.names[agent], inc), time_ns, ballot)
 
-    def on_applied(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_applied(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: int, value: Value | None, extra: Outcome | None
+    ) -> None:
         self.position[agent] = (inc, slot)
         if slot not in self.applied:
             row = AgentEvent(time_ns, "applied", None, slot, value, extra)
             self.applied[slot] = [((self.names[agent], inc), row)]
 
-    def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_installed(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: Unused
+    ) -> None:
         self.position[agent] = (inc, slot)
 
-    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_started(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Started
+    ) -> None:
         self.with_unreadable_log.discard(agent)
         if agent in self.learners:
             self.position[agent] = (inc, int(extra["commit"]))
             self.floor[agent] = int(extra["commit"])
 
-    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.leaders.append((time_ns, agent))
 
     def on_state_damaged(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.damaged.append((time_ns, agent))
 
-    def on_cut(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_cut(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Floor, value: Unused, extra: Unused
+    ) -> None:
         """The agent compacts its log. This has nothing to do with the power cut of ``mark_cut``."""
         self.floor[agent] = max(slot, self.floor.get(agent, 0))
 
     def on_memory_lost(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.abstaining.add(agent)
 
-    def on_rejoined(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_rejoined(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.abstaining.discard(agent)
 
-    def on_recovered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_recovered(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Floor, value: Unused, extra: Unused
+    ) -> None:
         self.floor[agent] = slot
 
 

@@ -20,9 +20,16 @@ Sending before a sync is not checked here, only the loss that may follow from it
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any
 
-from harness.paxos.oracles.events import ToldPromise, recovered_commit
+from harness.paxos.oracles.events import (
+    FirstSlot,
+    LastSlot,
+    PromisePage,
+    Started,
+    ToldPromise,
+    Unused,
+    recovered_commit,
+)
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show, show_promise
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
@@ -64,7 +71,7 @@ class AcceptorMemory(BaseOracle):
         """Agent -> the slot of the last durable snapshot that it reported."""
 
     def on_told_promise(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: FirstSlot, value: Unused, extra: PromisePage
     ) -> None:
         if ballot > self.promises.get(agent, NO_BALLOT):
             self.promises[agent] = ballot
@@ -111,7 +118,7 @@ class AcceptorMemory(BaseOracle):
         self.sink.blame("promise/incomplete", agent, what, time_ns, slot, ballot=ballot, voted=voted)
 
     def on_told_vote(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Unused, extra: Unused
     ) -> None:
         last_ballot, slots = self.last_vote.get(agent, NO_VOTES)
         if last_ballot is ballot:
@@ -124,13 +131,13 @@ class AcceptorMemory(BaseOracle):
         self.last_vote[agent] = (ballot, slots)
 
     def on_told_snapshot(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: Unused
     ) -> None:
         if slot > self.snapshots.get(agent, -1):
             self.snapshots[agent] = slot
 
     def on_memory_lost(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         """An agent that lost its disk lost its snapshots too.
 
@@ -139,7 +146,7 @@ class AcceptorMemory(BaseOracle):
         self.snapshots.pop(agent, None)
 
     def on_recovered(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         if agent in self.pages:
             # A restart may undo a compaction.
@@ -191,7 +198,9 @@ class AcceptorMemory(BaseOracle):
             for at in slots
         )
 
-    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_started(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Started
+    ) -> None:
         sent = self.snapshots.get(agent, 0)
         commit = recovered_commit(extra)
         if commit is not None and commit < sent:

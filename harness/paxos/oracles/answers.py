@@ -20,6 +20,8 @@ from typing import Any
 
 import msgspec
 
+from harness.checkers.agreed_log import Value
+from harness.paxos.oracles.events import FirstFreeSlot, RequestId, Status, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
@@ -62,13 +64,15 @@ class Answers(BaseOracle):
         return seen
 
     def on_first_applied(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Value | None, extra: Unused
     ) -> None:
         for command in value or ():
             self.executed.add((command.client, command.seq))
 
-    def on_request(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        key: Key = extra
+    def on_request(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: RequestId
+    ) -> None:
+        key = extra
         requests = self._requests_of(agent, inc).requests
         requests[key] = requests.get(key, 0) + 1
 
@@ -76,14 +80,18 @@ class Answers(BaseOracle):
         """A leader has executed this read without the log, so it may answer "ok"."""
         self.executed.add(key)
 
-    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: FirstFreeSlot, value: Unused, extra: Unused
+    ) -> None:
         seen = self._requests_of(agent, inc)
         seen.first_new = slot
         seen.inherited = set()
         seen.slot_of = {}
         seen.latest = {}
 
-    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_propose(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Value, extra: Unused
+    ) -> None:
         seen = self._requests_of(agent, inc)
         if slot < seen.first_new:
             seen.inherited.update(map(_key_of, value))
@@ -110,10 +118,10 @@ class Answers(BaseOracle):
             self.sink.blame("proposal/twice", agent, what, time_ns, slot, ballot=ballot)
 
     def on_told_answer(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Status, extra: RequestId
     ) -> None:
-        status: str = value
-        key: Key = extra
+        status = value
+        key = extra
         _, seq = key
         if seq < 0:  # marks a request that takes no slot
             return

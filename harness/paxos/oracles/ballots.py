@@ -17,9 +17,8 @@ Assumptions about the events
 Whether phase 1 was finished correctly is checked by ``Promises``.
 """
 
-from typing import Any
-
-from harness.checkers.agreed_log import brief
+from harness.checkers.agreed_log import Value, brief
+from harness.paxos.oracles.events import FirstSlot, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
@@ -48,7 +47,7 @@ class Ballots(BaseOracle):
         self.highest_seen.pop(agent, None)
 
     def on_recovered_round(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         highest = self.highest_seen.get(agent, -1)
         recovered, _ = ballot
@@ -74,16 +73,22 @@ class Ballots(BaseOracle):
             self.sink.blame("ballot/reused", agent, sentence, time_ns, ballot=ballot)
         self.used_by[ballot] = (agent, incarnation)
 
-    def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_prepare(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: FirstSlot, value: Unused, extra: Unused
+    ) -> None:
         self._check_use(agent, inc, time_ns, ballot, "prepares")
         self.first_slot[ballot] = slot
 
-    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self._check_use(agent, inc, time_ns, ballot, "leads")
         self.led[ballot] = (agent, inc)
         self.mark_seen(ballot)
 
-    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_propose(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Value, extra: Unused
+    ) -> None:
         if self.led.get(ballot) != (agent, inc):
             self._check_use(agent, inc, time_ns, ballot, "proposes in")
             what = f"proposes {brief(value)} in slot {slot} at {show(ballot)} without having completed phase 1"

@@ -19,10 +19,20 @@ Assumptions about the events
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
-from harness.paxos.oracles.events import recovered_commit
+from harness.paxos.oracles.events import (
+    AgentId,
+    FirstSlot,
+    Floor,
+    HeardCatchUp,
+    LastSlot,
+    Started,
+    ToldCatchUp,
+    ToldFetch,
+    Unused,
+    recovered_commit,
+)
 from harness.paxos.oracles.oracle import BaseOracle, Sink
 
 Request = tuple[int, int]
@@ -67,32 +77,42 @@ class CatchUps(BaseOracle):
         They are reset when a page arrives or it asks for values.
         """
 
-    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_started(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Started
+    ) -> None:
         self.unanswered.pop(agent, None)
         self.in_a_row.pop(agent, None)
         self._raise_floor(agent, recovered_commit(extra) or 0)
 
-    def on_new_role(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_new_role(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         """Reset the count when the agent starts or stops leading.
 
         A leader first asks the peer that compacted the slots.
         """
         self.in_a_row.pop(agent, None)
 
-    def on_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_floor(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Floor, value: Unused, extra: Unused
+    ) -> None:
         self._raise_floor(agent, slot)
 
     def _raise_floor(self, agent: int, slot: int) -> None:
         self.floor[agent] = max(slot, self.floor.get(agent, 0))
 
-    def on_told_learn(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_told_learn(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: FirstSlot, value: Unused, extra: Unused
+    ) -> None:
         """The agent sends the chosen values from ``slot`` on."""
         waiting = self.unanswered.get(agent, {})
         for requester, first_slot in list(waiting):
             if first_slot == slot:
                 del waiting[requester, first_slot]
 
-    def on_told_page(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_told_page(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: AgentId
+    ) -> None:
         """The agent sends a page of its snapshot of ``slot``."""
         recipient = extra
         waiting = self.unanswered.get(agent, {})
@@ -101,7 +121,7 @@ class CatchUps(BaseOracle):
                 del waiting[requester, first_slot]
 
     def on_told_catch_up(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: FirstSlot, value: Unused, extra: ToldCatchUp
     ) -> None:
         self.fetched.pop(agent, None)
         peer, peer_changes = extra
@@ -118,10 +138,14 @@ class CatchUps(BaseOracle):
             )
             self.sink.blame("catch-up/one-peer", agent, what, time_ns, slot, other=peer)
 
-    def on_heard_page(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_heard_page(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.fetched.pop(agent, None)
 
-    def on_told_fetch(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_told_fetch(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: ToldFetch
+    ) -> None:
         """``extra``: (peer, page), or None if the request may have waited for a sync while pages arrived."""
         if extra is None:
             return
@@ -133,7 +157,7 @@ class CatchUps(BaseOracle):
             self.sink.blame("catch-up/one-peer", agent, what, time_ns, slot, other=peer)
 
     def on_heard_catch_up(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: FirstSlot, value: Unused, extra: HeardCatchUp
     ) -> None:
         requester, can_answer = extra
         waiting = self.unanswered.setdefault(agent, {})

@@ -18,11 +18,12 @@ Assumptions about the events
 
 from collections import defaultdict
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
 from harness.paxos.oracles.electorate import Electorate, Term
+from harness.paxos.oracles.events import Checksum, HeardChecksum, LastSlot, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink
 
 
@@ -77,14 +78,16 @@ class Comparisons(BaseOracle):
         return [(agents & term.bits).bit_count() >= term.quorum for term in terms]
 
     def on_memory_lost(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.views[agent, inc].lost_memory = True
 
-    def on_checksum(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_checksum(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: int, value: Unused, extra: Checksum
+    ) -> None:
         view = self.views[agent, inc]
         self._check_doubt_ended(agent, time_ns, view)
-        checksum: int = extra
+        checksum = extra
         view.own[slot] = checksum
         if slot >= view.latest:
             view.latest = slot
@@ -93,12 +96,12 @@ class Comparisons(BaseOracle):
             view.agree = 0
 
     def on_heard_checksum(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: int, value: bool, extra: HeardChecksum
     ) -> None:
         self.sees_messages = True
         view = self.views[agent, inc]
         sender, checksum = extra
-        sender_is_current: bool = value
+        sender_is_current = value
         self._check_doubt_ended(agent, time_ns, view)
         view.received[slot, checksum] = view.received.get((slot, checksum), 0) | 1 << sender
         if slot > view.latest:
@@ -110,11 +113,13 @@ class Comparisons(BaseOracle):
                 view.confirmed = _Confirmation(time_ns, slot)
 
     def on_state_doubted(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.views[agent, inc].doubts = True
 
-    def on_doubt_over(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_doubt_over(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         view = self.views[agent, inc]
         view.doubts = False
         view.confirmed = None
@@ -131,7 +136,9 @@ class Comparisons(BaseOracle):
             )
             self.sink.blame("checksum/still-doubts", agent, what, time_ns, slot)
 
-    def on_snapshot(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_snapshot(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: Unused
+    ) -> None:
         view = self.views[agent, inc]
         matching = view.received.get((slot, view.own.get(slot)), 0) | 1 << agent
         if self.sees_messages and not view.lost_memory and not any(self._majorities(slot, matching)):
@@ -155,16 +162,20 @@ class ConfirmedSnapshots(BaseOracle):
         """(agent, incarnation) of the learners that lost their disks."""
 
     def on_memory_lost(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.excused.add((agent, inc))
 
-    def on_checksum(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        checksum: int = extra
+    def on_checksum(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: int, value: Unused, extra: Checksum
+    ) -> None:
+        checksum = extra
         self.own[slot, agent] = checksum
         self.matching.setdefault((slot, checksum), set()).add(agent)
 
-    def on_snapshot(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_snapshot(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: Unused
+    ) -> None:
         checksum = self.own.get((slot, agent))
         matching = len(self.matching.get((slot, checksum), ()))
         # The learner may use any of the memberships, so only the smallest majority is required.

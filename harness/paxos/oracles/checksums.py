@@ -16,8 +16,7 @@ Assumptions about the events
 * checksum/serves is checked only if replies to clients are reported (``told_answer``, ``told_local_value``).
 """
 
-from typing import Any
-
+from harness.paxos.oracles.events import LastSlot, Status, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink
 
 EXCHANGE_TIMEOUTS = 3
@@ -48,27 +47,33 @@ class Checksums(BaseOracle):
         self.computed: dict[int, tuple[int, int]] = {}
         """Agent -> (slot, time) of its last checksum."""
 
-    def on_new_state(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_new_state(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         """A restart rebuilds the state from the disk, which is not damaged."""
         self.suspects.pop(agent, None)
         self.damaged_after.pop(agent, None)
         self.computed.pop(agent, None)
 
-    def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_installed(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.damaged_after.pop(agent, None)
 
     def on_state_rotted(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: Unused
     ) -> None:
         """A fault corrupts the agent's state. The agent does not know that yet."""
         self.any_damaged = True
         self.damaged_after.setdefault(agent, slot)
 
-    def on_checksum(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_checksum(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: int, value: Unused, extra: Unused
+    ) -> None:
         self.computed[agent] = (slot, time_ns)
 
     def on_state_damaged(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: Unused
     ) -> None:
         """The agent finds that a majority has another state, and discards its own."""
         self.suspects[agent] = time_ns
@@ -77,7 +82,7 @@ class Checksums(BaseOracle):
             self.sink.blame("checksum/false-alarm", agent, what, time_ns, slot)
 
     def on_state_doubted(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: Unused
     ) -> None:
         """The agent finds that the states differ, but no majority shows which one is right."""
         self.suspects[agent] = time_ns
@@ -86,12 +91,12 @@ class Checksums(BaseOracle):
             self.sink.blame("checksum/false-alarm", agent, what, time_ns, slot)
 
     def on_state_trusted(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.suspects.pop(agent, None)
 
     def on_state_rotten(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: Unused
     ) -> None:
         """The corruption is still there long after the heal. ``slot`` is the agent's applied slot."""
         damaged_slot = self.damaged_after.get(agent)
@@ -113,13 +118,15 @@ class Checksums(BaseOracle):
             self.sink.blame("checksum/overdue", agent, what, time_ns, slot)
 
     def on_told_answer(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Status, extra: Unused
     ) -> None:
-        """``value`` is the status of the reply."""
-        if agent in self.suspects and value == "ok":
+        status = value
+        if agent in self.suspects and status == "ok":
             self._report_suspect("checksum/serves", agent, "answers a client", time_ns, None)
 
-    def on_leading(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_leading(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: int, value: Unused, extra: Unused
+    ) -> None:
         if agent in self.suspects and time_ns > self.suspects[agent]:
             self._report_suspect("checksum/leads", agent, "leads or tries to", time_ns, slot)
 

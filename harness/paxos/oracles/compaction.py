@@ -14,10 +14,10 @@ Assumptions about the events
 """
 
 from collections.abc import Sequence
-from typing import Any
 
 import msgspec
 
+from harness.paxos.oracles.events import AgentId, Floor, LastSlot, ToldHeartbeat, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
@@ -48,14 +48,14 @@ class GoneLearners(BaseOracle):
         self.views: dict[int, _LeaderView] = {}
 
     def on_heard_snapshot(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: AgentId
     ) -> None:
         if agent in self.views:
             learner = extra
             self.views[agent].durable[learner] = slot
 
     def on_told_heartbeat(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: ToldHeartbeat
     ) -> None:
         stable, heard = extra
         view = self.views.get(agent)
@@ -94,10 +94,14 @@ class Floors(BaseOracle):
         self.covered: dict[int, int] = {}
         """Agent -> the highest slot that its compactions and snapshots cover."""
 
-    def on_covered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_covered(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: Unused
+    ) -> None:
         self.covered[agent] = max(slot, self.covered.get(agent, 0))
 
-    def on_told_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_told_floor(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Floor, value: Unused, extra: Unused
+    ) -> None:
         covered = self.covered.get(agent, 0)
         if slot > covered:
             what = (

@@ -12,12 +12,10 @@ Rules
 Assumptions about the events
 * Nothing is checked unless answers to heartbeats are reported (``told_confirmation``).
 * Promises, votes and confirmations leave an agent in the order in which it decided on them.
-* ``value`` of ``told_heartbeat`` and ``told_confirmation`` is the number of the heartbeat.
 """
 
-from typing import Any
-
 from harness.paxos.oracles.acceptor_memory import AcceptorMemory
+from harness.paxos.oracles.events import Beat, CommitIndex, FirstSlot, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
@@ -31,19 +29,22 @@ class Confirmations(BaseOracle):
         self.votes_from: dict[int, int] = {}
         """For each readmitted node, the first slot in which it votes again."""
 
-    def on_rejoined(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_rejoined(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: FirstSlot, value: Unused, extra: Unused
+    ) -> None:
         self.votes_from[agent] = slot
 
     def on_told_heartbeat(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: CommitIndex, value: Beat, extra: Unused
     ) -> None:
-        beat: int = value
-        self.commit[ballot, beat] = slot
+        beat = value
+        commit_index = slot
+        self.commit[ballot, beat] = commit_index
 
     def on_told_confirmation(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Beat, extra: Unused
     ) -> None:
-        beat: int = value
+        beat = value
         promised = self.memory.promises.get(agent, ballot)
         if promised > ballot:
             rule = "leader/confirmed-deposed"

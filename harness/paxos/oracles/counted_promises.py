@@ -15,9 +15,9 @@ Assumptions about the events
 """
 
 from dataclasses import dataclass, field
-from typing import Any
 
 from harness.paxos.oracles.acceptor_memory import END
+from harness.paxos.oracles.events import AgentIds, FirstSlot, HeardPromise, Unused
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
@@ -29,7 +29,7 @@ class _Candidate:
     ballot: Ballot = NO_BALLOT
     pages: dict[int, list[range]] = field(default_factory=dict)
     """Acceptor -> the pages received from it for ``ballot``."""
-    earlier_pages: dict[tuple[int, Ballot], list[range]] = field(default_factory=dict)
+    earlier_pages: dict[tuple[int, Ballot | None], list[range]] = field(default_factory=dict)
     """(acceptor, ballot of an earlier attempt) -> the pages received then."""
 
 
@@ -40,7 +40,9 @@ class CountedPromises(BaseOracle):
         self.first_slot: dict[int, int] = {}
         """Agent -> the first slot of its latest phase 1."""
 
-    def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_prepare(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: FirstSlot, value: Unused, extra: Unused
+    ) -> None:
         self.first_slot[agent] = slot
         candidate = self.candidates.setdefault(agent, _Candidate())
         for acceptor, pages in candidate.pages.items():
@@ -49,11 +51,17 @@ class CountedPromises(BaseOracle):
         candidate.pages = {}
 
     def on_heard_promise(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self,
+        agent: int,
+        inc: int,
+        time_ns: int,
+        ballot: Ballot,
+        slot: FirstSlot,
+        value: Ballot | None,
+        extra: HeardPromise,
     ) -> None:
         """Note a page of a promise that the agent has received.
 
-        ``slot``: first slot of the page; ``extra``: (acceptor, first slot after the page, or None for the last one);
         ``value``: an earlier ballot whose pages are still valid for the slots below ``slot``, or None.
         """
         acceptor, next_slot = extra
@@ -67,7 +75,9 @@ class CountedPromises(BaseOracle):
             if earlier.start < slot:
                 pages.append(range(earlier.start, min(earlier.stop, slot)))
 
-    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: AgentIds | None
+    ) -> None:
         counted_acceptors = extra or ()
         candidate = self.candidates.pop(agent, _Candidate())
         received = candidate.pages if candidate.ballot == ballot else {}

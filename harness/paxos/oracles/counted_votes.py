@@ -17,9 +17,8 @@ Assumptions about the events
 * ``Votes`` and ``DurableVotes`` handle every event first.
 """
 
-from typing import Any
-
-from harness.checkers.agreed_log import brief
+from harness.checkers.agreed_log import Value, brief
+from harness.paxos.oracles.events import AgentId, Unused
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
@@ -37,19 +36,23 @@ class CountedVotes(BaseOracle):
         There is a bitmask for each agent and undecided (ballot, slot).
         """
 
-    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_started(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.heard[agent] = {}
 
     def on_heard_vote(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Unused, extra: AgentId
     ) -> None:
-        acceptor: int = extra
+        acceptor = extra
         self.sees_votes = True
         received = self.heard[agent]
         vote = (ballot, slot)
         received[vote] = received.get(vote, 0) | (1 << acceptor)
 
-    def on_chosen(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_chosen(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Value, extra: Unused
+    ) -> None:
         if ballot is None or ballot == NO_BALLOT or not self.sees_votes:
             return
         tally = self.votes.slots.get(slot, {}).get(ballot)

@@ -23,11 +23,12 @@ A value that is lost and never learned again is caught by the liveness check.
 from collections.abc import Mapping
 from typing import Any
 
-from harness.checkers.agreed_log import brief
+from harness.checkers.agreed_log import Value, brief
 from harness.paxos.oracles.durable_votes import DurableVotes
-from harness.paxos.oracles.events import recovered_commit
+from harness.paxos.oracles.events import LastSlot, Outcome, Started, StateDigest, Stopped, Unused, recovered_commit
 from harness.paxos.oracles.oracle import BaseOracle, Handler, Sink, ignore
 from harness.paxos.oracles.votes import Votes
+from harness.record.rows import Ballot
 
 DAMAGED = -1
 """Stored in ``Decisions.outcome`` instead of the agent's id if the outcome was computed from a damaged state."""
@@ -111,7 +112,9 @@ class Decisions(BaseOracle):
             slot += 1
         return slot
 
-    def on_chosen(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_chosen(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Value, extra: None
+    ) -> None:
         """Check that the value is the one that others have learned, and that this learner did not have it yet."""
         known = self.chosen.get(slot)
         if known is None:
@@ -139,7 +142,16 @@ class Decisions(BaseOracle):
         if progress.open:
             progress.open.discard(slot)
 
-    def on_applied(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_applied(
+        self,
+        agent: int,
+        inc: int,
+        time_ns: int,
+        ballot: Ballot | None,
+        slot: int,
+        value: Value | None,
+        extra: Outcome | None,
+    ) -> None:
         """Check the value, the order of slots, and the *outcome*: a checksum of results, and the skipped commands."""
         known = self.chosen.get(slot)
         if known is not None and value is not None:
@@ -175,7 +187,9 @@ class Decisions(BaseOracle):
             what = f"{self.sink.name(agent)} and {self.sink.name(other)} apply slot {slot} with different outcomes"
             self.sink.add("decision/outcomes", what, time_ns, (other, agent), slot, outcomes=[expected, outcome])
 
-    def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_installed(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: StateDigest
+    ) -> None:
         progress = self.progress(agent)
         if progress.incarnation == inc and slot < progress.slot:
             what = f"(incarnation {inc}) installs a snapshot up to slot {slot} over its state of slot {progress.slot}"
@@ -186,10 +200,14 @@ class Decisions(BaseOracle):
         self.damaged.discard(agent)
         self._compare_state(agent, time_ns, slot, digest=extra)
 
-    def on_snapshot(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_snapshot(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: StateDigest
+    ) -> None:
         self._compare_state(agent, time_ns, slot, digest=extra)
 
-    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_started(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Started
+    ) -> None:
         self.damaged.discard(agent)
         before = self.progress(agent)
         progress = self.progress_of[agent] = Progress(inc)
@@ -202,17 +220,19 @@ class Decisions(BaseOracle):
             progress.incarnation = before.incarnation
             progress.slot = before.slot
 
-    def on_stopped(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_stopped(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Stopped | None
+    ) -> None:
         if isinstance(extra, dict):
             self._compare_state(agent, time_ns, int(extra.get("commit", 0)), extra.get("state_digest"))
 
     def on_state_rotted(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.damaged.add(agent)
 
     def on_state_damaged(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         """The agent discards its state and starts over, as if its disk were empty."""
         self.damaged.discard(agent)

@@ -16,8 +16,7 @@ Assumptions about the events
   including one implied by a vote.
 """
 
-from typing import Any
-
+from harness.paxos.oracles.events import AgentIds, Unused
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show, show_promise
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
@@ -39,42 +38,52 @@ class DurablePromises(BaseOracle):
         self.syncing_tried: dict[int, Ballot] = {}
         self.durable_tried: dict[int, Ballot] = {}
 
-    def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_prepare(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.tried[agent] = ballot
 
-    def on_sync_begun(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_sync_begun(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.syncing[agent] = self.promise.get(agent, NO_BALLOT)
         if agent in self.tried:
             self.syncing_tried[agent] = self.tried.pop(agent)
 
-    def on_sync_ended(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_sync_ended(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.durable[agent] = self.syncing.get(agent, NO_BALLOT)
         if agent in self.syncing_tried:
             self.durable_tried[agent] = self.syncing_tried.pop(agent)
 
-    def on_power_lost(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_power_lost(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         """Whatever survives a power cut is durable. ``on_recovered`` lowers this to the promise that did."""
         self.durable[agent] = ABOVE_ALL
 
     def on_recovered(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.syncing[agent] = NO_BALLOT
         self.durable[agent] = min(self.durable.get(agent, NO_BALLOT), ballot or NO_BALLOT)
 
     def on_recovered_round(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         for tried in (self.tried, self.syncing_tried, self.durable_tried):
             tried.pop(agent, None)
 
     def on_told_promise(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         if self.durable.get(agent, NO_BALLOT) < ballot:
             self._not_durable(agent, time_ns, ballot, f"promises {show(ballot)} before")
 
-    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: AgentIds | None
+    ) -> None:
         counted_acceptors = extra or ()
         if agent in counted_acceptors and self.durable.get(agent, NO_BALLOT) < ballot:
             self._not_durable(agent, time_ns, ballot, f"leads {show(ballot)} and counts its own promise before")
@@ -84,7 +93,7 @@ class DurablePromises(BaseOracle):
         self.sink.blame("promise/not-durable", agent, sentence, time_ns, ballot=ballot)
 
     def on_told_prepare(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         durable = self.durable_tried.get(agent, NO_BALLOT)
         if durable < ballot:

@@ -20,7 +20,7 @@ Promises are checked by ``DurablePromises``, snapshots by ``AcceptorMemory``.
 
 from typing import Any
 
-from harness.paxos.oracles.events import recovered_votes
+from harness.paxos.oracles.events import RecoveredVotes, Unused, recovered_votes
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Tally, Votes
 from harness.record.rows import Ballot
@@ -44,23 +44,31 @@ class DurableVotes(BaseOracle):
         self.unchecked: set[int] = set()
         """Slots that cannot be checked yet, because none of their ``chosen`` events has carried a ballot."""
 
-    def on_sync_begun(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_sync_begun(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.sees_syncs = True
         if written := self.written.get(agent):
             self.syncing[agent] += written
             written.clear()
 
-    def on_sync_ended(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_sync_ended(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         if syncing := self.syncing.get(agent):
             bit = 1 << agent
             for tally in syncing:
                 tally.durable |= bit
             syncing.clear()
 
-    def on_power_lost(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_power_lost(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.without_power.add(agent)
 
-    def on_recovered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_recovered(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: RecoveredVotes
+    ) -> None:
         """Recovered votes are durable after a power cut. After a kill, unsynced ones wait for the next sync."""
         if agent not in self.syncing:
             return
@@ -80,7 +88,7 @@ class DurableVotes(BaseOracle):
                 written.append(tally)
 
     def on_told_vote(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Unused, extra: Unused
     ) -> None:
         tallies = self.votes.slots.get(slot)
         tally = None if tallies is None else tallies.get(ballot)

@@ -26,9 +26,9 @@ Assumptions about the events
 """
 
 from collections import defaultdict, deque
-from typing import Any
 
 from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.events import FirstSlot, LeaderContact, Unused
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
@@ -79,22 +79,30 @@ class Elections(BaseOracle):
         """(follower, ballot) -> when it first received that leader's pace."""
         self.took_over_ns: dict[int, int] = {}
 
-    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_started(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.acted_ns[agent] = time_ns
         self.asked_before_restart[agent] = set(self.asked.get(agent, ()))
         self.leaders.discard(agent)
 
-    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.acted_ns[agent] = time_ns
         self.leaders.add(agent)
 
-    def on_step_down(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_step_down(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.acted_ns[agent] = time_ns
         if agent in self.leaders:
             self.leaders.remove(agent)
             self.led_until_ns[agent] = time_ns
 
-    def on_act(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_act(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         """Restart the idle time.
 
         The agent could not lead before, because its state was damaged or it was not a member.
@@ -102,10 +110,10 @@ class Elections(BaseOracle):
         self.acted_ns[agent] = time_ns
 
     def on_told_pre_vote(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: int | None
     ) -> None:
         """``extra``: the last time at which the agent heard a leader or could not run."""
-        excused_until_ns: int | None = extra
+        excused_until_ns = extra
         self.last_asked[agent] = ballot
         self.asked.setdefault(agent, set()).add(ballot)
         if self.lag_slots:
@@ -124,22 +132,22 @@ class Elections(BaseOracle):
             self.sink.blame("election/idle", agent, what, time_ns, ballot=ballot)
 
     def on_heard_pre_vote(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         if self.lag_slots:
             self.voter_positions[agent, inc, ballot].append(self.decisions.learned_by(agent, inc))
 
     def on_told_grant(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: LeaderContact
     ) -> None:
-        """``extra``: (ballot, time) of the last message that the agent received from a leader."""
+        leader_contact = extra
         self.granted[ballot] = self.granted.get(ballot, 0) | 1 << agent
         positions = self.voter_positions.get((agent, inc, ballot))
         own_position = positions.popleft() if positions else None
-        if extra is None:
+        if leader_contact is None:
             return
         self._check_lag(agent, own_position, time_ns, ballot)
-        led, heard_ns = extra
+        led, heard_ns = leader_contact
         silence_ns = time_ns - heard_ns
         leader_is_current = led >= self.promises.promise.get(agent, led)
         if self.timeout_ns // 2 < silence_ns < self.timeout_ns and leader_is_current:
@@ -165,15 +173,15 @@ class Elections(BaseOracle):
             self.sink.blame("election/lagging", agent, what, time_ns, other=candidate, ballot=ballot)
 
     def on_heard_pace(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: bool
     ) -> None:
-        """``extra``: whether the agent's clock can be trusted."""
+        clock_is_true = extra
         self.slow_since_ns.setdefault((agent, ballot), time_ns)
-        if not extra:
+        if not clock_is_true:
             self.slow_since_ns[agent, ballot] = time_ns - self.timeout_ns
 
     def on_takeover(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         """``ballot``: that of the leader."""
         self.took_over_ns[agent] = time_ns
@@ -183,7 +191,9 @@ class Elections(BaseOracle):
             what = f"replaces the leader of {show(ballot)}, which has reported being slow for only {slow_for_ns / 1e9:.3f} s"
             self.sink.blame("election/needless-takeover", agent, what, time_ns, ballot=ballot)
 
-    def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_prepare(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: FirstSlot, value: Unused, extra: Unused
+    ) -> None:
         self.acted_ns[agent] = time_ns
         covers_earlier_slots = slot < self.first_slot.get(agent, 0)
         self.first_slot[agent] = slot

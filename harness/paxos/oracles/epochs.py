@@ -19,7 +19,8 @@ That a client reports an operation as failed only if it was not executed is chec
 
 from typing import Any
 
-from harness.paxos.oracles.events import skipped_commands
+from harness.checkers.agreed_log import Value
+from harness.paxos.oracles.events import FirstFreeSlot, Outcome, Unused, skipped_commands
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
@@ -36,10 +37,14 @@ class Epochs(BaseOracle):
         self.bound: dict[tuple[int, int], int] = {}
         """(client, seq) -> the epoch that its first attempt named."""
 
-    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: FirstFreeSlot, value: Unused, extra: Unused
+    ) -> None:
         self.first_new[agent] = slot
 
-    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_propose(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Value, extra: Unused
+    ) -> None:
         if self.first_new.get(agent) == slot:
             del self.first_new[agent]
             if not any(command.f == "epoch" for command in value):
@@ -56,7 +61,7 @@ class Epochs(BaseOracle):
                 self.sink.add("epoch/bound-anew", what, time_ns, (agent,), slot)
 
     def on_first_applied(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: int, value: Value | None, extra: Outcome
     ) -> None:
         skipped = skipped_commands(extra)
         for index, command in enumerate(value or ()):

@@ -25,9 +25,10 @@ Assumptions about the events
   leader's clock.
 """
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.events import CommitIndex, Floor, ToldAccept, ToldHeartbeat, Unused
 from harness.paxos.oracles.leaderships import Snapshots
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
@@ -80,20 +81,22 @@ class Heartbeats(BaseOracle):
         self.heard_ns: dict[tuple[int, int], int] = {}
         """(leader, learner) -> when the leader last listed that learner as heard."""
 
-    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.leader_since[agent] = (ballot, time_ns)
 
     def on_told_heartbeat(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: CommitIndex, value: Unused, extra: ToldHeartbeat
     ) -> None:
-        """``slot``: the commit index; ``extra``: (stable slot, the agents heard recently)."""
+        commit_index = slot
         stable, heard = extra
-        if slot > self.chosen_up_to:
-            self._check_commit(agent, time_ns, ballot, slot)
+        if commit_index > self.chosen_up_to:
+            self._check_commit(agent, time_ns, ballot, commit_index)
         if agent not in self.snapshots.learners:
             self._check_stable(agent, time_ns, ballot, stable, heard)
         if heard is not None and self.deaf_ns:
-            self._check_quorum_contact(agent, time_ns, ballot, slot + 1, heard)
+            self._check_quorum_contact(agent, time_ns, ballot, commit_index + 1, heard)
 
     def _check_stable(self, agent: int, time_ns: int, ballot: Ballot, stable: int, heard: list[int] | None) -> None:
         """Check a stable slot that the leader announces. If it is justified, acceptors may compact up to it."""
@@ -130,7 +133,7 @@ class Heartbeats(BaseOracle):
             self.chosen_up_to = slot
 
     def on_heard_cut(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Floor, value: Unused, extra: Unused
     ) -> None:
         known = self.overtaken.get(agent)
         if known is None or known.ballot != ballot or slot > known.slot:
@@ -138,10 +141,9 @@ class Heartbeats(BaseOracle):
             self.wanted.add("told_accept")
 
     def on_told_accept(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: ToldAccept
     ) -> None:
-        """``extra``: (recipient, commit index)."""
-        _, commit = extra
+        _recipient, commit = extra
         if commit is None or agent not in self.overtaken:
             return
         led, floor, since_ns = self.overtaken[agent]
@@ -170,7 +172,9 @@ class Heartbeats(BaseOracle):
             )
             self.sink.blame("leader/deaf", agent, what, time_ns, ballot=ballot, heard=sorted(reached))
 
-    def on_cut(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_cut(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Floor, value: Unused, extra: Unused
+    ) -> None:
         snapshots = self.snapshots
         if snapshots.are_reported and agent not in snapshots.learners and slot > snapshots.stable():
             what = (

@@ -16,12 +16,13 @@ Assumptions about the events
 """
 
 from collections.abc import Sequence
-from typing import Any
 
 import msgspec
 
+from harness.checkers.agreed_log import Value
 from harness.paxos.oracles.acceptor_memory import AcceptorMemory
 from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.events import FirstFreeSlot, FirstSlot, LastSlot, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
@@ -76,14 +77,16 @@ class Leaderships(BaseOracle):
         """Separate proposer -> the highest chosen slot that a learner has reported to it as applied."""
 
     def on_heard_applied(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: Unused
     ) -> None:
         known = self.applied.get(agent, 0)
         while known < slot and self._is_chosen(known + 1):
             known += 1
         self.applied[agent] = known
 
-    def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_prepare(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: FirstSlot, value: Unused, extra: Unused
+    ) -> None:
         self.prepared[agent] = slot
         known = self._skippable(agent, inc)
         if known is not None and slot > known + 1:
@@ -101,10 +104,14 @@ class Leaderships(BaseOracle):
             return None
         return self.decisions.learned_by(agent, inc)
 
-    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: FirstFreeSlot, value: Unused, extra: Unused
+    ) -> None:
         self.leaderships[agent] = _Leadership(ballot, slot, slot)
 
-    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_propose(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Value, extra: Unused
+    ) -> None:
         leadership = self.leaderships.get(agent)
         if leadership is None or leadership.ballot != ballot:
             return  # ballot/not-led reports that

@@ -12,9 +12,8 @@ Assumptions about the events
   ``lease_ns``. If a clock jumps or drifts further, correct agents break these rules too.
 """
 
-from typing import Any
-
 from harness.paxos.oracles.electorate import Electorate
+from harness.paxos.oracles.events import AnsweredRead, LastSlot, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
@@ -33,16 +32,20 @@ class Leases(BaseOracle):
         self.restarted_ns: dict[int, int] = {}
         """Acceptor -> when it last restarted after having granted a lease."""
 
-    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_started(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         if agent in self.granted:
             self.restarted_ns[agent] = time_ns
 
-    def on_leased(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_leased(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         _, holder = ballot
         self.granted.setdefault(agent, {})[holder] = (ballot, time_ns)
 
     def on_promised(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         _, candidate = ballot
         for node, (led, since_ns) in self.granted.get(agent, {}).items():
@@ -63,7 +66,9 @@ class Leases(BaseOracle):
             )
             self.sink.blame("lease/after-restart", agent, what, time_ns, ballot=ballot)
 
-    def on_read(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_read(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: LastSlot, value: Unused, extra: AnsweredRead
+    ) -> None:
         client, seq, method, read_index = extra
         if method != "lease":
             return

@@ -14,8 +14,7 @@ An agent that fails to *notice* the loss restarts without a promise or vote that
 and ``AcceptorMemory`` report that.
 """
 
-from typing import Any
-
+from harness.paxos.oracles.events import Unused
 from harness.paxos.oracles.oracle import BaseOracle, Handler, Sink, show
 from harness.record.rows import Ballot
 
@@ -34,17 +33,17 @@ class LostMemory(BaseOracle):
         """Additional handlers, for backends that report disk faults."""
 
     def on_memory_lost(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.lost.add(agent)
 
     def on_disk_damaged(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.damaged.add(agent)
 
     def must_be_damaged(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: str
     ) -> None:
         """A second handler of ``memory_lost``, which checks memory/not-lost."""
         symptom = extra
@@ -65,20 +64,22 @@ class LostMemory(BaseOracle):
             sentence = f"{what} {show(ballot)}, though it has forgotten what it promised and voted before"
             self.sink.blame("memory/takes-part", agent, sentence, time_ns, ballot=ballot)
 
-    def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_prepare(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.took_part(agent, time_ns, ballot, "prepares")
 
     def on_told_pre_vote(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.took_part(agent, time_ns, ballot, "asks for pre-votes of")
 
     def on_told_grant(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.took_part(agent, time_ns, ballot, "grants a pre-vote of")
 
     def on_told_promise(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.took_part(agent, time_ns, ballot, "promises")

@@ -9,14 +9,17 @@ Assumptions about the events
 """
 
 import reprlib
-from typing import Any
 
+from harness.checkers.agreed_log import Value
+from harness.paxos.oracles.events import Unused
 from harness.paxos.oracles.oracle import BaseOracle
-from harness.record.rows import MALFORMED_SERIAL
+from harness.record.rows import MALFORMED_SERIAL, Ballot
 
 
 class Malformed(BaseOracle):
-    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_propose(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Value, extra: Unused
+    ) -> None:
         for command in value or ():
             if command.client & MALFORMED_SERIAL == MALFORMED_SERIAL:
                 request = reprlib.repr([command.f, command.key, command.value, command.expected])

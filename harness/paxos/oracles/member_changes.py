@@ -25,9 +25,11 @@ Assumptions about the events
 from bisect import bisect_right
 from typing import Any, NamedTuple
 
+from harness.checkers.agreed_log import Value
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.elections import Elections
 from harness.paxos.oracles.electorate import parse_change
+from harness.paxos.oracles.events import AgentIds, CommitIndex, FirstSlot, ToldHeartbeat, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
@@ -107,19 +109,25 @@ class MemberChanges(BaseOracle):
         self.sink.blame("members/not-as-decreed", agent, sentence, time_ns, slot)
 
     def on_first_applied(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: int, value: Unused, extra: Unused
     ) -> None:
         self.applied_ns += [time_ns] * (slot - len(self.applied_ns))
 
-    def on_applied(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_applied(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: int, value: Unused, extra: Unused
+    ) -> None:
         self.reached[agent] = max(slot, self.reached.get(agent, 0))
 
-    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_started(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.before_restart[agent] = self.reached.get(agent, 0), time_ns
         self.last_decree.pop(agent, None)
         self.asked_ns.pop(agent, None)
 
-    def on_members(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_members(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: FirstSlot, value: Unused, extra: AgentIds
+    ) -> None:
         """The replica has computed the members from ``slot`` on."""
         members = frozenset(extra)
         self.last_decree[agent] = _Change(time_ns, slot - self.electorate.window, members)
@@ -137,7 +145,7 @@ class MemberChanges(BaseOracle):
     # -- who votes and proposes
 
     def on_accepted(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Unused, extra: Unused
     ) -> None:
         self._check_is_member(agent, time_ns, ballot, slot, "votes")
 
@@ -147,7 +155,9 @@ class MemberChanges(BaseOracle):
             what = f"{verb} in slot {slot} at {show(ballot)}, where only {self._names(members.agents)} are members"
             self.sink.blame("members/no-member", agent, what, time_ns, slot, ballot=ballot)
 
-    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_propose(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Value, extra: Unused
+    ) -> None:
         self._check_is_member(agent, time_ns, ballot, slot, "proposes")
         self.last_slot[ballot] = slot
         if self.elections is not None:
@@ -222,20 +232,20 @@ class MemberChanges(BaseOracle):
     # -- removed nodes
 
     def on_told_heartbeat(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: CommitIndex, value: Unused, extra: ToldHeartbeat
     ) -> None:
-        """``slot``: the commit index; ``extra``: (stable slot, the agents heard recently)."""
-        _, heard = extra
-        caught_up = (self.decisions.learned_by(agent, inc) or 0) >= slot
+        commit_index = slot
+        _stable, heard = extra
+        caught_up = (self.decisions.learned_by(agent, inc) or 0) >= commit_index
         self.fault_free[agent] = heard is not None
         if heard is not None:
             if agent in self.pending:
                 self._check_quorum_reachable(agent, time_ns, [*heard, *self.heard.get(agent, ())])
             self.heard[agent] = heard
             if caught_up:
-                self._check_filling(agent, time_ns, ballot, slot)
-        if caught_up and not self.electorate.at(slot + 1).has(agent):
-            self._check_steps_down(agent, time_ns, ballot, next_slot=slot + 1)
+                self._check_filling(agent, time_ns, ballot, commit_index)
+        if caught_up and not self.electorate.at(commit_index + 1).has(agent):
+            self._check_steps_down(agent, time_ns, ballot, next_slot=commit_index + 1)
 
     def _check_steps_down(self, agent: int, time_ns: int, ballot: Ballot, next_slot: int) -> None:
         """The leader has sent a heartbeat, although it knows that it is not a member of the next slot."""
@@ -248,7 +258,7 @@ class MemberChanges(BaseOracle):
             self.sink.blame("members/goes-on", agent, what, time_ns, next_slot, ballot=ballot)
 
     def on_told_pre_vote(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         if not self._knows_it_is_removed(agent, inc):
             self.asked_ns.pop(agent, None)
@@ -267,7 +277,7 @@ class MemberChanges(BaseOracle):
         return (self.decisions.learned_by(agent, inc) or 0) >= last_as_member
 
     def on_told_grant(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         _, candidate = ballot
         decree = self.last_decree.get(agent)

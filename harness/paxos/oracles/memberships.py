@@ -23,10 +23,19 @@ Assumptions about the events
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from harness.checkers.agreed_log import Value
 from harness.paxos.oracles.acceptor_memory import AcceptorMemory
 from harness.paxos.oracles.ballots import Ballots
 from harness.paxos.oracles.decisions import Decisions
-from harness.paxos.oracles.events import recovered_commit, skipped_commands
+from harness.paxos.oracles.events import (
+    FirstSlot,
+    Incarnation,
+    Outcome,
+    Started,
+    Unused,
+    recovered_commit,
+    skipped_commands,
+)
 from harness.paxos.oracles.lost_memory import LostMemory
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
@@ -73,7 +82,7 @@ class Memberships(BaseOracle):
         self.rejoined_as: dict[int, _NewMember] = {}
 
     def on_first_applied(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: int, value: Value | None, extra: Outcome
     ) -> None:
         if not value or not self.electorate.window:
             return
@@ -100,7 +109,9 @@ class Memberships(BaseOracle):
             self.readmitted_at = first_slot
             self.promises.remove_from_quorums(agent)
 
-    def on_rejoined(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_rejoined(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: FirstSlot, value: Unused, extra: Incarnation
+    ) -> None:
         """The agent says that it votes again from ``slot`` on."""
         member = _NewMember(agent, since=extra)
         if self.electorate.window:
@@ -134,11 +145,13 @@ class Memberships(BaseOracle):
         self.votes.raise_floor(agent, first_slot - 1)
 
     def on_memory_lost(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.votes_from.pop(agent, None)
 
-    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_started(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Started
+    ) -> None:
         if agent in self.votes_from:
             self._check_caught_up(agent, time_ns, recovered_commit(extra))
 
@@ -149,7 +162,7 @@ class Memberships(BaseOracle):
             self.sink.blame("members/too-early", agent, what, time_ns, slot)
 
     def on_accepted(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Value, extra: Unused
     ) -> None:
         if self.votes_from and slot < self.votes_from.get(agent, 0):
             what = (
@@ -158,7 +171,9 @@ class Memberships(BaseOracle):
             )
             self.sink.blame("members/old-slot", agent, what, time_ns, slot, (value,), ballot=ballot)
 
-    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_propose(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Value, extra: Unused
+    ) -> None:
         if not self.electorate.last_change or slot < self.readmitted_at:
             return
         promised = self.promises.supporters(ballot)

@@ -14,9 +14,9 @@ Assumptions about the events
 Slots taken over from earlier leaders are not checked, nor are proposers that run as separate processes.
 """
 
-from typing import Any
-
+from harness.checkers.agreed_log import Value
 from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.events import FirstFreeSlot, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink
 from harness.record.rows import Ballot
 
@@ -30,11 +30,15 @@ class OpenSlots(BaseOracle):
         self.progress = decisions.progress
         self.first_new: dict[int, int] = {}
 
-    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: FirstFreeSlot, value: Unused, extra: Unused
+    ) -> None:
         self.progress(agent).open = set()
         self.first_new[agent] = slot
 
-    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_propose(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Value, extra: Unused
+    ) -> None:
         progress = self.progress(agent)
         open_slots = progress.open
         if open_slots is None or slot <= progress.covered or slot in progress.chosen:
@@ -50,5 +54,7 @@ class OpenSlots(BaseOracle):
             )
             self.sink.blame("proposal/window", agent, what, time_ns, slot, (value,), ballot=ballot)
 
-    def on_end(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_end(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.progress(agent).open = None

@@ -13,9 +13,10 @@ Assumptions about the events
 """
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from harness.paxos.oracles.electorate import Electorate, Term
+from harness.paxos.oracles.events import MemberChange, RequestId, Status, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink
 from paxos_impl.messages import NO_NODE
 
@@ -45,7 +46,7 @@ class OperatorAnswers(BaseOracle):
         self.applied = applied
 
     def on_first_applied(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: int, value: Unused, extra: Unused
     ) -> None:
         self.open_slot = max(self.open_slot, slot + 1)
 
@@ -53,17 +54,17 @@ class OperatorAnswers(BaseOracle):
         return sum(self.applied.get(member, 0) >= term.first - 1 for member in term.agents) >= term.quorum
 
     def on_heard_change(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: MemberChange, extra: RequestId
     ) -> None:
         request_id = extra
         add, remove = value
         self.requests.setdefault(request_id, _Request(add, remove, self.open_slot))
 
     def on_told_change(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Status, extra: RequestId
     ) -> None:
         request_id = extra
-        status: str = value
+        status = value
         request = self.requests.get(request_id)
         if status != "ok" or request is None:
             return

@@ -4,8 +4,8 @@ An oracle checks invariants by watching the events of all agents (Paxos nodes). 
 each event of that kind, always with the same arguments:
 
 * ``agent``, ``inc``, ``time_ns``: the node's id, its incarnation (which each restart raises), and the time;
-* ``ballot``, ``slot``, ``value``: what the event is about, as far as its kind has them;
-* ``extra``: further data, which depends on the kind (see ``events.py``).
+* ``ballot``, ``slot``, ``value``, ``extra``: the event's data. Each handler's annotations say what it reads in them,
+  with the types of ``events.py``.
 
 They are separate arguments, so that the simulator's hottest path creates no object for an event.
 """
@@ -18,7 +18,7 @@ from harness.checkers.agreed_log import brief
 from harness.record.results import Violation
 from harness.record.rows import Ballot
 
-Handler = Callable[[int, int, int, Ballot, int, Any, Any], None]
+Handler = Callable[[int, int, int, Any, int, Any, Any], None]
 """(agent, incarnation, time_ns, ballot, slot, value, extra)"""
 
 NO_BALLOT: Ballot = (-1, -1)

@@ -19,6 +19,7 @@ from typing import Any
 
 from harness.paxos.oracles.ballots import Ballots
 from harness.paxos.oracles.electorate import Electorate
+from harness.paxos.oracles.events import AgentIds, Unused
 from harness.paxos.oracles.lost_memory import LostMemory
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show, show_promise
 from harness.record.rows import Ballot
@@ -67,7 +68,7 @@ class Promises(BaseOracle):
         self.promise.pop(agent, None)
 
     def on_promised(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self._notice_restart(agent, inc, time_ns, ballot, "promises")
         held = self.promise.get(agent, NO_BALLOT)
@@ -90,7 +91,7 @@ class Promises(BaseOracle):
             self._record(agent, ballot)
 
     def on_recovered(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         """``ballot`` is the promise that the acceptor has read from its log. It has forgotten all higher ones."""
         self.incarnation[agent] = inc
@@ -120,11 +121,13 @@ class Promises(BaseOracle):
             sentence = f"restarts with {show_promise(held)}; {what}"
             self.sink.blame("promise/forgotten", agent, sentence, time_ns, other=leader, ballot=led, recovered=held)
 
-    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        """``extra``: the acceptors whose promises the leader counted, or None."""
+    def on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: AgentIds | None
+    ) -> None:
+        counted_acceptors = extra
         promised = self.promised_by.get(ballot, 0)
-        if extra is not None:
-            self.counted[ballot] = counted = sum(1 << int(acceptor) for acceptor in set(extra))
+        if counted_acceptors is not None:
+            self.counted[ballot] = counted = sum(1 << int(acceptor) for acceptor in set(counted_acceptors))
             promised &= counted
         if not self._is_quorum(ballot, promised):
             members = self.electorate.at(self.ballots.first_slot.get(ballot, 0))

@@ -15,10 +15,11 @@ Assumptions about the events
   The leader's messages to itself are not seen.
 """
 
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from harness.paxos.oracles.answers import Answers, Key
 from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.events import AnsweredRead, FirstFreeSlot, LastSlot, RequestId, Unused
 from harness.paxos.oracles.memberships import Memberships
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
@@ -55,7 +56,9 @@ class Reads(BaseOracle):
         self.confirmed: dict[Ballot, dict[tuple[int, int], int]] = {}
         """Ballot -> (acceptor, the first slot in which it may vote) -> when it last confirmed the ballot."""
 
-    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: FirstFreeSlot, value: Unused, extra: Unused
+    ) -> None:
         """Earlier requests were refused, but those in the batch of the last promise may not be handled yet."""
         self.first_copy[agent] = {
             key: arrival
@@ -65,15 +68,17 @@ class Reads(BaseOracle):
         self.first_new[agent] = slot
 
     def on_followed(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         """The agent sends a vote or answers a heartbeat, which confirms the leader of this ballot."""
         if not self.members.lost.must_abstain(agent):
             votes_from = self.members.votes_from.get(agent, 0)
             self.confirmed.setdefault(ballot, {})[agent, votes_from] = time_ns
 
-    def on_request(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
-        key: Key = extra
+    def on_request(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: RequestId
+    ) -> None:
+        key = extra
         self.applied = max(self.applied, *(progress.slot for progress in self.decisions.progress_of.values()))
         arrival = _Arrival(self.applied, time_ns)
         self.first_copy.setdefault(agent, {}).setdefault(key, arrival)
@@ -87,8 +92,9 @@ class Reads(BaseOracle):
             self.first_copy[leader][key] = latest
         return first
 
-    def on_read(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
-        """``slot``: the applied slot; ``extra``: [client, seq, "index" or "lease", read index]."""
+    def on_read(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: LastSlot, value: Unused, extra: AnsweredRead
+    ) -> None:
         client, seq, proof, index = extra
         self.answers.note_read((client, seq))
         applied, arrived_ns = self._take_arrival(agent, (client, seq), time_ns)

@@ -12,19 +12,17 @@ Assumptions about the events
   ``told_accept`` is reported only after this oracle has added it to the set ``wanted``.
 * ``told_heartbeat`` carries the commit index and the reachable acceptors. The latter is None if a clock fault, a pause
   or a slow disk may delay the leader; such periods do not count.
-* ``heard_confirmation`` is the answer to a heartbeat. It has the heartbeat's number as its value, and the sender as
-  ``extra``.
+* ``heard_confirmation`` is the answer to a heartbeat.
 * Once per retransmission interval, a leader resends the Accepts that are at least an interval old.
   A pending sync postpones the resend.
 * ``CountedVotes`` and ``Decisions`` handle each event before this oracle does.
 """
 
-from typing import Any
-
 import msgspec
 
 from harness.paxos.oracles.counted_votes import CountedVotes
 from harness.paxos.oracles.decisions import Decisions
+from harness.paxos.oracles.events import AgentId, Beat, CommitIndex, ToldAccept, ToldHeartbeat, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
 
@@ -82,21 +80,27 @@ class Retransmissions(BaseOracle):
         self.watched: dict[int, _OpenSlot] = {}
         """Leader -> its lowest open slot, once that is overdue. Only then are its Accepts tracked."""
 
-    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.open[agent] = {}
         self.ballots[agent] = ballot
         self.watched.pop(agent, None)
 
-    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_propose(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: int, value: Unused, extra: Unused
+    ) -> None:
         if agent in self.open:
             self.open[agent][slot] = time_ns
 
-    def on_end(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_end(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.open.pop(agent, None)
         self.watched.pop(agent, None)
 
     def on_told_accept(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: int, value: Unused, extra: ToldAccept
     ) -> None:
         watched = self.watched.get(agent)
         if watched is not None and watched.slot == slot:
@@ -106,7 +110,7 @@ class Retransmissions(BaseOracle):
             watched.lost_ns.pop(acceptor, None)
 
     def on_heard_confirmation(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Beat, extra: AgentId
     ) -> None:
         watched = self.watched.get(agent)
         if watched is None or ballot != self.ballots[agent]:
@@ -116,10 +120,10 @@ class Retransmissions(BaseOracle):
             watched.lost_ns.setdefault(acceptor, time_ns)
 
     def on_told_heartbeat(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: CommitIndex, value: Beat, extra: ToldHeartbeat
     ) -> None:
         """At each heartbeat, start, continue or stop watching the leader's lowest open slot."""
-        commit_index = slot  # all events share one signature, and a heartbeat is about no single slot
+        commit_index = slot
         open_slots = self.open.get(agent)
         if not open_slots or not self.deadline_ns:
             return

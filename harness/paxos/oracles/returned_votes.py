@@ -19,10 +19,8 @@ Assumptions about the events
 * What an incarnation has recovered may come back until a later sync has ended, because its removal is not durable before.
 """
 
-from typing import Any
-
 from harness.paxos.oracles.durable_votes import DurableVotes
-from harness.paxos.oracles.events import recovered_votes
+from harness.paxos.oracles.events import RecoveredVotes, Unused, recovered_votes
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
 from harness.paxos.oracles.votes import Votes
@@ -40,11 +38,20 @@ class ReturnedVotes(BaseOracle):
         self.unsynced: dict[int, set[tuple[int | None, Ballot | None]]] = {}
         """Acceptor -> the (slot, ballot) of what it has recovered since its last sync ended. A promise has no slot."""
 
-    def on_sync_ended(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_sync_ended(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.unsynced.pop(agent, None)
 
     def on_recovered(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Any, extra: Any
+        self,
+        agent: int,
+        inc: int,
+        time_ns: int,
+        ballot: Ballot | None,
+        slot: Unused,
+        value: Unused,
+        extra: RecoveredVotes,
     ) -> None:
         first = agent not in self.recovered
         self.recovered.add(agent)

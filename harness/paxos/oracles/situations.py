@@ -4,11 +4,21 @@ They use the oracles' state and assumptions (``all_oracles.py``). Messages and p
 and in lockstep, so runs on real processes cannot report some of the points.
 """
 
-from typing import Any
-
+from harness.checkers.agreed_log import Value
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.durable_votes import DurableVotes
-from harness.paxos.oracles.events import ToldPromise, recovered_votes
+from harness.paxos.oracles.events import (
+    FirstFreeSlot,
+    Floor,
+    LastSlot,
+    Outcome,
+    PromisePage,
+    RecoveredVotes,
+    Started,
+    ToldPromise,
+    Unused,
+    recovered_votes,
+)
 from harness.paxos.oracles.oracle import NO_BALLOT, handlers_of
 from harness.record.rows import Ballot
 
@@ -65,7 +75,9 @@ class Situations:
 
     # -- who leads
 
-    def on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_prepare(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         if agent in self._candidates or agent in self._gave_up:
             self.reached.add("phase 1 lost")
         self._candidates[agent] = ballot
@@ -74,7 +86,9 @@ class Situations:
         if first_user != agent:
             self.reached.add("same round")
 
-    def on_leader(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: FirstFreeSlot, value: Unused, extra: Unused
+    ) -> None:
         self._candidates.pop(agent, None)
         self._gave_up.discard(agent)
         self._leaders[agent] = ballot, slot
@@ -83,12 +97,16 @@ class Situations:
             self.reached.add("leader follows itself")
         self._led_last = agent
 
-    def on_step_down(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_step_down(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self._leaders.pop(agent, None)
         if self._candidates.pop(agent, None) is not None:
             self._gave_up.add(agent)
 
-    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_started(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Started
+    ) -> None:
         self._gave_up.discard(agent)
         if isinstance(extra, dict) and extra.get("role") == "proposer":
             self._separate_proposers.add(agent)
@@ -100,7 +118,7 @@ class Situations:
     # -- what is proposed
 
     def on_told_promise(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: PromisePage
     ) -> None:
         if ballot > self._highest_promised:
             self._highest_promised = ballot
@@ -121,7 +139,9 @@ class Situations:
                 if tally and other and tally.value != other.value:
                     self.reached.add("two values told")
 
-    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_propose(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Value, extra: Unused
+    ) -> None:
         if ballot is not self._highest_led and ballot < self._highest_led:
             self.reached.add("late leader")
         if agent in self._leaders:
@@ -131,11 +151,15 @@ class Situations:
 
     # -- what is lost and what is left
 
-    def on_power_lost(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_power_lost(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         if self._durable.written.get(agent) or self._durable.syncing.get(agent):
             self.reached.add("vote cut off")
 
-    def on_recovered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_recovered(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Floor, value: Unused, extra: RecoveredVotes
+    ) -> None:
         if slot < self.votes.floor.get(agent, 0):
             self.reached.add("cut undone")
         chosen = self.votes.chosen
@@ -144,17 +168,23 @@ class Situations:
             if tally is not None and at in chosen and not tally.is_for(chosen[at]):
                 self.reached.add("stale vote back")
 
-    def on_restored(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_restored(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.reached.add("snapshot restored")
 
-    def on_installed(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_installed(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: Unused
+    ) -> None:
         self.reached.add("snapshot installed")
         progress = self._decisions.progress_of.get(agent)
         voted_slots = self.votes.latest.get(agent, ())
         if progress and any(at <= slot and not progress.has(at) for at in voted_slots):
             self.reached.add("installed over a vote")
 
-    def on_heard_cut(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_heard_cut(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Floor, value: Unused, extra: Unused
+    ) -> None:
         led, first_new = self._leaders.get(agent, (NO_BALLOT, 0))
         progress = self._decisions.progress_of.get(agent)
         known = first_new - 1
@@ -164,14 +194,14 @@ class Situations:
             self.reached.add("leader behind a cut")
 
     def on_told_catch_up(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
     ) -> None:
         self.reached.add("catch-up")
 
     # -- what is chosen
 
     def on_first_applied(
-        self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Outcome
     ) -> None:
         if not isinstance(extra, (list, tuple)) or len(extra) != 2:
             return

@@ -23,8 +23,8 @@ Assumptions about the events
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from harness.checkers.agreed_log import brief
-from harness.paxos.oracles.events import recovered_commit, recovered_votes
+from harness.checkers.agreed_log import Value, brief
+from harness.paxos.oracles.events import Floor, RecoveredVotes, Started, Unused, recovered_commit, recovered_votes
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
@@ -76,7 +76,9 @@ class Votes(BaseOracle):
         self.chosen: dict[int, Any] = {}
         """Slot -> the value that was learned first."""
 
-    def on_propose(self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any) -> None:
+    def on_propose(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Value, extra: Unused
+    ) -> None:
         tallies = self.slots.get(slot)
         if tallies is None:
             tallies = self.slots[slot] = {}
@@ -91,7 +93,7 @@ class Votes(BaseOracle):
         tallies[ballot] = Tally(value)
 
     def on_accepted(
-        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Any, extra: Any
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: int, value: Value, extra: Unused
     ) -> None:
         """Count the vote as a promise and in its tally. If it completes a quorum, check the higher ballots."""
         promises = self.promises
@@ -138,7 +140,9 @@ class Votes(BaseOracle):
         """Whether a quorum voted for one value in this slot, in one ballot."""
         return any(self.electorate.is_quorum(slot, tally.ever) for tally in self.slots.get(slot, {}).values())
 
-    def on_floor(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_floor(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Floor, value: Unused, extra: Unused
+    ) -> None:
         self.raise_floor(agent, slot)
 
     def raise_floor(self, agent: int, slot: int) -> None:
@@ -152,12 +156,16 @@ class Votes(BaseOracle):
         for below in [at for at in latest if at <= slot]:
             del latest[below]
 
-    def on_started(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_started(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Started
+    ) -> None:
         commit = recovered_commit(extra)
         if commit is not None:
             self.raise_floor(agent, commit)
 
-    def on_recovered(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def on_recovered(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Floor, value: Unused, extra: RecoveredVotes
+    ) -> None:
         """Make the tallies match the votes that the acceptor has read from its log. ``slot`` is its floor."""
         if agent not in self.voters:
             return

@@ -15,6 +15,7 @@ from harness.paxos.backends.simulated.seen_messages import long_sync_ns
 from harness.paxos.backends.simulated.trial_restarts import TrialRestarts
 from harness.paxos.checkers import end_of_run
 from harness.paxos.oracles.all_oracles import OnlineOracles
+from harness.paxos.oracles.events import AgentIds, FirstSlot, Unused
 from harness.paxos.oracles.oracle import Handler, ignore, in_turn
 from harness.paxos.system import agent_specs, agents_playing
 from harness.record.results import Violation
@@ -230,13 +231,19 @@ class Observer:
             )
             self.recording.events.setdefault((process.name, process.incarnation), []).append(row)
 
-    def _on_leader(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def _on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self.last_leader = agent
 
-    def _on_step_down(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def _on_step_down(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         if self.last_leader == agent:
             self.last_leader = None
 
-    def _on_members(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def _on_members(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: FirstSlot, value: Unused, extra: AgentIds
+    ) -> None:
         if slot > self.members.first_slot:
             self.members = Membership(slot, agents=frozenset(extra))

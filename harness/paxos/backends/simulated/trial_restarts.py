@@ -13,6 +13,7 @@ from typing import Any
 
 from harness.errors import NOT_THE_TESTED_CODE
 from harness.paxos.backends.simulated.process import SimulatedProcess
+from harness.paxos.oracles.events import Unused
 from harness.paxos.oracles.oracle import Handler
 from harness.paxos.oracles.recall import RECOVERY_KINDS, Recall, Step
 from paxos_impl.node import Node
@@ -49,7 +50,9 @@ class TrialRestarts:
         self.handlers: dict[str, Handler] = {kind: self._listener(syncs) for kind, syncs in TRIALS_AFTER_EVENT.items()}
 
     def _listener(self, syncs: int) -> Handler:
-        def on_step(agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+        def on_step(
+            agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+        ) -> None:
             self._syncs_to_try[agent] = syncs
 
         return on_step

@@ -7,6 +7,7 @@ from harness.paxos.backends.simulated.faults import SimulatedNemesis
 from harness.paxos.backends.simulated.orders.cluster import OrderedCluster
 from harness.paxos.backends.simulated.orders.exchange import Exchange
 from harness.paxos.backends.simulated.process import SimulatedProcess
+from harness.paxos.oracles.events import Unused
 from harness.paxos.system import agents_playing
 from harness.record.rows import UNPLANNED, FaultEvent
 from nemesis.port import MemberChange
@@ -147,14 +148,20 @@ class StepPlayer:
                 exchange.deliver_requests()
                 exchange.run()
 
-    def _on_leader(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def _on_leader(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self._leader = agent
 
-    def _on_prepare(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def _on_prepare(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self._prepares += 1
         self._campaigning.add(agent)
 
-    def _on_idle(self, agent: int, inc: int, time_ns: int, ballot: Any, slot: int, value: Any, extra: Any) -> None:
+    def _on_idle(
+        self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
         self._campaigning.discard(agent)
 
     # -- clients
