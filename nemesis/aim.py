@@ -14,7 +14,7 @@ from nemesis.disk_risks import risk_of
 from nemesis.faults import Fault, fault_params
 from nemesis.phases import split_anchor
 from nemesis.port import Evidence, Parameter
-from nemesis.sites import BEFORE, BEFORE_DIVISIBLE, BEFORE_GROWING, FILE, step_of
+from nemesis.sites import BEFORE, BEFORE_DIVISIBLE, BEFORE_GROWING, FILE, REQUEST, moment_of, step_of
 from nemesis.triggers import event_of, ordinal
 
 CALL = "call"
@@ -30,7 +30,7 @@ class Way(NamedTuple):
     """The words before the step in the trigger."""
 
 
-WAYS = {
+FILE_WAYS = {
     "power-lost": Way("power", {"unsynced": "lost"}, "a power cut that loses all unsynced data"),
     "power-torn": Way("power", {"unsynced": "torn"}, "a power cut that tears a write"),
     "enospc-onward": Way("disk_full", {}, "ENOSPC from this call on", BEFORE_GROWING),
@@ -44,6 +44,17 @@ WAYS = {
     "power-scattered": Way("power", {"unsynced": "scattered"}, "a power cut that keeps random sectors"),
 }
 """In the order in which to try them."""
+LONG_HOLD = "long-hold"
+BRIEF_HOLD_NS = 300_000_000
+REQUEST_WAYS = {
+    "lost-request": Way("reset", {}, "the connection breaks before the request arrives", BEFORE),
+    "lost-reply": Way("reset", {}, "the connection breaks after the service has acted"),
+    "kill-before": Way("kill", {}, "the sender is killed before the request", BEFORE),
+    "kill-after": Way("kill", {}, "the sender is killed after the service has acted"),
+    "brief-hold": Way("hold", {}, "the request waits while rivals work on the same key", BEFORE),
+    LONG_HOLD: Way("hold", {}, "the same, for longer than the application's timeouts", BEFORE),
+}
+WAYS = FILE_WAYS | REQUEST_WAYS
 _ONCE = {"eio-onward": "eio-once", "enospc-onward": "enospc-once"}
 _ONE_CALL = {*_ONCE.values(), "short-write"}
 
@@ -88,9 +99,11 @@ def cell_of(fault: Fault) -> Cell | None:
     """The cell of a fault that is aimed at one call."""
     event = event_of(fault.trigger)
     step = step_of(event)
+    if step.startswith(REQUEST) and not fault.after_ns:
+        return _request_cell(fault, event)
     if fault.after_ns or not step.startswith(FILE) or risk_of(step) or split_anchor(step)[1]:
         return None
-    for name, way in WAYS.items():
+    for name, way in FILE_WAYS.items():
         is_too_late = way.moment != AFTER and event == step
         if way.kind != fault.kind or is_too_late:
             continue
@@ -99,10 +112,17 @@ def cell_of(fault: Fault) -> Cell | None:
     return None
 
 
+def _request_cell(fault: Fault, event: str) -> Cell | None:
+    ways = [name for name, way in REQUEST_WAYS.items() if (way.kind, way.moment) == (fault.kind, moment_of(event))]
+    if LONG_HOLD in ways and fault.duration_ns > BRIEF_HOLD_NS:
+        return Cell(step_of(event), LONG_HOLD)
+    return Cell(step_of(event), ways[0]) if ways else None
+
+
 def is_failed_call(fault: Fault) -> bool:
     """Whether the fault is an error that begins with the call at its trigger."""
     cell = cell_of(fault)
-    return cell is not None and WAYS[cell.way].moment != AFTER
+    return cell is not None and cell.way in FILE_WAYS and WAYS[cell.way].moment != AFTER
 
 
 def fails_one_call(fault: Fault) -> bool:

@@ -24,9 +24,10 @@ def follower_aliases(nodes: int) -> list[str]:
 
 
 def assign(agents: Sequence[AgentView], leader: int | None, draw: Draw) -> dict[str, str]:
-    """Alias -> name. Followers are in random order. If nobody leads, a random node is ``@leader``."""
+    """Alias -> name. Followers are in random order, and trusted nodes last. If nobody leads, a random node is ``@leader``."""
     shuffled = sample(draw, agents, len(agents))
-    return aliases_in_order([view.name for view in sorted(shuffled, key=lambda view: view.id != leader)])
+    ordered = sorted(shuffled, key=lambda view: (view.trust.is_whole, view.id != leader))
+    return aliases_in_order([view.name for view in ordered])
 
 
 def aliases_in_order(names: Sequence[str]) -> dict[str, str]:

@@ -7,6 +7,7 @@ from nemesis.faults import Fault, ignores_target, words_for
 from nemesis.faults.interleave import named_places
 from nemesis.faults.verify import VERIFY
 from nemesis.phases import split_anchor
+from nemesis.request_steps import RequestStep, is_request
 from nemesis.sites import BEFORE, CODE, FILE, LOG
 from nemesis.triggers import SAID, event_of
 
@@ -102,6 +103,9 @@ def _site(event: str) -> str:
     place = event.partition(":")[2]
     if event.startswith(CODE):
         return f" at `{place}`"
+    if is_request(event):
+        side = "before" if event.startswith(BEFORE) else "after"
+        return f" {side} `{RequestStep.parse(event).name}`"
     step, anchor = split_anchor(event)
     if anchor:
         return f"{_site(step)} (following `{anchor.partition(':')[2]}`)"

@@ -11,6 +11,8 @@ from typing import Any, Protocol
 
 import msgspec
 
+from nemesis.trust import Trust
+
 Parameter = int | float | str
 Evidence = dict[str, Any]
 UNPLANNED = -1
@@ -40,6 +42,7 @@ class AgentView(msgspec.Struct, frozen=True):
     """One of the ``roles`` of a black-box system."""
     leads: bool = False
     """Whether a black-box system reports this node as a leader."""
+    trust: Trust = Trust()
 
 
 class LinkRule(msgspec.Struct, frozen=True):

@@ -23,10 +23,11 @@ from typing import Literal
 from nemesis.aim import CALL, StepHost
 from nemesis.draws import Draw, stream
 from nemesis.evidence import LEADER, MISSED
-from nemesis.faults import KINDS, Fault, fault_params, ignores_target, steps_of
+from nemesis.faults import KINDS, Fault, Trait, fault_params, has_trait, ignores_target, steps_of
 from nemesis.faults.steps import Active, Nodes
 from nemesis.plan import Plan, fault_key
-from nemesis.port import EndsTheRun, Evidence, FaultHost, NotSupported
+from nemesis.port import AgentView, EndsTheRun, Evidence, FaultHost, NotSupported
+from nemesis.request_steps import is_request
 from nemesis.sites import operation_of
 from nemesis.targets import LEADING_ROLES, VOTING_ROLES, depends_on_leader, resolve
 from nemesis.timetable import Timetable
@@ -38,6 +39,26 @@ Record = Callable[[Edge, int, str, tuple[str, ...], Evidence], None]
 
 
 BEGIN, END = 1, 0  # at equal times, faults end before others begin
+TESTS_ITS_TARGET = (
+    Trait.CRASHES
+    | Trait.CUTS_POWER
+    | Trait.DAMAGES_DATA
+    | Trait.FAILS_DISK_CALLS
+    | Trait.SHIFTS_CLOCK
+    | Trait.HOLDS_THREADS
+    | Trait.STARVES_THREAD
+)
+"""Trusted programs are spared the faults with these traits."""
+
+
+def may_hit(fault: Fault, agent: AgentView) -> bool:
+    """Whether the fault respects the node's trusted programs. A written plan may hit those that it names."""
+    if not agent.trust.trusted or not has_trait(fault.kind, TESTS_ITS_TARGET):
+        return True
+    is_named = fault.target == "it" or fault.target.startswith(("agent:", "role:"))
+    if is_named and not fault.scenario:
+        return True
+    return fault.process in agent.trust.tested
 
 
 class Scheduler:
@@ -186,6 +207,7 @@ class Scheduler:
         if ignores_target(fault):
             return [], draw
         candidates = KINDS[fault.kind].steps.candidates(fault_params(fault), self.backend.agents())
+        candidates = [view for view in candidates if may_hit(fault, view)]
         targets = resolve(fault.target, candidates, leader=self.backend.leader(), it=trigger_node, draw=draw)
         eligible = {view.id for view in candidates}  # the leader or the trigger's node may not be among them
         return [node for node in targets if node in eligible], draw
@@ -207,7 +229,8 @@ class Scheduler:
 
     def _call_evidence(self, fault: Fault, trigger_node: int) -> Evidence:
         event = event_of(fault.trigger)
-        if fault.after_ns or not operation_of(event) or not isinstance(self.backend, StepHost):
+        is_step = operation_of(event) or is_request(event)
+        if fault.after_ns or not is_step or not isinstance(self.backend, StepHost):
             return {}
         call = self.backend.call_at(trigger_node, event)
         return {CALL: call} if call else {}

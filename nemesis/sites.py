@@ -6,6 +6,7 @@
     function:wal.Repair               a thread has entered this function
     file:sync wal following log:voted the operation, soon after the node has reached another site (``phases.py``)
     before file:write wal/#.log       a thread is about to make this call, so a fault can fail it (``aim.py``)
+    request:LPUSH jobs                another service has answered this request (``request_steps.py``)
 
 ``*`` stands for any text, and ``#`` in a path for a number or id (``file_names.py``). The search learns file and log
 sites by masking the numbers and ids in what it observes, so one site covers all occurrences of the same step.
@@ -26,6 +27,7 @@ FILE = "file:"
 LOG = "log:"
 LINE = "line:"
 FUNCTION = "function:"
+REQUEST = "request:"
 
 CODE = (LINE, FUNCTION)
 BEFORE = "before "
@@ -33,7 +35,7 @@ BEFORE_GROWING = "before growing "
 """Only the calls that need new space."""
 BEFORE_DIVISIBLE = "before divisible "
 """Only the writes that a lack of space can cut short."""
-PREFIXES = (FILE, LOG, *CODE, BEFORE)
+PREFIXES = (FILE, LOG, *CODE, REQUEST, BEFORE)
 CALLS = ("create", "write", "sync", "truncate", "rename", "remove", "allocate", "read")
 OPERATIONS = (*CALLS[:-1], *RISKS)
 """What a trigger can wait for without ``before``."""
@@ -94,11 +96,15 @@ def _call_problem(site: str) -> str:
     if operation_of(site) in allowed:
         return ""
     calls = ", ".join(FILE + call for call in allowed)
+    if moment == BEFORE:
+        calls += f", {REQUEST}NAME"
     return f"{moment.strip()!r} must be followed by one of {calls}{did_you_mean(operation_of(site), allowed)}"
 
 
 def site_problem(site: str) -> str:
     """Return an error message for an invalid site, or "". The site starts with one of ``PREFIXES``."""
+    if site.startswith(BEFORE + REQUEST):
+        return site_problem(step_of(site))
     step, anchor = split_anchor(site)
     if anchor:
         return site_problem(step) or site_problem(anchor)
@@ -200,6 +206,8 @@ class SiteWatcher:
 
     def __init__(self, clock: Callable[[], int] | None = None) -> None:
         self._clock = clock
+        self.ignored_nodes: Collection[int] = ()
+        """Their sites are not counted."""
         self._phases = Phases()
         self._seen: dict[tuple[int, str], int] | None = None
         """(node, site) -> how often it was reached. None until counting starts."""
@@ -289,7 +297,7 @@ class SiteWatcher:
 
     def count(self, node: int, site: str) -> None:
         seen = self._seen
-        if seen is None:
+        if seen is None or node in self.ignored_nodes:
             return
         if (node, site) in seen:
             seen[node, site] += 1

@@ -22,7 +22,7 @@ LEADING_ROLES = frozenset({"replica", "proposer"})
 
 
 def voters(agents: Sequence[AgentView]) -> list[AgentView]:
-    return [agent for agent in agents if agent.role in VOTING_ROLES and agent.votes]
+    return [agent for agent in agents if agent.role in VOTING_ROLES and agent.votes and not agent.trust.is_whole]
 
 
 def minority_size(voting: int) -> int:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.record.search_files import read_sites
-from nemesis.aim import WAYS
+from nemesis.aim import FILE_WAYS, REQUEST_WAYS, WAYS, Way
 from nemesis.storm.table.cells import State, entries
 from nemesis.storm.table.counts import MAX_ROWS
 from nemesis.storm.table.summary import NamedCell, TableSummary, summarize
@@ -41,7 +41,8 @@ def table_view(directory: Path) -> TableView | None:
     states: dict[str, dict[str, dict[str, State]]] = defaultdict(dict)
     for entry in entries(memory.table):
         states[entry.context.name].setdefault(entry.cell.step, {})[entry.cell.way] = entry.state
-    faults = {name: way.about for name, way in WAYS.items() if name in summary.faults}
+    used = {way for steps in states.values() for ways in steps.values() for way in ways}
+    faults = {name: way.about for name, way in WAYS.items() if name in used}
     return TableView(_sentence(summary), faults, dict(states))
 
 
@@ -70,10 +71,18 @@ def _sentence(table: TableSummary) -> str:
 
 def _claim(table: TableSummary) -> str:
     steps = "The one step" if table.steps == 1 else f"Each of the {table.steps:,} steps"
-    kinds = {way.kind for name, way in WAYS.items() if name in table.faults}
-    has_all_kinds = kinds == {way.kind for way in WAYS.values()}
+    ways: dict[str, Way] = {}
+    activities = []
+    if table.request_steps:
+        ways |= REQUEST_WAYS
+        activities.append("calls another service")
+    if table.request_steps < table.steps:
+        ways |= FILE_WAYS
+        activities.append("touches the disk")
+    kinds = {way.kind for name, way in ways.items() if name in table.faults}
+    has_all_kinds = kinds == {way.kind for way in ways.values()}
     faults = "each fault" if has_all_kinds else f"each allowed fault ({', '.join(sorted(kinds))})"
-    return f"{steps} at which it touches the disk was hit by {faults}, and it recovered every time."
+    return f"{steps} at which it {' or '.join(activities)} was hit by {faults}, and it recovered every time."
 
 
 def _named(cells: Sequence[NamedCell]) -> str:

@@ -21,6 +21,7 @@ from harness.systems.incarnation import PROXIES
 from harness.systems.programs import search_path
 from harness.systems.state import restore
 from harness.systems.system import Cluster, System
+from harness.systems.trusted import trust_in
 from nemesis.port import AgentView, Evidence
 from paxos_impl.ipc.seq_queue import SeqQueue
 
@@ -57,6 +58,7 @@ class ClientProcesses:
         """``wait(done, timeout_s)`` advances the backend's clock until ``done()`` is true or the timeout expires."""
         self._system = system
         self._cluster = cluster
+        self._trust = trust_in(system, cluster)
         self._logs = directory / "logs"
         self._wait = wait
         self.load: Helper | None = None
@@ -95,9 +97,14 @@ class ClientProcesses:
             yield from new
 
     def describe(self, views: list[AgentView]) -> list[AgentView]:
-        """Add each node's role, and whether it leads."""
+        """Add each node's role, whether it leads, and what is trusted there."""
         return [
-            replace(view, system_role=self._cluster.nodes[view.id].role, leads=view.up and view.id in self.leaders)
+            replace(
+                view,
+                system_role=self._cluster.nodes[view.id].role,
+                leads=view.up and view.id in self.leaders,
+                trust=self._trust.get(view.name, view.trust),
+            )
             for view in views
         ]
 

@@ -11,12 +11,14 @@ from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
+from harness.clients.announcing import announced
 from harness.clients.client import NOT_IN_LOAD, Client, Outcome
 from harness.clients.follower_errors import FollowerErrors
 from harness.clients.lost_connections import is_lost_connection
 from harness.record.rows import NO_CONNECTION as NO_CONNECTION
 from harness.redaction.masking import cut
 from harness.systems.awaiting import awaited
+from harness.systems.hooks import trusted_names
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.specified.workload import SpecifiedWorkload
@@ -40,8 +42,15 @@ class Caller:
         self.workload = workload
         self._side_loads = side_loads or {}
         self._follower_errors = FollowerErrors()
+        self._announces = bool(trusted_names(system))
 
     def call(self, client: Client, request: Request) -> Outcome:
+        if not self._announces:
+            return self._outcome_of(client, request)
+        with announced(client, request):
+            return self._outcome_of(client, request)
+
+    def _outcome_of(self, client: Client, request: Request) -> Outcome:
         """Anything that the user's code raises is an outcome, even ``SystemExit``."""
         node = self.nodes[client.node_index % len(self.nodes)]
         workload = self._side_loads.get(str(request.key), self.workload)

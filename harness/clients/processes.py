@@ -16,6 +16,7 @@ import msgspec
 from harness.clients.black_box import CHECK_S, BlackBoxClients
 from harness.clients.caller import close, describe_exception
 from harness.clients.context import open_system
+from harness.clients.duels import Duels
 from harness.clients.final_reads import FinalReads
 from harness.clients.finale import FINALE_IS_OVER, Finale
 from harness.clients.operator_hooks import Actions, Restarts
@@ -77,6 +78,7 @@ class _Load:
         self._restarts = Restarts(system, cluster)
         self._finale = Finale(self._clients)
         self._size_trials = SizeTrials(self._clients)
+        self._duels = Duels(self._clients)
         self._final_reads: FinalReads | None = None
         self._rewrites: Rewrites | None = None
         self._script = Script(self._clients) if plan.calls else None
@@ -138,7 +140,12 @@ class _Load:
                 self._clients.surge(key, int(node), *load, value_bytes=int(size[0]) if size else 0)
             case ["try_size", key, node, size]:
                 self._size_trials.begin(key, int(node), int(size))
+            case ["solo", key, node, rate, operation]:
+                self._duels.begin_solo(key, int(node), operation, float(rate))
+            case ["rival", key, idle_ns, operation]:
+                self._duels.begin_rival(key, operation, int(idle_ns) / 1e9)
             case ["end_surge", key]:
+                self._duels.end(key)
                 self._clients.end_surge(key)
             case ["act", key, action, node]:
                 self._actions.begin(key, action, self._cluster.nodes[int(node)])

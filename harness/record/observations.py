@@ -69,6 +69,21 @@ class Message(Observation):
     """When its last byte reached a socket of the peer. The reader fills this in."""
 
 
+class ServiceRequest(Observation):
+    """An application is about to send a request to another service."""
+
+    serial: int
+    name: str
+    peer: str
+    thread: int
+    caller: tuple[int, int] | None
+    """The process and the sequence number of its operation in the history. None for background work."""
+
+
+class ServiceReply(Observation):
+    serial: int
+
+
 class Arrival(Observation):
     message: int
 
@@ -192,7 +207,7 @@ class Waits(Observation):
 
 Observed = (
     Lifecycle | Message | Arrival | FileCall | SyncEnd | FailedCall | FileUndone | FileCorrupted | CopyChange | Waits
-    | Secrets
+    | Secrets | ServiceRequest | ServiceReply
 )  # fmt: skip
 
 

@@ -17,6 +17,7 @@ from harness.checkers.blackbox import not_formed
 from harness.clients.finale import FINALE_IS_OVER
 from harness.consistency_levels import WEAK, level_of
 from harness.errors import UserError
+from harness.record.availability import READS
 from harness.record.rows import NOT_TESTED
 from harness.record.unstarted import NOTE as UNSTARTED
 from harness.runs.audit import Audit
@@ -37,6 +38,7 @@ from harness.workloads.extras import has_watchers, lease_ms, side_loads_of
 from harness.workloads.specified.calls import recorded_name
 from harness.workloads.specified.scripted import mismatches
 from harness.workloads.specified.workload import SpecifiedWorkload
+from harness.workloads.workload import Workload as WorkloadClass
 from nemesis.calls import SKIPPED_CALLS
 from nemesis.chained_scheduler import GRID_NS
 from nemesis.faults.clients import ClientHost
@@ -233,7 +235,7 @@ class BlackBoxProcedure:
             self._has_finale = workload.has_finale
         self._extra_recovery_s = workload.extra_recovery_s()
         if isinstance(scheduler := self._run.scheduler, StormScheduler):
-            scheduler.describe_clients(has_watchers=has_watchers(workload), lease_ns=lease_ms(workload) * MILLISECOND)
+            self._describe_clients(scheduler, workload)
         level = level_of(workload.model, workload.level, system.consistency)
         self._convergence_s = max(system.quiet_s, system.recovery_s if level in WEAK else 0)
         # Maelstrom's workloads keep Maelstrom's rules.
@@ -260,6 +262,17 @@ class BlackBoxProcedure:
             facts["side_loads"] = {key: {"model": side.model, "init": side.init} for key, side in side_loads.items()}
         self._run.note("workload", (), facts)
         self._audit.adopt(workload, may_lag=may_lag or level in WEAK)
+
+    def _describe_clients(self, scheduler: StormScheduler, workload: type[WorkloadClass]) -> None:
+        reads = READS
+        if issubclass(workload, SpecifiedWorkload):
+            reads = workload.queries_with(self._run.plan.workload.examples)
+        scheduler.describe_clients(
+            has_watchers=has_watchers(workload),
+            lease_ns=lease_ms(workload) * MILLISECOND,
+            operations=tuple(workload.needs),
+            changes=tuple(name for name in workload.needs if name not in reads),
+        )
 
     def should_end_early(self) -> bool:
         """Whether no operation has succeeded for too long.
@@ -333,18 +346,28 @@ class BlackBoxProcedure:
         if totals is not None and not totals["progressed"]:
             return
         self._await_finale()
-        if not run.plan.final_power_cut:
+        if not self._has_final_cut():
             return
         self._audit.before_power_cut(self._convergence_s)
         run.phase = "power cut"
-        everyone = list(range(len(run.names)))
+        victims = self._final_victims()
         if "power" in backend.unsupported_kinds():
             self._final_fault = "kill"
-            evidence = backend.kill(everyone)
+            evidence = backend.kill(list(victims))
         else:
             self._final_fault = "power"
-            evidence = backend.power_cut(everyone, "lost", run.plan.seed)
-        run.record("begin", UNPLANNED, self._final_fault, run.names, evidence)
+            if len(victims) < len(run.names):  # the trusted services must see the connections end, and free their locks
+                backend.kill(list(victims))
+                run.sleep(GRID_NS)
+            evidence = backend.power_cut(list(victims), "lost", run.plan.seed)
+        run.record("begin", UNPLANNED, self._final_fault, tuple(victims.values()), evidence)
+
+    def _has_final_cut(self) -> bool:
+        return self._run.plan.final_power_cut and bool(self._final_victims())
+
+    def _final_victims(self) -> dict[int, str]:
+        """The numbers and names of the nodes without a trusted program."""
+        return {view.id: view.name for view in self._backend.agents() if not view.trust.trusted}
 
     def _await_consumers(self) -> None:
         """Wait until every consumer of a log or watch has reached the end, for as long as their backlog shrinks."""
@@ -371,7 +394,7 @@ class BlackBoxProcedure:
         run = self._run
         if self._final_fault:
             self._restart_and_read()
-        elif not run.plan.final_power_cut and not self._has_diverged:
+        elif not self._has_final_cut() and not self._has_diverged:
             run.note("last_reads", run.names, self._final_reads.read(self._convergence_s))
             if run.plan.heal == "majority":  # some nodes were still broken at the first verification
                 self.verify()
@@ -381,9 +404,10 @@ class BlackBoxProcedure:
         """End the final fault, read what has survived it, and verify that the system works again."""
         run = self._run
         evidence = self._backend.restart(list(range(len(run.names))))
+        victims = tuple(self._final_victims().values())
         run.scheduler.verification.note_full_restart()
         evidence |= self._final_reads.read(self._convergence_s)
-        run.record("end", UNPLANNED, self._final_fault, run.names, evidence)
+        run.record("end", UNPLANNED, self._final_fault, victims, evidence)
         if self._final_reads.are_wrong:  # further changes could only hide that
             return
         is_back = evidence["read_back"] or bool(run.scheduler.nodes.damaged)  # a damaged node need not answer

@@ -15,10 +15,11 @@ from harness.backends.contract import Backend, BlackBoxBackend
 from harness.errors import UserError
 from harness.record.search_files import SITES, write_json
 from harness.systems.declared import quorums_of
-from harness.systems.hooks import has_hook, images_of, undoing_actions
+from harness.systems.hooks import client_nodes, has_hook, images_of, trusted_names, undoing_actions
 from harness.systems.incarnation import commands_of, process_names
 from harness.systems.resolve import system_of, system_used
 from harness.systems.system import Cluster, Node, System, defines_leader, replaces_nodes
+from harness.systems.trusted import trust_in
 from harness.workloads.catalogue import specified_workload
 from nemesis.adaptive_scheduler import AdaptiveScheduler
 from nemesis.chained_scheduler import ChainedScheduler
@@ -28,6 +29,7 @@ from nemesis.faults.processes import ProcessHost
 from nemesis.faults.verify import VERIFY
 from nemesis.phases import split_anchor
 from nemesis.plan import SECOND, Plan
+from nemesis.request_steps import is_request
 from nemesis.scheduler import Record
 from nemesis.sites import BEFORE, CODE, operation_of
 from nemesis.storage import reordering_modes
@@ -83,7 +85,7 @@ def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
             raise UserError(f"faults[{index}]: while_forming needs virtual time; use torture simulate --system")
         for event in (event_of(fault.trigger), event_of(fault.until)):
             is_written_step = bool(split_anchor(event)[1]) and not fault.scenario
-            is_call = event.startswith(BEFORE) or operation_of(event) == "allocate"
+            is_call = event.startswith(BEFORE) or operation_of(event) == "allocate" or is_request(event)
             if (event.startswith(CODE) or is_call or is_written_step) and not sees_code:
                 raise UserError(
                     f"faults[{index}]: only virtual time can wait for {event}; use torture simulate --system"
@@ -103,6 +105,9 @@ def check_targets(plan: Plan, system: System, cluster: Cluster) -> None:
         if fault.target.startswith("role:") and role not in (roles or ROLES):
             raise UserError(f"faults[{index}].target: {_unknown('role', role, roles)}")
         for field, text in (("trigger", fault.trigger), ("until", fault.until)):
+            if is_request(event_of(text)) and not trusted_names(system):
+                advice = 'add a line such as trusted = ("redis",) to the system'
+                raise UserError(f"faults[{index}].{field}: requests are followed only with a trusted service; {advice}")
             named = parse_trigger(text).system_role if text else ""
             if named and named not in roles:
                 raise UserError(f"faults[{index}].{field}: {_unknown('role', named, roles)}")
@@ -185,6 +190,9 @@ def _offer(plan: Plan, backend: Backend) -> Offer:
         child_kinds=_child_kinds(system) if isinstance(backend, ChildHost) else (),
         is_specified=is_specified,
         roles={node.name: node.role for node in cluster.nodes},
+        trust=trust_in(system, cluster),
+        client_nodes=tuple(node.name for node in client_nodes(system, cluster)),
+        longest_timeout_ns=max(plan.settle_ns, int(system.quiet_s * SECOND)),
     )
 
 
@@ -194,6 +202,8 @@ def _forming_kinds(system: System, cluster: Cluster) -> tuple[str, ...]:
     Crashes are left out if a node's first start is special, as with a flag that founds the cluster.
     """
     if not system.test_first_boot or images_of(system):  # services start in an order of their own
+        return ()
+    if trusted_names(system):  # an application need not start without its database
         return ()
 
     def launch(node: Node) -> object:

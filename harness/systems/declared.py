@@ -2,17 +2,19 @@
 
 import inspect
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from harness.systems.hooks import roles_of
+from harness.systems.hooks import roles_of, trusted_names
 from harness.systems.system import Cluster, System, defines_digest
 from nemesis import storage
 from nemesis.faults import KINDS
 from nemesis.faults.clients import MAX_VALUE_BYTES
 from nemesis.faults.corrupt import DAMAGE
 from nemesis.suggest import did_you_mean
+from nemesis.targets import majority_size
 
 NOTE = "checks"
 """The kind of the note under which ``Declared`` is stored in a run's record."""
@@ -48,10 +50,15 @@ def declared_by(system: System) -> Declared:
 
 
 def quorums_of(system: System, cluster: Cluster) -> list[tuple[list[str], int]]:
-    """(node names, how many of them are needed) for each of the system's ``quorum_sizes``."""
+    """(node names, how many of them are needed) for each of the system's ``quorum_sizes``.
+
+    Trusted nodes are no part of a majority. Without ``quorum_sizes``, such a system needs most nodes of every role.
+    """
+    sizes = system.quorum_sizes
+    if not sizes and trusted_names(system):
+        sizes = {role: majority_size(count) for role, count in Counter(node.role for node in cluster.nodes).items()}
     return [
-        ([node.name for node in cluster.nodes if role in (ALL_NODES, node.role)], size)
-        for role, size in system.quorum_sizes.items()
+        ([node.name for node in cluster.nodes if role in (ALL_NODES, node.role)], size) for role, size in sizes.items()
     ]
 
 

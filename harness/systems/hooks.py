@@ -159,6 +159,18 @@ def client_roles(system: System) -> tuple[str, ...]:
     return (system.client_roles,) if isinstance(system.client_roles, str) else system.client_roles
 
 
+def trusted_names(system: System) -> tuple[str, ...]:
+    """The declared names. An older system file whose methods read ``trusted`` uses it for something else."""
+    names: Any = system.trusted
+    if not names or "trusted" in referenced_names(type(system)):
+        return ()
+    if isinstance(names, str):
+        return (names,)
+    if isinstance(names, tuple | list | set | frozenset) and all(isinstance(name, str) for name in names):
+        return tuple(sorted(names))
+    return ()
+
+
 def own_members(class_: type[System]) -> dict[str, Any]:
     """What the user's classes define, as opposed to what they inherit from ``System``."""
     bases = [base for base in reversed(class_.__mro__) if base not in System.__mro__]

@@ -23,6 +23,7 @@ from harness.systems.hooks import (
     referenced_names,
     roles_of,
     services_of,
+    trusted_names,
 )
 from harness.systems.image import Image
 from harness.systems.service import invalid_services, role_of
@@ -34,6 +35,7 @@ SYNONYMS = {
     "environment": ("env", "environ"),
     "ready": ("is_ready", "wait_ready", "healthy"),
     "leader": ("leaders", "get_leader", "find_leader", "primary", "primaries"),
+    "trusted": ("trusted_roles", "trusted_services", "dependencies"),
     "nodes": ("node_count", "num_nodes"),
     "isolated": ("isolation", "isolate"),
     "refuses_root": ("non_root", "not_root", "no_root", "run_as", "user"),
@@ -75,6 +77,8 @@ def invalid_members(system: System) -> Iterator[str]:
         yield 'roles must give a number of nodes for each role, such as {"store": 3, "proxy": 2}'
     if "cluster_sizes" in unused and system.cluster_sizes and not cluster_sizes(system):
         yield f"cluster_sizes must list numbers of nodes from 1 to {MAX_NODES}, such as (1, 3, 5)"
+    if "trusted" in unused and system.trusted and not trusted_names(system):
+        yield 'trusted must list roles, processes or services, such as ("redis",)'
     for role in client_roles(system):
         if role not in roles_of(system):
             yield f"client_roles names {role!r}, but the roles are: {', '.join(roles_of(system)) or 'none'}"

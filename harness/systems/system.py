@@ -130,6 +130,10 @@ class System:
     """
     client_roles: ClassVar[tuple[str, ...]] = ()
     """The roles that clients connect to; by default all. ``ready`` and the final reads use only these nodes."""
+    trusted: ClassVar[tuple[str, ...]] = ()
+    """The roles, processes or services that your application depends on, such as ``("postgres",)``. They are not under
+    test: they only restart, slow down and lose connections. The search then aims at your application's requests.
+    """
     quorum_sizes: ClassVar[dict[str, int]] = {}
     """How many nodes of each role, or of ``"all"``, must reach each other to serve requests, such as
     ``{"store": 2, "proxy": 1}``. By default a majority of all nodes. It decides which outages count as avoidable.

@@ -6,7 +6,7 @@ These are operator actions, surges of load, and clients that stall or are cut of
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol, runtime_checkable
 
-from nemesis.faults.fault import ParameterSpec
+from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import CLIENTS
 from nemesis.faults.steps import Active, Nodes, Steps
@@ -23,6 +23,8 @@ CODE_ERRORS = ("NameError", "ImportError", "ModuleNotFoundError")
 MAX_VALUE_BYTES = 1 << 22
 READ_BACK = "value_read_back"
 """In the evidence of a surge with ``trial``: whether a value of its size was written and read back."""
+EVERY_OPERATION = "*"
+PAUSED_LOAD = "paused_load"
 UNANSWERED = "unanswered"
 """In the clients' report, if their keys cannot retire: the most changes without an answer that one key has."""
 
@@ -108,12 +110,21 @@ class Surge(Steps):
         evidence = {"operations": report.get("surges", {}).get(str(active.index), 0)}
         if active.params["trial"]:
             evidence[READ_BACK] = str(active.index) in report.get(READ_BACK, ())
+        if active.params["solo"] or active.params["rival"]:
+            evidence[PAUSED_LOAD] = True
         return evidence
+
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        return PAUSED_LOAD in evidence or super().took_effect(targets, evidence)
 
 
 def _surge_command(key: int, node: int, params: Mapping[str, Parameter]) -> str:
     if params["trial"]:
         return f"try_size {key} {node} {params['value_bytes']}"
+    if params["solo"]:
+        return f"solo {key} {node} {params['per_second']} {params['solo']}"
+    if params["rival"]:
+        return f"rival {key} {params['idle_ns']} {params['rival']}"
     command = "surge {} {} {clients} {per_second} {reads} {together}".format(key, node, **params)
     return f"{command} {params['value_bytes']}" if params["value_bytes"] else command
 
@@ -173,6 +184,11 @@ SURGE = Kind(
         "together": ParameterSpec(1, 1, 1000, about="how many of them start at the same moment"),
         "value_bytes": ParameterSpec(0, 0, MAX_VALUE_BYTES, about="pad the values written to registers to this size"),
         "trial": ParameterSpec(0, 0, 1, about="1: only write one such value to a new key, and note if it reads back"),
+        "solo": ParameterSpec(
+            "", about="pause the load, and let one client call this operation on new keys; `*`: each"
+        ),
+        "rival": ParameterSpec("", about="pause the load, and call this operation on the key of the last solo call"),
+        "idle_ns": ParameterSpec(0, 0, LONGEST_NS, about="how long the rival waits before its first call, ns"),
     },
     steps=Surge(),
     traits=Trait.ADDS_REQUESTS | Trait.ONLY_TIMING | Trait.MILD | Trait.BACKGROUND,

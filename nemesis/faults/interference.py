@@ -11,6 +11,7 @@ from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Active, Nodes, Steps
 from nemesis.faults.traits import Trait
 from nemesis.port import Evidence, NotSupported, Parameter
+from nemesis.request_steps import is_request
 from nemesis.triggers import event_of
 
 NEEDS_VIRTUAL_TIME = "only virtual time can target a connection or a thread; use torture simulate --system"
@@ -19,6 +20,8 @@ NO_THREAD = (
 )
 WHOLE_PROCESS = "whole_process"
 """In a node's evidence of a stall: the runtime that runs nothing else while the thread is held."""
+AT_REQUEST = "request"
+"""The argument with the event of a fault that acts on the connection of that request."""
 WEAKENED = "weakened"
 """In the evidence of a fault that was injected: why it could not test what it is meant to."""
 ONE_PROCESSOR = (
@@ -61,6 +64,12 @@ class Interference(Steps):
         return any(name in evidence for name in targets)
 
 
+class OnConnection(Interference):
+    def arguments(self, active: Active) -> dict[str, Parameter]:
+        event = event_of(active.fault.trigger)
+        return {AT_REQUEST: event} if is_request(event) and not active.fault.after_ns else {}
+
+
 class Stall(Interference):
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         evidence = super().inject(active, nodes) or {"nobody": NO_THREAD}
@@ -85,10 +94,10 @@ class Sever(Interference):
 RESET = Kind(
     "reset",
     "simulation",
-    "Resets one of the target's busiest TCP connections. In virtual time only.",
+    "Resets one of the target's busiest TCP connections, or that of the request in its trigger. In virtual time only.",
     "reset a connection of {targets}",
     lasts=False,
-    steps=Interference(),
+    steps=OnConnection(),
     traits=Trait.RESETS_PEERS | Trait.RESETS_CLIENTS | Trait.DELAYS_MESSAGES,
     words=Words("a connection of {who} was reset", noun="connection reset"),
     milder=("partition",),
@@ -97,9 +106,9 @@ HOLD = Kind(
     "hold",
     "simulation",
     "Holds back everything on one of the target's busiest TCP connections, and delivers it when the fault ends. Other "
-    "connections work. In virtual time only.",
+    "connections work. With a request in its trigger, it holds that request or its reply. In virtual time only.",
     "hold a connection of {targets}",
-    steps=Interference(),
+    steps=OnConnection(),
     traits=Trait.DELAYS_MESSAGES,
     words=Words("a connection of {who} was held up", noun="held connection"),
     milder=("partition",),

@@ -7,6 +7,7 @@ import msgspec
 from nemesis.removed_nodes import REMOVES_NODE
 from nemesis.storage import REORDERING_MODES
 from nemesis.triggers import SAID
+from nemesis.trust import Trust
 
 _ELECTION = re.compile(r"elect|leader|promot|primary|master", re.IGNORECASE)
 
@@ -53,6 +54,19 @@ class Offer(msgspec.Struct, frozen=True):
     """Whether the clients call the operations of a specification."""
     roles: dict[str, str] = {}
     """Node -> its role in the system file."""
+    trust: dict[str, Trust] = {}
+    """Node -> its trusted and tested programs. Empty unless the system is an application with trusted services."""
+    client_nodes: tuple[str, ...] = ()
+    operations: tuple[str, ...] = ()
+    changes: tuple[str, ...] = ()
+    """The operations that are not reads."""
+    longest_timeout_ns: int = 0
+    """The system recovers within this time, so none of its locks and claims can last longer."""
+
+    @property
+    def is_plain_application(self) -> bool:
+        """Whether trusted services keep its state, and it elects no leader of its own."""
+        return bool(self.trust) and not self.names_leader and not self.election_events()
 
     def is_undo(self, action: str) -> bool:
         return action in self.undoes

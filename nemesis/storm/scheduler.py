@@ -8,7 +8,7 @@ An *episode* is one fault scenario (``episode.py``). ``_generate`` lists the run
 predicate whenever it must wait, and ``advance`` resumes it once that holds.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from itertools import count
 from typing import cast
 
@@ -27,11 +27,13 @@ from nemesis.faults.disks import AFFECTED_CALLS
 from nemesis.faults.interleave import places_held
 from nemesis.plan import Plan, Storm
 from nemesis.port import Evidence, FaultHost
+from nemesis.request_steps import RequestHost, is_request
 from nemesis.scheduler import Record
 from nemesis.storage import REORDERING_MODES
 from nemesis.storm import tuning
 from nemesis.storm.children import aim_at_child, child_episode
 from nemesis.storm.composer import compose, single
+from nemesis.storm.dependencies import dependency_episodes
 from nemesis.storm.dice import Dice
 from nemesis.storm.effects import NEW_LEADER, PROMOTED, REPLACED, failed_tries
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
@@ -72,12 +74,15 @@ from nemesis.storm.selection import next_episode, with_system_traits
 from nemesis.storm.sizes import note_trial
 from nemesis.storm.stimuli import action_stimulus
 from nemesis.storm.survey import Survey
+from nemesis.storm.table.cells import REQUESTS
 from nemesis.storm.table.counts import Table
 from nemesis.storm.table.filler import PAIRS, TABLE, Filler, Move, allowed_ways
+from nemesis.storm.table.requests import RequestFiller
 from nemesis.storm.table.routes import SURVIVES_POWER_CUT
 from nemesis.storm.table.tracker import Tracker, Visit
 from nemesis.storm.tuning import ANY_LENGTH, EVENLY, KIND_WEIGHTS, MARGINAL, NORMAL, PAIR, SOMETIMES, WITHIN_FAILOVER
-from nemesis.triggers import FAILOVER, SERVED, VERIFIED
+from nemesis.triggers import FAILOVER, SERVED, VERIFIED, event_of
+from nemesis.trust import Trust
 from nemesis.verification import PASSED, TIMED_OUT
 
 MEASURED = "failover measured"
@@ -106,6 +111,8 @@ class StormScheduler(LivePlan):
         self._ways = allowed_ways(offer, _enabled_kinds(self._storm, offer))
         self._tracker: Tracker | None = None
         """None if this run fills no table."""
+        self._requests: RequestFiller | None = None
+        """None unless the system has trusted services."""
         offer = self._offer = self._switch_features_off(offer)
         self._has_lost_member = False
         """Whether a replacement has failed. Further outages would then only take the quorum away."""
@@ -159,9 +166,13 @@ class StormScheduler(LivePlan):
             self.plan = replace(self.plan, final_power_cut=False)
         return offer_without(offer, [*omitted, *avoided])
 
-    def describe_clients(self, *, has_watchers: bool, lease_ns: int) -> None:
+    def describe_clients(
+        self, *, has_watchers: bool, lease_ns: int, operations: tuple[str, ...] = (), changes: tuple[str, ...] = ()
+    ) -> None:
         """The workload is chosen only once the nodes are up. ``Offer`` explains the arguments."""
-        self._offer = replace(self._offer, has_watchers=has_watchers, lease_ns=lease_ns)
+        self._offer = replace(
+            self._offer, has_watchers=has_watchers, lease_ns=lease_ns, operations=operations, changes=changes
+        )
 
     @property
     def watched_kinds(self) -> frozenset[str]:
@@ -178,6 +189,8 @@ class StormScheduler(LivePlan):
 
     def needs_more_time(self) -> bool:
         limit_ns = self._planned_ns + tuning.LONGEST_EXTENSION_NS + 2 * self._offer.failover_ns
+        if self._requests:
+            limit_ns += self._requests.held_ns
         is_unfinished = (self._extending and self.now_ns < limit_ns) or self._awaits_verification()
         return is_unfinished and not self.verification.failed
 
@@ -193,7 +206,7 @@ class StormScheduler(LivePlan):
 
     def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
         if kind in self._leader_hints:
-            self.presumed_leader = agent
+            self.presumed_leader = None if self._offer.trust.get(self.names[agent], Trust()).is_whole else agent
         armed = self._player.armed_strikes() if self._player else {}
         super().observe(agent, role, kind, slot, now_ns)
         if self._player and armed:
@@ -205,7 +218,9 @@ class StormScheduler(LivePlan):
             self._keep_damage_to_minority(index, trigger_node)
         if fault.params.get("unsynced") in REORDERING_MODES:
             self._keep_reordering_to_minority(index, trigger_node)
-        if fault.scenario and fault.kind in self._offer.child_kinds and not fault.process:
+        if fault.scenario and fault.kind == "kill" and self._offer.trust and not fault.process:
+            self._spare_other_programs(index, trigger_node)
+        if fault.scenario and fault.kind in self._offer.child_kinds and not self.plan.faults[index].process:
             self._narrow_to_child(index, trigger_node)
         if self._player:
             targets, _ = self._targets(index, trigger_node)
@@ -213,6 +228,17 @@ class StormScheduler(LivePlan):
             if self._tracker:
                 self._tracker.on_begin(self.plan.faults[index], targets, now_ns)
         super()._begin(index, now_ns, trigger_node)
+
+    def _spare_other_programs(self, index: int, trigger_node: int | None) -> None:
+        """Kill only the sender of a request, and never a trusted program on the same node."""
+        fault = self.plan.faults[index]
+        event = event_of(fault.trigger)
+        beside_trusted = [program for trust in self._offer.trust.values() if trust.trusted for program in trust.tested]
+        if is_request(event) and trigger_node is not None:
+            sender = cast(StepHost, self.backend).call_at(trigger_node, event)["program"]
+            self.rewrite(index, replace(fault, process=sender))
+        elif beside_trusted and not self._targets(index, trigger_node)[0]:
+            self.rewrite(index, replace(fault, process=beside_trusted[index % len(beside_trusted)]))
 
     def _narrow_to_child(self, index: int, trigger_node: int | None) -> None:
         """Decided only now, because a child may live for just a moment, as one that writes a snapshot does."""
@@ -296,7 +322,7 @@ class StormScheduler(LivePlan):
     # The sequence of episodes in a run.
 
     def _generate(self) -> Steps:
-        if self._storm.spares_slow_starts and starts_slowly(self.backend):
+        if self._storm.spares_slow_starts and not self._offer.trust and starts_slowly(self.backend):
             self._keep_run_brief()
         yield from self._warm_up()
         yield from self._use_requested_kinds()
@@ -305,7 +331,10 @@ class StormScheduler(LivePlan):
             if self._kinds:
                 yield from self._search(self._scene())
         self._open_table()
-        yield from self._search_until_the_end()
+        has_filled_requests = yield from self._fill_requests()
+        if not (has_filled_requests and self._offer.is_plain_application):
+            yield from self._search_until_the_end()
+        yield from self._disturb_dependencies()
         self._extending = False
 
     def _keep_run_brief(self) -> None:
@@ -322,6 +351,36 @@ class StormScheduler(LivePlan):
             if kind in self._kinds and kind not in self._took_effect:
                 scene = self._scene()
                 yield from self._play(scene, single(scene, kind, scene.dice.moment_ns))
+
+    def _fill_requests(self) -> Generator[Callable[[], bool], None, bool]:
+        """Returns whether this run has tried any cell of a request."""
+        filler = self._requests
+        if filler is None:
+            return False
+        share = 1 if self._offer.is_plain_application else tuning.TABLE_SHARE
+        while self._verified and not self._has_too_many_unanswered():
+            is_long_enough = (
+                self._counted_episodes >= share * self._storm.scenarios and self.now_ns >= share * self._planned_ns
+            )
+            if is_long_enough and not filler.is_amid_cell:
+                break
+            scene = self._scene()
+            move = filler.next_single(scene)
+            if move is None:
+                break
+            self._counted_episodes += tuning.REQUEST_EPISODE
+            yield from self._play(scene, move.episode, counts=False, visit=move.visit)
+            filler.learn(scene, move)
+        return filler.has_struck
+
+    def _disturb_dependencies(self) -> Steps:
+        if not self._offer.trust:
+            return
+        self._extending = True
+        scene = self._scene()
+        for episode in dependency_episodes(scene):
+            if self._verified:
+                yield from self._play(scene, episode)
 
     def _search_until_the_end(self) -> Steps:
         """Play the required number of episodes, and then more while the planned time has room for two failovers."""
@@ -356,6 +415,8 @@ class StormScheduler(LivePlan):
         self._survey.end({self.node_of(LEADER, self.now_ns): LEADING} if self._offer.names_leader else {})
         self._survey.take_discoveries()  # discards them, so that the first episode is not credited with them
         can_fail_over = len(self.names) >= PAIR and self._kinds.keys() & OUTAGES and self._offer.failover_ns
+        if self._offer.is_plain_application:
+            return
         measurements = self._knowledge.count(MEASURED)
         is_known = self._offer.names_leader and self._knowledge.failover_ns  # ordinary elections then refine it
         if not can_fail_over or is_known or measurements >= tuning.MEASUREMENTS:
@@ -415,6 +476,8 @@ class StormScheduler(LivePlan):
             can_restart = not self._kinds.keys().isdisjoint(CRASHES)
             self._tracker = Tracker(self.backend, self._knowledge, self.names, can_restart=can_restart)
             self._knowledge.add(Memory(table=Table(ways=self._ways, surveys={STEADY: 0})))
+            if self._offer.trust and isinstance(self.backend, RequestHost):
+                self._requests = RequestFiller(self.backend, self.names)
 
     def _table_move(self, scene: Scene) -> Move | None:
         """The table's next episode, or None if it is a scenario's turn."""
@@ -425,14 +488,18 @@ class StormScheduler(LivePlan):
         filler = Filler(self, scene, pending)
         if move := filler.power_cut():
             return move
-        has_other_work = len(self.names) > 1 or self._offer.is_specified
+        has_other_work = (len(self.names) > 1 or self._offer.is_specified) and not self._offer.is_plain_application
         share = tuning.TABLE_SHARE if has_other_work else tuning.TABLE_SHARE_ALONE
         is_due = self._is_within(share, scene, credit=tuning.LOW_COST if pending else 0)
         if is_due and (move := filler.next_single()):
             return move
         if pending:
             return filler.restart()
-        return filler.next_pair() if is_due and self._is_within(share * tuning.PAIRS_SHARE, scene) else None
+        if not is_due or not self._is_within(share * tuning.PAIRS_SHARE, scene):
+            return None
+        if self._requests and scene.dice.chance(tuning.USUALLY):
+            return self._requests.next_pair(scene)
+        return filler.next_pair()
 
     def _is_within(self, share: float, scene: Scene, credit: int = 0) -> bool:
         """Whether the table has had less than this share of the run's cost. A scenario may need a fresh cluster."""
@@ -602,7 +669,8 @@ class StormScheduler(LivePlan):
 
     def _scene(self) -> Scene:
         draw = stream(f"{self.plan.seed}/storm/episode/{self.now_ns}/{len(self.plan.faults)}")
-        cluster = Cluster(len(self.names), [self._next_alias(node) for node in self._operator.removed])
+        tested_nodes = len(self.names) - sum(trust.is_whole for trust in self._offer.trust.values())
+        cluster = Cluster(tested_nodes, [self._next_alias(node) for node in self._operator.removed])
         dice = Dice(draw, self._knowledge.failover_ns)
         kinds = self._kinds
         if self._lacks_files() and not self._storm.kinds:
@@ -612,7 +680,8 @@ class StormScheduler(LivePlan):
     def _lacks_files(self) -> bool:
         table = self._knowledge.known.table
         is_surveyed = self._tracker is not None and bool(table.surveys) and all(table.surveys.values())
-        return is_surveyed and not any(section.rows for section in table.sections.values())
+        on_files = (section for section in table.sections.values() if section.context.route != REQUESTS)
+        return is_surveyed and not any(section.rows for section in on_files)
 
     def _replaceable(self, cluster: Cluster) -> str:
         """A follower whose disk the cluster can spare, or "". An operator replaces nodes only in a healthy cluster."""

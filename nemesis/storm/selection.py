@@ -135,6 +135,8 @@ def preference(memory: Memory, episode: Episode) -> float:
 
 
 def _is_unreplicated(scene: Scene) -> bool:
+    if scene.offer.is_plain_application:
+        return True
     sections = scene.knowledge.known.table.sections.values()
     rows = [row for section in sections if section.context.route == BASELINE for row in section.rows.values()]
     has_one_store = len({node for row in rows for node in row.nodes}) == 1

@@ -93,6 +93,7 @@ TABLE_SHARE = 0.5  # if elections and partitions need time too, or the races of 
 PAIRS_SHARE = 0.5  # of the table's share
 TABLE_EPISODE_NS = 450 * MILLISECOND  # at least
 TABLE_EPISODE = 0.5  # how much one of its episodes counts towards the length of a run
+REQUEST_EPISODE = 0.25  # likewise; an application's start and final reads cost as much as many of these
 
 # Messages about unsynced data.
 LOG_FILES = 2  # those that are written most often

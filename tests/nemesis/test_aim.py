@@ -7,7 +7,7 @@ import uuid
 import pytest
 from msgspec.structs import replace
 
-from nemesis.aim import WAYS, aimed, cell_of
+from nemesis.aim import FILE_WAYS, aimed, cell_of
 from nemesis.file_names import FileNames, shape_of
 from nemesis.plan import Plan, PlanError, validate
 from nemesis.sites import BEFORE, SiteWatcher, file_site, matches
@@ -82,7 +82,7 @@ def test_a_learned_site_does_not_match_every_file():
         assert not matches(file_site("sync", (path,)), "file:sync open-7")
 
 
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("way", FILE_WAYS)
 def test_a_fault_gives_back_its_cell(way):
     fault = aimed("file:write my log/#", way, "role before", nth=3)
     assert cell_of(fault) == ("file:write my log/#", way)

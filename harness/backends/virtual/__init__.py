@@ -16,6 +16,7 @@ These packages run in the tracer's process. Each imports only those below it:
 
     tracer/         the main loop: starts programs, runs their threads, applies faults
     observing/      records a replay for `torture explain`
+    requests/       follows an application's requests to other services
     runtimes/       patches for Go, Java and CPython
     calls/          one module for each family of system calls
     network/ disk/  the simulated devices

@@ -51,6 +51,7 @@ from harness.systems.placement import first_to_start, machines_of
 from harness.systems.resolve import system_of, system_used
 from harness.systems.secret_values import secrets_of
 from harness.systems.system import Cluster
+from harness.systems.trusted import trust_in
 from nemesis.faults import Parameter
 from nemesis.faults.messages import CLIENTS
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
@@ -145,6 +146,7 @@ class VirtualBackend:
         self.network = simulation.traffic
         self.sites_seen = simulation.sites_seen
         self.steps_seen = simulation.steps_seen
+        self.requests_seen = simulation.requests_seen
         self.call_at = simulation.call_at
         self.node_calls = simulation.node_calls
         self.sync_disks = simulation.sync_disks
@@ -200,6 +202,8 @@ class VirtualBackend:
             hostnames={machine.name: hostnames(self.system, machine) for machine in self.machines},
             secrets=secrets_of(self.plan),
             sees_reads=self._may_aim_at_reads(),
+            roles={node.name: node.role for node in self.cluster.nodes},
+            trust=trust_in(self.system, self.cluster),
         )
 
     def _may_aim_at_reads(self) -> bool:

@@ -11,6 +11,7 @@ from harness.backends.restored_files import Restoration
 from harness.record.observations import Watch
 from harness.systems.containers.images.root import Root
 from nemesis.plan_data import Virtual
+from nemesis.trust import Trust
 
 BOOT_NS = 1000 * 10**9
 """The monotonic clock at the start of a run."""
@@ -79,6 +80,9 @@ class Setup(NamedTuple):
     """How many nodes run on the clients' machine; see ``runs/nested.py``."""
     sees_reads: bool = False
     """Whether reads at an offset reach the tracer, so that faults can hit them."""
+    roles: dict[str, str] = {}  # noqa: RUF012
+    trust: dict[str, Trust] = {}  # noqa: RUF012
+    """Both are keyed by the node's name. Requests are followed only if ``trust`` is not empty."""
 
 
 class Program(NamedTuple):

@@ -7,7 +7,7 @@ from harness.failures.explaining.clues import STRONG
 from harness.failures.explaining.faults import Suspect
 from harness.failures.explaining.subject import Subject
 from harness.record.rows import RecordedRun
-from nemesis.aim import CALL, cell_of
+from nemesis.aim import CALL, FILE_WAYS, cell_of
 from nemesis.faults import Fault
 from nemesis.port import Evidence
 from nemesis.sites import moment_of
@@ -38,7 +38,7 @@ def describe_aimed_calls(subject: Subject, suspects: Iterable[Suspect]) -> list[
         planned = subject.plan.faults[row.fault]
         cell = cell_of(planned)
         node = row.evidence["triggered_by"]
-        if cell is None or not fault.hit(node):
+        if cell is None or cell.way not in FILE_WAYS or not fault.hit(node):
             continue
         call = _call_in_words(row.evidence[CALL])
         if cell.way in _OUTCOMES:

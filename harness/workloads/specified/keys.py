@@ -92,9 +92,19 @@ class KeyChooser:
         self._live = [use for use in self._live if not use.is_spent]
         if not self.are_created:
             while len(self._live) < self._live_count or all(use.is_crowded for use in self._live):
-                number = len(self._all) + 1
-                self.add(number if self._are_integers else f"k{number:03}")
+                self._add_next()
         return self._one_of([use for use in self._live if not use.is_crowded][: self._live_count])
+
+    def _add_next(self) -> None:
+        number = len(self._all) + 1
+        self.add(number if self._are_integers else f"k{number:03}")
+
+    def unused(self) -> Any:
+        """A new key that ``for_change`` will not choose. None if the keys are fixed, or the service creates them."""
+        if not self.retire or self.are_created:
+            return None
+        self._add_next()
+        return self._live.pop().value
 
     def _one_of(self, uses: list[KeyUse]) -> KeyUse | None:
         """Prefer a key with a change in flight, because only changes of one key can race."""

@@ -6,6 +6,7 @@ from typing import Any
 
 from harness.workloads.specified.arguments import MISSING, ArgumentChooser, Arguments, Origin, value_in
 from harness.workloads.specified.calls import recorded_name
+from harness.workloads.specified.declarations import Key, Unique
 from harness.workloads.specified.description import Description, Operation
 from harness.workloads.specified.examples import Examples
 from harness.workloads.specified.keys import KeyChooser
@@ -78,6 +79,26 @@ class Requests:
             key = use.value
         arguments = self._arguments.choose(operation, key, is_change=is_change)
         return None if arguments is None else request_for(operation.name, key, arguments)
+
+    def call_on(self, name: str, key: Any, like: Request | None = None) -> Request | None:
+        """A call for this key, or for any if it is None. It shares the arguments of ``like``, except unique ones."""
+        operation = self._description.operations[name]
+        if key is None or operation.key is None:
+            request = self._call_of(operation)
+        else:
+            arguments = self._arguments.choose(operation, key, is_change=name not in self._queries)
+            request = None if arguments is None else request_for(name, key, arguments)
+        if request is None or like is None:
+            return request
+        alike = {
+            (one.name, repr(one.source), one.annotation) for one in self._description.operations[like.f].parameters
+        }
+        shared = {
+            one.name: like.value[one.name]
+            for one in operation.parameters
+            if (one.name, repr(one.source), one.annotation) in alike and not isinstance(one.source, Unique | Key)
+        }
+        return request_for(name, request.key, request.value | shared)
 
     def sent(self, request: Request) -> None:
         self._serial += 1

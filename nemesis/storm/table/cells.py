@@ -17,6 +17,8 @@ from nemesis.storm.tuning import TRIES
 START = "start"
 FIRST_REQUESTS = "first requests"
 SHUTDOWN = "shutdown"
+REQUESTS = "requests"
+"""The route of an application's requests to other services."""
 MAX_STRIKES = 2
 """A cell whose strike has had no clear result gets this many."""
 

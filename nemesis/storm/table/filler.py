@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from nemesis.aim import WAYS, Cell, aimed
+from nemesis.aim import FILE_WAYS, WAYS, Cell, aimed
 from nemesis.aliases import LEADER
 from nemesis.damage import may_reorder
 from nemesis.disk_risks import RENAME_UNSYNCED, risk_of
@@ -52,7 +52,8 @@ class Move(NamedTuple):
 def allowed_ways(offer: Offer, kinds: Collection[str]) -> list[str]:
     """Garbled data is left out, because a correct node may refuse it."""
     modes = (None, "lost", "torn", *offer.reordering_modes)
-    return [name for name, way in WAYS.items() if way.kind in kinds and way.params.get("unsynced") in modes]
+    ways = WAYS if offer.trust else FILE_WAYS
+    return [name for name, way in ways.items() if way.kind in kinds and way.params.get("unsynced") in modes]
 
 
 class Filler:

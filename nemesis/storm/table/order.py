@@ -26,6 +26,12 @@ def tests_barrier(entry: Entry) -> bool:
     return entry.cell.way == "power-reordered" and entry.context.route == STEADY and _operation(entry) == "sync"
 
 
+def is_in_lane(entry: Entry, lane: tuple[int, int]) -> bool:
+    """Whether the cell belongs to this run's share; see ``Table.lane``."""
+    own, lanes = lane
+    return lanes == 1 or crc32(" ".join(entry.cell).encode()) % lanes == own
+
+
 class Order:
     """Ranks cells, the most urgent lowest. ``costs``: that of each possible route."""
 
@@ -51,12 +57,8 @@ class Order:
     def sorted(self, due: Sequence[Entry]) -> list[Entry]:
         """The cells of simultaneous runs come last, and in reverse, so that two runs rarely try the same."""
         ranked = sorted(due, key=lambda entry: self.rank(entry) * self._dice.log_uniform(*_JITTER))
-        own = [entry for entry in ranked if self._is_own(entry)]
-        return own + [entry for entry in reversed(ranked) if not self._is_own(entry)]
-
-    def _is_own(self, entry: Entry) -> bool:
-        lane, lanes = self._lane
-        return crc32(" ".join(entry.cell).encode()) % lanes == lane
+        own = [entry for entry in ranked if is_in_lane(entry, self._lane)]
+        return own + [entry for entry in reversed(ranked) if not is_in_lane(entry, self._lane)]
 
     def rank(self, entry: Entry) -> float:
         context, counts = entry.context, entry.counts

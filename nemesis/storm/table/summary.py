@@ -4,7 +4,7 @@ from collections import Counter
 
 import msgspec
 
-from nemesis.storm.table.cells import State, entries
+from nemesis.storm.table.cells import REQUESTS, State, entries
 from nemesis.storm.table.counts import Table
 
 MAX_NAMED = 100
@@ -40,6 +40,8 @@ class TableSummary(msgspec.Struct, frozen=True):
     unchecked_cells: list[NamedCell]
     unreached_cells: list[NamedCell]
     """Each of these lists has at most ``MAX_NAMED``."""
+    request_steps: int = 0
+    """How many of the steps are requests to other services."""
 
 
 def summarize(table: Table) -> TableSummary | None:
@@ -76,4 +78,5 @@ def summarize(table: Table) -> TableSummary | None:
         failed_cells=named(State.FAILED),
         unchecked_cells=named(State.UNCHECKED),
         unreached_cells=named(State.UNREACHED),
+        request_steps=len({entry.cell.step for entry in listed if entry.context.route == REQUESTS}),
     )

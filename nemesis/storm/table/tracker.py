@@ -1,6 +1,7 @@
 """Follows a run for the table: which steps the nodes take, which cells strike, and how far their checks have got.
 
-The checks of a cell are a verification, a restart of its node, and another verification.
+The checks of a cell are a verification, a restart of its node, and another verification. A request needs no
+restart, because its fault leaves nothing on the disk.
 """
 
 from collections.abc import Collection, Sequence
@@ -9,6 +10,7 @@ from enum import Enum, auto
 
 from nemesis.aim import Cell, StepHost, StepSighting, cell_of
 from nemesis.faults import Fault
+from nemesis.request_steps import is_request
 from nemesis.storm.episode import AIMED
 from nemesis.storm.kinds import CRASHES
 from nemesis.storm.knowledge import Knowledge
@@ -87,7 +89,8 @@ class Tracker:
             if entry.cell == cell:
                 trial = Trial(entry.context, cell, episode, now_ns, is_pair=visit.is_pair and len(struck) > 1)
                 self._knowledge.learned.table.trials.append(trial)
-                self._pending.append(_Checks(trial, node, self._first_check))
+                due = _Due.LAST_VERIFICATION if is_request(cell.step) else self._first_check
+                self._pending.append(_Checks(trial, node, due))
                 return
 
     def on_verified(self, nodes: Collection[int], now_ns: int) -> None:

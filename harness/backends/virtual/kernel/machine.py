@@ -17,6 +17,7 @@ from harness.backends.virtual.kernel.usage import Usage
 from nemesis.dates import date_ns
 from nemesis.faults.messages import CLIENTS
 from nemesis.plan_data import Virtual
+from nemesis.trust import Trust
 
 if TYPE_CHECKING:
     from harness.backends.virtual.disk.node_disk import Disk
@@ -39,6 +40,8 @@ class Machine:
         self.name: str = name
         self.address = address
         self.hostnames: tuple[str, ...] = ()
+        self.role = ""
+        self.trust = Trust()
         self.virtual: Virtual = virtual
         self.supervisor = supervisor
         self.scheduler: Scheduler = supervisor.scheduler

@@ -76,6 +76,8 @@ class Network:
         """The active faults that withhold messages, each with their receiver."""
         self.severings: dict[Severing, Machine] = {}
         """Likewise, those that wait to break a connection."""
+        self.new_tap: Callable[[Any, bool], Any] = lambda sock, is_accepted: None
+        """Returns the ``taps.Tap`` of a new TCP socket, or None."""
         self.messages = self.bytes = 0
         self.split_share = 0.0
         self.buffer_bytes = 0

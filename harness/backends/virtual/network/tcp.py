@@ -18,6 +18,7 @@ import socket
 from _socket import socket as RawSocket
 from contextlib import suppress
 from dataclasses import dataclass
+from types import GeneratorType
 
 from harness.backends.virtual.kernel.descriptors import DONT_WAIT, NO_FLAGS, PEEK, Result
 from harness.backends.virtual.kernel.injected_code import DEFERRED_WRITE, DIRECT_READ, NO_SHORTCUTS
@@ -38,6 +39,7 @@ from harness.backends.virtual.network.links import (
     destination,
 )
 from harness.backends.virtual.network.socket_options import RECEIVE_BUFFER, SEND_BUFFER, Key
+from harness.backends.virtual.network.taps import Tap
 from harness.backends.virtual.network.tcp_buffers import (
     PLUG_BYTES,
     RECEIVE_BUFFER_BYTES,
@@ -119,6 +121,7 @@ class TcpSocket(InetSocket):
         self._keepalive = Keepalive(self)
         self.last_sent_ns = 0
         self.traffic = Traffic()
+        self.tap: Tap | None = None
         self._listener: TcpSocket | None = None
         """The listener that has created this end, if any."""
         self._backlog = 0
@@ -246,6 +249,7 @@ class TcpSocket(InetSocket):
         port = self.local_port or self.network.free_port(self.machine, self.kind)
         self.local = (self.source_for(remote_ip), port)
         self.state = CONNECTING
+        self.tap = self.network.new_tap(self, False)
         thread.connected = self
         self.transmitter.retry_ns = FIRST_SYN_RETRY_NS
         self.last_sent_ns = self.machine.scheduler.now
@@ -279,6 +283,8 @@ class TcpSocket(InetSocket):
     def read(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         if self.state in (NEW, LISTENING) or self._connect_failed:
             return -errno.ENOTCONN
+        if self.tap is not None:
+            self.tap.on_read(thread)
         if (self.error or self._received.unread) and not self.blocks(thread, fd, flags):
             with thread.process.borrowed(fd) as own_fd:
                 return self.answer_read(thread, own_fd, spans, flags)
@@ -290,7 +296,7 @@ class TcpSocket(InetSocket):
         ``_withdraw_shortcuts`` ends deferred writes as soon as a send could wait or fail. Direct reads need no
         revoking: the tracer handles their errors.
         """
-        if self.state != OPEN:
+        if self.state != OPEN or (self.tap is not None and self.machine.is_node):
             return NO_SHORTCUTS
         shortcuts = NO_SHORTCUTS
         tracer_holds_data_back = self._received.unread or self._received.low_water_bytes > 1
@@ -341,6 +347,8 @@ class TcpSocket(InetSocket):
         return 0 if self.window.plugged else max(self.window.size_bytes - self.window.in_flight_bytes, 1)
 
     def send(self, thread: Thread, fd: int, data: bytes, flags: int) -> Result:
+        if self.tap is not None and self.state == OPEN and self.tap.before_send(thread, data):
+            return self._send_after_trigger(thread, fd, data, flags)
         if self.state in (NEW, LISTENING, CLOSED) or self._sent_fin:
             return self._send_error(thread, fd, flags)
         done = self._send_what_fits(thread, fd, data, 0, flags)
@@ -349,6 +357,15 @@ class TcpSocket(InetSocket):
         if self.blocks(thread, fd, flags):
             return self._send_rest(thread, fd, data, done, flags)
         return done or -errno.EAGAIN
+
+    def _send_after_trigger(self, thread: Thread, fd: int, data: bytes, flags: int) -> Waiting:
+        """The tap has seen the data, and does not stop for it again."""
+        self.machine.scheduler.suspended = thread
+        yield
+        result = self.send(thread, fd, data, flags)
+        if isinstance(result, GeneratorType):
+            result = yield from result
+        return result
 
     def _send_error(self, thread: Thread, fd: int, flags: int) -> int:
         thread.sent_on = self
@@ -373,6 +390,8 @@ class TcpSocket(InetSocket):
         machine = self.machine
         scheduler = machine.scheduler
         machine.log_data(thread, data)
+        if self.tap is not None:
+            self.tap.on_sent(thread, data)
         if machine.observer is not None:
             machine.observer.sent(None if is_deferred else thread, self, data)
         self.window.in_flight_bytes += len(data)
@@ -545,7 +564,10 @@ class TcpSocket(InetSocket):
         elif segment == SYN:
             self._on_syn()
         elif peer is not None and peer.state != CLOSED:
-            peer._receive(segment)
+            if peer.tap is None:
+                peer.receive(segment)
+            else:
+                peer.tap.on_arrival(segment)
         elif segment not in (FIN, RESET):
             self._answer_with_reset()
 
@@ -581,6 +603,7 @@ class TcpSocket(InetSocket):
             self._retransmit_syn_later()
             return
         self.peer = peer = self._new_peer(listener.family, ACCEPTING)
+        peer.tap = self.network.new_tap(peer, True)
         peer._listener = listener
         peer.local = self.remote
         peer.remote = self.local
@@ -599,7 +622,7 @@ class TcpSocket(InetSocket):
         elif self.state == CONNECTING:
             self.transmitter.send(SYN)
 
-    def _receive(self, segment: Segment) -> None:
+    def receive(self, segment: Segment) -> None:
         if isinstance(segment, bytes) or segment == FIN:
             if self.machine.observer is not None and self.peer is not None and isinstance(segment, bytes):
                 self.machine.observer.received(self.peer, len(segment))

@@ -19,7 +19,15 @@ from harness.backends.virtual.observing.files import FileObserver
 from harness.backends.virtual.observing.log import ObservationLog, values_of
 from harness.backends.virtual.observing.pending import waits_of
 from harness.backends.virtual.observing.values import value_words
-from harness.record.observations import DISK_AT_START, MAX_CONTENT_BYTES, Arrival, FailedCall, Lifecycle, Message
+from harness.record.observations import (
+    DISK_AT_START,
+    MAX_CONTENT_BYTES,
+    Arrival,
+    FailedCall,
+    Lifecycle,
+    Message,
+    Observation,
+)
 from harness.redaction.masking import CONTEXT_BYTES
 
 _DISK_ERRORS = (-errno.EIO, -errno.ENOSPC)
@@ -80,6 +88,9 @@ class Observer:
     def sent_datagram(self, thread: Thread, target: Machine, data: bytes) -> int:
         """Returns the number to pass to the receiver's ``arrived``."""
         return self._log.add(self._machine.name, self._message(target, 0, data, b""), thread)
+
+    def add(self, observation: Observation, thread: Thread | None) -> None:
+        self._log.add(self._machine.name, observation, thread)
 
     def arrived(self, number: int) -> None:
         self._log.add(self._machine.name, Arrival(number))

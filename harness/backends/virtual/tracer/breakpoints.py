@@ -233,7 +233,7 @@ class Breakpoints:
 
         Files are opened through /proc, because the node may have its own root directory.
         """
-        if not process.machine.is_node:
+        if not process.machine.is_node or process.program in process.machine.trust.trusted:
             return []
         proc = f"/proc/{process.threads[0].tid}"
         found = []

@@ -25,9 +25,10 @@ from harness.backends.virtual.kernel.clock import ClockPages
 from harness.backends.virtual.runtimes import cpython
 from harness.backends.virtual.tracer.instructions import Instructions
 from harness.backends.virtual.tracer.node_exec import submit
+from harness.backends.virtual.tracer.operation_calls import announce
 from harness.backends.virtual.tracer.request_fate import ask_fate
 from harness.backends.virtual.tracer.tracee_setup import become_tracee
-from harness.clients import lost_connections
+from harness.clients import announcing, lost_connections
 from harness.ipc.syscalls import close_range, memfd_create
 from harness.systems import node_exec
 from paxos_impl.ipc.seq_queue import SeqQueue
@@ -123,6 +124,7 @@ def _become_client(arguments_fd: int, queue: int, run_directory: int, working_di
         cpython.patch_this_process()
         node_exec.connect(submit)
         lost_connections.connect(ask_fate)
+        announcing.connect(announce)
         Instructions().enable_traps()
         os.environ.update(environment, PYTHONDONTWRITEBYTECODE="1")
         sys.dont_write_bytecode = True  # a new .pyc file would change how the next run imports

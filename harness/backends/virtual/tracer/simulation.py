@@ -46,6 +46,7 @@ from harness.backends.virtual.observing.log import ObservationLog
 from harness.backends.virtual.observing.observer import Observer
 from harness.backends.virtual.observing.previews import Previews
 from harness.backends.virtual.observing.stops import Stops
+from harness.backends.virtual.requests.connections import Requests
 from harness.backends.virtual.runtimes.go_idle_threads import monitor_misses
 from harness.backends.virtual.tracer import faults, sandbox
 from harness.backends.virtual.tracer.breakpoints import Sites
@@ -58,6 +59,7 @@ from harness.backends.virtual.tracer.instructions import Instructions
 from harness.backends.virtual.tracer.interleaving import interleave
 from harness.backends.virtual.tracer.loop_place import describe_looping, locate_loop
 from harness.backends.virtual.tracer.node_exec import EXEC_CALL, Execs
+from harness.backends.virtual.tracer.operation_calls import OPERATION_CALL, take_announcement
 from harness.backends.virtual.tracer.processor_limit import ProcessorLimit
 from harness.backends.virtual.tracer.programs import fork_program, give_identity
 from harness.backends.virtual.tracer.supervisor import Supervisor, processor_s
@@ -69,8 +71,10 @@ from harness.redaction.masking import Mask, secrets_of_program
 from harness.redaction.secret_files import secrets_in_texts
 from nemesis.aim import StepSighting
 from nemesis.children import Child
+from nemesis.faults.interference import AT_REQUEST
 from nemesis.faults.messages import CLIENTS
 from nemesis.port import Evidence, Parameter
+from nemesis.request_steps import RequestSighting
 from nemesis.sites import Sighting
 
 CALLS_PER_TURN = (10**9, 10**9, 40, 5)
@@ -107,6 +111,9 @@ class Simulation:
         self.network.mask = Mask(setup.secrets)
         self._previews = Previews(Mask(setup.secrets))
         self.network.configure(setup.virtual)
+        self._requests = Requests(self.network)
+        if setup.trust:
+            self.network.new_tap = self._requests.tap
         self.ended: list[Ended] = []
         """Processes whose end the harness has not seen yet."""
         self.accidents: list[Accident] = []
@@ -115,6 +122,7 @@ class Simulation:
         self.clients = self._add_machine(CLIENTS, "clients", CLIENTS_ADDRESS)
         self.clients.interfaces = sandbox.set_up_clients_network()
         self.nodes = [self._add_machine(number, *node) for number, node in enumerate(setup.nodes)]
+        self.scheduler.sites.ignored_nodes = {machine.number for machine in self.nodes if machine.trust.trusted}
         limit = ProcessorLimit(setup, [self.clients, *self.nodes])
         self.supervisor.watchdog.each_second = limit.check
         self.supervisor.watchdog.on_busy_calls = limit.count_busy_calls
@@ -158,6 +166,8 @@ class Simulation:
         machine = Machine(number, name, address, self.supervisor, self.network, self.setup.virtual)
         machine.image = self.setup.roots.get(name)
         machine.hostnames = self.setup.hostnames.get(name, ())
+        machine.role = self.setup.roles.get(name, "")
+        machine.trust = self.setup.trust.get(name, machine.trust)
         self.network.machines[address] = machine
         return machine
 
@@ -273,7 +283,10 @@ class Simulation:
             process = self._spawn(self.clients, name, f"{name}.log", fork, terminal=False)
         finally:
             os.close(queue)
-        process.handlers = process.handlers | {EXEC_CALL: self._execs.handle_call}
+        process.handlers = process.handlers | {
+            EXEC_CALL: self._execs.handle_call,
+            OPERATION_CALL: partial(take_announcement, self._requests),
+        }
         return process.pid
 
     def _spawn(
@@ -419,6 +432,7 @@ class Simulation:
     def cut_power(self, node: int, unsynced: str, seed: str) -> Evidence:
         machine = self.nodes[node]
         self.network.cut_power(machine)
+        self._requests.end_connections_to(machine)
         self.disk(node).evict_closed_files()
         self.kill(node)
         self._reboot(node)
@@ -463,6 +477,10 @@ class Simulation:
         self, fault: int, operation: str, nodes: list[int], params: Mapping[str, Parameter], seed: int
     ) -> Evidence:
         """Begin one of the faults in ``faults.py``. Each is a generator, whose second step is the ``undo``."""
+        if AT_REQUEST in params:
+            return self._begin(
+                fault, nodes, partial(self._requests.inject, kind=operation, event=str(params[AT_REQUEST]))
+            )
         return self._begin(fault, nodes, lambda machine: faults.OPERATIONS[operation](machine, params, seed))
 
     def interleave(
@@ -506,10 +524,14 @@ class Simulation:
         return self.scheduler.sites.sites_seen()
 
     def steps_seen(self) -> list[StepSighting]:
-        return [sighting for node in range(len(self.nodes)) for sighting in self.disk(node).steps.seen()]
+        tested = (machine.number for machine in self.nodes if not machine.trust.trusted)
+        return [sighting for node in tested for sighting in self.disk(node).steps.seen()]
+
+    def requests_seen(self) -> list[RequestSighting]:
+        return self._requests.tally.take()
 
     def call_at(self, node: int, event: str) -> Evidence:
-        call = self.disk(node).steps.causes.get(event)
+        call = self.disk(node).steps.causes.get(event) or self._requests.causes.get((node, event))
         return call.evidence() if call else {}
 
     def traffic(self) -> Evidence:

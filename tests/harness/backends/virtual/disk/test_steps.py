@@ -7,7 +7,7 @@ import pytest
 
 from harness.backends.virtual.nodes import MachineControl
 from harness.systems.system import Cluster, Node, System
-from nemesis.aim import WAYS, aimed
+from nemesis.aim import FILE_WAYS, aimed
 from nemesis.faults import fault_params
 
 PROGRAM = Path(__file__).with_name("step_program.py")
@@ -58,7 +58,7 @@ def test_only_possible_faults_are_offered(cluster):
     assert fitting("enospc-once") == growing
     assert fitting("short-write") == ["write pages", "write log"]
     assert [step for step in steps if step.startswith("read")] == ["read table", "read stream"]
-    assert {way for ways in steps.values() for way in ways} == set(WAYS)
+    assert {way for ways in steps.values() for way in ways} == set(FILE_WAYS)
     assert strike(cluster, "write reserved", "enospc-onward") == []
     assert strike(cluster, "read header", "eio-once") == []
 

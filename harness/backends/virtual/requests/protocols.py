@@ -1,0 +1,173 @@
+"""Finds the requests in the bytes that a client sends on one connection.
+
+The protocol is recognized by the first bytes, never by the port. Logins and other commands that only set up a
+connection are not requests, so a step keeps its name after a reconnect, and no password is ever read.
+"""
+
+import hashlib
+import re
+from collections.abc import Iterator
+from typing import NamedTuple, Protocol
+from urllib.parse import urlsplit
+
+import h11
+
+from harness.backends.virtual.requests.sql import statements_in
+
+MAX_SUBJECT_BYTES = 1000
+_POSTGRES_START = re.compile(rb"\0\0..\0\x03\0.", re.DOTALL)
+_POSTGRES_ENCRYPTION = (b"\0\0\0\x08\x04\xd2\x16\x2f", b"\0\0\0\x08\x04\xd2\x16\x30")
+_REDIS_START = re.compile(rb"\*\d+\r\n")
+_HTTP_START = re.compile(rb"[A-Z]+ \S+ HTTP/1\.")
+_TLS_HANDSHAKE = (b"\x16\x03", b"\x14\x03", b"\x15\x03")
+
+
+class Command(NamedTuple):
+    verb: str
+    subject: str = ""
+    """The table, key or path, with its values."""
+
+
+UNREADABLE = Command("request")
+
+
+class _Reader(Protocol):
+    def feed(self, data: bytes) -> Iterator[Command]:
+        """Raises ValueError if the bytes break the protocol."""
+
+
+class RequestReader:
+    def __init__(self) -> None:
+        self._reader: _Reader | None = None
+
+    def feed(self, data: bytes) -> list[Command]:
+        """The commands that these bytes complete. With TLS or an unknown protocol, each send is ``UNREADABLE``."""
+        if self._reader is None:
+            if data in _POSTGRES_ENCRYPTION:  # the next bytes show whether the server has agreed
+                return []
+            self._reader = _reader_for(data)
+        try:
+            return list(self._reader.feed(data))
+        except (ValueError, h11.ProtocolError):
+            self._reader = _Opaque()
+            return [UNREADABLE]
+
+
+def _reader_for(start: bytes) -> _Reader:
+    if _POSTGRES_START.match(start):
+        return _Postgres()
+    if _REDIS_START.match(start):
+        return _Redis()
+    if _HTTP_START.match(start):
+        return _Http()
+    return _Opaque(is_tls=start.startswith(_TLS_HANDSHAKE))
+
+
+class _Opaque:
+    def __init__(self, *, is_tls: bool = False) -> None:
+        self._is_tls = is_tls
+
+    def feed(self, data: bytes) -> Iterator[Command]:
+        if not (self._is_tls and data.startswith(_TLS_HANDSHAKE)):
+            yield UNREADABLE
+
+
+class _Http:
+    def __init__(self) -> None:
+        self._connection = h11.Connection(h11.SERVER)
+
+    def feed(self, data: bytes) -> Iterator[Command]:
+        self._connection.receive_data(data)
+        while (event := self._connection.next_event()) not in (h11.NEED_DATA, h11.PAUSED):
+            if isinstance(event, h11.Request):
+                path = urlsplit(event.target.decode()).path
+                yield Command(event.method.decode(), path[:MAX_SUBJECT_BYTES])
+            elif isinstance(event, h11.EndOfMessage):  # h11 would wait for the response
+                rest, _ = self._connection.trailing_data
+                self._connection = h11.Connection(h11.SERVER)
+                if rest:
+                    self._connection.receive_data(rest)
+
+
+class _Postgres:
+    """A message is a type byte, a length that counts itself, and a body. The first message has no type."""
+
+    def __init__(self) -> None:
+        self._buffer = bytearray(b" ")
+        self._prepared: dict[bytes, list[Command]] = {}
+        self._portals: dict[bytes, list[Command]] = {}
+
+    def feed(self, data: bytes) -> Iterator[Command]:
+        buffer = self._buffer
+        buffer += data
+        while len(buffer) >= 5 and len(buffer) > (length := int.from_bytes(buffer[1:5])):
+            if length < 4:
+                raise ValueError("the length is too small")
+            kind = chr(buffer[0])
+            body = bytes(buffer[5 : length + 1])
+            del buffer[: length + 1]
+            yield from self._commands(kind, body)
+
+    def _commands(self, kind: str, body: bytes) -> list[Command]:
+        first, _, rest = body.partition(b"\0")
+        second, _, _ = rest.partition(b"\0")
+        match kind:
+            case "Q":  # Query
+                return _sql_commands(first)
+            case "P":  # Parse
+                self._prepared[first] = _sql_commands(second)
+            case "B":  # Bind
+                self._portals[first] = self._prepared.get(second, [Command("EXECUTE")])
+            case "E":  # Execute
+                return self._portals.pop(first, [Command("FETCH")])
+        return []
+
+
+def _sql_commands(text: bytes) -> list[Command]:
+    return [Command(verb, table) for verb, table in statements_in(text.decode(errors="replace"))]
+
+
+class _Redis:
+    """A command is the line ``*COUNT``, and then for each word the line ``$LENGTH`` and a line with its bytes."""
+
+    _SET_UP = frozenset({"AUTH", "HELLO", "CLIENT", "SELECT", "PING", "INFO", "COMMAND", "SCRIPT", "QUIT", "READONLY"})
+    _WITHOUT_KEY = frozenset({"ECHO", "MIGRATE", "XREAD", "XREADGROUP"})
+
+    def __init__(self) -> None:
+        self._buffer = bytearray()
+        self._words: list[bytes] = []
+        self._words_left = 0
+
+    def feed(self, data: bytes) -> Iterator[Command]:
+        buffer = self._buffer
+        buffer += data
+        while (line_end := buffer.find(b"\r\n")) >= 0:
+            number = int(buffer[1:line_end])
+            start = line_end + 2
+            if number < 0 or not buffer.startswith(b"$" if self._words_left else b"*"):
+                raise ValueError("not a command")
+            if not self._words_left:
+                self._words = []
+                self._words_left = number
+                del buffer[:start]
+                continue
+            if len(buffer) < start + number + 2:
+                return
+            if len(self._words) < 2:
+                self._words.append(bytes(buffer[start : start + number]))
+            del buffer[: start + number + 2]
+            self._words_left -= 1
+            if not self._words_left:
+                yield from self._named(*self._words)
+
+    def _named(self, command: bytes, key: bytes = b"") -> Iterator[Command]:
+        if not re.fullmatch(rb"[\w.-]{1,40}", command):
+            raise ValueError("not a command")
+        verb = command.decode().upper()
+        if verb.startswith("EVAL"):  # a client may send the script once, and then its hash
+            digest = bytes.fromhex(key.decode()) if "SHA" in verb else hashlib.sha1(key, usedforsecurity=False).digest()
+            yield Command(f"EVAL {digest[:3].hex()}")
+        elif verb in self._WITHOUT_KEY:
+            yield Command(verb)
+        elif verb not in self._SET_UP:
+            yield Command(verb, key[:MAX_SUBJECT_BYTES].decode(errors="replace"))

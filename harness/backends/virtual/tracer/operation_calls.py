@@ -1,0 +1,34 @@
+"""Lets a client tell the tracer which operation it performs; see ``harness/clients/announcing.py``.
+
+The client uses a system call that Linux does not implement.
+"""
+
+import ctypes
+
+import msgspec
+
+from harness.backends.virtual.kernel.descriptors import UNLOGGED_SUCCESS, Result
+from harness.backends.virtual.kernel.tracee import Thread, signed
+from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from harness.backends.virtual.requests.connections import Requests
+from harness.backends.virtual.requests.work import Operation
+from harness.clients.announcing import Announcement
+
+OPERATION_CALL = NUMBERS["vserver"]
+_syscall = ctypes.PyDLL(None).syscall
+
+
+def announce(announcement: Announcement | None) -> None:
+    """The client's side of the call."""
+    data = msgspec.msgpack.encode(announcement)
+    _syscall(OPERATION_CALL, data, len(data))
+
+
+def take_announcement(requests: Requests, client: Thread, address: int, size: int, *_: int) -> Result:
+    announcement = msgspec.msgpack.decode(client.read(address, signed(size)), type=Announcement | None)
+    if announcement is None:
+        requests.works.end(client)
+    else:
+        requests.subjects.note_arguments(announcement.arguments)
+        requests.works.begin(client, Operation(announcement.operation, announcement.process, announcement.seq))
+    return UNLOGGED_SUCCESS

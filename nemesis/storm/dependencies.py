@@ -1,0 +1,37 @@
+"""What happens to an application's trusted services: they slow down, are cut off, and restart.
+
+These episodes end a run. A worker that they leave hanging shows only in the final reads, and its restart would cure it.
+"""
+
+from collections.abc import Iterator
+
+from nemesis.plan import SECOND
+from nemesis.storm import tuning
+from nemesis.storm.episode import STIMULUS, Episode
+from nemesis.storm.scene import Scene
+from nemesis.storm.script import ISOLATE, Script
+
+DOWN_NS = SECOND
+RECONNECT_NS = 5 * SECOND
+"""The load goes on for so long afterwards, because clients back off before they reconnect."""
+_LENGTHS_NS = {"pause": tuning.NO_QUORUM_NS, "partition": tuning.NO_QUORUM_NS, "delay": SECOND}
+
+
+def dependency_episodes(scene: Scene) -> Iterator[Episode]:
+    """The kinds of disturbance take turns between runs, and so do the services."""
+    services = {
+        f"{node} {program}": (node, program) for node, trust in scene.offer.trust.items() for program in trust.trusted
+    }
+    node, program = services[scene.choose("dependency", dict.fromkeys(services, tuning.NORMAL))]
+    kinds = [kind for kind in _LENGTHS_NS if scene.has(kind) and (kind == "pause" or not program)]
+    if kinds:
+        kind = scene.choose(f"disturbance of {node} {program}", dict.fromkeys(kinds, tuning.NORMAL))
+        script = Script(scene, STIMULUS)
+        params = ISOLATE if kind == "partition" else None
+        script.add(kind, f"agent:{node}", _LENGTHS_NS[kind], params=params, process=program)
+        yield Episode(("slow dependency",), script.opening(grace_ns=0), tuple(script.faults))
+    if scene.has("terminate"):
+        script = Script(scene, STIMULUS)
+        script.add("terminate", f"agent:{node}", DOWN_NS, process=program)
+        script.light_writes(f"agent:{scene.offer.client_nodes[0]}", scene.dice.short_ns, at_ns=RECONNECT_NS)
+        yield Episode(("dependency restart",), script.opening(grace_ns=0), tuple(script.faults))
