@@ -1,0 +1,1 @@
+"""Real bugs that were chosen before the search was run on them."""
