@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from harness.systems.container import Container
 from harness.systems.containers.images.root import Root
@@ -51,6 +52,13 @@ class Incarnation(msgspec.Struct, frozen=True):
     isolated: bool
     """If true, the node cannot see the other nodes' disks."""
     root: Root | None = None
+    preparation: tuple[str, ...] = ()
+    """The words before the first process's own command, which run the steps of ``prepare()``. They also work alone."""
+
+    def without_preparation(self) -> "Incarnation":
+        first, *others = self.processes
+        first = replace(first, command=first.command[len(self.preparation) :])
+        return replace(self, processes=(first, *others), preparation=())
 
 
 def make_cluster(system: System, names: Sequence[str], address: Callable[[int], str], data: Path) -> Cluster:
@@ -90,13 +98,13 @@ def incarnation(
         commands = {name: container.command(words, environment["PATH"]) for name, words in commands.items()}
     first = next(iter(commands))
     commands[first] += system.arguments
-    if before:
-        commands[first] = _after_preparation(system, before, commands[first])
+    preparation = _preparation(system, before) if before else ()
+    commands[first] = preparation + commands[first]
     user, group = _account(system, container)
     processes = tuple(Process(name, command, environment, system.terminal) for name, command in commands.items())
     if container is None:
-        return Incarnation(processes, files, user, group, isolated=system.isolated is True)
-    return Incarnation(processes, files, user, group, isolated=True, root=container.root)
+        return Incarnation(processes, files, user, group, isolated=system.isolated is True, preparation=preparation)
+    return Incarnation(processes, files, user, group, isolated=True, root=container.root, preparation=preparation)
 
 
 def _base_environment(system: System, inherited: Mapping[str, str], container: Container | None) -> dict[str, str]:
@@ -107,10 +115,10 @@ def _base_environment(system: System, inherited: Mapping[str, str], container: C
     return environment
 
 
-def _after_preparation(system: System, steps: Sequence[object], command: tuple[str, ...]) -> tuple[str, ...]:
-    """Wrap a command in a shell that first runs the steps of ``prepare()``: ``{ A && B && :; } && exec COMMAND``."""
+def _preparation(system: System, steps: Sequence[object]) -> tuple[str, ...]:
+    """A shell that runs the steps, and then its arguments: ``{ A && B && :; } && exec COMMAND``."""
     script = "".join(f"{shlex.join(_words(system, 'each command of prepare()', step))} && " for step in steps)
-    return ("sh", "-c", f'{{ {script}:; }} </dev/null >&2 && exec "$@"', "prepare", *command)
+    return ("sh", "-c", f'{{ {script}:; }} </dev/null >&2 && exec "$@"', "prepare")
 
 
 def _account(system: System, container: Container | None) -> tuple[int, int]:

@@ -65,7 +65,7 @@ INNER_LAYERS = {
     VIRTUAL: (
         {OWN_MODULES},
         {"stacks", "tracer"},
-        {"observing", "requests"},
+        {"observing", "prepared", "requests"},
         {"runtimes"},
         {"calls"},
         {"disk", "network"},

@@ -10,12 +10,14 @@ The modules in this folder run in the harness's process:
     remote.py       the tracer's methods that the harness may call
     messages.py     what the two processes send each other
     code_sites.py   chooses the source lines that get breakpoints
+    preparer.py     initialises a trusted node's disk once, in a tracer of its own
     stacks/         reads the stacks of stopped threads
 
 These packages run in the tracer's process. Each imports only those below it:
 
     tracer/         the main loop: starts programs, runs their threads, applies faults
     observing/      records a replay for `torture explain`
+    prepared/       copies prepared disks in and out; the harness uses its cache
     requests/       follows an application's requests to other services
     runtimes/       patches for Go, Java and CPython
     calls/          one module for each family of system calls

@@ -34,6 +34,7 @@ from harness.backends.virtual.fingerprint import file_hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
 from harness.backends.virtual.messages import BOOT_NS, FOLDERS, PROCESS_ENDED, SCRATCH, Ended, Request, Setup, Stop
 from harness.backends.virtual.nodes import MachineControl
+from harness.backends.virtual.preparer import Preparer
 from harness.backends.virtual.process_faults import ProcessFaults
 from harness.backends.virtual.stacks.loops import name_place
 from harness.backends.virtual.stacks.reader import StackReader
@@ -85,6 +86,7 @@ class VirtualBackend:
         self._tracer: Tracer | None = None
         self._simulation = simulation = remote_simulation(self._call)
         self._calls_answered = 0
+        self._preparer = Preparer(self.system, self._setup)
         self._controls = [
             MachineControl(machine, self.system, self.cluster, self.directory, simulation) for machine in self.machines
         ]
@@ -168,8 +170,11 @@ class VirtualBackend:
         for name in ("logs", assertions.FOLDER):
             (self.directory / name).mkdir(parents=True, exist_ok=True)
         in_images = containers(self.plan, self.system, Cluster(tuple(self.machines)))
+        trust = trust_in(self.system, self.cluster)
         for control in self._controls:
             control.container = in_images.get(control.name)
+            if control.name in trust and trust[control.name].is_whole:
+                control.preparer = self._preparer
         self._tracer = Tracer(tuple(self.system.packages))
         self._tracer.answer = self._code.offsets_for
         self._tracer.answer_java = self._code.probes_for
@@ -263,7 +268,7 @@ class VirtualBackend:
         try:
             if self._tracer is not None:
                 self._code.write_coverage(self.directory)
-                self._facts = self._simulation.finish(str(self.directory / "data"))
+                self._facts = self._preparer.add_facts(self._simulation.finish(str(self.directory / "data")))
                 if self._usage:
                     self._facts["usage"] = self._usage
                 self._facts["source_lines"] = msgspec.to_builtins(self._code.source_lines(self.plan))
@@ -278,16 +283,16 @@ class VirtualBackend:
             tracer.close()
 
     def abort(self) -> None:
-        tracer = self._tracer
-        if tracer is not None:
-            tracer.kill()
+        for tracer in (self._preparer.tracer, self._tracer):
+            if tracer is not None:
+                tracer.kill()
 
     @property
     def heartbeats(self) -> int:
         """The run's watchdog reports a stall if this number stops changing."""
         if self._frozen or self._code.reading:  # debugging, or reading a large binary, may take any time
             return time.monotonic_ns()
-        tracer = self._tracer  # another thread may close it
+        tracer = self._preparer.tracer or self._tracer  # another thread may close it
         return self._calls_answered + (tracer.heartbeats if tracer else 0)
 
     def stopped_processes(self) -> set[str]:

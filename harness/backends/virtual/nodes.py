@@ -19,6 +19,8 @@ from harness.backends.restored_files import which
 from harness.backends.virtual.kernel import x86_64
 from harness.backends.virtual.kernel.limits import limit_message
 from harness.backends.virtual.messages import FOLDERS, Accident, DiskSetting, Ended, Program
+from harness.backends.virtual.prepared.contents import Entry
+from harness.backends.virtual.preparer import Preparer
 from harness.backends.virtual.tracer_handle import USE_BOXES
 from harness.checkers.blackbox.facts import SIGNAL_NOTE
 from harness.checkers.blackbox.runtime_errors import reason
@@ -105,6 +107,8 @@ class MachineControl:
         self._simulation = simulation
         self.is_job = node not in cluster.nodes
         self.container: Container | None = None
+        self.preparer: Preparer | None = None
+        """Set if all of the node is trusted."""
         self.programs: dict[str, ProgramState] = {}
         self.incarnations = 0
         self.wiped = False
@@ -151,11 +155,25 @@ class MachineControl:
         empty_disk = self.wiped or self.incarnations == 1
         described = self._incarnation(empty_disk)
         self.wiped = self.stopping = False
-        self._simulation.prepare_disk(self.number, described.files, empty_disk)
+        if self.incarnations == 1 and (contents := self._prepared_disk(described)):
+            self._simulation.fill_disk(self.number, described.files, contents)
+            described = described.without_preparation()
+        else:
+            self._simulation.prepare_disk(self.number, described.files, empty_disk)
         self.programs = {
             process.name: self.programs.get(process.name) or ProgramState() for process in described.processes
         }
         return {"incarnation": self.incarnations} | self._start_programs(described, list(self.programs))
+
+    def _prepared_disk(self, described: Incarnation) -> list[Entry] | None:
+        first, *others = described.processes
+        may_fill_volumes = described.root is not None and described.root.volumes and not others
+        if self.preparer is None or not (described.preparation or may_fill_volumes):
+            return None
+        command = described.preparation or first.command
+        environment = first.environment | {"PATH": padded_path(first.environment["PATH"])}
+        program = Program(first.name, command, environment, "prepare.log", described.user, described.group)
+        return self.preparer.contents(self.number, program, described.files, is_server=not described.preparation)
 
     def revive(self) -> Evidence:
         """Start the named processes that are down, except those that a fault keeps down."""

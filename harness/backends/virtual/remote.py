@@ -9,6 +9,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from harness.backends.virtual.messages import Request
 from harness.backends.virtual.network.links import Network
+from harness.backends.virtual.prepared.capture import Capture
 from harness.backends.virtual.tracer.breakpoints import Breakpoints
 from harness.backends.virtual.tracer.simulation import Simulation
 from nemesis.links import Links
@@ -46,6 +47,13 @@ class RemoteBreakpoints(Remote[Breakpoints]):
     take_covered = forwarded(Breakpoints.take_covered)
 
 
+class RemoteCapture(Remote[Capture]):
+    begin = forwarded(Capture.begin)
+    has_sought_peer = forwarded(Capture.has_sought_peer)
+    consulted = forwarded(Capture.consulted)
+    contents = forwarded(Capture.contents)
+
+
 class RemoteLinks(Remote[Links]):
     add = forwarded(Links.add)
     remove = forwarded(Links.remove)
@@ -65,6 +73,7 @@ class RemoteSimulation(Remote[Simulation]):
         super().__init__(send, _whole)
         self.network = RemoteNetwork(send)
         self.breakpoints = RemoteBreakpoints(send, _breakpoints)
+        self.capture = RemoteCapture(send, _capture)
 
     # Time
     run = forwarded(Simulation.run)
@@ -74,6 +83,7 @@ class RemoteSimulation(Remote[Simulation]):
 
     # Programs
     prepare_disk = forwarded(Simulation.prepare_disk)
+    fill_disk = forwarded(Simulation.fill_disk)
     start = forwarded(Simulation.start)
     start_helper = forwarded(Simulation.start_helper)
     kill = forwarded(Simulation.kill)
@@ -115,6 +125,10 @@ def _whole(simulation: Simulation) -> Simulation:
 
 def _network(simulation: Simulation) -> Network:
     return simulation.network
+
+
+def _capture(simulation: Simulation) -> Capture:
+    return simulation.capture
 
 
 def _links(simulation: Simulation) -> Links:

@@ -18,6 +18,7 @@ from typing import NamedTuple
 
 from harness.backends.disk_model.ranges import PAGE
 from harness.backends.virtual.calls.descriptor_lookup import describe
+from harness.backends.virtual.calls.opened_files import note_consulted
 from harness.backends.virtual.calls.paths import AT_CWD, AT_EMPTY_PATH, AT_NO_FOLLOW, path_at, tracer_path
 from harness.backends.virtual.calls.table import handles
 from harness.backends.virtual.disk.node_disk import Disk
@@ -133,6 +134,7 @@ def _deterministic_status(thread: Thread, directory: int, address: int, mode: in
 @handles("newfstatat")
 def status_at(thread: Thread, directory: int, address: int, buffer: int, flags: int, *_: int) -> Result:
     path = _path(thread, address)
+    note_consulted(thread, directory, path)
     if not _may_change(thread, directory, path):
         return UNLOGGED
     # A ptrace stop also lets the thread take a pending signal of its process.
@@ -203,7 +205,9 @@ def status_by_descriptor(thread: Thread, fd: int, buffer: int, *_: int) -> Resul
 
 @handles("statx")
 def extended_status(thread: Thread, directory: int, address: int, flags: int, mask: int, buffer: int, _: int) -> Result:
-    if _may_change(thread, directory, _path(thread, address)) and thread.execute_call() == 0:
+    path = _path(thread, address)
+    note_consulted(thread, directory, path)
+    if _may_change(thread, directory, path) and thread.execute_call() == 0:
         data = bytearray(thread.read(buffer, _STATX_SIZE))
         links, mode, number = struct.unpack_from("I8xH2xQ", data, _STATX_LINKS)
         device = os.makedev(*struct.unpack_from("II", data, _STATX_DEVICE))

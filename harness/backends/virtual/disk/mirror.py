@@ -108,6 +108,18 @@ class Mirror:
             self._adopt_with_parents(path.relative_to(self.folder))
         self.volume.all_synced()
 
+    def adopt_all(self) -> None:
+        """Add what the harness has written to this empty disk to the model, where it counts as synced."""
+        self.volume.set_mode(self.volume.top, self.files.stat().st_mode)
+        waiting = [(self.volume.top, bytes(self.folder))]
+        while waiting:
+            folder, path = waiting.pop()
+            for name in sorted(os.listdir(path)):  # noqa: PTH208
+                self.adopt(folder, name, path + b"/" + name)
+                if folder.entries[name].is_folder:
+                    waiting.append((folder.entries[name], path + b"/" + name))
+        self.volume.all_synced()
+
     def volume_path(self, image: Root, directory: bytes) -> bytes:
         """Translate a directory on one of the image's volumes to its path below ``folder``.
 

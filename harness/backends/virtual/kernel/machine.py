@@ -46,6 +46,8 @@ class Machine:
         self.supervisor = supervisor
         self.scheduler: Scheduler = supervisor.scheduler
         self.network = network
+        self.has_sought_peer: bool = False
+        """Whether a program has tried to reach another machine."""
 
         # Time and randomness
         self.clock = NodeClock(date_ns(virtual.start_date))
@@ -79,6 +81,8 @@ class Machine:
         """A real socket in the machine's network namespace, used for ioctl queries about its network interfaces."""
 
         # Optional hooks
+        self.consulted: dict[bytes, bool] | None = None
+        """Set while its disk is being prepared: each path of the host that it has used -> whether it has opened it."""
         self.observer: ObserverInterface | None = None
         """Set only in a replay for `torture explain`."""
         self.interleaving: InterleavingInterface | None = None

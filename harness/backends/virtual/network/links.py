@@ -104,6 +104,8 @@ class Network:
             return source
         if ip not in self.machines:
             raise OSError(errno.ENETUNREACH, "no such host in the cluster")
+        if ip != source.address:
+            source.has_sought_peer = True
         return self.machines[ip]
 
     def delays(self, source: Machine, target: Machine) -> list[int]:

@@ -46,6 +46,8 @@ from harness.backends.virtual.observing.log import ObservationLog
 from harness.backends.virtual.observing.observer import Observer
 from harness.backends.virtual.observing.previews import Previews
 from harness.backends.virtual.observing.stops import Stops
+from harness.backends.virtual.prepared.capture import Capture
+from harness.backends.virtual.prepared.contents import Entry, write_contents
 from harness.backends.virtual.requests.connections import Requests
 from harness.backends.virtual.runtimes.go_idle_threads import monitor_misses
 from harness.backends.virtual.tracer import faults, sandbox
@@ -123,6 +125,7 @@ class Simulation:
         self.clients.interfaces = sandbox.set_up_clients_network()
         self.nodes = [self._add_machine(number, *node) for number, node in enumerate(setup.nodes)]
         self.scheduler.sites.ignored_nodes = {machine.number for machine in self.nodes if machine.trust.trusted}
+        self.capture = Capture(self.nodes)
         limit = ProcessorLimit(setup, [self.clients, *self.nodes])
         self.supervisor.watchdog.each_second = limit.check
         self.supervisor.watchdog.on_busy_calls = limit.count_busy_calls
@@ -254,6 +257,13 @@ class Simulation:
         if empty and (image := self.nodes[node].image) is not None:
             self.disk(node).mirror.fill_volumes(image)
         self.disk(node).mirror.put_files(files)
+        self._add_secrets(secrets_in_texts(files))
+
+    def fill_disk(self, node: int, files: Mapping[str, str], contents: list[Entry]) -> None:
+        """Fill an empty disk with the contents that were prepared from these ``files``."""
+        mirror = self.disk(node).mirror
+        write_contents(contents, mirror.files, self.nodes[node].file_metadata.owners)
+        mirror.adopt_all()
         self._add_secrets(secrets_in_texts(files))
 
     def _add_secrets(self, secrets: Mapping[str, str]) -> None:
@@ -555,7 +565,7 @@ class Simulation:
         return {machine.name: freeze(machine) for machine in self.nodes}
 
     def finish(self, data: str) -> dict[str, Any]:
-        """Kill everything and write the record; ``data``: where to copy the disks."""
+        """Kill everything and write the record; ``data``: where to copy the disks, if anywhere."""
         digest = self.supervisor.log.digest()
         calls = self.supervisor.log.count
         runtime_facts = self.supervisor.runtimes.facts()
@@ -567,7 +577,8 @@ class Simulation:
                 self.supervisor.kill(machine.processes[-1])
         self.ended.clear()  # these exits are not the programs' fault
         for node, machine in enumerate(self.nodes):
-            self.disk(node).mirror.copy_to(Path(data, machine.name))
+            if data:
+                self.disk(node).mirror.copy_to(Path(data, machine.name))
         operations = (operation for node in range(len(self.nodes)) for operation in self.disk(node).operations)
         write_file_operations(self.directory, operations)
         return {
