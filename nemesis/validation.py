@@ -367,7 +367,7 @@ def _fault(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[s
         yield f"{where}.duration_ns: must be at least 0, or -1 (until the final heal), not {fault.duration_ns}"
     elif fault.duration_ns == 0 and kind is not None and kind.lasts:
         yield (
-            f"{where}.duration_ns: a {kind.name} with duration 0 has no effect; give a duration, or -1 (until the end)"
+            f"{where}.duration_ns: {kind.name} with duration 0 has no effect; give a duration, or -1 (until the end)"
         )
     yield from _target(f"{where}.target", fault, members, has_own_roles=plan.cluster.deployment == "system")
     if kind is not None:

@@ -34,7 +34,7 @@ def mark_not_tested(checks: Sequence[CheckResult], missing: Mapping[str, str]) -
 
 def mention(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> str:
     """The "Not tested: …" suffix for the summary of a passing run, or "" if nothing was unavailable."""
-    need_virtual_time = [kind for kind in missing if kind in KINDS and KINDS[kind].device in ("clock", "simulation")]
+    need_virtual_time = [kind for kind in missing if needs_virtual_time(kind)]
     other_kinds = [kind for kind in missing if kind not in need_virtual_time]
     untested_checks = [check.name for check in checks if check.not_tested and NEEDS.get(check.name) in missing]
     names_by_reason = {
@@ -43,6 +43,10 @@ def mention(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> str:
     }
     parts = [f"{', '.join(names)} ({why})" for why, names in names_by_reason.items() if names]
     return f" Not tested: {'; '.join(parts)}." if parts else ""
+
+
+def needs_virtual_time(kind: str) -> bool:
+    return kind in KINDS and KINDS[kind].device in ("clock", "simulation")
 
 
 def _grouped(kinds: Sequence[str]) -> list[str]:

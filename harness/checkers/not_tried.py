@@ -8,11 +8,14 @@ The list of a plan with steps also has ``TIMED_RUNS``.
 from collections.abc import Collection, Iterable, Iterator
 
 from harness.plugins.registry import plugin_for
-from nemesis.faults import KINDS, Fault, fault_params
+from nemesis.aim import is_failed_call
+from nemesis.faults import KINDS, Fault, fault_params, io_error, sync_error
 from nemesis.faults.kind import Kind
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
+from nemesis.sites import operation_of
 from nemesis.steps import TIMED_RUNS, fault_names
+from nemesis.triggers import event_of
 
 VARIANT_PARAMETERS = ("unsynced", "damage", "shape")
 """Each value of these parameters exposes bugs that the others cannot."""
@@ -34,6 +37,8 @@ def not_tried(plan: Plan, effective: Iterable[Fault], unavailable: Collection[st
 
 def _names(fault: Fault) -> Iterator[str]:
     yield fault.kind
+    if fault.kind == io_error.KIND.name and is_failed_call(fault) and operation_of(event_of(fault.trigger)) == "sync":
+        yield sync_error.KIND.name
     params = fault_params(fault)
     yield from (f"{fault.kind}/{params[name]}" for name in VARIANT_PARAMETERS if name in params)
 

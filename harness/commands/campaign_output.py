@@ -9,6 +9,7 @@ import msgspec
 
 from harness.campaigns.tally import CampaignResult
 from harness.commands.output import MAX_SENTENCE, print_headline, print_styled, print_warnings
+from harness.commands.pass_screen import abbreviated, print_passed_campaign
 from harness.commands.progress_views import pace
 from harness.commands.run_output import (
     coverage_lines,
@@ -20,8 +21,9 @@ from harness.commands.run_output import (
     print_next,
     print_note,
 )
-from harness.commands.wrapping import wrapped, wrapped_step
+from harness.commands.wrapping import terminal_columns, wrapped, wrapped_step
 from harness.findings.finding import NEW, NOT_CONFIRMED
+from harness.record.results import Verdict
 from nemesis.strategies.names import descriptive
 from reports.caveats import caveats_of
 from reports.explanation import abridged
@@ -83,10 +85,24 @@ def campaign_summary(result: CampaignResult) -> dict[str, Any]:
 
 def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
     print_warnings(warnings)
+    next_command = next((finding.command for finding in result.findings if finding.status == NEW), "")
+    columns = terminal_columns()
+    if result.verdict is Verdict.PASS and columns is not None:
+        mismatches = _determinism(result) if result.mismatches else []
+        print_passed_campaign(result, [*mismatches, *_disturbances(result)], columns)
+    else:
+        _print_details(result, next_command)
+    click.echo(f"run        {result.directory}")
+    click.echo(f"report     {result.report}")
+    if command := next(filter(None, map(missing_explanation, result.findings)), ""):
+        print_explain_command(command)
+    print_next(next_command)
+
+
+def _print_details(result: CampaignResult, next_command: str) -> None:
     print_headline(result.verdict, result.sentence)
     caveats = caveats_of(result)
     print_limits(caveats)
-    next_command = next((finding.command for finding in result.findings if finding.status == NEW), "")
     _print_findings(result, next_command)
     mean_processor_s = result.processor_s / max(1, result.runs + result.reruns)
     repeats_note = ", repeats included" if result.reruns else ""
@@ -102,11 +118,8 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
         print_note(line)
     if result.advice:
         print_note(f"to find more: {result.advice}")
-    for reason, number in result.voided.items():
-        print_note(f"{count(number, 'run')} did not count: {reason}")
-    if result.changed_files:
-        more = f" and {count(len(result.changed_files) - 1, 'other file')}" if result.changed_files[1:] else ""
-        print_note(f"changed meanwhile: {result.changed_files[0]}{more}; these results are for the earlier build")
+    for line in _disturbances(result):
+        print_note(line)
     print_excuses(caveats)
     print_log_warnings(result.log_warnings)
     for group in result.undecided:
@@ -118,11 +131,14 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
         click.echo(f"          torture report {shlex.quote(group.directory)}")
     if result.trouble:
         click.echo(wrapped("  ended early: ", result.trouble))
-    click.echo(f"run        {result.directory}")
-    click.echo(f"report     {result.report}")
-    if command := next(filter(None, map(missing_explanation, result.findings)), ""):
-        print_explain_command(command)
-    print_next(next_command)
+
+
+def _disturbances(result: CampaignResult) -> list[str]:
+    lines = [f"{count(number, 'run')} did not count: {reason}" for reason, number in result.voided.items()]
+    if result.changed_files:
+        more = f" and {count(len(result.changed_files) - 1, 'other file')}" if result.changed_files[1:] else ""
+        lines.append(f"changed meanwhile: {result.changed_files[0]}{more}; these results are for the earlier build")
+    return lines
 
 
 def _print_findings(result: CampaignResult, next_command: str) -> None:
@@ -171,11 +187,7 @@ def _coverage(result: CampaignResult) -> list[str]:
     if result.coverage_points:
         lines.append(f"reached {len(seen)} of {len(result.situations)} coverage points")
     elif seen:
-        lines.append(f"reached (in how many runs): {_abbreviated(seen, 2 * MAX_POINTS_SHOWN)}")
+        lines.append(f"reached (in how many runs): {abbreviated(seen, 2 * MAX_POINTS_SHOWN)}")
     if never:
-        lines.append(f"never reached: {_abbreviated(never, MAX_POINTS_SHOWN)}")
+        lines.append(f"never reached: {abbreviated(never, MAX_POINTS_SHOWN)}")
     return lines
-
-
-def _abbreviated(names: list[str], limit: int) -> str:
-    return ", ".join(names[:limit]) + (f" and {len(names) - limit} more" if len(names) > limit else "")

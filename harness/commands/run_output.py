@@ -58,6 +58,23 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
 
 def print_verdict(results: Results, directory: Path, warnings: list[str]) -> None:
     """Print the verdict, the failure or else each check, and the paths and commands for the next step."""
+    columns = terminal_columns()
+    if results.verdict is Verdict.PASS and columns is not None:
+        from harness.commands.pass_screen import print_passed_run  # it imports checkers, which `--help` does not need
+
+        print_passed_run(results, directory, warnings, columns)
+    else:
+        _print_details(results, directory, warnings)
+    click.echo(f"run        {directory}")
+    if (directory / "report.html").exists():
+        click.echo(f"report     {directory / 'report.html'}")
+    click.echo(f"reproduce  {results.reproduce}")
+    if failure.is_explicable(results):
+        print_explain_command(failure.explain_command(directory))
+    print_next(failure.next_command(results, directory))
+
+
+def _print_details(results: Results, directory: Path, warnings: list[str]) -> None:
     print_headline(results.verdict, printed(failure.verdict_sentence(results), MAX_SENTENCE))
     caveats = caveats_of(results)
     print_limits(caveats)
@@ -75,13 +92,6 @@ def print_verdict(results: Results, directory: Path, warnings: list[str]) -> Non
     print_log_warnings(results.warnings)
     for warning in warnings:
         click.echo(wrapped("  warning: ", warning))
-    click.echo(f"run        {directory}")
-    if (directory / "report.html").exists():
-        click.echo(f"report     {directory / 'report.html'}")
-    click.echo(f"reproduce  {results.reproduce}")
-    if failure.is_explicable(results):
-        print_explain_command(failure.explain_command(directory))
-    print_next(failure.next_command(results, directory))
 
 
 def print_tries(tries: Sequence["Try"]) -> None:

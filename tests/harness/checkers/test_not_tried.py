@@ -1,11 +1,14 @@
 """A pass says which kinds of fault it did not try, and any run says what it excused."""
 
+import pytest
 from msgspec.structs import replace
 
 from harness.campaigns.tally import CampaignState
 from harness.campaigns.tasks import Task, undecided_row
+from harness.checkers.not_tried import not_tried as untried_faults
 from harness.commands.run_output import print_verdict, summary
 from harness.record.results import Verdict
+from nemesis.aim import aimed
 from nemesis.plan import Plan
 from reports.caveats import caveats_of
 from reports.render import render_run
@@ -28,6 +31,19 @@ def test_only_kinds_and_variants_that_took_effect_count_as_tried(tmp_path):
     not_tried = set(run.results().not_tried)
     assert {"io_error", "corrupt", "power/scattered", "power/lost", "partition/ring"} <= not_tried
     assert not_tried.isdisjoint({"power", "power/torn", "verify", "members"})
+
+
+@pytest.mark.parametrize(
+    ("step", "way", "fails_a_sync"),
+    [
+        ("file:sync log", "eio-once", True),
+        ("file:sync log", "eio-onward", True),
+        ("file:write log", "eio-once", False),
+        ("file:sync log", "kill", False),
+    ],
+)
+def test_io_error_that_is_aimed_at_a_sync_counts_as_a_failed_sync(step, way, fails_a_sync):
+    assert ("sync_error" not in untried_faults(Plan(), [aimed(step, way)])) == fails_a_sync
 
 
 def test_terminal_json_and_report_qualify_a_pass(tmp_path, capsys):

@@ -1,0 +1,98 @@
+"""On a terminal, a pass fits one screen and keeps its warnings."""
+
+import random
+import sys
+
+import click
+import pytest
+from msgspec.structs import replace
+
+from harness.campaigns.tally import CampaignResult
+from harness.commands.campaign_output import print_campaign
+from harness.commands.one_screen import ROWS
+from harness.commands.run_output import print_verdict
+from harness.record.excuses import RULES, Excuse
+from harness.record.results import CheckResult, Verdict
+from nemesis.faults import KINDS
+from tests.harness.checkers.test_not_tried import run_with_torn_writes
+
+COLUMNS = 100
+WARNING = Excuse("outage/lasting", "no write succeeded for 12 s " + "and so on " * 8 + "to the end")
+HARMLESS = [name for name, rule in RULES.items() if not rule.is_warning]
+
+
+@pytest.fixture
+def screen(monkeypatch, capsys):
+    def show(printer, *arguments):
+        monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+        monkeypatch.setenv("COLUMNS", str(COLUMNS))
+        printer(*arguments)
+        return click.unstyle(capsys.readouterr().out)
+
+    return show
+
+
+@pytest.fixture
+def results(tmp_path):
+    return run_with_torn_writes(tmp_path).results()
+
+
+def words(draw):
+    return "some words " * draw.randint(1, 25)
+
+
+def caveats(draw):
+    excused = [Excuse(rule, words(draw)) for rule in draw.sample(HARMLESS, draw.randint(0, 12))]
+    return {"excused": (*excused, WARNING), "not_tried": tuple(draw.sample(list(KINDS), draw.randint(1, 30)))}
+
+
+def assert_fits_with_its_warning(text):
+    lines = text.splitlines()
+    assert lines[0].startswith("✔ PASS")
+    assert len(lines) <= ROWS
+    assert all(len(line) <= COLUMNS for line in lines if line.startswith(" "))
+    assert WARNING.example in " ".join(text.split())
+    assert "faults not tried" in text
+
+
+def test_any_passing_run_fits(screen, results, tmp_path):
+    for draw in map(random.Random, range(30)):
+        own = [CheckResult(f"own-{number}", Verdict.PASS, words(draw)) for number in range(draw.randint(0, 12))]
+        varied = replace(results, checks=(*results.checks, *own), **caveats(draw))
+        assert_fits_with_its_warning(screen(print_verdict, varied, tmp_path, []))
+
+
+def test_any_passing_campaign_fits(screen, tmp_path):
+    plain = CampaignResult(5, 900, 400, 0, 1, 2.0, False, [], {}, str(tmp_path), mismatches=("seed 3 differed",))
+    for draw in map(random.Random, range(30)):
+        varied = replace(plain, advice=words(draw), situations={words(draw): 0}, **caveats(draw))
+        text = screen(print_campaign, varied, [])
+        assert_fits_with_its_warning(text)
+        assert "seed 3 differed" in text
+
+
+def test_warnings_are_never_cut_to_fit(screen, results, tmp_path):
+    warnings = [f"trouble number {number}." for number in range(30)]
+    text = screen(print_verdict, results, tmp_path, warnings)
+    assert all(warning in text for warning in warnings)
+    assert "more lines in the report" in text
+
+
+def test_only_piped_output_has_the_internal_terms(screen, results, tmp_path, capsys):
+    print_verdict(results, tmp_path, [])
+    piped = capsys.readouterr().out
+    text = screen(print_verdict, results, tmp_path, [])
+    for term in ("unknown/operation", "(zones)", "evidence"):
+        assert term in piped
+        assert term not in text
+
+
+def test_run_without_faults_does_not_list_them_all(screen, results, tmp_path):
+    assert "not tried" not in screen(print_verdict, replace(results, faults=()), tmp_path, [])
+
+
+def test_shared_name_is_not_used_if_one_of_its_faults_was_tried(screen, results, tmp_path):
+    both = replace(results, not_tried=("sync_error", "io_error"))
+    one = replace(results, not_tried=("sync_error",))
+    assert "disk error" in screen(print_verdict, both, tmp_path, [])
+    assert "disk error" not in screen(print_verdict, one, tmp_path, [])
