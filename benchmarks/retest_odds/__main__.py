@@ -22,6 +22,8 @@ from harness.failures.reproducing import odds
 from harness.failures.reproducing.packing import pack_of
 from harness.failures.reproducing.retest import MAX_RUNS, Retest
 from harness.failures.reproducing.runner import Best, runner_for
+from harness.failures.reproducing.shrinking.goal import Goal
+from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
 from harness.failures.reproducing.trials import Trials
@@ -70,7 +72,8 @@ TACTICS = MeasuringOnly(deterministic=True)
 def measured(case: Case, jobs: int) -> Plan:
     plan = complete_plan(msgspec.json.encode(AS_GENERATED | case.plan), "the plan", PlanOptions(case.bug))
     for seed in range(SEEDS_TO_FAIL):
-        result = Shrinker(replace(plan, seed=seed), 1, runner=RUNNER, tactics=TACTICS, jobs=jobs, measure=True).shrink()
+        runs = ShrinkRuns(RUNNER, TACTICS, jobs=jobs)
+        result = Shrinker(replace(plan, seed=seed), 1, runs=runs, goal=Goal(measure=True)).shrink()
         if result.rule:
             return result.plan
     raise click.ClickException(f"the plan passed under {SEEDS_TO_FAIL} seeds with {case.bug}")

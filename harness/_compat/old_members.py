@@ -117,6 +117,7 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         "Simulation": {"__getattr__": "harness._compat.simulator:in_parts"}
     },
     "harness.paxos.hypothesis_machine": {"ClusterMachine": {"world": "simulation"}},
+    "harness.failures.reproducing.shrinking.shrinker": {"Shrinker": {"plan": "_best.plan", "replays": "_best.replays"}},
     "harness.paxos.oracles.ballots": {"Ballots": {"show": "mark_seen"}},
     "harness.paxos.oracles.catch_ups": {"CatchUps": {"on_turns": "on_new_role"}},
     "harness.paxos.oracles.decisions": {"Decisions": {"standing": "progress"}},

@@ -12,6 +12,7 @@ from harness.failures.reproducing.backend_choice import named_backend
 from harness.failures.reproducing.recorded_runner import RecordedRunner, kinds_of_rules
 from harness.failures.reproducing.runner import Wanted
 from harness.failures.reproducing.shrinking import excerpt
+from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.failures.reproducing.shrinking.tactics import TRIES, BlackBoxTactics
 from harness.record.results import Results, read_results
@@ -67,13 +68,14 @@ class TryingShrinker:
     def shrink(self, recorded: Path | None) -> Shrunk:
         """``recorded``: a checked run of the plan, if there is one."""
         with tempfile.TemporaryDirectory(prefix="torture-shrink-") as scratch:
+            runs = ShrinkRuns(
+                self._runner, BlackBoxTactics(deterministic=False, tries=self.tries), scratch=Path(scratch)
+            )
             shrinker = Shrinker(
                 self.plan,
                 self.budget,
                 lambda plan, runs: self.progress(f"{runs} runs: {count_faults(plan.faults)} faults are enough"),
-                runner=self._runner,
-                tactics=BlackBoxTactics(deterministic=False, tries=self.tries),
-                scratch=Path(scratch),
+                runs=runs,
             )
             shrunk = shrinker.shrink(None if recorded is None else self._runner.read(read_results(recorded), recorded))
             if shrinker.last.directory:

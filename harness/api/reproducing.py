@@ -28,13 +28,17 @@ from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.replay import ReplayResult, replay_plan
 from harness.failures.reproducing.runner import Attempt, Runner, runner_for
 from harness.failures.reproducing.shrinking.checkpoint import ShrinkCheckpoint
+from harness.failures.reproducing.shrinking.clock import ShrinkClock
+from harness.failures.reproducing.shrinking.goal import Goal
 from harness.failures.reproducing.shrinking.output import (
     write_shrink_facts,
     write_shrunk,
     write_shrunk_plan,
     write_shrunk_run,
 )
-from harness.failures.reproducing.shrinking.shrinker import BUDGET, Shrinker, ShrinkResult, must_be_runnable
+from harness.failures.reproducing.shrinking.result import ShrinkResult
+from harness.failures.reproducing.shrinking.runs import ShrinkRuns
+from harness.failures.reproducing.shrinking.shrinker import BUDGET, Shrinker, must_be_runnable
 from harness.findings.finding import kept_for
 from harness.record.results import SHRUNK_RUN, Verdict, read_results
 from harness.record.store import ensure_writable, find_run, read_environment
@@ -240,21 +244,17 @@ def _search(
         best, start = resumed or (plan, _recorded(run, runner, other_backend))
         if resumed:
             listener.step(f"resuming an interrupted shrink from its best plan, with {_faults(best)}")
-        shrinker = Shrinker(
-            best,
-            limits.runs,
-            on_improvement,
-            runner=runner,
-            seconds=limits.seconds,
+        runs = ShrinkRuns(
+            runner,
+            clock=ShrinkClock(limits.seconds, limits.clock.elapsed_s()),
             jobs=limits.jobs,
             scratch=scratch,
-            measure=True,
-            before_runs=partial(_report_progress, faults_before, limits, scratch, listener),
-            spent_s=limits.clock.elapsed_s(),
             isolated=_is_virtual(runner) or (limits.clock.limit_s is not None and not runner.in_memory),
         )
+        shrinker = Shrinker(best, limits.runs, on_improvement, runs=runs, goal=Goal(measure=True))
+        report = partial(_report_progress, faults_before, limits, scratch, listener)
         try:
-            result = shrinker.shrink(start, other_seeds=_is_virtual(runner) and other_backend)
+            result = shrinker.shrink(start, other_seeds=_is_virtual(runner) and other_backend, while_running=report)
             checkpoint.remove()
         except KeyboardInterrupt:
             note_interrupt()

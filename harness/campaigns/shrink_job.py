@@ -13,7 +13,11 @@ from msgspec.structs import replace
 from harness.failures.reproducing.causes import suspected_cause
 from harness.failures.reproducing.plan_size import size_of
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
-from harness.failures.reproducing.shrinking.shrinker import BUDGET, Shrinker, ShrinkResult
+from harness.failures.reproducing.shrinking.clock import ShrinkClock
+from harness.failures.reproducing.shrinking.goal import Goal
+from harness.failures.reproducing.shrinking.result import ShrinkResult
+from harness.failures.reproducing.shrinking.runs import ShrinkRuns
+from harness.failures.reproducing.shrinking.shrinker import BUDGET, Shrinker
 from harness.files import write_atomically
 from harness.findings.signature import Cause, Signature
 from harness.temporary import PREFIX, TemporaryDirectory
@@ -63,17 +67,18 @@ def run_shrink_job(job: ShrinkJob, runner: Runner, parent: Path | None = None) -
     began_s = time.monotonic()
     with TemporaryDirectory(parent, "torture-shrink-" if parent else PREFIX) as scratch:
         plan, start = _starting_point(job, runner, scratch)
+        runs = ShrinkRuns(runner, clock=ShrinkClock(job.seconds - (time.monotonic() - began_s)), scratch=scratch)
         shrinker = Shrinker(
             plan,
             BUDGET if runner.in_memory else sys.maxsize,
             partial(_save_best, job),
-            runner=runner,
-            seconds=job.seconds - (time.monotonic() - began_s),
-            scratch=scratch,
-            measure=True,
-            enough=partial(job.is_explained_by, job.signatures),
-            is_other_bug=partial(job.is_explained_by, job.ruled_out),
-            older_findings=job.older_findings,
+            runs=runs,
+            goal=Goal(
+                measure=True,
+                enough=partial(job.is_explained_by, job.signatures),
+                is_other_bug=partial(job.is_explained_by, job.ruled_out),
+                older_findings=job.older_findings,
+            ),
         )
         result = replace(shrinker.shrink(start), faults_before=size_of(job.plan))
         last = shrinker.last

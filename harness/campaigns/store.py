@@ -22,7 +22,7 @@ from harness.campaigns.views import SCRATCH
 from harness.errors import HarnessFault, UserError, writing_to
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
 from harness.failures.reproducing.shrinking.output import write_shrunk, write_shrunk_run
-from harness.failures.reproducing.shrinking.shrinker import ShrinkResult
+from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.files import is_disk_full, sync_path, sync_tree
 from harness.findings.finding import SYMPTOM_FILE, Finding, moved_to
 from harness.record.campaign_database import ROWS, STARTING, CampaignDatabase, remove_false_starts

@@ -33,7 +33,7 @@ from harness.record.results import EXIT_INTERRUPTED
 from reports.wording import count, shown
 
 if TYPE_CHECKING:
-    from harness.failures.reproducing.shrinking.shrinker import ShrinkResult
+    from harness.failures.reproducing.shrinking.result import ShrinkResult
 
 HANG = 4
 """The further lines of a wrapped sentence are indented by more than the list of faults."""

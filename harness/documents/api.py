@@ -14,7 +14,7 @@ from harness.documents.docstrings import field_descriptions
 from harness.failures.bundles.writing import Bundle
 from harness.failures.reproducing.replay import ReplayResult
 from harness.failures.reproducing.retest import PlanRetest, RetestResult
-from harness.failures.reproducing.shrinking.shrinker import ShrinkResult
+from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.findings.finding import Finding
 from harness.record.explanation import Explanation
 from harness.record.log_lines import LogLine

@@ -20,7 +20,8 @@ from msgspec.structs import replace
 from harness.devtools.markdown import markdown_table
 from harness.errors import UserError
 from harness.failures.reproducing.replay import Try
-from harness.failures.reproducing.shrinking.shrinker import ShrinkResult, shrink
+from harness.failures.reproducing.shrinking.result import ShrinkResult
+from harness.failures.reproducing.shrinking.shrinker import shrink
 from harness.paxos.mutation.trial import Trial, first_violation, is_equivalent, plan_for
 from harness.paxos.runners import free, lockstep, simulated
 from harness.paxos.strategies.message_orders import NAME as MESSAGE_ORDERS

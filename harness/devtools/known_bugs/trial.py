@@ -23,6 +23,8 @@ from harness.devtools.known_bugs.rows import SEEDS_PER_TRIAL, Row
 from harness.devtools.known_bugs.state import Smallest, Trial
 from harness.errors import UserError
 from harness.failures.reproducing.recorded_runner import RecordedRunner
+from harness.failures.reproducing.shrinking.clock import ShrinkClock
+from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import BUDGET as VIRTUAL_BUDGET
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
@@ -211,15 +213,14 @@ def find_smallest(
             run_s = row.duration_s or DEFAULT_DURATION_S
             max_runs = max(1, min(BUDGET, BUDGET_S // run_s))
             limit_s = math.inf
+        runs = ShrinkRuns(runner, tactics, clock=ShrinkClock(min(limit_s, deadline - time.monotonic())))
         shrinker = Shrinker(
             load_plan(run / "plan.json"),
             max_runs,
             lambda plan, runs: progress(
                 f"shrunk to {count(count_faults(plan.faults), 'fault')} in {count(runs, 'run')}"
             ),
-            runner=runner,
-            tactics=tactics,
-            seconds=min(limit_s, deadline - time.monotonic()),
+            runs=runs,
         )
         result = shrinker.shrink(recorded)
     if result.stopped:

@@ -184,11 +184,14 @@ class Best(Protocol):
 
     plan: Plan
     last: Attempt
-    replays: int
     older_findings: Sequence[Signature]
     """In a campaign, the findings that the failure may turn out to belong to."""
     remark: str
     """Why the plan still has a generated load, although its workload is a specification."""
+
+    @property
+    def replays(self) -> int:
+        """How many runs have been charged to the budget."""
 
     @property
     def jobs(self) -> int:

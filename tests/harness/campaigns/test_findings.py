@@ -15,6 +15,8 @@ from harness.campaigns.tasks import Task
 from harness.campaigns.triage import Triage
 from harness.commands.campaign_output import campaign_summary
 from harness.failures.reproducing.retest import Retest, chance_of_passing
+from harness.failures.reproducing.shrinking.goal import Goal
+from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.failures.reproducing.trials import Trials
 from harness.findings.grouping import Grouping, Member
@@ -129,7 +131,7 @@ def test_allowances_for_shrinking_add_up_to_half_of_the_workers_time():
 @pytest.fixture(scope="module")
 def anchored():
     plan = plan_of(*NOISE, "delay kill drop", *NOISE, seed=LUCKY_SEED)
-    return Shrinker(plan, 400, runner=BugModel("window"), measure=True).shrink().plan
+    return Shrinker(plan, 400, runs=ShrinkRuns(BugModel("window")), goal=Goal(measure=True)).shrink().plan
 
 
 def test_fault_that_hit_its_window_by_luck_is_anchored_to_the_site(anchored):
@@ -151,14 +153,14 @@ class RaceModel(BugModel):
 
 
 def test_race_that_no_fault_caused_is_provoked_with_a_stall():
-    plan = Shrinker(RaceModel.lucky, 400, runner=RaceModel()).shrink().plan
+    plan = Shrinker(RaceModel.lucky, 400, runs=ShrinkRuns(RaceModel())).shrink().plan
     assert [(fault.kind, fault.trigger) for fault in plan.faults] == [("stall", f"agent @leader {SITE}")]
 
 
 def test_shrinking_adds_no_fault_that_the_system_excludes(monkeypatch):
     system = SimpleNamespace(excluded_faults=("stall",))
     monkeypatch.setattr("harness.systems.resolve.system_of", lambda _: system)
-    plan = Shrinker(RaceModel.lucky, 400, runner=RaceModel()).shrink().plan
+    plan = Shrinker(RaceModel.lucky, 400, runs=ShrinkRuns(RaceModel())).shrink().plan
     assert plan.faults == RaceModel.lucky.faults
 
 
@@ -218,7 +220,10 @@ def test_fault_that_never_began_is_dropped_although_the_budget_is_used_up():
     plan = plan_of("disk_full")
     unused = Fault("kill", "it", trigger="file:rename a -> b", from_ns=SECOND, duration_ns=SECOND)
     result = Shrinker(
-        replace(plan, faults=(*plan.faults, unused)), 1, runner=BugModel("full", has_site=False), measure=True
+        replace(plan, faults=(*plan.faults, unused)),
+        1,
+        runs=ShrinkRuns(BugModel("full", has_site=False)),
+        goal=Goal(measure=True),
     ).shrink()
     assert result.stopped
     assert result.plan.faults == plan.faults

@@ -1,7 +1,8 @@
 """Shrinking: the smallest plan that still fails in the same way.
 
-``shrinker.py`` drives a shrink on any backend, with ``clock.py``, ``checkpoint.py`` and ``kept_plan.py``, and
-``output.py`` writes its result. The system's plug-in supplies the *tactics*, which propose smaller plans.
+``shrinker.py`` drives a shrink on any backend, and lists its steps. ``runs.py`` and ``clock.py`` run and time its plans,
+``checkpoint.py`` saves its progress, and ``output.py`` writes its result.
+The system's plug-in supplies the *tactics*, which propose smaller plans.
 
 ``tactics.py`` has those for black-box systems. Its steps are ``isolation.py``, ``recognition.py``, ``remover.py`` and
 ``refiner.py``, and the other modules make their candidates.

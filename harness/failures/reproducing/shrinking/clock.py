@@ -40,6 +40,9 @@ class ShrinkClock:
     def elapsed_s(self) -> float:
         return time.monotonic() - self._began_s
 
+    def limit_reached(self) -> str:
+        return f"the time limit of {self.limit_s or 0:g} s was reached (--for)"
+
     def note_batch(self, longest: Plan, took_s: float) -> None:
         batch = _Batch(_length_ns(longest), took_s)
         if self._first is None:

@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 
 from harness.failures.reproducing.runner import Attempt, runner_for
-from harness.failures.reproducing.shrinking.shrinker import ShrinkResult
+from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.files import write_atomically
 from harness.record.results import SHRINK_FACTS, SHRUNK_PLAN, SHRUNK_RUN, ShrinkFacts
 from nemesis.plan import Plan, encode_plan

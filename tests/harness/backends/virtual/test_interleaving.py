@@ -11,6 +11,7 @@ from harness.backends.lines.coverage import from_bits, read_coverage
 from harness.errors import UserError
 from harness.failures.reproducing.runner import runner_for
 from harness.failures.reproducing.shrinking.narrowing import narrow_interleavings
+from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.failures.reproducing.shrinking.state import ShrinkState
 from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
@@ -194,7 +195,8 @@ def test_shrinking_names_the_line(plan_for):
             narrow_interleavings(ShrinkState(best, deterministic=True))
 
     tactics = OnlyNarrowing(deterministic=True)
-    result = Shrinker(plan_for("race.c"), budget=20, runner=runner_for("virtual"), tactics=tactics).shrink()
+    runs = ShrinkRuns(runner_for("virtual"), tactics)
+    result = Shrinker(plan_for("race.c"), budget=20, runs=runs).shrink()
     assert result.summary == "threads were held briefly on n1 at `race.c:13`"
 
 

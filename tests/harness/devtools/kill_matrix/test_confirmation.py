@@ -22,7 +22,8 @@ from harness.devtools.kill_matrix.confirmation import (
     table,
 )
 from harness.failures.reproducing.replay import Try, lockstep, simulated
-from harness.failures.reproducing.shrinking.shrinker import ShrinkResult, shrink
+from harness.failures.reproducing.shrinking.result import ShrinkResult
+from harness.failures.reproducing.shrinking.shrinker import shrink
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.mutation.trial import Task, Trial, run_trial
 from nemesis.plan import SECOND, Plan, decode_plan, encode_plan

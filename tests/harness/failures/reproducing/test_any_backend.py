@@ -21,6 +21,7 @@ from harness.campaigns.tasks import Task
 from harness.examples import my_store
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt, Begun
+from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.record.results import Verdict, Violation
 from harness.runs.system_plan import PlanOptions, base_plan
@@ -166,7 +167,7 @@ def needs_two_faults_and_luck(plan: Plan) -> str:
 @pytest.mark.parametrize("deterministic", [True, False])
 def test_shrinking_isolates_the_two_necessary_faults_and_preserves_the_violated_rule(deterministic: bool) -> None:
     runner = StandIn(needs_two_faults_and_luck, deterministic=deterministic)
-    results = [Shrinker(noisy_plan(seed), 400, runner=runner).shrink() for seed in range(5)]
+    results = [Shrinker(noisy_plan(seed), 400, runs=ShrinkRuns(runner)).shrink() for seed in range(5)]
     assert all(needs_two_faults_and_luck(one.plan) == one.rule == LOST for one in results)
     assert all(one.shown == one.share_runs > 0 for one in results)
     if deterministic:
@@ -175,7 +176,8 @@ def test_shrinking_isolates_the_two_necessary_faults_and_preserves_the_violated_
 
 def test_the_number_of_jobs_does_not_change_the_result(tmp_path: Path) -> None:
     def two_faults(jobs: int) -> Plan:
-        return Shrinker(noisy_plan(0), 400, runner=StandIn(needs_two_faults), jobs=jobs, scratch=tmp_path).shrink().plan
+        runs = ShrinkRuns(StandIn(needs_two_faults), jobs=jobs, scratch=tmp_path)
+        return Shrinker(noisy_plan(0), 400, runs=runs).shrink().plan
 
     assert two_faults(1) == two_faults(3)
     assert len(list(tmp_path.iterdir())) == 2, "only the record of each result is left"
@@ -226,7 +228,7 @@ def test_shrinking_moves_the_faults_of_a_scenario_to_the_start_together() -> Non
             else "PASS"
         )
 
-    result = Shrinker(plan, 400, runner=StandIn(same_scenario)).shrink()
+    result = Shrinker(plan, 400, runs=ShrinkRuns(StandIn(same_scenario))).shrink()
     partition, power = result.plan.faults
     assert partition.from_ns == power.from_ns
     assert SECOND <= power.from_ns < 1.2 * SECOND  # a second try starts a little later, to take another course

@@ -10,7 +10,10 @@ from msgspec.structs import replace
 
 from harness.failures.reproducing.causes import suspected_cause
 from harness.failures.reproducing.runner import Attempt
+from harness.failures.reproducing.shrinking.clock import ShrinkClock
+from harness.failures.reproducing.shrinking.goal import Goal
 from harness.failures.reproducing.shrinking.rate_comparison import Sample, chance_of_lead, fails_more_often
+from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.findings.signature import Step
 from nemesis.faults import Fault
@@ -60,13 +63,13 @@ def shrink(monkeypatch, tmp_path):
 
     def run(plan, model, budget=UNLIMITED, seconds=None, measure=False):
         clock = SimpleNamespace(monotonic=lambda: model.runs)
-        monkeypatch.setattr("harness.failures.reproducing.shrinking.shrinker.time", clock)
+        monkeypatch.setattr("harness.failures.reproducing.shrinking.runs.time", clock)
         monkeypatch.setattr("harness.failures.reproducing.shrinking.clock.time", clock)
         scratch = tmp_path / str(next(numbers))
         scratch.mkdir()
         saved = []
-        options = {"runner": model, "seconds": seconds, "scratch": scratch, "measure": measure}
-        shrinker = Shrinker(plan, budget, lambda plan, _: saved.append(plan), **options)
+        runs = ShrinkRuns(model, clock=ShrinkClock(seconds), scratch=scratch)
+        shrinker = Shrinker(plan, budget, lambda plan, _: saved.append(plan), runs=runs, goal=Goal(measure=measure))
         try:
             result = shrinker.shrink()
             assert list(scratch.iterdir()) == [Path(shrinker.last.directory)]

@@ -11,6 +11,8 @@ from harness.failures.reproducing.odds import TARGET_CHANCE, chance_of_passing, 
 from harness.failures.reproducing.packing import can_pack, pack_of
 from harness.failures.reproducing.retest import MAX_RUNS, Retest
 from harness.failures.reproducing.runner import Attempt, Begun, runner_for
+from harness.failures.reproducing.shrinking.goal import Goal
+from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
 from harness.failures.reproducing.trials import Trials
@@ -69,7 +71,8 @@ class EpisodeModel(BugModel):
 
 def measured(bug):
     seed = next(seed for seed in range(100) if bug(seed, 0))
-    return Shrinker(replace(PLAN, seed=seed), 9, runner=EpisodeModel(bug), tactics=TACTICS, measure=True).shrink().plan
+    runs = ShrinkRuns(EpisodeModel(bug), TACTICS)
+    return Shrinker(replace(PLAN, seed=seed), 9, runs=runs, goal=Goal(measure=True)).shrink().plan
 
 
 def retest(plan, runner, scratch):
@@ -99,7 +102,8 @@ def test_packs_reach_the_same_odds_in_fewer_runs(name, tmp_path):
 def test_plan_that_cannot_be_packed_is_measured_well_enough_for_a_short_retest(tmp_path):
     plan = replace(PLAN, faults=(*PLAN.faults, Fault("wipe", "agent:n1", at_ns=2 * SECOND)))
     runner = EpisodeModel(BUGS["always"])
-    shrinker = Shrinker(plan, 9, runner=runner, tactics=TACTICS, measure=True)
+    runs = ShrinkRuns(runner, TACTICS)
+    shrinker = Shrinker(plan, 9, runs=runs, goal=Goal(measure=True))
     shrunk = shrinker.shrink().plan
     result = retest(shrunk, EpisodeModel(), tmp_path)
     assert shrunk.reproducer.packs is None

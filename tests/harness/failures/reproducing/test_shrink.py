@@ -14,7 +14,8 @@ import pytest
 from harness.errors import UserError
 from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.shrinking.output import regression_test, write_shrunk
-from harness.failures.reproducing.shrinking.shrinker import ShrinkResult, shrink
+from harness.failures.reproducing.shrinking.result import ShrinkResult
+from harness.failures.reproducing.shrinking.shrinker import shrink
 from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation, simulate
 from harness.paxos.shrinking import SimulatorTactics, _trigger_candidates
 from harness.workers.time_limit import Hang

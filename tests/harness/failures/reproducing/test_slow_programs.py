@@ -9,7 +9,11 @@ from msgspec.structs import replace
 
 from harness.failures.reproducing.ongoing import ongoing_runs, reporting
 from harness.failures.reproducing.runner import Attempt
-from harness.failures.reproducing.shrinking import clock, shrinker
+from harness.failures.reproducing.shrinking import clock
+from harness.failures.reproducing.shrinking import runs as shrink_runs
+from harness.failures.reproducing.shrinking.clock import ShrinkClock
+from harness.failures.reproducing.shrinking.goal import Goal
+from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.findings.symptoms import Failure
 from harness.record.results import Verdict
@@ -71,10 +75,11 @@ def written(plan):
 @pytest.mark.parametrize(("model", "form"), [(Slow, lambda plan: plan), (SlowWithWrittenFaults, written)])
 def test_the_guilty_episode_is_found_in_the_time_of_three_runs(monkeypatch, tmp_path, position, model, form):
     runner = model()
-    for module in (clock, shrinker):
+    for module in (clock, shrink_runs):
         monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: runner.now_s))
     plan = form(plan_with_cause_in(position))
-    result = Shrinker(plan, 1000, runner=runner, seconds=150, scratch=tmp_path, measure=True).shrink()
+    runs = ShrinkRuns(runner, clock=ShrinkClock(150), scratch=tmp_path)
+    result = Shrinker(plan, 1000, runs=runs, goal=Goal(measure=True)).shrink()
     assert result.faults_before == 60
     assert result.faults_after <= 10
     assert {"sync_error", "kill"} <= {fault.kind for fault in result.plan.faults}
@@ -109,7 +114,8 @@ class HangsFrom(BugModel):
 def shrink_until_a_run_hangs(folder, faults):
     runner = HangsFrom(faults, folder / "begun")
     with deadline(lambda: 0 if runner.begun.exists() else 0.02):
-        return Shrinker(plan_with_cause_in(2), 1000, runner=runner, seconds=600, scratch=folder, isolated=True).shrink()
+        runs = ShrinkRuns(runner, clock=ShrinkClock(600), scratch=folder, isolated=True)
+        return Shrinker(plan_with_cause_in(2), 1000, runs=runs).shrink()
 
 
 def test_a_deadline_ends_the_run_in_progress_and_keeps_the_best_plan(tmp_path):
@@ -130,7 +136,8 @@ def test_runs_that_end_in_an_error_are_not_measured_as_passes(tmp_path):
         def attempt(self, candidate, scratch, **_):
             return super().attempt(plan, scratch) if candidate == plan else Attempt("", "busy", verdict=Verdict.ERROR)
 
-    result = Shrinker(plan, 1000, runner=Broken("disk"), scratch=tmp_path, measure=True).shrink()
+    runs = ShrinkRuns(Broken("disk"), scratch=tmp_path)
+    result = Shrinker(plan, 1000, runs=runs, goal=Goal(measure=True)).shrink()
     assert (result.faults_after, result.variations) == (5, 0)
 
 
