@@ -19,9 +19,10 @@ from harness.campaigns.clock import CampaignClock
 from harness.campaigns.coordinator import Coordinator, Progress, Work
 from harness.campaigns.earlier import EarlierCampaign
 from harness.campaigns.explainer import Explainer
-from harness.campaigns.history import History, Retester, on_todays_system, without_drawn_settings
+from harness.campaigns.history import History
 from harness.campaigns.ledger import Ledger
 from harness.campaigns.memory import CampaignMemory
+from harness.campaigns.retester import Retester, on_todays_system, without_drawn_settings
 from harness.campaigns.shrink_budget import ShrinkBudget
 from harness.campaigns.store import CampaignStore
 from harness.campaigns.tally import CampaignResult, CampaignState

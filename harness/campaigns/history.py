@@ -4,35 +4,15 @@ An inherited finding is *still failing* on the build that showed it. On another 
 begins, and is then still failing, *fixed* or *not confirmed fixed*. A fixed one that fails later is *back again*.
 """
 
-import time
-from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
-from dataclasses import dataclass
-from functools import partial
-from pathlib import Path
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
 from harness.campaigns.build import Build
-from harness.errors import HarnessFault, UserError
-from harness.failures.reproducing.passed_retests import earlier_pass
-from harness.failures.reproducing.retest import MAX_IN_MEMORY_RUNS, MAX_RUNS, PlanRetest, Retest
-from harness.failures.reproducing.runner import Attempt, Runner
-from harness.failures.reproducing.trials import Trials
-from harness.files import write_atomically
-from harness.findings.finding import BACK_AGAIN, BEST_PLAN, FIXED, NEW, NOT_CONFIRMED, STILL_FAILING, Finding
+from harness.failures.reproducing.retest import PlanRetest
+from harness.findings.finding import BACK_AGAIN, FIXED, NEW, NOT_CONFIRMED, STILL_FAILING, Finding
 from harness.findings.grouping import is_recurrence
-from harness.findings.signature import Signature
-from harness.record.results import SHRUNK_PLAN, Verdict
-from harness.systems.resolve import named_system, system_of
-from harness.systems.settings import allows, drawn_settings
-from harness.workers.deadline import OutOfTime, deadline
-from nemesis.plan import Plan, PlanError, encode_plan, load_plan
-from nemesis.plan_data import with_system_of
-from nemesis.reproducer import Reproducer
-
-RUNS_OF_FIXED = 4
-"""How many variations of a fixed finding each new build gets."""
+from harness.record.results import Verdict
 
 
 class History:
@@ -94,102 +74,3 @@ class History:
 def _is_same(earlier: Finding, finding: Finding) -> bool:
     has_same_run = bool(earlier.directory) and earlier.directory == finding.directory
     return (has_same_run and earlier.title == finding.title) or is_recurrence(earlier, finding)
-
-
-def without_drawn_settings(plan: Plan, fixed: Collection[str]) -> Plan:
-    """The plan without the settings that its seed has chosen. ``fixed``: the names of those that the user has set."""
-    used = named_system(plan)
-    if not used.settings:
-        return plan
-    drawn = drawn_settings(system_of(plan).settings, plan.seed)
-    given = {name: value for name, value in used.settings.items() if name in fixed or drawn.get(name) != value}
-    return replace(plan, system=replace(used, settings=given))
-
-
-def on_todays_system(plan: Plan, today: Plan) -> Plan:
-    """The plan with today's system and options. It keeps its values of the settings that vary, which the bug may need."""
-    moved = with_system_of(plan, today)
-    settings = named_system(plan).settings
-    if not settings:
-        return moved
-    offered = system_of(today).settings
-    varying = drawn_settings(offered, today.seed)
-    kept = {name: value for name, value in settings.items() if name in varying and allows(offered[name], value)}
-    used = named_system(moved)
-    return replace(moved, system=replace(used, settings=kept | used.settings))
-
-
-@dataclass(frozen=True)
-class Retester:
-    """Retests inherited findings, with the method of `torture retest`. ``progress`` gets the runs done and expected.
-
-    A plan is not run if one of the ``stores`` shows that it has passed that command on this build.
-    """
-
-    runner: Runner
-    jobs: int
-    cluster: str | None
-    scratch: Path
-    today: Plan
-    progress: Callable[[Finding, int, int], None]
-    stores: Sequence[Path] = ()
-
-    def retest(self, finding: Finding, others: Sequence[Signature], limit_s: float) -> tuple[PlanRetest, bool]:
-        """Returns the worst outcome of the finding's plans, and whether there was time for all of them."""
-        outcome = PlanRetest(
-            "", sentence="Its plan is damaged or was not copied with the campaign, so it cannot be retested."
-        )
-        if not finding.directory:
-            return outcome, True
-        ends_s = time.monotonic() + limit_s
-        outcomes = []
-        for path in (finding.plan or finding.best_plan or f"{finding.directory}/plan.json", *finding.other_plans):
-            try:
-                with deadline(lambda: ends_s - time.monotonic()):
-                    outcomes.append(self._retest_plan(finding, Path(path), others))
-            except OutOfTime:
-                return PlanRetest(path, sentence="Its retest did not finish in the time that --for leaves."), False
-            except (UserError, HarnessFault, PlanError) as error:
-                return PlanRetest(path, sentence=f"It could not be retested: {error}"), False
-            if outcomes[-1].verdict is Verdict.FAIL:
-                return outcomes[-1], True
-        worst = next((one for one in outcomes if one.verdict is not Verdict.PASS), outcomes[0])
-        return worst, worst.verdict is not Verdict.ERROR
-
-    def _retest_plan(self, finding: Finding, path: Path, others: Sequence[Signature]) -> PlanRetest:
-        if passed := self._earlier_pass(finding, path):
-            return passed
-        plan = on_todays_system(load_plan(path), self.today)
-        if plan.reproducer is None or plan.reproducer.backend != self.runner.backend:  # it has no failure rate here
-            plan = replace(plan, reproducer=Reproducer(finding.symptoms, self.runner.backend))
-        most = MAX_IN_MEMORY_RUNS if self.runner.in_memory else MAX_RUNS
-        if finding.state == FIXED:
-            most = RUNS_OF_FIXED
-        tactics = self.runner.tactics()
-        retest = Retest(str(path), plan, others, partial(_keep_for_shrinking, finding))
-
-        def progress(so_far: PlanRetest) -> None:
-            self.progress(finding, so_far.variations, retest.expected_runs(most))
-
-        with Trials(self.runner, tactics, self.jobs, self.scratch, self.cluster, isolated=True) as trials:
-            return retest.run(trials, tactics, most, progress)
-
-    def _earlier_pass(self, finding: Finding, path: Path) -> PlanRetest | None:
-        """The user may have shrunk the finding's run since, and retested that plan."""
-        shrunk = Path(finding.directory, SHRUNK_PLAN)
-        is_of_first_run = path.parent == shrunk.parent and shrunk.is_file()
-        for file in dict.fromkeys([path, shrunk] if is_of_first_run else [path]):
-            with suppress(PlanError):
-                plan = on_todays_system(load_plan(file), self.today)
-                for store in self.stores:
-                    if passed := earlier_pass(store, file, plan):
-                        return passed
-        return None
-
-
-def _keep_for_shrinking(finding: Finding, plan: Plan, attempt: Attempt) -> str:
-    """A finding that is not shrunk yet needs a plan that fails on this build."""
-    if not finding.plan and attempt.showing(finding.symptoms[0]):
-        with suppress(OSError):
-            write_atomically(Path(finding.directory, BEST_PLAN), encode_plan(replace(plan, reproducer=None)), sync=True)
-    return ""

@@ -13,7 +13,7 @@ import harness
 from harness.api.listener import Interrupted, Listener
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.backends.virtual.fingerprint import file_hashes
-from harness.campaigns.history import on_todays_system, without_drawn_settings
+from harness.campaigns.retester import on_todays_system, without_drawn_settings
 from harness.errors import UserError
 from harness.examples import my_store
 from harness.failures.reproducing.changes import Changes
