@@ -5,8 +5,6 @@ revisions are held to one definition.
 """
 
 import shutil
-import subprocess
-import sys
 import zlib
 from collections import Counter
 from collections.abc import Sequence
@@ -22,10 +20,9 @@ from benchmarks.measure import Report, Table
 from benchmarks.show import print_report
 from harness.checkers.case import Case
 from harness.checkers.recorded.availability import service_level_of
-from harness.devtools.revisions import checked_out
+from harness.devtools.revisions import checked_out, run_python
 from harness.errors import UserError
 from harness.record import outage_causes
-from harness.record.own_commit import git_environment
 from harness.record.rows import RecordedRun
 from harness.regression.repository import Repository
 from harness.temporary import TemporaryDirectory
@@ -49,8 +46,7 @@ def simulate(tree: Path, seeds: Sequence[int], directory: Path, jobs: int) -> No
     """Record a run for each seed in ``directory``, with the code in ``tree``."""
 
     def run(share: Sequence[int]) -> int:
-        command = [sys.executable, "-P", str(RECORDER), str(directory.absolute()), *map(str, share)]
-        return subprocess.run(command, cwd=tree, env={**git_environment(), "PYTHONPATH": str(tree)}).returncode
+        return run_python(tree, [RECORDER, directory.absolute(), *share], cwd=tree).returncode
 
     with ThreadPoolExecutor(jobs) as pool:
         if any(pool.map(run, [seeds[job::jobs] for job in range(jobs)])):

@@ -6,9 +6,6 @@ measurement predicts. With ``--before``, both releases then retest the fixed bui
 """
 
 import json
-import os
-import subprocess
-import sys
 import tempfile
 from pathlib import Path
 from typing import Any
@@ -18,6 +15,7 @@ import msgspec
 from msgspec.structs import replace
 
 from benchmarks.children import ROOT
+from harness.devtools.revisions import run_python
 from harness.failures.reproducing import odds
 from harness.failures.reproducing.packing import pack_of
 from harness.failures.reproducing.retest import MAX_RUNS, Retest
@@ -108,8 +106,8 @@ def time_retest(plan: Plan, system: str, source: Path, scratch: Path) -> str:
     file.write_text(json.dumps(written))
     options = ["--system", system, "--jobs", "1", "--store", str(scratch), "--json"]
     package = "search" if (source / "harness/search").is_dir() else "reproducing"
-    command = [sys.executable, "-P", "-c", TIMED_COMMAND.format(package=package), "retest", str(file), *options]
-    done = subprocess.run(command, env=os.environ | {"PYTHONPATH": str(source)}, capture_output=True, check=False)
+    command = ["-c", TIMED_COMMAND.format(package=package), "retest", str(file), *options]
+    done = run_python(source, command, capture_output=True)
     (result,) = json.loads(done.stdout)["plans"]
     return f"{float(done.stderr.split()[-1]):.1f} s, {result['variations']}, {result['verdict']}"
 

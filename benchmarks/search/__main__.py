@@ -1,7 +1,6 @@
 """``python -m benchmarks.search``: compare two searches by their triggers, or time real findings."""
 
 import os
-import subprocess
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
@@ -16,6 +15,7 @@ from benchmarks.search.ablations import ABLATIONS, copy_without
 from benchmarks.search.campaigns import read_runs, run_campaign, tree_of
 from benchmarks.search.findings import planted, row_and_control, time_to_finding
 from benchmarks.search.rates import mean_ratio
+from harness.devtools.revisions import run_python
 
 CAMPAIGN_S = 300
 SEEDS_APART = 1000
@@ -120,10 +120,9 @@ def _findings_without(mechanisms: tuple[str, ...], bugs: tuple[str, ...], option
     words = [f"--{name.replace('_', '-')}={value}" for name, value in options.items() if value is not None]
     with tempfile.TemporaryDirectory() as scratch:
         tree = copy_without(ROOT, mechanisms, Path(scratch))
-        # -P keeps the working directory, which may be this tree, from hiding the copy.
-        command = [sys.executable, "-P", "-m", "benchmarks.search", "findings", *words, *bugs]
+        command = ["-m", "benchmarks.search", "findings", *words, *bugs]
         path = os.pathsep.join(filter(None, [str(tree), os.environ.get("PYTHONPATH")]))
-        return subprocess.run(command, env=os.environ | {"PYTHONPATH": path}, check=False).returncode
+        return run_python(tree, command, {"PYTHONPATH": path}).returncode
 
 
 if __name__ == "__main__":

@@ -1,10 +1,7 @@
 """Runs campaigns against the witness with any revision of the harness, and reads what they have triggered."""
 
 import json
-import os
 import shlex
-import subprocess
-import sys
 from bisect import bisect_right
 from pathlib import Path
 from typing import NamedTuple
@@ -15,6 +12,10 @@ import msgspec
 from benchmarks.children import ROOT
 from benchmarks.search.oracle import Record, sightings
 from benchmarks.search.witness_system import RECORDS
+from harness.devtools.revisions import run_python
+from harness.errors import UserError
+from harness.regression.checkout import check_out
+from harness.regression.repository import Repository
 
 SYSTEM = Path(__file__).with_name("witness_system.py")
 RUN_END = "the end of the run"
@@ -38,11 +39,11 @@ def tree_of(revision: str, scratch: Path) -> Path:
     """A directory with the source of the harness. ``revision`` is such a directory, or a name that Git knows."""
     if Path(revision, "harness").is_dir():
         return Path(revision).resolve()
-    archive = subprocess.run(["git", "archive", revision], cwd=ROOT, capture_output=True, check=False)
-    if archive.returncode:
-        raise click.UsageError(f"{revision} is neither a directory with the harness nor a revision of this repository")
-    scratch.mkdir()
-    subprocess.run(["tar", "-x", "-C", scratch], input=archive.stdout, check=True)
+    repository = Repository(ROOT)
+    try:
+        check_out(repository, repository.commit(revision), scratch)
+    except UserError as error:
+        raise click.UsageError(f"{revision} is neither a directory with the harness nor a revision: {error}") from None
     return scratch
 
 
@@ -50,12 +51,11 @@ def run_campaign(tree: Path, options: str, seed: int, seconds: float, directory:
     """One campaign on one core, with the harness in ``tree`` and these further options of `torture simulate`."""
     records = directory / "records"
     records.mkdir(parents=True)
-    command = [sys.executable, "-m", "harness", "simulate", f"--system={SYSTEM}", "--jobs=1", f"--seed={seed}"]
+    command = ["-m", "harness", "simulate", f"--system={SYSTEM}", "--jobs=1", f"--seed={seed}"]
     command += [f"--for={seconds}s", f"--store={directory / 'store'}", *shlex.split(options)]
-    environment = os.environ | {RECORDS: str(records), "PYTHONPATH": str(tree)}
     output = directory / "output.txt"
     with output.open("w") as file:
-        done = subprocess.run(command, cwd=tree, env=environment, stdout=file, stderr=file, check=False)
+        done = run_python(tree, command, {RECORDS: str(records)}, cwd=tree, stdout=file, stderr=file)
     if done.returncode:
         raise click.ClickException(f"a campaign on the correct server ended with code {done.returncode}; see {output}")
 

@@ -1,12 +1,13 @@
 """Runs git revisions of this project side by side, each in its own directory and process. ``.`` is the working tree.
 
 Nothing is imported from the other version: it is run through its command line, with its own tree as the import path.
+The benchmarks and `torture compare` share this module. The gate instruments its copies (``paxos/gate/revision.py``).
 """
 
 import json
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -62,6 +63,29 @@ def checked_out(name: str, repository: Path) -> Iterator[Revision]:
         yield revision
 
 
+def run_python(
+    tree: Path, arguments: Sequence[object], variables: Mapping[str, str] | None = None, **options: Any
+) -> subprocess.CompletedProcess[Any]:
+    """Run Python with the code in ``tree`` and further environment ``variables``. ``options`` go to ``subprocess``."""
+    return subprocess.run(_command(arguments), env=_environment(tree, variables), check=False, **options)
+
+
+def start_python(
+    tree: Path, arguments: Sequence[object], variables: Mapping[str, str] | None = None, **options: Any
+) -> subprocess.Popen[Any]:
+    """As ``run_python``, without waiting for it."""
+    return subprocess.Popen(_command(arguments), env=_environment(tree, variables), **options)
+
+
+def _command(arguments: Sequence[object]) -> list[str]:
+    """With -P, a working directory that holds another revision does not hide this one."""
+    return [sys.executable, "-P", *map(str, arguments)]
+
+
+def _environment(tree: Path, variables: Mapping[str, str] | None) -> dict[str, str]:
+    return {**git_environment(), "PYTHONPATH": str(tree), **(variables or {})}
+
+
 def ask(revision: Revision, arguments: Sequence[str], timeout_s: float) -> Answer:
     """Run ``torture`` of that revision with ``--json``. Raises HarnessFault if it does not end in time."""
     try:
@@ -86,12 +110,4 @@ def _check_import_path(revision: Revision) -> None:
 
 
 def _python(tree: Path, arguments: Sequence[str], timeout_s: float) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [sys.executable, *arguments],
-        cwd=tree,
-        env={**git_environment(), "PYTHONPATH": str(tree)},
-        capture_output=True,
-        text=True,
-        timeout=timeout_s,
-        check=False,
-    )
+    return run_python(tree, arguments, cwd=tree, capture_output=True, text=True, timeout=timeout_s)

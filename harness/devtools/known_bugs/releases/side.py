@@ -3,7 +3,6 @@
 import hashlib
 import os
 import subprocess
-import sys
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -16,10 +15,11 @@ from harness.devtools.known_bugs.releases import recorder
 from harness.devtools.known_bugs.releases.catalogue import Release
 from harness.devtools.known_bugs.releases.install import install, search_path
 from harness.devtools.known_bugs.rows import SEEDS_PER_TRIAL
+from harness.devtools.revisions import start_python
 from harness.errors import UserError
 from harness.failures.reproducing.retest import PlanRetest, RetestResult
 from harness.ipc.children import die_with_parent
-from harness.record.own_commit import PACKAGE_ROOT, git_environment, own_version
+from harness.record.own_commit import PACKAGE_ROOT, own_version
 from harness.record.results import EXIT_INTERRUPTED, Verdict
 from harness.regression.checkout import check_out
 from harness.regression.repository import Repository
@@ -106,10 +106,11 @@ class Side:
         variables["PYTHONPATH"] = os.pathsep.join(filter(None, [variables.get("PYTHONPATH"), str(self.tree)]))
         output.parent.mkdir(parents=True, exist_ok=True)
         with output.open("wb") as stdout, output.with_suffix(".err").open("wb") as stderr:
-            process = subprocess.Popen(
-                [sys.executable, "-P", *map(str, arguments)],
+            process = start_python(
+                self.tree,
+                arguments,
+                variables | {"TORTURE_PICTURES": "0"},
                 cwd=output.parent,
-                env=git_environment() | variables | {"TORTURE_PICTURES": "0"},
                 stdin=subprocess.DEVNULL,
                 stdout=stdout,
                 stderr=stderr,
