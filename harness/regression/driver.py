@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from harness.record.figures import Figures
 from harness.regression.decision import compare_virtual, with_noise_marked
-from harness.regression.result import Comparison, Finding
+from harness.regression.result import Comparison, Finding, GateResult
 from harness.regression.samples import Scenario
 
 AddPairs = Callable[[Scenario, Sequence[int]], bool]
@@ -20,11 +20,32 @@ PlanPair = tuple[Figures, Figures] | None
 """The figures of base and head in one plan. None if they cannot be compared."""
 RunPlans = Callable[[Sequence[int], int], Iterable[tuple[int, PlanPair]]]
 """(plan numbers, at least): yields the pair of each number. A budget may stop it after ``at least`` plans."""
+Stage = Callable[[], None]
 
 CLEAR_SUSPICION = 3.0
 """A cost that has grown by this many tolerances is nearly always confirmed."""
 MAX_STRETCH = 3
 """However busy the machine is, the budget ends after this multiple of it in real time."""
+
+
+def run_stages(
+    stages: Sequence[Stage],
+    last_search: Stage,
+    result_so_far: Callable[[], GateResult],
+    before_early_end: Stage = lambda: None,
+) -> GateResult:
+    """Run the stages in order, and then the last search. A regression ends the gate after its stage, Ctrl-C at once."""
+    try:
+        for stage in stages:
+            stage()
+            if result_so_far().worse:
+                before_early_end()
+                result = result_so_far()
+                return replace(result, notes=(*result.notes, "the gate ended early, because of the regression"))
+        last_search()
+    except KeyboardInterrupt:
+        return replace(result_so_far(), interrupted=True)
+    return result_so_far()
 
 
 def confirm_costs(scenarios: Sequence[Scenario], add_pairs: AddPairs, seed: int, accepted: Sequence[str]) -> None:

@@ -43,7 +43,7 @@ from harness.regression.base import NO_HISTORY
 from harness.regression.change import Change, find_change
 from harness.regression.checkout import check_out
 from harness.regression.drift import Drift, Meters, not_compared, without_release
-from harness.regression.driver import cost_comparisons
+from harness.regression.driver import cost_comparisons, run_stages
 from harness.regression.gate import BASELINE, read_baseline
 from harness.regression.preconditions import without_base
 from harness.regression.repository import Repository
@@ -108,10 +108,9 @@ def judge(options: Options, listener: Listener, root: Path = PACKAGE_ROOT) -> Ga
         scope = _prepare_trees(scratch / TREES, root, repository, change, changed)
         code = root if change is None or change.in_working_tree else scratch / TREES / "head"
         with _session(scratch, len(scope.lines), options, listener, began, seed) as session:
-            gate = _Gate(session, scope, result)
-            gate.run(code, options.store)
+            result = _Gate(session, scope, result).run(code, options.store)
     remove_leftovers()  # of real processes that were killed
-    return gate.result
+    return result
 
 
 def _why_no_clone(root: Path) -> str:
@@ -231,21 +230,26 @@ class _Gate:
         self._preparation = 0.0
         """The share of the budget that checking out and compiling took. It would leave a short one no measurements."""
 
-    def run(self, code: Path, store: Path) -> None:
+    def run(self, code: Path, store: Path) -> GateResult:
+        stages = (
+            self._search_and_test,
+            self._measure_costs,
+            self._measure_real_costs,
+            self._measure_recovery,
+            self._measure_drift,
+        )
         try:
-            self._run_stages()
+            return run_stages(stages, self._search_to_the_end, lambda: self.result, self._search.finish)
         except Violated as violated:
             self._session.probed.close()
             broken = Broken(violated.what, violated.outcome.rule, violated.outcome.sentence)
             with suppress(KeyboardInterrupt, CannotRun, OSError):
                 broken = keep(violated, self._session, code, store)
-            self._result = replace(self._result, broken=(broken,))
         except CannotRun as error:
-            self._result = replace(self._result, broken=(Broken("loading the code", "crash/start", str(error)),))
-        except KeyboardInterrupt:
-            self._result = replace(self._result, interrupted=True)
+            broken = Broken("loading the code", "crash/start", str(error))
+        return replace(self.result, broken=(broken,))
 
-    def _run_stages(self) -> None:
+    def _search_and_test(self) -> None:
         session = self._session
         search = self._search
         search.run(session.spent() + ORDERS_SHARE, only=[arms.ORDERS])
@@ -258,13 +262,6 @@ class _Gate:
             self._result = _against_baseline(self._result, f"the base {self._result.base} cannot be run: {why}")
         self._run_quick_tests()
         self._preparation = max(0.0, session.spent() - self._searched())
-        for measure in (self._measure_costs, self._measure_real_costs, self._measure_recovery, self._measure_drift):
-            measure()
-            if self.result.worse:
-                search.finish()
-                session.notes.append("the gate ended early, because of the regression")
-                return
-        self._search_to_the_end()
 
     def _run_quick_tests(self) -> None:
         """They always run, so charging them would leave nothing of a short budget."""

@@ -15,7 +15,7 @@ from harness.record.figures import Figures
 from harness.regression.builds import BuildFailed, BuildWorkers
 from harness.regression.change import Reference
 from harness.regression.drift import Drift, Meters, not_compared
-from harness.regression.driver import PlanPair, RecoveryRounds, confirm_costs, cost_comparisons
+from harness.regression.driver import PlanPair, RecoveryRounds, confirm_costs, cost_comparisons, run_stages
 from harness.regression.gate import Measurement, broken_runs
 from harness.regression.measure import Measured
 from harness.regression.provenance import OtherBuildRan, Provenance
@@ -109,15 +109,13 @@ class Stages:
         self._unknown: list[str] = []
 
     def run(self) -> GateResult:
+        stages = (self._compare_costs_and_search, self._compare_recovery, self._compare_with_reference)
         try:
-            self._run_stages()
+            return run_stages(stages, partial(self._search_until, 1.0), self._result_so_far)
         except Violated as violated:
-            self._result = replace(self._result, broken=(violated.broken,))
-        except KeyboardInterrupt:
-            self._result = replace(self._result, interrupted=True)
-        return self._result_so_far()
+            return replace(self._result_so_far(), broken=(violated.broken,))
 
-    def _run_stages(self) -> None:
+    def _compare_costs_and_search(self) -> None:
         head = self._head
         settings = self._settings
         for name in SCENARIOS:
@@ -134,14 +132,6 @@ class Stages:
             head.workers, head.provenance, head.asked, self._coverage, aimed, settings.known, settings.store, self._seed
         )
         self._search_until(FIRST_SEARCH_SHARE)
-        if isinstance(self._base, Build) and not self._result_so_far().worse:
-            self._compare_recovery(self._base)
-        if isinstance(self._base, Build) and not self._result_so_far().worse:
-            self._compare_with_reference()
-        if self._result_so_far().worse:
-            self._note("the gate ended early, because of the regression")
-        else:
-            self._search_until(1.0)
 
     def _note(self, text: str) -> None:
         self._result = replace(self._result, notes=(*self._result.notes, text))
@@ -202,7 +192,10 @@ class Stages:
 
     # -- faults
 
-    def _compare_recovery(self, base: Build) -> None:
+    def _compare_recovery(self) -> None:
+        base = self._base
+        if not isinstance(base, Build):
+            return
         self._settings.show("measuring recovery from faults")
         rounds = RecoveryRounds(partial(self._run_plans, base), self._result.accepted)
         rounds.run(ROUNDS)
@@ -232,7 +225,7 @@ class Stages:
     def _compare_with_reference(self) -> None:
         """A release that can no longer be built or run is no fault of the change, so it only gets a note."""
         reference = self._result.change.reference if self._result.change else None
-        if reference is None or self._build_reference is None:
+        if reference is None or self._build_reference is None or not isinstance(self._base, Build):
             return
         try:
             with self._build_reference(reference) as older:
