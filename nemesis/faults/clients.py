@@ -150,7 +150,7 @@ ACTION = Kind(
     {"name": ParameterSpec("", about="one of the system's `actions`")},
     steps=RunAction(),
     traits=Trait.RUNS_ACTION,
-    words=Words("`{action}` was called for {who}", shows_parameters=False),
+    words=Words("`{action}` was called for {who}", plain_noun="operator action", shows_parameters=False),
 )
 CLIENT_PAUSE = Kind(
     "client_pause",
@@ -192,5 +192,5 @@ SURGE = Kind(
     },
     steps=Surge(),
     traits=Trait.ADDS_REQUESTS | Trait.ONLY_TIMING | Trait.MILD | Trait.BACKGROUND,
-    words=Words("{who} got a surge of requests", shows_parameters=False),
+    words=Words("{who} got a surge of requests", plain_noun="load spike", shows_parameters=False),
 )
