@@ -8,6 +8,7 @@ An *episode* is one fault scenario (``episode.py``). ``_generate`` lists the run
 predicate whenever it must wait, and ``advance`` resumes it once that holds.
 """
 
+from collections import Counter
 from collections.abc import Callable, Generator
 from itertools import count
 from typing import cast
@@ -76,7 +77,7 @@ from nemesis.storm.stimuli import action_stimulus
 from nemesis.storm.survey import Survey
 from nemesis.storm.table.cells import REQUESTS
 from nemesis.storm.table.counts import Table
-from nemesis.storm.table.filler import PAIRS, TABLE, Filler, Move, allowed_ways
+from nemesis.storm.table.filler import TABLE, Filler, Move, allowed_ways
 from nemesis.storm.table.requests import RequestFiller
 from nemesis.storm.table.routes import SURVIVES_POWER_CUT
 from nemesis.storm.table.tracker import Tracker, Visit
@@ -86,6 +87,7 @@ from nemesis.trust import Trust
 from nemesis.verification import PASSED, TIMED_OUT
 
 MEASURED = "failover measured"
+SCENARIOS = "scenarios"
 
 
 class StormScheduler(LivePlan):
@@ -133,6 +135,7 @@ class StormScheduler(LivePlan):
         """The fault and the node of each action that has outlasted its fault."""
         self._took_effect: set[str] = set()
         self._player: Player | None = None
+        self._costs: Counter[str] = Counter()
         self._numbers = count(1)
         self._counted_episodes = 0.0
         """Those that count towards ``storm.scenarios``."""
@@ -368,7 +371,7 @@ class StormScheduler(LivePlan):
             move = filler.next_single(scene)
             if move is None:
                 break
-            self._counted_episodes += tuning.REQUEST_EPISODE
+            self._counted_episodes += tuning.TABLE_EPISODE
             yield from self._play(scene, move.episode, counts=False, visit=move.visit)
             filler.learn(scene, move)
         return filler.has_struck
@@ -474,7 +477,10 @@ class StormScheduler(LivePlan):
     def _open_table(self) -> None:
         if isinstance(self.backend, StepHost) and allowed_ways(self._offer, self._kinds):
             can_restart = not self._kinds.keys().isdisjoint(CRASHES)
-            self._tracker = Tracker(self.backend, self._knowledge, self.names, can_restart=can_restart)
+            shares_restart = self.plan.final_power_cut and minority_of(len(self.names)) > 0
+            self._tracker = Tracker(
+                self.backend, self._knowledge, self.names, can_restart=can_restart, shares_restart=shares_restart
+            )
             self._knowledge.add(Memory(table=Table(ways=self._ways, surveys={STEADY: 0})))
             if self._offer.trust and isinstance(self.backend, RequestHost):
                 self._requests = RequestFiller(self.backend, self.names)
@@ -488,9 +494,8 @@ class StormScheduler(LivePlan):
         filler = Filler(self, scene, pending)
         if move := filler.power_cut():
             return move
-        has_other_work = (len(self.names) > 1 or self._offer.is_specified) and not self._offer.is_plain_application
-        share = tuning.TABLE_SHARE if has_other_work else tuning.TABLE_SHARE_ALONE
-        is_due = self._is_within(share, scene, credit=tuning.LOW_COST if pending else 0)
+        share = self._table_share()
+        is_due = self._is_within(share, scene, credit=tuning.USUAL_COST if pending else 0)
         if is_due and (move := filler.next_single()):
             return move
         if pending:
@@ -501,13 +506,20 @@ class StormScheduler(LivePlan):
             return self._requests.next_pair(scene)
         return filler.next_pair()
 
+    def _table_share(self) -> float:
+        if self._offer.is_plain_application:
+            return tuning.TABLE_SHARE_ALONE
+        if len(self.names) == 1:
+            return tuning.TABLE_SHARE if self._offer.is_specified else tuning.TABLE_SHARE_ALONE
+        is_early = self._knowledge.known.episodes < tuning.EARLY_EPISODES
+        return tuning.EARLY_TABLE_SHARE if is_early else tuning.LATE_TABLE_SHARE
+
     def _is_within(self, share: float, scene: Scene, credit: int = 0) -> bool:
         """Whether the table has had less than this share of the run's cost. A scenario may need a fresh cluster."""
-        costs = {name: tally.cost for name, tally in self._knowledge.learned.scenarios.items()}
-        spent = costs.pop(TABLE, 0) + costs.pop(PAIRS, 0)
-        if not spent and not costs:
+        spent = self._costs[TABLE]
+        if not self._costs:
             return share > EVENLY and (Trait.JUST_BOOTED not in scene.traits or scene.dice.chance(share))
-        with_next_scenario = sum(costs.values()) + tuning.LOW_COST * share
+        with_next_scenario = self._costs[SCENARIOS] + tuning.LOW_COST * share
         return (spent - credit) * (1 - share) < with_next_scenario * share
 
     def _play_move(self, scene: Scene, move: Move) -> Steps:
@@ -714,6 +726,9 @@ class StormScheduler(LivePlan):
             yield from self._play_tracked(self._tracker, self._start(scene, episode, counts=counts), episode)
         else:
             yield from self._start(scene, episode, counts=counts).play(on_armed=lambda: None)
+        if episode.scenario:  # one costly action must not decide the shares for the rest of the run
+            cost = min(self._knowledge.learned.records[-1].cost, tuning.VERY_HIGH_COST)
+            self._costs[TABLE if visit else SCENARIOS] += cost
         if not (verified_before or self._verified or self._to_upgrade):
             self._extending = False
         if self._slow_actions:

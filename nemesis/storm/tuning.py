@@ -89,11 +89,13 @@ TERMINATION_GRACE_NS = 2 * SECOND  # the scheduler blocks until the exit, which 
 # The table. Its shares of the cost hold while it has open cells.
 DOWN_NS = 10 * MILLISECOND
 TABLE_SHARE_ALONE = 0.9
-TABLE_SHARE = 0.5  # if elections and partitions need time too, or the races of a specification
-PAIRS_SHARE = 0.5  # of the table's share
+EARLY_TABLE_SHARE = 0.3  # in a cluster, until most scenarios have had their first try
+LATE_TABLE_SHARE = 0.7  # afterwards
+EARLY_EPISODES = 60
+TABLE_SHARE = 0.5  # if the races of a specification need time too
+PAIRS_SHARE = 0.4  # of the table's share
 TABLE_EPISODE_NS = 450 * MILLISECOND  # at least
-TABLE_EPISODE = 0.5  # how much one of its episodes counts towards the length of a run
-REQUEST_EPISODE = 0.25  # likewise; an application's start and final reads cost as much as many of these
+TABLE_EPISODE = 0.25  # how much one of its episodes counts towards the length of a run
 
 # Messages about unsynced data.
 LOG_FILES = 2  # those that are written most often

@@ -16,7 +16,7 @@ from nemesis.storm import tuning
 from nemesis.storm.episode import AIMED, FOLLOW_UP, Episode
 from nemesis.storm.kinds import CRASHES
 from nemesis.storm.live_plan import LivePlan
-from nemesis.storm.memory import STEADY, SURGE, Memory
+from nemesis.storm.memory import STEADY, SURGE, Memory, Tally
 from nemesis.storm.offer import Offer
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
@@ -66,6 +66,7 @@ class Filler:
         self._routes = routes.routes_for(scene)
         self._nodes = {alias: live.node_of(alias, live.next_start_ns()) for alias in scene.cluster.nodes}
         self._pending = [alias for alias, node in self._nodes.items() if node in pending]
+        self._in_context: dict[Context, list[str]] = {}
         running = {view.id for view in live.backend.agents() if view.up}
         running -= live.verification.removed.current().keys()  # no verification would cover those
         # The leader comes last, because a fault there costs an election.
@@ -88,11 +89,14 @@ class Filler:
         survey_ranks = self._survey_ranks()
         route = min(survey_ranks, key=survey_ranks.__getitem__, default="")
         if route and (not due or survey_ranks[route] <= order.rank(due[0])):
-            return self.restart() if self._pending else self._survey(route)
+            return self.restart() if self._pending and route not in _BEGIN_WITH_RESTART else self._survey(route)
         if not due:
             return None
         batch = self._batch(due)
-        return self._strike(batch) if self._restarts_pending_nodes(batch) else self.restart()
+        if self._restarts_pending_nodes(batch):
+            return self._strike(batch)
+        restarting = [entry for entry in due if entry.context.route in _BEGIN_WITH_RESTART]
+        return self._strike(self._batch(restarting)) if restarting else self.restart()
 
     def next_pair(self) -> Move | None:
         """A second fault hits the recovery from a crash, or the work that goes on after an error."""
@@ -155,7 +159,7 @@ class Filler:
 
     def _costs(self) -> dict[str, float]:
         """A route that begins with a restart costs more, unless one is due anyway."""
-        factor = tuning.NORMAL if self._pending else tuning.MAJOR
+        factor = tuning.NORMAL if self._pending else tuning.CENTRAL
         costs = {name: route.cost for name, route in self._routes.items()}
         return costs | dict.fromkeys(_BEGIN_WITH_RESTART, factor)
 
@@ -170,11 +174,24 @@ class Filler:
         ranks = {}
         for name, route in self._routes.items():
             done = self._table.surveys.get(name, 0)
-            if done < route.surveys:
-                ranks[name] = 2 * (route.cost - 1 + done)
+            if name == STEADY and done < tuning.TRIES and self._is_unvisited(name):  # the order of cells depends on it
+                ranks[name] = 0.0
+            elif done < route.surveys:
+                ranks[name] = 2 * (route.cost - 1 + done) + self._survey_delay(name, done)
             elif route.surveys and done < 2 * tuning.TRIES and not route.chooses_nodes and self._is_unvisited(name):
                 ranks[name] = route.cost + done
         return ranks
+
+    def _survey_delay(self, route: str, done: int) -> float:
+        """A cluster's episodes are costly, so it gets the best cells of one route before the survey of the next."""
+        if len(self._nodes) == 1:
+            return 0
+        if done:
+            return tuning.CENTRAL
+        if routes.is_action(route):
+            surveyed = [name for name, times in self._table.surveys.items() if times and routes.is_action(name)]
+            return 1.5 * len(surveyed)
+        return tuning.MORE
 
     def _is_unvisited(self, route: str) -> bool:
         """The earlier surveys may have failed, or have had another number of nodes."""
@@ -190,9 +207,12 @@ class Filler:
 
     def _candidates(self, entry: Entry) -> list[str]:
         """The nodes at which the cell may strike."""
-        route = entry.context.route
-        wanted = entry.context._replace(causes=())
-        nodes = [node for node in self._members if self._context(route, node) == wanted]
+        if entry.context not in self._in_context:
+            wanted = entry.context._replace(causes=())
+            self._in_context[entry.context] = [
+                one for one in self._members if self._context(wanted.route, one) == wanted
+            ]
+        nodes = self._in_context[entry.context]
         if not self._scene.offer.names_leader:  # then the nodes may run different programs
             nodes = [node for node in nodes if self._live.names[self._nodes[node]] in entry.row.nodes]
         if reorders(entry.cell.way):
@@ -240,9 +260,29 @@ class Filler:
             episode = episode_of(scenarios_for(scene)[route], scene)  # the scenarios learn from it too
             return Move(episode, self.visit_of(episode))
         scene.knowledge.add(Memory(table=Table(surveys={route: 1})))
+        if routes.is_action(route):
+            return self._survey_action(route)
         episode = self._routes[route].build(scene, self._members)
         nodes = [episode.opening.subject] if route in routes.ON_SUBJECT else self._members
         episode = replace(episode, parts=(SURVEY, route), scenario=TABLE, traits=(Trait.SURVEYS,))
+        return Move(episode, Visit(self._contexts(route), [self._nodes[node] for node in nodes]))
+
+    def _survey_action(self, route: str) -> Move:
+        """It runs on one node, as the scenario of that name does, so that the scenarios learn its sites and cost."""
+        knowledge = self._scene.knowledge
+
+        def visits(node: str) -> int:
+            section = self._table.sections.get(self._context(route, node).name)
+            return section.visits if section else 0
+
+        node = min(self._members, key=visits)
+        nodes = [node] if self._scene.offer.names_leader or route not in knowledge.known.observed else self._members
+        episode = self._routes[route].build(self._scene, nodes)
+        episode = replace(episode, parts=(SURVEY, route), scenario=TABLE, traits=(Trait.SURVEYS,))
+        if route not in knowledge.known.observed:
+            knowledge.note_scenario(route, Tally(tries=1))
+            opening = replace(episode.opening, subject=node)
+            episode = replace(episode, opening=opening, stimulus=route, context=route, scenario=route)
         return Move(episode, Visit(self._contexts(route), [self._nodes[node] for node in nodes]))
 
     def _strike(self, batch: Sequence[tuple[str, Entry]], scenario: str = TABLE) -> Move:

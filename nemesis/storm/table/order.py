@@ -7,11 +7,12 @@ from zlib import crc32
 
 from nemesis.aim import WAYS, Cell
 from nemesis.damage import minority_of
+from nemesis.sites import RENAMED_TO
 from nemesis.storage import REORDERING_MODES
-from nemesis.storm.memory import STEADY
+from nemesis.storm.memory import STEADY, SURGE
 from nemesis.storm.scene import Scene
-from nemesis.storm.table.cells import Entry
-from nemesis.storm.tuning import FAR_MORE, MINOR, MORE
+from nemesis.storm.table.cells import START, Entry
+from nemesis.storm.tuning import FAR_MORE, MAJOR, MINOR, MORE
 
 _WAY_RANKS = {way: 1 + position / 3 for position, way in enumerate(WAYS)}
 _JITTER = (1, 1.5)
@@ -40,13 +41,13 @@ class Order:
         self._lane = scene.knowledge.known.table.lane
         self._dice = scene.dice
         self._has_minority = minority_of(len(scene.cluster.nodes)) > 0
-        self._used_by_load = {_object(entry) for entry in table if entry.context.route == STEADY}
+        self._used_by_load = _files_of_load(table)
         self._synced = {_object(entry) for entry in table if _operation(entry) in ("sync", "rename")}
         self._strikes: Counter[str | Cell] = Counter()
         """By route, by fault kind, by step, and by cell in all contexts."""
         self._setbacks: Counter[str] = Counter()
         """The strikes that have ended a run: by object, and by fault kind."""
-        for entry in table:
+        for entry in (entry for entry in table if entry.counts.strikes):
             kind = WAYS[entry.cell.way].kind
             self._strikes[entry.cell] += entry.counts.strikes
             for key in (entry.context.route, kind, entry.cell.step):
@@ -82,7 +83,20 @@ class Order:
         """Acknowledged data is in what the load changes, and in what the program takes care to make durable."""
         name = _object(entry)
         signs = (name in self._used_by_load) + (name in self._synced)
-        return (2 * MORE, 1.5, 1)[signs] * (1 + self._setbacks[name])
+        rank = (2 * MORE, 1.5, 1)[signs] * (1 + self._setbacks[name])
+        if self._has_minority and entry.context.route in (STEADY, START):
+            return rank * MAJOR  # peers repair a lost append, and the scenarios crash nodes there anyway
+        return rank * MINOR if _operation(entry) == "rename" and signs > 1 else rank
+
+
+def _files_of_load(table: Sequence[Entry]) -> set[str]:
+    """The files that the load changes, and the files and renames that replace them."""
+    files = {_object(entry) for entry in table if entry.context.route in (STEADY, SURGE)}
+    for rename in sorted({_object(entry) for entry in table if _operation(entry) == "rename"}):
+        old, _, new = rename.partition(RENAMED_TO)
+        if new in files:
+            files |= {old, rename}
+    return files
 
 
 def _operation(entry: Entry) -> str:

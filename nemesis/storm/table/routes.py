@@ -50,14 +50,17 @@ def routes_for(scene: Scene) -> dict[str, Route]:
     offer = scene.offer
     for action in scene.action_weights():
         if not (offer.is_undo(action) or offer.has_undo(action) or REMOVES_NODE.search(action)):
-            routes[f"{ACTION} {action}"] = Route(partial(_written, partial(_action, action)))
+            name = f"{ACTION} {action}"
+            cost = max(1, scene.knowledge.cost(name) / tuning.HIGH_COST)
+            routes[name] = Route(partial(_written, partial(_action, action)), cost)
     if scene.has("terminate"):
         routes[SHUTDOWN] = Route(partial(_written, _shutdown), cost=2, surveys=1)
     if scene.has("surge"):
         routes[SURGE] = Route(partial(_written, _surge), cost=1.5, surveys=1)
     for name, stimulus in stimuli_for(scene).items():
         if name not in routes and stimulus.untested(scene) and not is_spared(scene, name):
-            cost = 1 if name == QUIET and SURGE not in routes else 2
+            is_cheap = name == TRANSFER or (name == QUIET and SURGE not in routes)  # a transfer takes several cells
+            cost = 1 if is_cheap else 2
             surveys = int(name in SURVEYED_STIMULI)
             routes[name] = Route(partial(_played_alone, stimulus), cost, surveys=surveys, chooses_nodes=True)
     return routes
@@ -68,8 +71,12 @@ def is_spared(scene: Scene, route: str) -> bool:
     return route == JOIN and scene.offer.prepares_nodes
 
 
+def is_action(route: str) -> bool:
+    return route.startswith(f"{ACTION} ")
+
+
 def depends_on_leadership(route: str) -> bool:
-    return route in (STEADY, SURGE) or route.startswith(f"{ACTION} ")
+    return route in (STEADY, SURGE) or is_action(route)
 
 
 def restart(script: Script, nodes: Sequence[str]) -> None:

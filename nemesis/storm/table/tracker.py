@@ -1,14 +1,14 @@
 """Follows a run for the table: which steps the nodes take, which cells strike, and how far their checks have got.
 
 The checks of a cell are a verification, a restart of its node, and another verification. A request needs no
-restart, because its fault leaves nothing on the disk.
+restart, because its fault leaves nothing on the disk. The crashes of a cluster share the restart that ends the run.
 """
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
-from nemesis.aim import Cell, StepHost, StepSighting, cell_of
+from nemesis.aim import WAYS, Cell, StepHost, StepSighting, cell_of
 from nemesis.faults import Fault
 from nemesis.request_steps import is_request
 from nemesis.storm.episode import AIMED
@@ -51,7 +51,16 @@ class Visit:
 
 
 class Tracker:
-    def __init__(self, host: StepHost, knowledge: Knowledge, names: Sequence[str], *, can_restart: bool) -> None:
+    def __init__(
+        self,
+        host: StepHost,
+        knowledge: Knowledge,
+        names: Sequence[str],
+        *,
+        can_restart: bool,
+        shares_restart: bool = False,
+    ) -> None:
+        self._shares_restart = shares_restart
         self._host = host
         self._knowledge = knowledge
         self._names = names
@@ -89,7 +98,8 @@ class Tracker:
             if entry.cell == cell:
                 trial = Trial(entry.context, cell, episode, now_ns, is_pair=visit.is_pair and len(struck) > 1)
                 self._knowledge.learned.table.trials.append(trial)
-                due = _Due.LAST_VERIFICATION if is_request(cell.step) else self._first_check
+                is_shared = self._shares_restart and WAYS[cell.way].kind in CRASHES
+                due = _Due.LAST_VERIFICATION if is_shared or is_request(cell.step) else self._first_check
                 self._pending.append(_Checks(trial, node, due))
                 return
 
