@@ -9,6 +9,7 @@ from harness.record.explanation import Event, Explanation, Frame
 from reports.wording import count, instant, printed, shown
 
 MAX_FRAMES = 3
+LEFT_COLUMN_WIDTH = 24
 MAX_TEXT = 320
 MAX_SENTENCE = 600
 NOTE = "note: "
@@ -58,18 +59,24 @@ def explanation_text(explanation: Explanation) -> str:
 
 
 def _label(event: Event, width: int) -> str:
-    return f"{instant(event.time_ns):>10}  {shown(event.node) if event.node else '':{width}}  "
+    margin = f"{'│':>{LEFT_COLUMN_WIDTH}} " if event.column > 1 else ""
+    return f"{instant(event.time_ns):>10}  {margin}{shown(event.node) if event.node else '':{width}}  "
 
 
 def event_line(event: Event) -> str:
     text = printed(event.text, MAX_TEXT)
-    return f"{text}   [{short_stack(event.stack)}]" if event.stack else text
+    return f"{text}   [{place_of(event)}]" if event.stack else text
 
 
-def short_stack(stack: tuple[Frame, ...]) -> str:
+def place_of(event: Event) -> str:
+    """A column has room for one frame."""
+    return short_stack(event.stack, 1 if event.column else MAX_FRAMES)
+
+
+def short_stack(stack: tuple[Frame, ...], limit: int = MAX_FRAMES) -> str:
     """``append log.go:88 < onAppend raft.go:412``: the innermost frames of the system's own code."""
     frames = [frame for frame in stack if frame.is_own] or list(stack)
-    return " < ".join(map(frame_text, frames[:MAX_FRAMES]))
+    return " < ".join(map(frame_text, frames[:limit]))
 
 
 def frame_text(frame: Frame) -> str:

@@ -19,7 +19,7 @@ from markupsafe import Markup, escape
 
 from harness.files import cache_directory, write_atomically
 from reports import failure, wording
-from reports.explanation import INEXACT, event_lines, lead_sentences, left_out, short_stack
+from reports.explanation import INEXACT, event_lines, lead_sentences, left_out, place_of
 from reports.model import OUTCOME_MEANING, OUTCOME_WORDS, OUTCOMES
 from reports.palette import VERDICT_SIGNS, VERDICT_WORDS
 from reports.tables import PAGE_STYLE
@@ -92,7 +92,7 @@ def _environment() -> Environment:
         event_text=failure.event_text,
         verdict_sentence=failure.verdict_sentence,
         is_in_verdict=failure.is_in_verdict,
-        short_stack=short_stack,
+        place_of=place_of,
         left_out=left_out,
         event_lines=event_lines,
         lead_sentences=lead_sentences,

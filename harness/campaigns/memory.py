@@ -49,10 +49,10 @@ def remembering(packed: bytes) -> Iterator[Memory | None]:
         yield sites
 
 
-def learned_in(run: Path, *, has_passed: bool = False, failed_ns: int | None = None) -> bytes:
+def learned_in(run: Path, *, has_passed: bool = False, failed_ns: int | None = None, failed_key: str = "") -> bytes:
     """``failed_ns``: when the run broke a rule, if it did."""
     sites = read_sites(run) or Memory()
-    sites.table.settle(has_passed=has_passed, failed_ns=failed_ns)
+    sites.table.settle(has_passed=has_passed, failed_ns=failed_ns, failed_key=failed_key)
     return msgspec.msgpack.encode(_Packet(sites, read_coverage(run)))
 
 

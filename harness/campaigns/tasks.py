@@ -161,7 +161,10 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
 
 def _learned(attempt: Attempt) -> bytes:
     failed_ns = (attempt.time_ns or attempt.healed_ns) if attempt.rule else None
-    return learned_in(Path(attempt.directory), has_passed=attempt.verdict is Verdict.PASS, failed_ns=failed_ns)
+    failed_key = next((violation.key for violation in attempt.violations if violation.key), "")
+    return learned_in(
+        Path(attempt.directory), has_passed=attempt.verdict is Verdict.PASS, failed_ns=failed_ns, failed_key=failed_key
+    )
 
 
 def _processor_s() -> float:

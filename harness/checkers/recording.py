@@ -17,6 +17,7 @@ from harness.record.log_lines import LogLine
 from harness.record.results import Coverage, Violation
 from harness.record.rows import FaultEvent, client_name, joint_evidence, with_final_restart
 from harness.workloads.specified import calls
+from nemesis.aim import CALL
 from nemesis.evidence import took_effect
 from nemesis.narrative import processes_of, silences_connections, what_happened
 
@@ -125,6 +126,8 @@ class InjectedFault(msgspec.Struct, frozen=True):
     """The fault's field ``process``, if it hit only one process of each node."""
     silences: bool = False
     """Whether it is a ``withhold`` with ``senders: silence``."""
+    key: str | None = None
+    """If it hit a request to another service: the key of that request's operation."""
 
     @property
     def label(self) -> str:
@@ -237,6 +240,7 @@ class Recording:
                 action=self._action_name(begin),
                 process=evidence.get("process", ""),
                 silences=self._silences(begin),
+                key=evidence.get(CALL, {}).get("key"),
             )
             faults.append(fault)
         return faults

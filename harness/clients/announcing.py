@@ -12,6 +12,7 @@ MAX_ARGUMENT_CHARACTERS = 2000
 
 class Announcement(NamedTuple):
     operation: str
+    key: str
     process: int
     seq: int
     arguments: str
@@ -32,8 +33,9 @@ def announced(client: Client, request: Request) -> Iterator[None]:
     if _tell_kernel is None:
         yield
         return
+    key = "" if request.key is None else str(request.key)
     arguments = " ".join(_strings_in([request.key, request.arguments]))[:MAX_ARGUMENT_CHARACTERS]
-    _tell_kernel(Announcement(request.f, client.process, client.seq, arguments.encode(errors="replace").decode()))
+    _tell_kernel(Announcement(request.f, key, client.process, client.seq, arguments.encode(errors="replace").decode()))
     try:
         yield
     finally:

@@ -44,6 +44,8 @@ class Event(msgspec.Struct, frozen=True, omit_defaults=True):
     """The innermost frame comes first."""
     is_key: bool = False
     """Whether it is the failure itself, or destroyed or endangered data."""
+    column: int = 0
+    """If operations are shown side by side: 1 for the left one, and 2 for those on the right."""
 
 
 class Source(msgspec.Struct, frozen=True):

@@ -80,10 +80,6 @@ class ServiceRequest(Observation):
     """The process and the sequence number of its operation in the history. None for background work."""
 
 
-class ServiceReply(Observation):
-    serial: int
-
-
 class Arrival(Observation):
     message: int
 
@@ -207,7 +203,7 @@ class Waits(Observation):
 
 Observed = (
     Lifecycle | Message | Arrival | FileCall | SyncEnd | FailedCall | FileUndone | FileCorrupted | CopyChange | Waits
-    | Secrets | ServiceRequest | ServiceReply
+    | Secrets | ServiceRequest
 )  # fmt: skip
 
 

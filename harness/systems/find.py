@@ -238,6 +238,8 @@ def _module(file: Path, text: str, path_here: Path) -> ModuleType:
         package = (error.name or "").partition(".")[0] if isinstance(error, ModuleNotFoundError) else ""
         package = INSTALLED_AS.get(package, package)
         advice = f"; install it where torture runs: {sys.executable} -m pip install {package}" if package else ""
+        if package and (Path(package).is_dir() or Path(f"{package}.py").is_file()):
+            advice = "; to import it from the current directory, put PYTHONPATH=$PWD before the command"
         raise SystemMistake(f"{_where(error, file)}: {_summary(error)}{advice}") from error
     finally:
         if directory in sys.path:

@@ -6,7 +6,7 @@ These are operator actions, surges of load, and clients that stall or are cut of
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol, runtime_checkable
 
-from nemesis.faults.fault import LONGEST_NS, ParameterSpec
+from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import CLIENTS
 from nemesis.faults.steps import Active, Nodes, Steps
@@ -188,7 +188,7 @@ SURGE = Kind(
             "", about="pause the load, and let one client call this operation on new keys; `*`: each"
         ),
         "rival": ParameterSpec("", about="pause the load, and call this operation on the key of the last solo call"),
-        "idle_ns": ParameterSpec(0, 0, LONGEST_NS, about="how long the rival waits before its first call, ns"),
+        "idle_ns": ParameterSpec(0, 0, 1 << 62, about="how long the rival waits before its first call, ns"),
     },
     steps=Surge(),
     traits=Trait.ADDS_REQUESTS | Trait.ONLY_TIMING | Trait.MILD | Trait.BACKGROUND,

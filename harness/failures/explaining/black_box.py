@@ -2,6 +2,7 @@
 
 import dataclasses
 import shutil
+from contextlib import suppress
 from itertools import chain
 from pathlib import Path
 
@@ -29,10 +30,12 @@ from harness.failures.explaining.proof import add_proof, add_states, add_trigger
 from harness.failures.explaining.replacements import add_outdated_replacement, add_unsynced_replacement
 from harness.failures.explaining.replayer import Replayer, is_exact
 from harness.failures.explaining.restarts import add_restarts
+from harness.failures.explaining.role_names import with_role_names
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.selection import SHOWN_WEIGHT, Selection, select
+from harness.failures.explaining.side_by_side import Drawn, SideBySide, with_own_lines
 from harness.failures.explaining.sources import find_sources
-from harness.failures.explaining.stacks import take_stacks, without_shared_stacks
+from harness.failures.explaining.stacks import Taken, take_stacks, without_shared_stacks
 from harness.failures.explaining.stuck import examine_outage
 from harness.failures.explaining.subject import STATES_DIFFER, Subject, subject_of
 from harness.failures.explaining.trail import follow_values
@@ -46,7 +49,8 @@ from harness.failures.reproducing.replay import changed_programs
 from harness.record.explanation import Explanation
 from harness.record.observations import DISK_AT_START, read_observations
 from harness.record.store import read_environment
-from harness.systems.resolve import named_system
+from harness.systems.hooks import node_roles, trusted_names
+from harness.systems.resolve import named_system, system_of
 from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
 from nemesis.reproducer import Symptom
@@ -63,6 +67,21 @@ def explain_black_box(plan: Plan, run: Path, symptom: Symptom | None, scratch: P
 
     Raises UserError if the run did not fail, and HarnessFault if a replay does.
     """
+    explanation = _explain(plan, run, symptom, scratch, progress)
+    roles = _application_roles(plan)
+    return with_role_names(explanation, roles) if roles else explanation
+
+
+def _application_roles(plan: Plan) -> list[str]:
+    """The role of each node, if the system has trusted services."""
+    with suppress(UserError):  # the record alone can still be explained
+        system = system_of(plan)
+        if trusted_names(system):
+            return node_roles(system, plan.cluster.nodes)
+    return []
+
+
+def _explain(plan: Plan, run: Path, symptom: Symptom | None, scratch: Path, progress: Progress) -> Explanation:
     recorded = subject_of(run, symptom) or subject_of(run)
     if recorded is None:
         raise UserError(f"{run} broke no rule, so there is nothing to explain")
@@ -124,6 +143,10 @@ def _unobserved(subject: Subject, replayer: Replayer, why: str) -> Explanation:
 
 def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, notes: list[str]) -> Explanation:
     evidence = read_evidence(replay, subject)
+    if _application_roles(subject.plan) and (drawn := SideBySide(subject, replay).draw()):
+        return _with_requests(
+            subject, drawn, take_stacks(subject, evidence, drawn.clues, replay, replayer), replayer, notes
+        )
     if not subject.values and (endangered := evidence.endangered_words(subject.since_ns)):
         following = subject.following(endangered)
         if following.values:
@@ -154,6 +177,17 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
     events = [clue.event for clue in (*selection.shown, *selection.more)]
     sources = find_sources(replayer.plan, events, chain.from_iterable(taken.stacks.values()), roots.notes)
     return replace(_assemble(subject, roots, selection, replayer, exact=not notes), sources=sources)
+
+
+def _with_requests(subject: Subject, drawn: Drawn, taken: Taken, replayer: Replayer, notes: list[str]) -> Explanation:
+    roots = Clues(summary=drawn.summary, notes=[*notes, *dict.fromkeys(taken.problems)])
+    shown = [clue._replace(event=with_own_lines(taken.attach(clue).event)) for clue in drawn.clues]
+    earlier_faults = [fault for fault in subject.run.faults if fault.start_ns <= subject.until_ns]
+    if len(earlier_faults) > sum(clue.event.lane == "fault" for clue in shown):
+        roots.notes.append("The run had other faults too. `torture shrink` finds out which of them the failure needs.")
+    stacks = chain.from_iterable(taken.stacks.values())
+    sources = find_sources(replayer.plan, [clue.event for clue in shown], stacks, roots.notes)
+    return replace(_assemble(subject, roots, Selection(shown, []), replayer, exact=not notes), sources=sources)
 
 
 def read_evidence(replay: Path, subject: Subject) -> Evidence:

@@ -82,6 +82,8 @@ class Trial(msgspec.Struct):
     checked_ns: int | None = None
     """When its last check passed."""
     is_unverifiable: bool = False
+    key: str = ""
+    """For a request: the key of its operation."""
 
 
 class Table(msgspec.Struct, omit_defaults=True):
@@ -130,12 +132,14 @@ class Table(msgspec.Struct, omit_defaults=True):
         if section.rows or section.visits:
             self.sections[added.context.name] = section
 
-    def settle(self, *, has_passed: bool, failed_ns: int | None) -> None:
+    def settle(self, *, has_passed: bool, failed_ns: int | None, failed_key: str = "") -> None:
         """Turn a run's trials into counts. ``failed_ns``: when it broke a rule, if it did."""
         culprit = ""
         if failed_ns is not None:
             underway = [one for one in self.trials if one.struck_ns <= failed_ns <= (one.checked_ns or failed_ns)]
-            culprit = underway[-1].episode if underway else ""
+            on_key = [one for one in self.trials if one.struck_ns <= failed_ns and one.key and one.key == failed_key]
+            suspects = on_key if len(on_key) == 1 else underway  # a lost job shows only in the final reads
+            culprit = suspects[-1].episode if suspects else ""
         for trial in self.trials:
             if trial.episode == culprit:
                 counts = Counts(failed=1)

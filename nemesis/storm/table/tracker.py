@@ -17,6 +17,7 @@ from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import ELSEWHERE, Memory
 from nemesis.storm.table.cells import Entry
 from nemesis.storm.table.counts import Context, Counts, Row, Section, Table, Trial
+from nemesis.triggers import event_of
 
 MAX_CAUSES = 2
 MAX_CONTEXTS = 3
@@ -88,15 +89,16 @@ class Tracker:
                     checks.due = _Due.LAST_VERIFICATION
         if fault.name == AIMED and self._visit.aims and targets and (cell := cell_of(fault)):
             self._note_new_steps(self._host.steps_seen())
-            self._note_strike(cell, targets[0], fault.scenario, now_ns)
+            call = self._host.call_at(targets[0], event_of(fault.trigger)) if is_request(cell.step) else {}
+            self._note_strike(cell, targets[0], fault.scenario, now_ns, call.get("key", ""))
 
-    def _note_strike(self, cell: Cell, node: int, episode: str, now_ns: int) -> None:
+    def _note_strike(self, cell: Cell, node: int, episode: str, now_ns: int, key: str) -> None:
         visit = self._visit
         struck = visit.struck.setdefault(node, [])
         struck.append(cell)
         for entry in visit.aims:
             if entry.cell == cell:
-                trial = Trial(entry.context, cell, episode, now_ns, is_pair=visit.is_pair and len(struck) > 1)
+                trial = Trial(entry.context, cell, episode, now_ns, is_pair=visit.is_pair and len(struck) > 1, key=key)
                 self._knowledge.learned.table.trials.append(trial)
                 is_shared = self._shares_restart and WAYS[cell.way].kind in CRASHES
                 due = _Due.LAST_VERIFICATION if is_shared or is_request(cell.step) else self._first_check

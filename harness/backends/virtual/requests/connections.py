@@ -19,7 +19,7 @@ from harness.backends.virtual.requests.protocols import UNREADABLE, Command, Req
 from harness.backends.virtual.requests.subjects import Subjects
 from harness.backends.virtual.requests.tally import Tally
 from harness.backends.virtual.requests.work import Operation, Work, Works
-from harness.record.observations import ServiceReply, ServiceRequest
+from harness.record.observations import ServiceRequest
 from nemesis.aim import AFTER
 from nemesis.port import Evidence
 from nemesis.request_steps import RequestStep, is_request
@@ -35,13 +35,6 @@ class Request(NamedTuple):
     work: Work
     sock: TcpSocket
     program: str
-
-    def evidence(self) -> Evidence:
-        """Its entry in the first row of a fault."""
-        evidence = {"request": self.step.name, "serial": self.serial, "program": self.program}
-        if operation := self.work.operation:
-            evidence |= {"process": operation.process, "seq": operation.seq}
-        return evidence
 
 
 class Requests:
@@ -91,6 +84,14 @@ class Requests:
             self.causes[node, event] = request
             scheduler.report(node, event)
         return bool(events)
+
+    def call_at(self, node: int, event: str) -> Evidence:
+        """Describe the request that has just caused the event. A job gets the key of the latest operation."""
+        request = self.causes.get((node, event))
+        if request is None:
+            return {}
+        key = request.work.operation.key if request.work.operation else self.works.latest_key
+        return {"request": request.step.name, "serial": request.serial, "program": request.program, "key": key}
 
     def inject(self, machine: Machine, kind: str, event: str) -> Iterator[Evidence]:
         """The faults ``reset`` and ``hold`` at a request. The generator works as those of ``tracer/faults.py`` do."""
@@ -237,6 +238,4 @@ class _ClientEnd(_End):
         for request in self._unanswered:
             request.work.awaits_reply = False
             request.work.active_ns = machine.scheduler.now
-            if machine.observer is not None:
-                machine.observer.add(ServiceReply(request.serial), None)
         self._unanswered.clear()

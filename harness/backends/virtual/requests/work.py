@@ -26,6 +26,7 @@ MAX_POSITION = 12
 @dataclass(eq=False)
 class Operation:
     name: str
+    key: str
     process: int
     seq: int
     """These two identify it in the history."""
@@ -60,10 +61,12 @@ class Works:
         self._announced: dict[Thread, Operation] = {}
         self._serving: dict[Machine, dict[TcpSocket, Work]] = defaultdict(dict)
         """Keyed by the accepted end of the connection that has brought the operation."""
+        self.latest_key = ""
         self._background: dict[Thread, Work] = {}
 
     def begin(self, client: Thread, operation: Operation) -> None:
         self._announced[client] = operation
+        self.latest_key = operation.key
         self._background = {thread: work for thread, work in self._background.items() if thread.alive}
         for work in self._background.values():  # a job's requests are counted from the operation that has caused it
             work.position = 0

@@ -13,7 +13,7 @@ from harness.backends.virtual.stacks.stack import MAX_DEPTH, Call, Stack, origin
 from harness.backends.virtual.stacks.tools import PY_SPY
 
 _INTERPRETER = re.compile(r"python[\d.]*[dt]?|libpython\d.*")
-_LIBRARY = re.compile(r"/(?:site|dist)-packages/([^/]+)")
+INSTALLED_LIBRARY = re.compile(r"/(?:site|dist)-packages/([^/]+)")
 _STANDARD_LIBRARY = re.compile(r"^<frozen |/lib(64)?/python\d\.\d+t?/")
 
 
@@ -49,7 +49,7 @@ def python_stacks(process: StoppedProcess, own: OwnCode) -> list[Stack]:
 
 def _call(frame: _Frame, process: StoppedProcess, own: OwnCode) -> Call:
     file = frame.filename.removeprefix(f"/proc/{process.pid}/root")
-    library = _LIBRARY.search(file)
+    library = INSTALLED_LIBRARY.search(file)
     is_own = own.has_file(file, default=bool(library) or not _STANDARD_LIBRARY.search(file))
     origin = origin_of(is_own, library[1] if library else "")
     return Call(frame.name, frame.name, file, frame.line, origin, _changed_ns(file, process))

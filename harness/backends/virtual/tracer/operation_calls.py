@@ -30,5 +30,7 @@ def take_announcement(requests: Requests, client: Thread, address: int, size: in
         requests.works.end(client)
     else:
         requests.subjects.note_arguments(announcement.arguments)
-        requests.works.begin(client, Operation(announcement.operation, announcement.process, announcement.seq))
+        requests.works.begin(
+            client, Operation(announcement.operation, announcement.key, announcement.process, announcement.seq)
+        )
     return UNLOGGED_SUCCESS

@@ -541,8 +541,8 @@ class Simulation:
         return self._requests.tally.take()
 
     def call_at(self, node: int, event: str) -> Evidence:
-        call = self.disk(node).steps.causes.get(event) or self._requests.causes.get((node, event))
-        return call.evidence() if call else {}
+        call = self.disk(node).steps.causes.get(event)
+        return call.evidence() if call else self._requests.call_at(node, event)
 
     def traffic(self) -> Evidence:
         return {"messages": self.network.messages, "bytes": self.network.bytes}

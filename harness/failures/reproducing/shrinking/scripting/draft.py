@@ -20,6 +20,7 @@ from nemesis.aliases import FOLLOWERS, LEADER, bind_aliases, uses_aliases
 from nemesis.calls import Call, Reference
 from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.plan import MILLISECOND, Plan, members
+from nemesis.request_steps import is_request
 from nemesis.triggers import ENDED, FAULT, event_of, parse_trigger
 from nemesis.variations import with_occurrence
 
@@ -109,6 +110,9 @@ class Draft:
             return any(begin_ns <= answered_ns and sent_ns <= end_ns for sent_ns, answered_ns in flights)
 
         return tuple(index for index in self.faults if index not in self._placed_faults or overlaps_a_call(index))
+
+    def is_at_request(self, index: int) -> bool:
+        return is_request(event_of(self.base.faults[index].trigger))
 
     def fired_ns(self, index: int) -> int:
         return self.source.run.begun[index].time_ns - self.base.faults[index].after_ns
@@ -262,6 +266,8 @@ class Draft:
         """The fault with targets that depend neither on chance nor on its trigger."""
         run = self.source.run
         fault = self.base.faults[index]
+        if self.is_at_request(index) and fault.target == "it":
+            return fault
         targets = run.begun[index].targets
         names_nodes = self.names_nodes or self.base.cluster.nodes == 1
         follows_role = fault.target in ("leader", "all") or fault.target.startswith("agent:")
@@ -276,7 +282,7 @@ class Draft:
 
     def _trigger(self, index: int, fault: Fault) -> tuple[str, int, int] | None:
         """The trigger, the fault's delay after it, and when it is armed. None if the fault is to have a time."""
-        needs_site = fault.kind == "stall"
+        needs_site = fault.kind == "stall" or self.is_at_request(index)
         if self.aim is Aim.TIME and not needs_site:
             return None
         if fault.trigger is None:

@@ -100,6 +100,24 @@ def local_drafts(whole: Draft) -> Iterator[Draft]:
     yield from islice(first_drafts(changed(whole, faults=whole.faults_during(changes))), LOCAL_GUESSES)
 
 
+def request_drafts(whole: Draft) -> Iterator[Draft]:
+    """The failing key's calls, with only the faults that have struck a request while that key was the latest in use."""
+    source = whole.source
+
+    def has_failing_key(index: int) -> bool:
+        earlier = [call for call in whole.calls if call.start_ns < whole.fired_ns(index)]
+        return bool(earlier) and earlier[-1].key in source.failing_keys
+
+    struck = changed(whole, faults=tuple(filter(has_failing_key, filter(whole.is_at_request, whole.faults))))
+    if struck.faults:
+        on_key = [call for call in whole.calls if call.key in source.failing_keys]
+        needed = [*source.proof, *struck.interrupted(on_key)]
+        changes = [call for call in on_key if call.operation not in source.queries and call.outcome != "fail"]
+        yield struck.with_calls(needed)
+        yield struck.with_calls([*needed, *changes])
+        yield changed(struck.with_calls(on_key), overlaps=Overlaps.RECORDED)
+
+
 def related_keys(source: Source) -> set[str]:
     """The other keys whose changes share an id with a change of the failing key."""
     changes = [call for call in source.calls if call.operation not in source.queries]

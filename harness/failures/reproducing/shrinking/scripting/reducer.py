@@ -11,7 +11,7 @@
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace as changed
-from itertools import islice
+from itertools import chain, islice
 from typing import TypeVar
 
 from msgspec.structs import replace
@@ -77,7 +77,7 @@ class CallReducer:
             best.remark = f"{NO_SCRIPT}: the plan did not fail again, so its calls could not be read"
             return False
         loaded = best.plan, replace(best.last, directory="")
-        drafts = guess(start)
+        drafts: Iterable[Draft] = chain(guesses.request_drafts(start), guess(start))
         if best.plan.calls:  # a script that is shrunk again must not grow
             drafts = (draft for draft in drafts if len(draft.calls) <= len(loaded[0].calls))
         if not self._take_first(drafts):
@@ -237,6 +237,8 @@ class CallReducer:
     def _with_milder_fault(self, index: int) -> Iterator[Draft]:
         draft = self._draft
         fault = draft.base.faults[index]
+        if draft.is_at_request(index):  # it already names one request
+            return
         for kind in KINDS[fault.kind].milder:
             has_links = draft.base.cluster.nodes > 1 or KINDS[kind].device != "link"
             if has_links and rewrites.may_add(draft.base, kind):
