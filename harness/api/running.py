@@ -29,10 +29,13 @@ from harness.findings.known import Known, broad_entry_warnings, read_known
 from harness.plugins.registry import plugin_for
 from harness.runs.checking import index_store, render
 from harness.runs.execute import execute
+from harness.runs.opened_files import planned_cluster
 from harness.runs.result import RunResult
 from harness.runs.run import with_time_to_settle
 from harness.systems.find import parse_settings
-from harness.systems.resolve import named_system, system_used
+from harness.systems.likely_dependencies import missing_trust
+from harness.systems.resolve import is_bundled, named_system, system_of, system_used
+from harness.systems.trusted import trust_in
 from harness.workers.dask_cluster import DaskExecutor, cluster_threads
 from harness.workers.interrupt import interruptible
 from harness.workloads.catalogue import likely_workload
@@ -214,18 +217,30 @@ def _preflight(plan: Plan, given: dict[str, Any], backend: str | None, store: Pa
     notes: list[str] = []
     if "plan" in given:
         return notes
-    workload = likely_workload(system_used(plan).workload)
-    if workload is None or not issubclass(workload, SpecifiedWorkload):
-        return notes
-    from harness.runs.preflight.check import check_specification  # few runs need it
 
     def tell(note: str) -> None:
         notes.append(note)
         listener.note(note)
 
+    if hint := _missing_trust(plan):
+        tell(hint)
+    workload = likely_workload(system_used(plan).workload)
+    if workload is None or not issubclass(workload, SpecifiedWorkload):
+        return notes
+    from harness.runs.preflight.check import check_specification  # few runs need it
+
     listener.busy(f"trying {workload.description.name} with one client")
     check_specification(workload.description, plan, named_backend(plan, backend), store, tell)
     return notes
+
+
+def _missing_trust(plan: Plan) -> str:
+    """A hint if the system seems to lack ``trusted``. Raises UserError if that has a mistake."""
+    if plan.cluster.deployment != "system" or is_bundled(plan):
+        return ""
+    system = system_of(plan)
+    cluster = planned_cluster(plan, system)
+    return "" if trust_in(system, cluster) else missing_trust(system, cluster)
 
 
 def _single(

@@ -25,6 +25,7 @@ from harness.record.log_lines import last_lines
 from harness.systems.hooks import CLIENT_IS_WRONG, SETUP, SETUP_IS_WRONG, default_nodes, images_of, other_sizes
 from harness.systems.member_checks import misspelt_hooks
 from harness.systems.system import System
+from harness.systems.trusted import trust_in, trusted_programs
 from nemesis.dates import CERTIFICATE_DATE, certificate_advice
 from nemesis.port import Evidence
 
@@ -64,6 +65,8 @@ class SetUp:
         self.name = system.name or type(system).__name__
         self._next_report_s = time.monotonic() + REPORT_S
         self._stray_data: dict[str, StrayData] = defaultdict(StrayData)
+        self._listened: list[str] = []
+        """The trusted programs whose nodes listened before the load."""
         self.ended: dict[str, Evidence] = {}
         """Node -> how its program ended before it was ready."""
         self.background: dict[str, Evidence] = {}
@@ -221,7 +224,9 @@ class SetUp:
             details += f"\n  its last error: {error}"
         who = f"process {process} of {node}" if process else node
         service = next((candidate.service for candidate in self.backend.cluster.nodes if candidate.name == node), "")
-        if service:
+        if dependency := trusted_programs(self.system, self.backend.cluster).get(source):
+            who = f"the dependency {dependency} did not start: {who}"
+        elif service:
             who += f" ({service})"
         if service and how.get("code") == 0:
             details += "\n  if this service should run only once, give it once=True"
@@ -265,7 +270,15 @@ class SetUp:
         ports = ", ".join(str(port) for port in sorted({port for _, port in endpoints}))
         return f"\n  its program listens on port {ports}; check that your client uses that port, and see {self.logs}"
 
+    def silent_dependencies(self) -> list[str]:
+        """The trusted programs whose nodes have stopped listening."""
+        return [source for source in self._listened if not self._listens(source)]
+
+    def _listens(self, source: str) -> bool:
+        return bool(self.backend.listening(source.partition(".")[0]))
+
     def before_load(self) -> None:
+        self._listened = list(filter(self._listens, trusted_programs(self.system, self.backend.cluster)))
         for node in self.backend.cluster.nodes:
             self._stray_data[node.name].before_load(self._files_outside_disk(node.name))
 
@@ -282,16 +295,19 @@ class SetUp:
         ``writes_elsewhere`` lists data, and ``other_files`` the rest. If a node never wrote to its disk, all is data.
         """
         by_node: dict[str, Any] = {}
+        trust = trust_in(self.system, self.backend.cluster)
         for node in self.backend.cluster.nodes:
             counts = self.backend.disk_counts(node.name)
             if counts is None:
                 continue
             data, others = self._stray_data[node.name].at_end(self._files_outside_disk(node.name))
-            if not counts["writes"]:
+            if not counts["writes"] and not trust:  # an application may keep all its data in its dependencies
                 data, others = data + others, []
                 if node.role not in images_of(self.system):
                     data += written_elsewhere(self.backend.processes(node.name), node.folder)
             data = [file for file in dict.fromkeys(data) if Path(file).parent.name != assertions.FOLDER]
+            if trust and trust[node.name].trusted:  # it gets no disk faults, so its files may be anywhere
+                data, others = [], []
             by_node[node.name] = {
                 "writes": counts["writes"],
                 "syncs": counts["syncs"],

@@ -16,6 +16,7 @@ from harness.checkers.blackbox import (
     complete_record,
     consistency,
     crashes,
+    dependencies,
     eventually,
     failovers,
     log_agreement,
@@ -41,6 +42,7 @@ EVERY_SYSTEM: tuple[ModuleType, ...] = (availability,)
 """Checkers of every run: users' systems, bundled systems and the built-in Paxos."""
 BLACK_BOX = (
     complete_record,
+    dependencies,
     set_up,
     lost_writes,
     consistency,
@@ -78,10 +80,12 @@ def check_case(case: Case) -> tuple[CheckResult, ...]:
 
 def check_black_box(case: Case) -> tuple[CheckResult, ...]:
     if case.notes(not_formed.NOTE):  # there was no load
-        return tuple(run_all(entries((crashes, recovery)), case))
+        results = run_all(entries((dependencies, crashes, recovery)), case)
+        return tuple(dependencies.without_consequences(case, results))
     maelstrom = [MAELSTROM_CHECK] if case.plan.cluster.deployment == "maelstrom" else []
     results = run_all([*BLACK_BOX_CHECKS, *maelstrom], case)
     results += user_checkers.check_all(case, taken=[result.name for result in results])
+    results = dependencies.without_consequences(case, results)
     return tuple(specified_durability.confirmed(explain_all(case, results)))
 
 

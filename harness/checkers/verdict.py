@@ -12,7 +12,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.checkers import not_tested, refused_calls
-from harness.checkers.blackbox import failovers
+from harness.checkers.blackbox import dependencies, failovers
 from harness.checkers.blackbox.facts import final_fault
 from harness.checkers.blackbox.logged_errors import warnings_of
 from harness.checkers.calls import Call
@@ -112,7 +112,7 @@ def assemble(
         environment=dict(environment),
         warnings=warnings_of(case),
         excused=in_one_run(excuse for check in checks for excuse in check.excused),
-        not_tried=not_tried(plan, _effective_faults(case, faults), unavailable=missing),
+        not_tried=not_tried(plan, _effective_faults(case, faults), [*missing, *dependencies.pointless_faults(case)]),
         refused_calls=refused,
         files=files_in(directory),
     )

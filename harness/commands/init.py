@@ -192,6 +192,7 @@ def _facts(compose: Compose) -> dict[str, Any]:
         "roles": compose.roles,
         "once": compose.jobs,
         "client_services": compose.client_services,
+        "trusted": compose.trusted,
     }
 
 
@@ -202,5 +203,7 @@ def _print_translation(compose: Compose, file: Path) -> None:
     click.echo(f"Runs once: {', '.join(compose.jobs) or 'none'} (a guess; correct it with --once or --node)")
     clients = ", ".join(compose.client_services)
     click.echo(f"Clients connect to: {clients} (a guess; correct it with client_roles in {file})")
+    if compose.trusted:
+        click.echo(f"Not under test: {', '.join(compose.trusted)} (a guess; correct it with trusted in {file})")
     if compose.notes:
         click.echo("\n  ".join(["Not translated:", *_notes(compose)]))

@@ -3,6 +3,8 @@
 from collections import Counter
 from typing import Any
 
+from harness.record.excuses import BROKEN_DEPENDENCY
+
 RUNNING = "running"
 KILLED = "killed"
 FINISHED = "finished"
@@ -27,6 +29,7 @@ def campaign_sentence(campaign: Any) -> str:
     others = "".join(f"; {group.count:,} {words[group.rule]}" for group in campaign.undecided)
     if campaign.untested:
         others += "; some faults could not be tested"
+    others += "".join(f"; {excuse.example}" for excuse in campaign.excused if excuse.rule == BROKEN_DEPENDENCY)
     prefix = ""
     if campaign.interrupted:
         prefix = "interrupted: " if campaign.phase == FINISHED else f"{campaign.phase}: "

@@ -24,6 +24,7 @@ class Rule(NamedTuple):
     """Whether most runs need it, so that the terminal only counts it."""
 
 
+BROKEN_DEPENDENCY = "outage/broken-dependency"
 RULES = {
     "exit/expected": Rule(
         "an exit or a panic",
@@ -148,6 +149,11 @@ RULES = {
         "an outage",
         "at some time the nodes with undamaged files were no majority, or fewer than `quorum_sizes` asks for. "
         "If `failover_s` is 0, any damaged node counts",
+        is_inconclusive=True,
+    ),
+    BROKEN_DEPENDENCY: Rule(
+        "any violation",
+        "a `trusted` program had exited, crashed or failed to restart before the violation was certain",
         is_inconclusive=True,
     ),
     "outage/overload": Rule(

@@ -48,6 +48,7 @@ class LogFile:
     """The output of one incarnation of one process. It is parsed only when somebody needs its lines."""
 
     def __init__(self, path: Path, source: str, incarnation: int, offset_ns: int) -> None:
+        self.source = source
         self.node, _, self.process = source.partition(".")
         self.incarnation = incarnation
         self._offset_ns = offset_ns

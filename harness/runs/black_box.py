@@ -23,6 +23,7 @@ from harness.record.unstarted import NOTE as UNSTARTED
 from harness.runs.audit import Audit
 from harness.runs.early_end import have_diverged
 from harness.runs.forming import Forming
+from harness.runs.opened_files import planned_cluster
 from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack, successful_operations
 from harness.runs.run import Run
 from harness.runs.scheduling import check_targets, unavailable_kinds
@@ -30,9 +31,10 @@ from harness.runs.start_order import ServiceHost, StartOrder
 from harness.systems import declared
 from harness.systems.container import image_digests
 from harness.systems.extras import with_extras
-from harness.systems.hooks import has_hook, images_of, specifications_of, undoing_actions
+from harness.systems.hooks import has_hook, images_of, specifications_of, trusted_names, undoing_actions
 from harness.systems.requirements import check_server_version, check_workload_settings
 from harness.systems.resolve import is_bundled, system_of, system_used
+from harness.systems.trusted import trust_in, trusted_programs
 from harness.workloads.catalogue import choose_workload, find_workload, with_options
 from harness.workloads.extras import has_watchers, lease_ms, side_loads_of
 from harness.workloads.specified.calls import recorded_name
@@ -118,6 +120,8 @@ class BlackBoxProcedure:
         system = system_of(plan)
         image_digests(system_used(plan), system)
         check_server_version(system)
+        if trusted_names(system):
+            trust_in(system, planned_cluster(plan, system))
         for index, fault in enumerate(plan.faults):
             name = str(fault.params.get("name", ""))
             actions = system.actions
@@ -145,6 +149,8 @@ class BlackBoxProcedure:
         check_targets(plan, self._system, self._backend.cluster)
         if quorums := declared.quorums_of(self._system, self._backend.cluster):
             self._run.note(declared.QUORUM_NOTE, (), {"quorums": quorums})
+        if trusted := trusted_programs(self._system, self._backend.cluster):
+            self._run.note(declared.TRUSTED_NOTE, (), dict(trusted))
         if missing := unavailable_kinds(plan, self._system, self._backend.unsupported_kinds()):
             self._run.note(NOT_TESTED, (), missing)
         self._start_nodes()
@@ -419,6 +425,8 @@ class BlackBoxProcedure:
 
     def stop(self) -> None:
         """After an interrupt the nodes get no time to shut down: closing the backend kills them."""
+        for process in self._set_up.silent_dependencies():
+            self._run.note(declared.SILENT_NOTE, (process,), {})
         self._run.note("disks", self._run.names, self._set_up.disks())
         if unstarted := self._client_report().get(UNSTARTED):
             self._run.note(UNSTARTED, (), unstarted)

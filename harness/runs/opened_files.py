@@ -28,7 +28,7 @@ from harness.systems.hooks import has_hook
 from harness.systems.incarnation import client_command, commands_of, make_cluster
 from harness.systems.resolve import system_of, system_used
 from harness.systems.sources import imported_files, string_literals
-from harness.systems.system import System
+from harness.systems.system import Cluster, System
 from nemesis.plan import Plan, members
 
 OPENED = "opened"
@@ -118,10 +118,15 @@ def _parse(script: str, version: int) -> tuple[tuple[str, ...], tuple[str, ...]]
     return tuple(map(str, modules)), tuple(filter(os.path.isfile, named))
 
 
+def planned_cluster(plan: Plan, system: System) -> Cluster:
+    """The plan's nodes before any backend has given them folders."""
+    names = [name for name, _ in members(plan.cluster)]
+    return make_cluster(system, names, node_address, _NO_FOLDER)
+
+
 def command_words(plan: Plan, system: System) -> Iterator[str]:
     """The words of the commands that start the nodes and the client programs."""
-    names = [name for name, _ in members(plan.cluster)]
-    cluster = make_cluster(system, names, node_address, _NO_FOLDER)
+    cluster = planned_cluster(plan, system)
     for node in cluster.nodes:
         with suppress(UserError):  # a hook may need what setup() stores
             for command in commands_of(system, node, cluster).values():

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from harness.errors import UserError
 from harness.systems.containers.compose.project import PROJECT_NAME, Project
 from harness.systems.from_compose.deferred import todays_image
-from harness.systems.from_compose.guesses import client_services, runs_once
+from harness.systems.from_compose.guesses import client_services, dependencies, runs_once
 from harness.systems.from_compose.networking import adapt_to_network
 from harness.systems.from_compose.roles import group_into_roles
 from harness.systems.from_compose.sharing import share_volumes
@@ -66,7 +66,8 @@ class Compose:
         self.roles = {role.name: role.nodes for role in self._all_roles if role.nodes}
         """The value of ``System.roles``."""
         self._services = [service for role in self._all_roles for service in role.services]
-        self.client_roles = self._guess_client_roles(nodes)
+        self.client_roles = self._roles_of(client_services(nodes))
+        self.trusted = self._roles_of(dependencies(nodes))
         self.client_services = [service.name for service in self._services if role_of(service) in self.client_roles]
         images_by_role = {role.name: role.image for role in self._all_roles}
         mistake = next(invalid_services(self._services, self.roles, images_by_role), "")
@@ -78,6 +79,8 @@ class Compose:
         lines = ["class MyStore(System):", assignment("roles", self.roles)]
         if len(self.roles) > 1:
             lines.append(assignment("client_roles", tuple(self.client_roles)) + "  # clients connect only to these")
+        if self.trusted:
+            lines.append(assignment("trusted", tuple(self.trusted)) + "  # your application's dependencies")
         if self._start_timeout_s > System.start_timeout_s:
             lines.append(assignment("start_timeout_s", math.ceil(min(self._start_timeout_s, START_S_MAX))))
         lines.append(assignment("image", {role.name: role.image for role in self._all_roles}))
@@ -98,8 +101,8 @@ class Compose:
             f"variables = Variables({arguments})\n\n\n{body}\n\n"
         )
 
-    def _guess_client_roles(self, nodes: Sequence[Translation]) -> list[str]:
-        names = {translation.name for translation in client_services(nodes)}
+    def _roles_of(self, nodes: Sequence[Translation]) -> list[str]:
+        names = {translation.name for translation in nodes}
         return list(dict.fromkeys(role_of(service) for service in self._services if service.name in names))
 
     def _translate(self) -> dict[str, Translation]:

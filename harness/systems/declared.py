@@ -21,6 +21,10 @@ NOTE = "checks"
 ALL_NODES = "all"
 QUORUM_NOTE = "quorum"
 """The kind of the note that resolves ``System.quorum_sizes`` to names: ``quorums`` lists (nodes, how many are needed)."""
+TRUSTED_NOTE = "trusted"
+"""The kind of the note that resolves ``System.trusted``: NODE or NODE.PROCESS -> the name under which it is trusted."""
+SILENT_NOTE = "not_listening"
+"""The note at the end of a run that a trusted node listens on no port, although it did before the load."""
 
 
 class Declared(msgspec.Struct, frozen=True, omit_defaults=True):

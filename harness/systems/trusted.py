@@ -2,7 +2,7 @@
 
 from harness.errors import UserError
 from harness.systems.hooks import client_nodes, trusted_names
-from harness.systems.incarnation import process_names
+from harness.systems.incarnation import process_names, source_name
 from harness.systems.system import Cluster, System
 from nemesis.suggest import did_you_mean
 from nemesis.trust import Trust
@@ -25,6 +25,17 @@ def trust_in(system: System, cluster: Cluster) -> dict[str, Trust]:
     if mistake := _unknown_name(names, list(known)) or _untestable(system, cluster, trust):
         raise UserError(f"{system.name or type(system).__name__}: {mistake}")
     return trust
+
+
+def trusted_programs(system: System, cluster: Cluster) -> dict[str, str]:
+    """NODE or NODE.PROCESS -> the name under which it is trusted. Raises UserError."""
+    names = trusted_names(system)
+    trust = trust_in(system, cluster)
+    return {
+        source_name(node.name, program): next(name for name in (program, node.service, node.role) if name in names)
+        for node in cluster.nodes
+        for program in trust.get(node.name, Trust()).trusted
+    }
 
 
 def _unknown_name(names: tuple[str, ...], known: list[str]) -> str:

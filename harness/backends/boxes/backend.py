@@ -324,7 +324,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         host.sightings = None
         self._send(ListSites())
         self._wait(lambda: host.sightings is not None, START_S)
-        return [*(host.sightings or ()), *self.disks.sites_seen()]
+        ignored = {view.id for view in self.agents() if view.trust.trusted}
+        return [seen for seen in (*(host.sightings or ()), *self.disks.sites_seen()) if seen.node not in ignored]
 
     # -- starting and killing nodes -----------------------------------------------------------------------------------
 

@@ -2,7 +2,7 @@
 
 ``excused_exits.py`` has the exceptions, and each use of one is recorded. A process's exits are examined in this order.
 Those after which it may stay down are excused. If it never came up again, that is a ``_failed_restart``. Otherwise its
-first exit without an excuse is reported.
+first exit without an excuse is reported. Trusted programs are left to ``dependencies.py``.
 
 Rules
 -----
@@ -35,7 +35,7 @@ from harness.checkers.blackbox.excused_exits import (
     unfinished_restart,
     was_cured_by_fault,
 )
-from harness.checkers.blackbox.facts import SIGNAL_NOTE, node_of, notes, restarts, shutdown_ns
+from harness.checkers.blackbox.facts import SIGNAL_NOTE, node_of, notes, restarts, shutdown_ns, tested_logs, trusted
 from harness.checkers.blackbox.last_words import ROUNDING_NS, last_words
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
@@ -46,6 +46,7 @@ from harness.findings.symptoms import LAST_ERROR
 from harness.record.excuses import Excuse, notable
 from harness.record.log_lines import LogLine
 from harness.record.results import CheckResult, Violation
+from harness.record.rows import FaultEvent
 from nemesis.faults import Trait, has_trait
 
 NAME = "crashes"
@@ -75,7 +76,9 @@ def check(case: Case) -> CheckResult:
         excused += excuses
         if violation:
             violations.append(violation)
-    for ended in _requested_exits(case):
+    for ended in requested_exits(case):
+        if ended.node in trusted(case):
+            continue
         if _is_unreported_crash(case, ended, reported):
             text = f"{ended.node} {_describe_exit(case, ended)} while it shut down, by {seconds(ended.time_ns)}"
             violations.append(run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash"))
@@ -97,6 +100,8 @@ def _counts(case: Case, ended: Exit) -> bool:
 
     Before the load, a node may give up because its peers are away. It is started again, and must then get ready.
     """
+    if ended.node in trusted(case):
+        return False
     if ended.time_ns >= 0 and not case.notes(not_formed.NOTE):
         return True
     return ended.code in CRASH_CODES and any(fault.while_forming for fault in case.plan.faults)
@@ -146,17 +151,28 @@ def _hidden_crashes(case: Case, run: Recording, found: list[Violation]) -> Itera
         yield _with_reason(run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash"), case, ended)
 
 
-def _requested_exits(case: Case) -> Iterator[Exit]:
+def requested_exits(case: Case) -> Iterator[Exit]:
     """The exits that ``terminate`` and ``upgrade`` asked for, at the end of the fault. A hung node has no code."""
     for row in case.faults:
         time_ns = row.time_ns - case.started_ns
         for node, outcome in row.evidence.get("stopped", {}).items():
             code = outcome.get("exit_code")
-            yield Exit(time_ns, node, code, _last_lines(case, node, time_ns) if code in CRASH_CODES else "")
+            name = _stopped_program(case, row, node)
+            yield Exit(time_ns, name, code, last_output(case, name, time_ns) if code in CRASH_CODES else "")
 
 
-def _last_lines(case: Case, node: str, time_ns: int) -> str:
-    lines = [line.text for line in case.logs.lines if line.node == node and line.time_ns < time_ns]
+def _stopped_program(case: Case, row: FaultEvent, node: str) -> str:
+    """NODE.PROCESS if the fault has stopped only trusted processes there, and otherwise NODE."""
+    names = trusted(case)
+    if not names or not row.is_planned:
+        return node
+    process = case.plan.faults[row.fault].process
+    stopped = [file.source for file in case.logs.files if file.node == node and process in ("", file.process)]
+    return stopped[0] if stopped and all(source in names for source in stopped) else node
+
+
+def last_output(case: Case, name: str, time_ns: int) -> str:
+    lines = [line.text for line in case.logs.lines if name in (line.node, line.source) and line.time_ns < time_ns]
     return "\n".join(lines[-_LAST_LINES:])
 
 
@@ -198,7 +214,7 @@ def _reports(case: Case, run: Recording) -> tuple[list[Violation], list[tuple[St
     until_ns = shutdown_ns(case, default=case.ended_ns + SAME_CRASH_NS)
     violations = []
     excused = []
-    for file in case.logs.files:
+    for file in tested_logs(case):
         for kind, lines in runtime_errors.reports(file):
             line = lines[0]
             text = " ".join(line.text.strip() for line in lines)
@@ -227,7 +243,7 @@ def _printed_ns(case: Case, run: Recording, line: LogLine) -> int:
 def _endless_loop(case: Case, run: Recording) -> list[Violation]:
     """Only the first loop counts, because the backend is less patient with later ones. No fault excuses it."""
     rows = notes(case, LOOP_NOTE)
-    if not rows:
+    if not rows or rows[0].targets[0] in trusted(case):
         return []
     source, evidence = rows[0].targets[0], rows[0].evidence
     time_ns = rows[0].time_ns - case.started_ns

@@ -15,9 +15,10 @@ import msgspec
 
 from harness.checkers.case import Case
 from harness.record import rewrites
+from harness.record.log_lines import LogFile
 from harness.record.periods import Period
 from harness.record.rows import FaultEvent
-from harness.systems.declared import NOTE, Declared
+from harness.systems.declared import NOTE, TRUSTED_NOTE, Declared
 from harness.workloads.answers import is_unreadable
 from nemesis.children import HIT
 from nemesis.faults import KINDS, Trait, kinds_with
@@ -80,6 +81,17 @@ def removals(case: Case) -> Iterator[tuple[Period, frozenset[str]]]:
 def declared(case: Case) -> Declared:
     """The log patterns and checkers that the user's system file declares."""
     return msgspec.convert(note(case, NOTE), Declared)
+
+
+def trusted(case: Case) -> dict[str, str]:
+    """NODE or NODE.PROCESS -> the name under which it is trusted."""
+    return note(case, TRUSTED_NOTE)
+
+
+def tested_logs(case: Case) -> list[LogFile]:
+    """The logs of all but the trusted programs."""
+    names = trusted(case)
+    return [file for file in case.logs.files if file.source not in names]
 
 
 def final_fault(case: Case) -> FinalFault | None:

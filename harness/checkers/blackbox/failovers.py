@@ -10,7 +10,7 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from itertools import pairwise
 
-from harness.checkers.blackbox.facts import declared, final_fault, note, notes, restarts
+from harness.checkers.blackbox.facts import declared, final_fault, note, notes, restarts, trusted
 from harness.checkers.blackbox.write_stalls import partial_outages
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
@@ -32,7 +32,8 @@ def check(case: Case) -> CheckResult | None:
         return None
     changes = _changes(case, leaders or _until_heal(case, logged_leaders(case)))
     if not leaders and not changes:
-        return _without_leader(case)
+        is_plain_application = trusted(case) and not _election_events(case)
+        return None if is_plain_application else _without_leader(case)
     measured_ns = (_failover_ns(case, old, new) for old, new in changes)
     times_ns = [took_ns for took_ns in measured_ns if took_ns is not None]
     median_ns = int(statistics.median(times_ns)) if times_ns else None

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from harness.abridging import abridged
-from harness.checkers.blackbox.facts import shutdown_ns
+from harness.checkers.blackbox.facts import shutdown_ns, tested_logs
 from harness.checkers.case import Case
 from harness.findings.error_lines import HINT, LoggedError, error_at
 from harness.record.log_lines import LogFile, LogLine
@@ -22,7 +22,7 @@ def warnings_of(case: Case) -> LogWarnings:
     without_faults: set[str] = set()
     counts: Counter[str] = Counter()
     first: dict[str, LogWarning] = {}
-    for file in case.logs.files:
+    for file in tested_logs(case):
         for line, error in _errors(file):
             logged_ns = case.started_ns + line.time_ns
             if logged_ns < first_fault_ns:

@@ -1,10 +1,12 @@
-"""Guesses which services of a Compose file run once, and which serve clients. ``init`` prints both guesses."""
+"""Guesses which services of a Compose file run once, serve clients, or are dependencies. ``init`` prints the guesses."""
 
 import re
+import string
 from collections import Counter
 from collections.abc import Callable, Sequence
 
 from harness.systems.from_compose.translation import Translation
+from harness.systems.likely_dependencies import is_well_known
 
 
 def _any_word(words: str) -> re.Pattern[str]:
@@ -34,6 +36,7 @@ INTERNALS = _any_word(
 COORDINATORS = _any_word("zookeeper zk zoo etcd consul minio")
 """Stores in their own right, unless another store is built on them."""
 FRONT_ENDS = _any_word("mongos router tidb vtgate graphd coordinator filer")
+WORKERS = _any_word(r"\w*workers? celery sidekiq beat scheduler cron")
 STORES = _any_word(
     r"\w*db \w*sql postgres\w* patroni spilo redis valkey kafka broker redpanda pulsar rabbitmq nats mongo\w* "
     r"cassandra scylla cockroach clickhouse elasticsearch opensearch solr tikv vault nomad milvus"
@@ -59,6 +62,21 @@ def runs_once(translation: Translation, everyone: Sequence[Translation]) -> bool
     return translation.restart == "no" and stands_out and bool(translation.service.depends_on) and not keeps_state
 
 
+def dependencies(nodes: Sequence[Translation]) -> list[Translation]:
+    """The well-known servers beside an application. If one is replicated, the file is rather about that cluster."""
+    servers = [node for node in nodes if is_well_known(node.image.name)]
+    counts = Counter(node.image.name for node in servers for _ in range(node.replicas))
+    stems = Counter(node.name.rstrip(string.digits) for node in servers for _ in range(node.replicas))
+    is_replicated = max(counts.values(), default=0) > 2 or max(stems.values(), default=0) > 1
+    return servers if _applications(nodes) and not is_replicated else []
+
+
+def _applications(nodes: Sequence[Translation]) -> list[Translation]:
+    kinds = (TOOLS, BALANCERS, INTERNALS, COORDINATORS, FRONT_ENDS, STORES, JOB_NAME)
+    others = (node for node in nodes if not is_well_known(node.image.name))
+    return [node for node in others if not any(kind.search(_label(node)) for kind in kinds)]
+
+
 def client_services(nodes: Sequence[Translation]) -> list[Translation]:
     """Narrow the candidates step by step, and then take those that use the most common image."""
     candidates = list(nodes)
@@ -67,6 +85,10 @@ def client_services(nodes: Sequence[Translation]) -> list[Translation]:
         """Keep only the wanted candidates, unless there are none."""
         candidates[:] = list(filter(wanted, candidates)) or candidates
 
+    if dependencies(nodes):
+        candidates[:] = _applications(nodes)
+        prefer(lambda translation: not WORKERS.search(translation.name))
+        prefer(lambda translation: translation.definition.ports)
     prefer(lambda translation: not TOOLS.search(_label(translation)))
     prefer(lambda translation: not JOB_NAME.search(translation.name))
     prefer(lambda translation: not BALANCERS.search(_label(translation)))

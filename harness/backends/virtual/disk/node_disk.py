@@ -98,7 +98,8 @@ class Disk:
         machine = self.machine
         if not machine.processes:  # the harness is preparing the disk
             return
-        self.operations.append(FileOperation(machine.scheduler.now, machine.name, operation, paths))
+        if not machine.trust.is_whole:
+            self.operations.append(FileOperation(machine.scheduler.now, machine.name, operation, paths))
         if self.observer is not None:
             self.observer.changed_name(machine.scheduler.thread_in_call(), operation, *paths)
         self.steps.names.observe(operation, *paths)
