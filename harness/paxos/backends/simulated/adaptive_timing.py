@@ -36,6 +36,8 @@ class AdaptiveTiming:
         """Agent -> when it last heard of a new candidate, which gets a whole wait to become leader."""
         self.resigned: set[tuple[int, Ballot]] = set()
         """(receiver, ballot)"""
+        self.set_back_ns: defaultdict[int, int] = defaultdict(int)
+        """Agent -> the sum of its clock's jumps back."""
 
     def sent_heartbeat(self, process: SimulatedProcess, message: Heartbeat) -> None:
         self._begin(process, "heartbeat", message.beat)
@@ -75,9 +77,9 @@ class AdaptiveTiming:
             self.excused_until_ns[process.id] = max(self.excused_until_ns[process.id], until_ns)
 
     def _clock_ns(self, process: SimulatedProcess) -> int:
-        """The agent measures with its own clock, so a jump counts as a delay."""
+        """The agent measures with its own clock, so a jump ahead counts as a delay. It notices a jump back."""
         now_ns = self.loop.now_ns
-        return now_ns if process.clock_is_true else process.clock.read_ns(now_ns)
+        return now_ns if process.clock_is_true else process.clock.read_ns(now_ns) + self.set_back_ns[process.id]
 
     def received_prepare(self, process: SimulatedProcess, sender: Sender, message: Prepare) -> None:
         if message.ballot > self.candidates.get(process.sender, NO_BALLOT):
