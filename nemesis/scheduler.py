@@ -221,7 +221,8 @@ class Scheduler:
     def _leader_evidence(self) -> Evidence:
         candidates = {view.id: view.name for view in self.backend.agents() if view.role in LEADING_ROLES}
         leader = self.backend.leader()
-        if len(candidates) < 2:
+        is_application = leader is None and any(view.trust.trusted for view in self.backend.agents())
+        if len(candidates) < 2 or is_application:
             return {}
         if leader is None or leader not in candidates:
             return {MISSED: "no leader was known, so a random node took its place"}

@@ -94,6 +94,8 @@ class Trait(StrEnum):
     NO_FAILOVER = "no failover"
     UNREPLICATED = "unreplicated"
     """Only one node stores anything, as when web servers share a database."""
+    APPLICATION = "application"
+    """Trusted services keep the state."""
     ELECTIONS_VISIBLE = "elections visible"
     SPARE_NODES = "spare nodes"
     ALONE = "alone"

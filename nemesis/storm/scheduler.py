@@ -686,10 +686,15 @@ class StormScheduler(LivePlan):
         dice = Dice(draw, self._knowledge.failover_ns)
         kinds = self._kinds
         if self._lacks_files() and not self._storm.kinds:
-            kinds = {kind: kinds[kind] for kind in kinds if KINDS[kind].device != "disk"} or kinds
+            on_disk = {
+                kind for kind in kinds if KINDS[kind].device == "disk" or (kind == "power" and self._offer.trust)
+            }
+            kinds = {kind: kinds[kind] for kind in kinds if kind not in on_disk} or kinds
         return Scene(self._offer, kinds, cluster, self._knowledge, dice, replaceable=self._replaceable(cluster))
 
     def _lacks_files(self) -> bool:
+        if self._offer.trust and all(trust.trusted for trust in self._offer.trust.values()):
+            return True
         table = self._knowledge.known.table
         is_surveyed = self._tracker is not None and bool(table.surveys) and all(table.surveys.values())
         on_files = (section for section in table.sections.values() if section.context.route != REQUESTS)

@@ -157,6 +157,7 @@ def with_system_traits(scene: Scene) -> Scene:
         Trait.WATCHED: scene.offer.has_watchers,
         Trait.LEASED: bool(scene.offer.lease_ns),
         Trait.SPECIFIED: scene.offer.is_specified,
+        Trait.APPLICATION: scene.offer.is_plain_application,
         Trait.THREADS: has_threads(scene.knowledge),
         Trait.ONE_PROCESSOR: bool(scene.knowledge.count(LINES_KNOWN)) and not scene.can_stall_lines,
         Trait.ALONE: len(scene.cluster.members) == 1,

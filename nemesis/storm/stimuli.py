@@ -76,7 +76,7 @@ def quiet_period(script: Script) -> Opening:
     weight=CENTRAL,
     needs=("surge",),
     traits=(Trait.FILLS_LOG, *_WAITING),
-    affinity={Trait.COMPACTS_ON_REQUEST: LESS},
+    affinity={Trait.COMPACTS_ON_REQUEST: LESS, Trait.APPLICATION: NEVER},
     ladder=PERIODIC_WORK,
 )
 def surge(script: Script) -> Opening:

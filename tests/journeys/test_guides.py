@@ -21,6 +21,7 @@ FOLLOWED = {
     "bisect.md",
     "profile.md",
     "specify.md",
+    "test-an-application.md",
 }
 TESTED_ELSEWHERE = {"library.md", "operate-a-cluster.md", "check-a-history.md"}
 """``test_library_guide.py``, ``test_admin.py`` and ``test_examples.py`` run the blocks of these pages."""
@@ -56,6 +57,12 @@ def test_example_store_passes_from_the_shell_and_from_pytest(user):
 @pytest.mark.usefixtures("virtual_time")
 def test_own_operations_from_the_template_to_a_finding(user):
     follow("specify.md", user)
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("virtual_time")
+def test_application_from_its_installation_to_a_complete_table(user):
+    follow("test-an-application.md", user)
 
 
 @pytest.mark.nightly

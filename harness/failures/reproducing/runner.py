@@ -252,7 +252,7 @@ def runner_for(backend: str) -> Runner:
 def first_of_each_rule(violations: Iterable[Violation]) -> tuple[Violation, ...]:
     first: dict[str, Violation] = {}
     for one in violations:
-        first.setdefault(one.rule, Violation(one.rule, one.sentence, one.time_ns))
+        first.setdefault(one.rule, Violation(one.rule, one.sentence, one.time_ns, key=one.key))
     return tuple(first.values())
 
 

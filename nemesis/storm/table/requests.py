@@ -5,7 +5,7 @@ operation until the fault strikes (``harness/clients/duels.py``).
 """
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
@@ -30,6 +30,8 @@ from nemesis.triggers import FAULT, ordinal
 SURVEY_NS = 3 * SECOND
 SURVEY_RATE = 7
 """For each operation."""
+USUAL_TIMES = 4
+"""A pair of background requests is a step if a survey sees it this often."""
 SOLO_NS = 2 * SECOND
 SOLO_RATE = 30
 JOB_RATE = 8
@@ -97,9 +99,7 @@ class RequestFiller:
         """Call this when an episode of ``next_single`` is over."""
         sightings = self._host.requests_seen()
         if not move.visit.aims:
-            # A worker's start-up sends requests that never recur.
-            usual = [one for one in sightings if one.times > 1 or one.step.operation != BACKGROUND]
-            self._remember(scene, usual, causes=())
+            self._remember(scene, _repeatable(sightings), causes=())
             return
         if not move.visit.struck:
             self._queued.clear()
@@ -186,6 +186,20 @@ class RequestFiller:
         parts = (TABLE, entry.context._replace(causes=()).name)
         episode = Episode(parts, Opening(0, 0), tuple(faults), scenario=TABLE, traits=(Trait.FILLS_TABLE,))
         return Move(episode, Visit({}, aims=[entry]))
+
+
+def _repeatable(sightings: list[RequestSighting]) -> Iterator[RequestSighting]:
+    """A worker's start-up sends requests that never recur, and a timer's requests fall between any two others."""
+    yield from (one for one in sightings if one.step.operation != BACKGROUND)
+    background = [one for one in sightings if one.step.operation == BACKGROUND]
+    totals: Counter[tuple[int, str]] = Counter()
+    for one in background:
+        totals[one.node, one.step.name] += one.times
+    for (node, name), total in totals.items():
+        usual = [one for one in background if (one.node, one.step.name) == (node, name) and one.times >= USUAL_TIMES]
+        yield from usual
+        if not usual and total > 1:
+            yield RequestSighting(node, RequestStep(BACKGROUND, "*", name), total, is_reaction=False)
 
 
 def _solo(scene: Scene, operation: str, rate: int, length_ns: int, role: str = "") -> Fault:

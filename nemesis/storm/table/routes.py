@@ -44,7 +44,7 @@ def routes_for(scene: Scene) -> dict[str, Route]:
     """The routes that are possible now."""
     routes = {STEADY: Route(partial(_written, _steady_load))}
     if scene.has(*CRASHES):
-        routes[START] = Route(partial(_written, _start))
+        routes[START] = Route(partial(_written, _start), surveys=1 if Trait.APPLICATION in scene.traits else 2)
         if len(scene.cluster.nodes) == 1 and scene.has("client_partition"):
             routes[FIRST_REQUESTS] = Route(partial(_written, _first_requests), surveys=1)
     offer = scene.offer
@@ -55,7 +55,7 @@ def routes_for(scene: Scene) -> dict[str, Route]:
             routes[name] = Route(partial(_written, partial(_action, action)), cost)
     if scene.has("terminate"):
         routes[SHUTDOWN] = Route(partial(_written, _shutdown), cost=2, surveys=1)
-    if scene.has("surge"):
+    if scene.has("surge") and Trait.APPLICATION not in scene.traits:
         routes[SURGE] = Route(partial(_written, _surge), cost=1.5, surveys=1)
     for name, stimulus in stimuli_for(scene).items():
         if name not in routes and stimulus.untested(scene) and not is_spared(scene, name):

@@ -53,9 +53,9 @@ class Requests:
         return _ServerEnd(self, sock) if is_accepted else _ClientEnd(self, sock)
 
     def begin(self, sock: TcpSocket, thread: Thread, commands: list[Command]) -> Request:
-        work, *other_candidates = self.works.candidates(thread)
+        work = self.works.of(thread)
         step = RequestStep(work.origin, work.previous, self._name(commands, work, sock.target))
-        if not other_candidates:
+        if work.is_disturbed or work.operation is None or not work.operation.has_overlapped:
             self.tally.count(sock.machine.number, step, is_reaction=work.is_disturbed)
         work.previous = step.name
         work.thread = thread
@@ -212,7 +212,7 @@ class _ClientEnd(_End):
 
     def _continues_request(self, thread: Thread) -> bool:
         """In an unknown protocol, a request is all that one piece of work sends before it gets a reply."""
-        return bool(self._unanswered) and self._unanswered[-1].work is self._requests.works.candidates(thread)[0]
+        return bool(self._unanswered) and self._unanswered[-1].work is self._requests.works.of(thread)
 
     def on_sent(self, thread: Thread, data: bytes) -> None:
         self._unsent_bytes = max(0, self._unsent_bytes - len(data))
@@ -222,7 +222,7 @@ class _ClientEnd(_End):
         elif self._unanswered:
             self.operation = self._unanswered[-1].work.operation
         else:
-            self.operation = works.candidates(thread)[0].operation
+            self.operation = works.of(thread).operation
 
     def on_arrival(self, segment: Segment) -> None:
         if isinstance(segment, bytes) and not self._waiting:

@@ -7,6 +7,7 @@ from harness.redaction.masking import Mask
 VALUE = "?"
 MAX_CHARACTERS = 60
 MAX_ARGUMENT_WORDS = 10_000
+_PLACEHOLDER = re.compile(r"\$\{[^}]*\}")
 _SEGMENT = re.compile(r"[^:/{}]+")
 _WORD = re.compile(r"[^_.-]+")
 _NAME = re.compile(r"[A-Z]?[a-z]{1,20}(?:[A-Z][a-z]{2,20}){0,4}|[A-Z]{1,12}|v\d")
@@ -23,7 +24,8 @@ class Subjects:
             self._argument_words.update(word for word in re.split(r"[\W_]+", text.lower()) if word.isalpha())
 
     def masked(self, subject: str) -> str:
-        return _SEGMENT.sub(self._masked_segment, self._secrets.text(subject))[:MAX_CHARACTERS]
+        without_secrets = _PLACEHOLDER.sub(VALUE, self._secrets.text(subject))
+        return _SEGMENT.sub(self._masked_segment, without_secrets)[:MAX_CHARACTERS]
 
     def _masked_segment(self, segment: re.Match[str]) -> str:
         """A value extends to the end of its segment, because a part of an id may happen to look like a name."""

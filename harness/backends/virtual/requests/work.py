@@ -31,6 +31,8 @@ class Operation:
     seq: int
     """These two identify it in the history."""
     has_ended: bool = False
+    has_overlapped: bool = False
+    """Its requests may then be those of a contention, or belong to the other operation."""
 
 
 @dataclass(eq=False)
@@ -67,6 +69,9 @@ class Works:
     def begin(self, client: Thread, operation: Operation) -> None:
         self._announced[client] = operation
         self.latest_key = operation.key
+        if len(self._announced) > 1:
+            for running in self._announced.values():
+                running.has_overlapped = True
         self._background = {thread: work for thread, work in self._background.items() if thread.alive}
         for work in self._background.values():  # a job's requests are counted from the operation that has caused it
             work.position = 0
@@ -98,15 +103,15 @@ class Works:
         elif accepted in serving:
             serving[accepted].has_replied = True
 
-    def candidates(self, sender: Thread) -> list[Work]:
-        """The work that a request of this thread may belong to, the most likely first."""
+    def of(self, sender: Thread) -> Work:
+        """The work that a request of this thread belongs to."""
         program = sender.process.program
         served = self._still_served(sender.machine).values()
         begun = [work for work in served if work.thread and work.thread.process.program == program]
         possible = [work for work in begun if work.thread is sender] or [one for one in begun if not one.awaits_reply]
         if not possible:
-            return [self._background.setdefault(sender, Work(None))]
-        return sorted(possible, key=lambda work: (work.has_replied, work.awaits_reply, -work.active_ns))
+            return self._background.setdefault(sender, Work(None))
+        return min(possible, key=lambda work: (work.has_replied, work.awaits_reply, -work.active_ns))
 
     def _still_served(self, machine: Machine) -> dict[TcpSocket, Work]:
         serving = self._serving[machine]

@@ -1,0 +1,68 @@
+"""counter_app.py REDIS_HOST BUG STYLE: a counter on Redis. Each request and each reply is one line."""
+
+import socket
+import sys
+import time
+from socketserver import StreamRequestHandler, ThreadingTCPServer
+from threading import Thread
+
+host, bug, style = sys.argv[1:]
+
+
+def redis(*words):
+    if style == "inline":  # the harness does not know this form of the protocol
+        request = " ".join(words) + "\r\n"
+    else:
+        request = f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)
+    with socket.create_connection((host, 6379)) as connection:
+        connection.sendall(request.encode())
+        reply = connection.makefile().readline()
+    if reply[:1] in ("", "-"):
+        raise ConnectionError(reply)
+    return reply[1:].strip()
+
+
+def value(name):
+    return int(redis("INCRBY", f"count:{name}", "0"))
+
+
+def add(name):
+    is_racy = bug == "race" and name > "k009"  # the first keys get concurrent calls without any fault
+    if is_racy or bug == "lock":
+        while bug == "lock" and redis("SET", f"lock:{name}", "held", "NX", "EX", "1") != "OK":
+            time.sleep(0.1)
+        redis("SET", f"count:{name}", str(value(name) + 1))
+        redis("DEL", f"lock:{name}")
+    elif bug == "halves":
+        redis("INCRBY", f"count:{name}", "2")
+        redis("DECR", f"count:{name}")
+    else:
+        try:
+            redis("INCR", f"count:{name}")
+        except OSError:
+            if bug == "retry":
+                redis("INCR", f"count:{name}")
+            elif bug != "ignored":
+                raise
+    return 0
+
+
+class Handler(StreamRequestHandler):
+    def handle(self):
+        for line in self.rfile:
+            if style == "pool":  # another thread sends the requests than the one that has read the operation
+                Thread(target=self.answer, args=(line,)).start()
+            else:
+                self.answer(line)
+
+    def answer(self, line):
+        operation, name = line.decode().split()
+        try:
+            reply = str({"add": add, "value": value}[operation](name))
+        except OSError:
+            reply = "error"
+        self.wfile.write(f"{reply}\n".encode())
+
+
+ThreadingTCPServer.allow_reuse_address = True
+ThreadingTCPServer(("", 8000), Handler).serve_forever()
