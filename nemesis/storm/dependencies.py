@@ -12,12 +12,12 @@ from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script
 
 DOWN_NS = SECOND
-RECONNECT_NS = 5 * SECOND
-"""The load goes on for so long afterwards, because clients back off before they reconnect."""
+RESTARTS_WITH_WORKERS = 5
+"""A worker reconnects from whatever state it is in, and may go wrong only now and then."""
 _LENGTHS_NS = {"pause": tuning.NO_QUORUM_NS, "partition": tuning.NO_QUORUM_NS, "delay": SECOND}
 
 
-def dependency_episodes(scene: Scene) -> Iterator[Episode]:
+def dependency_episodes(scene: Scene, *, has_workers: bool) -> Iterator[Episode]:
     """The kinds of disturbance take turns between runs, and so do the services."""
     services = {
         f"{node} {program}": (node, program) for node, trust in scene.offer.trust.items() for program in trust.trusted
@@ -33,5 +33,5 @@ def dependency_episodes(scene: Scene) -> Iterator[Episode]:
     if scene.has("terminate"):
         script = Script(scene, STIMULUS)
         script.add("terminate", f"agent:{node}", DOWN_NS, process=program)
-        script.light_writes(f"agent:{scene.offer.client_nodes[0]}", scene.dice.short_ns, at_ns=RECONNECT_NS)
-        yield Episode(("dependency restart",), script.opening(grace_ns=0), tuple(script.faults))
+        restart = Episode(("dependency restart",), script.opening(grace_ns=0), tuple(script.faults))
+        yield from [restart] * (RESTARTS_WITH_WORKERS if has_workers else 1)

@@ -381,9 +381,24 @@ class StormScheduler(LivePlan):
             return
         self._extending = True
         scene = self._scene()
-        for episode in dependency_episodes(scene):
-            if self._verified:
-                yield from self._play(scene, episode)
+        has_workers = self._requests is not None and bool(self._requests.background_requests)
+        for episode in dependency_episodes(scene, has_workers=has_workers):
+            if not self._verified or not (yield from self._await_workers(scene)):
+                return
+            yield from self._play(scene, episode)
+        yield from self._await_workers(scene)
+
+    def _await_workers(self, scene: Scene) -> Generator[Callable[[], bool], None, bool]:
+        """Returns whether they work. If not, the final reads decide, and no further fault may wake them up."""
+        filler = self._requests
+        if filler is None or not filler.background_requests:
+            return True
+        for _ in range(tuning.ROLL_CALLS):
+            episode, visit = filler.roll_call(scene)
+            yield from self._play(scene, episode, counts=False, visit=visit)
+            if filler.workers_have_answered(scene):
+                return True
+        return False
 
     def _search_until_the_end(self) -> Steps:
         """Play the required number of episodes, and then more while the planned time has room for two failovers."""
@@ -475,7 +490,7 @@ class StormScheduler(LivePlan):
             yield from self._run_action(scene, action, node)
 
     def _open_table(self) -> None:
-        if isinstance(self.backend, StepHost) and allowed_ways(self._offer, self._kinds):
+        if isinstance(self.backend, StepHost) and (self._offer.trust or allowed_ways(self._offer, self._kinds)):
             can_restart = not self._kinds.keys().isdisjoint(CRASHES)
             shares_restart = self.plan.final_power_cut and minority_of(len(self.names)) > 0
             self._tracker = Tracker(

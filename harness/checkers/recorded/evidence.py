@@ -16,6 +16,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
+from harness.checkers.blackbox.facts import trusted
 from harness.checkers.case import Case
 from harness.checkers.recorded.fault_results import Facts, facts_of
 from harness.checkers.recorded.missed_targets import MissedTargets, is_generated
@@ -144,7 +145,8 @@ def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
         weakened = facts_of(fault).weakened
         if weakened is not None and not planned[fault.index].scenario:
             return f"fault {fault.index} ({fault.kind}): {weakened}"
-    is_cluster = len(case.roster.names) > 1  # a single node cannot serve while it is down
+    # A single node cannot serve while it is down, and neither can an application while its database is.
+    is_cluster = len(case.roster.names) > 1 and not trusted(case)
     had_load = not faults or not all(case.plan.faults[fault.index].while_forming for fault in faults)
     if is_cluster and had_load and not case.plan.calls and not any(fault.operations_ok_inside for fault in faults):
         return "no operation succeeded while a fault was active"

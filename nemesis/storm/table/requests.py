@@ -52,6 +52,8 @@ class RequestFiller:
         self._queued: list[Move] = []
         self._disturbed_roles: set[str] = set()
         """Their background work has had a fault. A hang shows only at the end of the run, and a kill would cure it."""
+        self.background_requests: set[tuple[str, str]] = set()
+        """The roles and names of those that the survey has seen often."""
         self.has_struck = False
         self.held_ns = 0
 
@@ -100,6 +102,9 @@ class RequestFiller:
         sightings = self._host.requests_seen()
         if not move.visit.aims:
             self._remember(scene, _repeatable(sightings), causes=())
+            self.background_requests = self._in_background(
+                scene, (one for one in sightings if one.times >= USUAL_TIMES)
+            )
             return
         if not move.visit.struck:
             self._queued.clear()
@@ -108,6 +113,23 @@ class RequestFiller:
             known = {RequestStep.parse(one.cell.step)._replace(previous="") for one in self._listed(scene)}
             new = [one for one in sightings if one.is_reaction and one.step._replace(previous="") not in known]
             self._remember(scene, new, causes=(entry.cell,))
+
+    def roll_call(self, scene: Scene) -> Move:
+        """An episode that gives the workers some jobs. Ask ``workers_have_answered`` afterwards."""
+        self._host.requests_seen()
+        solo = _solo(scene, EVERY_OPERATION, JOB_RATE, SOLO_NS)
+        return Move(Episode(("roll call of workers",), Opening(0, 0), (solo,)), Visit({}))
+
+    def workers_have_answered(self, scene: Scene) -> bool:
+        """Whether each role has sent most of its usual background requests."""
+        usual = Counter(role for role, _ in self.background_requests)
+        sent = self.background_requests & self._in_background(scene, self._host.requests_seen())
+        answered = Counter(role for role, _ in sent)
+        return all(2 * answered[role] > count for role, count in usual.items())
+
+    def _in_background(self, scene: Scene, sightings: Iterable[RequestSighting]) -> set[tuple[str, str]]:
+        background = (one for one in sightings if one.step.operation == BACKGROUND)
+        return {(scene.offer.roles[self._names[one.node]], one.step.name) for one in background}
 
     def _remember(self, scene: Scene, sightings: Iterable[RequestSighting], causes: tuple[Cell, ...]) -> None:
         sections: dict[str, Section] = {}
