@@ -9,7 +9,7 @@ predicate whenever it must wait, and ``advance`` resumes it once that holds.
 """
 
 from collections import Counter
-from collections.abc import Callable, Generator
+from collections.abc import Callable
 from itertools import count
 from typing import cast
 
@@ -32,9 +32,9 @@ from nemesis.request_steps import RequestHost, is_request
 from nemesis.scheduler import Record
 from nemesis.storage import REORDERING_MODES
 from nemesis.storm import tuning
+from nemesis.storm.application import ApplicationSearch, Outcome
 from nemesis.storm.children import aim_at_child, child_episode
 from nemesis.storm.composer import compose, single
-from nemesis.storm.dependencies import dependency_episodes
 from nemesis.storm.dice import Dice
 from nemesis.storm.effects import NEW_LEADER, PROMOTED, REPLACED, failed_tries
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
@@ -334,10 +334,10 @@ class StormScheduler(LivePlan):
             if self._kinds:
                 yield from self._search(self._scene())
         self._open_table()
-        has_filled_requests = yield from self._fill_requests()
-        if not (has_filled_requests and self._offer.is_plain_application):
+        if self._offer.trust:
+            yield from self._search_application()
+        else:
             yield from self._search_until_the_end()
-        yield from self._disturb_dependencies()
         self._extending = False
 
     def _keep_run_brief(self) -> None:
@@ -355,50 +355,25 @@ class StormScheduler(LivePlan):
                 scene = self._scene()
                 yield from self._play(scene, single(scene, kind, scene.dice.moment_ns))
 
-    def _fill_requests(self) -> Generator[Callable[[], bool], None, bool]:
-        """Returns whether this run has tried any cell of a request."""
-        filler = self._requests
-        if filler is None:
-            return False
-        share = 1 if self._offer.is_plain_application else tuning.TABLE_SHARE
-        while self._verified and not self._has_too_many_unanswered():
-            is_long_enough = (
-                self._counted_episodes >= share * self._storm.scenarios and self.now_ns >= share * self._planned_ns
-            )
-            if is_long_enough and not filler.is_amid_cell:
-                break
-            scene = self._scene()
-            move = filler.next_single(scene)
-            if move is None:
-                break
-            self._counted_episodes += tuning.TABLE_EPISODE
+    def _search_application(self) -> Steps:
+        is_plain = self._offer.is_plain_application
+        share = 1 if is_plain else tuning.TABLE_SHARE
+
+        def play(scene: Scene, move: Move) -> Outcome:
             yield from self._play(scene, move.episode, counts=False, visit=move.visit)
-            filler.learn(scene, move)
-        return filler.has_struck
+            return self._verified
 
-    def _disturb_dependencies(self) -> Steps:
-        if not self._offer.trust:
-            return
-        self._extending = True
-        scene = self._scene()
-        has_workers = self._requests is not None and bool(self._requests.background_requests)
-        for episode in dependency_episodes(scene, has_workers=has_workers):
-            if not self._verified or not (yield from self._await_workers(scene)):
-                return
-            yield from self._play(scene, episode)
-        yield from self._await_workers(scene)
+        def is_enough(episodes: int) -> bool:
+            has_episodes = episodes * tuning.TABLE_EPISODE >= share * self._storm.scenarios
+            return (has_episodes and self.now_ns >= share * self._planned_ns) or self._has_too_many_unanswered()
 
-    def _await_workers(self, scene: Scene) -> Generator[Callable[[], bool], None, bool]:
-        """Returns whether they work. If not, the final reads decide, and no further fault may wake them up."""
-        filler = self._requests
-        if filler is None or not filler.background_requests:
-            return True
-        for _ in range(tuning.ROLL_CALLS):
-            episode, visit = filler.roll_call(scene)
-            yield from self._play(scene, episode, counts=False, visit=visit)
-            if filler.workers_have_answered(scene):
-                return True
-        return False
+        search = ApplicationSearch(self._requests, self._scene, play)
+        has_struck = yield from search.fill_requests(is_enough)
+        if not (has_struck and is_plain):
+            yield from self._search_until_the_end()
+        if self._verified:
+            self._extending = True
+            yield from search.disturb_dependencies()
 
     def _search_until_the_end(self) -> Steps:
         """Play the required number of episodes, and then more while the planned time has room for two failovers."""
