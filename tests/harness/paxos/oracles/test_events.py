@@ -43,7 +43,7 @@ def test_events_have_the_types_that_their_handlers_declare(monkeypatch):
 
     monkeypatch.setattr(OnlineOracles, "add", add_checked)
     for name in (
-        "old-leader-tells-an-operator-ok",
+        "a-voter-has-not-learned-of-its-return",
         "both-learners-go-at-once",
         "counter-reaches-its-damaged-value",
         "a-read-arrives-with-the-last-promise",

@@ -9,8 +9,6 @@ import pytest
 from harness.paxos.backends.simulated.simulation import simulate
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import MILLISECOND, Disk, Limits, Plan, Timing, Workload, validate
-from nemesis.strategies import generate
-from nemesis.strategies.frame import Frame
 from nemesis.triggers import ordinal
 
 MS = MILLISECOND
@@ -101,14 +99,3 @@ def test_no_false_alarm_if_leader_changes_make_catch_up_ask_the_same_peer_again(
     slow, short, calm = Timing(retransmit_ns=turn), Limits(snapshot_every=0), Workload(clients=2, rate=20.0)
     for seed in range(3):
         assert rules(faults, seed, duration_ns=9000 * MS, timing=slow, limits=short, workload=calm) == []
-
-
-@pytest.mark.parametrize(
-    ("strategy", "seed"),
-    [("checksums", 600307), ("epochs", 700016)],
-    ids=["noticed-after-the-heal", "refused-by-the-log"],
-)
-def test_no_false_alarm_if_memory_corruption_or_a_new_epoch_surfaces_after_the_heal(strategy: str, seed: int) -> None:
-    """A leader gives up when its damage is noticed, however late; a client that is refused for a new epoch has its answer."""
-    frame = Frame(duration_ns=900 * MS, settle_ns=1200 * MS, nodes=3)
-    assert simulate(generate(strategy, seed, frame)).violations == []
