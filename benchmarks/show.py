@@ -109,7 +109,7 @@ def _circumstances(result: DatedReport) -> str:
     if machine.load_average > QUIET_LOAD * machine.cpus:
         warning += " **The machine was busy: trust the ratios, not the rates.**"
     return (
-        f"Measured by {result.measured_by}, {result.when} UTC, "
+        f"Measured at commit {result.measured_by}, {result.when} UTC, "
         f"on {machine.cpus} × {machine.cpu}, {machine.memory_gb:g} GB, "
         f"Linux {machine.kernel}, Python {machine.python}; load average before: {machine.load_average:g}; "
         f"an fdatasync took {machine.sync_idle_ms:g} ms with the background load, "

@@ -29,7 +29,7 @@ class TableView:
     faults: dict[str, str]
     """The columns, each with its meaning."""
     states: dict[str, dict[str, dict[str, State]]]
-    """By context, step and fault."""
+    """The state of each cell, keyed by context, step and fault."""
     legend = LEGEND
 
 

@@ -14,7 +14,7 @@ _LOSSES = (ConnectionError, TimeoutError, EOFError)
 
 
 class Fate(IntEnum):
-    """What became of the latest request of some threads."""
+    """The outcome of the latest request of some threads."""
 
     UNKNOWN = 0
     ANSWERED = 1

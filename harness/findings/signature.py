@@ -55,7 +55,7 @@ Cause = tuple[Step, ...]
 
 
 def _effects_of_kind(kind: str) -> set[str]:
-    """What the fault does to a node. Each irreversible kind is an effect of its own."""
+    """The fault's effects on a node. Each irreversible kind is an effect of its own."""
     effects = {effect for effect, kinds in _EFFECTS.items() if kind in kinds}
     if has_trait(kind, Trait.IRREVERSIBLE):
         effects.add(kind)

@@ -193,7 +193,7 @@ def never_ran(result: GateResult, limit: int) -> list[str]:
 
 
 def advice(result: GateResult) -> Iterator[str]:
-    """What to do about code that never ran, a regression, or a cost that has grown and stays undecided."""
+    """The next steps for code that never ran, a regression, or a cost that has grown and stays undecided."""
     if result.lacks_coverage:
         yield "The gate passes only code that it ran. Call each such function from a test in `tests/paxos_impl/`."
     if result.broken:

@@ -1,4 +1,4 @@
-"""What ``workload.audit`` adds to the end of a black-box run.
+"""The steps that ``workload.audit`` adds to the end of a black-box run.
 
 The final power cut restarts every node, which cures a hung worker or a stuck key. So lagging reads must become right
 before it, and keys that kept failing must take a change. All old keys are changed only after the final reads, because

@@ -34,7 +34,7 @@ def check_workload(name: str, workload: type[Workload]) -> None:
 
 
 def _unsupported(workload: type[Workload], functions: frozenset[str]) -> list[str]:
-    """Those of the first requests that a model with these functions does not know. The check of the run finds later ones."""
+    """The functions in the first requests that the model does not know. The check of the run finds later ones."""
     if not functions:
         return []
     sent = set()

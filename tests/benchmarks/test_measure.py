@@ -74,7 +74,7 @@ def test_page_names_the_machine_and_escapes_pipes() -> None:
     assert "Some CPU" in text and "4 ms" in text and "quick run" in text and "trust the ratios" in text
     assert "| a\\|b | 12 |" in text
     assert "- a note" in text
-    assert "Measured by abc123" in text
+    assert "Measured at commit abc123" in text
 
 
 def test_child_processes_are_killed_on_leaving_the_context(tmp_path: Path) -> None:

@@ -42,6 +42,8 @@ def test_every_console_block_is_run_by_a_test():
 @pytest.mark.usefixtures("virtual_time")
 def test_one_bug_from_the_search_to_a_known_finding(user):
     (user.folder / "enter").write_text("\n")
+    # The explanation of the planted bug names its source files as they are in a clone.
+    (user.folder / "paxos_impl").symlink_to(next(user.venv.glob("lib/*/site-packages/paxos_impl")))
     for name in ONE_BUG:
         follow(name, user, {"torture replay": "<enter"})
 

@@ -332,7 +332,7 @@ def test_one_transfer_is_interrupted_at_each_of_its_steps():
 
 
 def parts_and_kinds(make):
-    """Of some runs after the first."""
+    """The parts and fault kinds of some runs after the first."""
     memory, found = Memory(), set()
     for seed in range(4):
         plan, learned = play(make(), memory, seed)

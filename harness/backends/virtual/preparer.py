@@ -59,7 +59,7 @@ class Preparer:
         return prepared.contents
 
     def add_facts(self, facts: Mapping[str, Any]) -> dict[str, Any]:
-        """What has prepared a disk belongs to the build that the run has tested."""
+        """Count the programs that prepared a disk as part of the build that the run has tested."""
         return {
             **facts,
             "programs": [*facts["programs"], *map(os.fsdecode, self._programs)],

@@ -60,7 +60,7 @@ def last_round(part: Case) -> list[Call]:
 
 
 def examine(part: Case, began_ns: int) -> Finding:
-    """What the workload's model says about the last round. Raises UserError."""
+    """Check the last round against the workload's model. Raises UserError."""
     result = consistency.check(part, explains=False)
     if result is None:
         return Finding("unknown")

@@ -81,7 +81,7 @@ class Model:
         return op.f in self.queries
 
     def distinguishing_details(self, op: Op) -> Hashable:
-        """What else ``step`` can see of an operation. The search treats equal operations as one unless this differs."""
+        """Further details that ``step`` can see. The search treats equal operations as one unless these differ."""
         return None
 
     def describe(self, state: Any) -> str:

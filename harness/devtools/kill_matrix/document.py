@@ -41,7 +41,7 @@ This page is generated from `docs/kill-matrix.json`; do not edit it. `torture ma
 
 {_totals(bugs)}{_misses(bugs, most_schedules)}
 
-Measured by these [versions](measured.md) of the harness, with their numbers of bugs: {measured_by}.
+Measured with these [versions](measured.md) of the harness, with their numbers of bugs: {measured_by}.
 A later version may take longer, or miss a bug.
 
 The strategies were tuned with these bugs in view. The harness also reads each bug's code: the {aimed} bugs in optional

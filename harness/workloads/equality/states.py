@@ -112,7 +112,7 @@ class Fingerprinter:
         return self._content(tuple(list(part) if isinstance(part, Iterator) else part for part in reduced[1:]))
 
     def _attributes(self, value: Any) -> Hashable:
-        """Those in ``__dict__`` and in slots, without caches."""
+        """The attributes in ``__dict__`` and in slots, without caches."""
         class_ = type(value)
         attributes: Any = object.__getstate__(value) or {}
         if isinstance(attributes, tuple):

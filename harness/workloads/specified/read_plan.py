@@ -73,7 +73,7 @@ class ReadPlan:
         self._queries = queries
         self._known: dict[tuple[str, str, Any], _Dimension] = {}
         self.reads: dict[str, Read] = {}
-        """By their text, so that none is sent twice."""
+        """The reads are keyed by their text, so that none is sent twice."""
 
     def cover(self, changes: Sequence[Change]) -> int:
         """Add the reads that the changes need. Returns how many changes the limit has left without some."""

@@ -53,7 +53,7 @@ class Requests:
         """The identity of a change in flight -> its serial number."""
         self.unanswered_changes = 0
         self._changes: list[Change] = []
-        """Those that were acknowledged."""
+        """The acknowledged changes."""
         self._list_results: list[tuple[Operation, Any, Arguments, list[Any]]] = []
         self._repeatable: dict[Any, str] = {}
         """Key -> the change that it has last left unanswered, or else its first one."""

@@ -72,7 +72,7 @@ def _fields(value: Any) -> dict[str, Any] | None:
 
 
 def init_arguments(class_: Any, fields: dict[str, Any]) -> dict[str, Any]:
-    """Those of the fields that the class's constructor takes."""
+    """The fields that the class's constructor takes."""
     if hasattr(class_, "__attrs_attrs__"):
         return {field.alias: fields[field.name] for field in class_.__attrs_attrs__ if field.init}
     if not dataclasses.is_dataclass(class_) and not issubclass(class_, msgspec.Struct):

@@ -23,7 +23,7 @@ class Forgets(Service):
         return []
 
     def _is_alone(self, job):
-        """Of two concurrent writes, either may win."""
+        """Either of two concurrent writes may win."""
         rivals = (other for other in self.done if other is not job and other.arguments[0] == job.arguments[0])
         return all(abs(other.due_s - job.due_s) > 0.01 for other in rivals)
 

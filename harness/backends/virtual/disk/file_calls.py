@@ -26,7 +26,7 @@ class FileCall(NamedTuple):
     room: int | None = None
     """How many of its bytes fit on a full disk. None if the call needs no space."""
     short_length: int = 0
-    """What it returns as a short write. 0 if it cannot be cut short."""
+    """The length that the call returns as a short write. 0 if it cannot be cut short."""
 
     def moments(self) -> list[str]:
         """The words with which a trigger can wait for this call."""

@@ -80,7 +80,7 @@ _STARTS_KEEPALIVE = (None, (socket.SOL_SOCKET, socket.SO_KEEPALIVE), (socket.IPP
 
 @dataclass(slots=True)
 class Traffic:
-    """What a socket has seen until its program closed it. ``request_fate.py`` reads this."""
+    """The activity of a socket until its program closed it. ``request_fate.py`` reads this."""
 
     has_opened: bool = False
     has_sent: bool = False

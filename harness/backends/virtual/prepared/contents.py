@@ -21,7 +21,7 @@ class Entry(msgspec.Struct, array_like=True):
     owner: Owner | None
     size: int = 0
     blocks: dict[int, bytes] = {}
-    """By offset. The rest of the file is zeros."""
+    """The data at each offset. The rest of the file is zeros."""
     target: bytes = b""
     """The target of a symbolic link."""
     same_as: bytes = b""

@@ -37,7 +37,7 @@ class Operation:
 
 @dataclass(eq=False)
 class Work:
-    """What one program does for one operation, or what one thread does in the background."""
+    """The work of one program for one operation, or of one thread in the background."""
 
     operation: Operation | None
     thread: Thread | None = None

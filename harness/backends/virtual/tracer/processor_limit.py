@@ -35,7 +35,7 @@ class ProcessorLimit:
         self._machines = machines
         self._scheduler = machines[0].scheduler
         self._busy_calls: Counter[tuple[str, int]] = Counter()
-        """By machine and system call."""
+        """The number of calls for each machine and system call."""
 
     def check(self) -> None:
         """Raises LimitExceeded."""

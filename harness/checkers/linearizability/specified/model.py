@@ -55,7 +55,7 @@ class SpecifiedModel(Model):
         """The operations that have not been seen to change the state. A wrong guess costs time, never a verdict."""
         self._samples: Counter[tuple[str, Any]] = Counter()
         self._idle: list[str] = []
-        """What the invariants did not get to check."""
+        """Notes about invariants that had nothing to check."""
         self._history = History([])
         self._objects: dict[str | None, list[Invocation]] = {}
 

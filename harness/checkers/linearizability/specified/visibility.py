@@ -26,7 +26,7 @@ class Visibility:
         self._seen: set[str] = set()
 
     def hidden_operations(self) -> list[str]:
-        """Those that changed the state, but never the result of a final read."""
+        """The operations that changed the state, but never the result of a final read."""
         return [name for name in self._unseen if name not in self._seen]
 
     def try_key(self, runner: Runner) -> None:

@@ -1,4 +1,4 @@
-"""What the gate sees of the memory that the library keeps."""
+"""The gate measures the memory that the library keeps."""
 
 from collections import Counter
 
