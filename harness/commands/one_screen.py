@@ -11,6 +11,8 @@ from reports.wording import count, printed
 
 ROWS = 20
 """A screen of 24 rows also holds the command, its first message and the next prompt."""
+COLUMNS = 100
+"""A narrower terminal gets more rows, so that it shows about as much."""
 LABEL_COLUMNS = 21
 CUT = " …"
 

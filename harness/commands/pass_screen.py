@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from harness.checkers import not_tested
 from harness.checkers.recorded import availability
-from harness.commands.one_screen import ROWS, Paragraph, print_fitted
+from harness.commands.one_screen import COLUMNS, ROWS, Paragraph, print_fitted
 from harness.commands.output import MARKS, MAX_SENTENCE, print_headline
 from harness.commands.wrapping import wrapped_to
 from harness.findings.finding import NOT_CONFIRMED
@@ -75,6 +75,7 @@ def _print(sentence: str, paragraphs: Sequence[Paragraph], rows: int, columns: i
     sentence = printed(sentence, MAX_SENTENCE)
     print_headline(Verdict.PASS, sentence)
     headline_rows = len(wrapped_to(columns, f"{PASS_MARK} PASS  ", sentence).splitlines())
+    rows = max(rows, rows * COLUMNS // columns)
     print_fitted(paragraphs, rows - headline_rows, columns)
 
 
@@ -147,10 +148,10 @@ def _checks(results: Results) -> Iterator[Paragraph]:
     if len(checks) > MAX_CHECKS:
         checks = [check for check in checks if check.name in MAIN_CHECKS or check.not_tested or _is_partial(check)]
     for check in checks:
-        if check.not_tested:
-            yield Paragraph(f"- {check.name}", check.summary)
-        else:
+        if not check.not_tested:
             yield Paragraph(f"{PASS_MARK} {check.name}", _check_text(check), PASS_COLOUR)
+        elif check.summary not in results.sentence:
+            yield Paragraph(f"- {check.name}", check.summary)
 
 
 def _is_partial(check: CheckResult) -> bool:
@@ -214,7 +215,12 @@ def _gaps(result: "CampaignResult") -> Iterator[Paragraph]:
     for group in result.undecided:
         first = f"the first is in {group.directory}: {group.first.sentence}"
         yield Paragraph("no verdict", f"{count(group.count, 'run')}; {first}", is_essential=True)
-    if never := [name for name, runs in result.situations.items() if not runs]:
+    never = [name for name, runs in result.situations.items() if not runs]
+    if never and result.coverage_points:  # their names need the descriptions in the report
+        yield Paragraph(
+            "never reached", f"{len(never)} of the {len(result.situations)} situations that the report lists"
+        )
+    elif never:
         yield Paragraph("never reached", abbreviated(never))
     if result.advice:
         yield Paragraph("to find more", result.advice)
