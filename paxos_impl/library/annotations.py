@@ -1,12 +1,14 @@
 """Annotation: converts decoded values to an annotated type, and refuses to lose anything on the way."""
 
 import reprlib
+from functools import partial
 from typing import Any, get_type_hints
 
 import msgspec
 from msgspec import inspect as types
 
 from paxos_impl.errors import SetupError
+from paxos_impl.library.factories import with_equal_defaults
 from paxos_impl.library.readers import Builder, ExactStateBuilder, FieldChecker, StateBuilder
 from paxos_impl.library.schema import Catalogue
 from paxos_impl.library.values import pack, unpack
@@ -43,7 +45,7 @@ class Annotation:
         self.is_vague = catalogue.is_vague
         """Some part has no stated type, so only plain values come back from there."""
         self.has_records = any(hasattr(one, "fields") for one in catalogue.infos.values())
-        self._checker = FieldChecker(catalogue)
+        self.is_native = catalogue.is_native and not self.is_vague
         self.exact = hint if hint in _EXACT else None
         """Decoded values of this type need no conversion."""
 
@@ -54,12 +56,14 @@ class Annotation:
         try:
             if builder is not None and (self.has_records or builder is ExactStateBuilder):
                 return builder(self._catalogue).read(decoded, self._type)
-            value = msgspec.convert(decoded, self.hint, builtin_types=(bytes, bytearray))
-            if self.has_records:
-                self._checker.read(decoded, self._type)
+            convert = partial(msgspec.convert, decoded, self.hint, builtin_types=(bytes, bytearray))
+            if not self.has_records:
+                return convert()
+            checker = FieldChecker(self._catalogue)
+            checker.read(decoded, self._type)
+            return with_equal_defaults(convert, checker.factories, self._catalogue.classes.values())
         except (msgspec.ValidationError, ValueError, TypeError, OverflowError) as error:
             raise ValueError(f"{self.name} does not fit its annotation: {error}") from None
-        return value
 
     def check_round_trip(self, value: Any) -> Any:
         """Return the value as it would come back. Raises ValueError if that differs."""

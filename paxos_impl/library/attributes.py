@@ -2,7 +2,6 @@
 
 import copy
 import dataclasses
-import inspect
 from collections.abc import Callable
 from contextvars import ContextVar
 from functools import cache, cached_property
@@ -17,6 +16,8 @@ _MISSING = dataclasses.MISSING
 _RESERVED = ("code_version", "former_names", "transient_attributes", "cluster_version")
 state_builder: ContextVar[type[Builder] | None] = ContextVar("state_builder", default=StateBuilder)
 """How to read the snapshot that is being restored. It cannot be an argument, because users extend ``restore``."""
+restored_values: ContextVar[dict[str, Any]] = ContextVar("restored_values")
+"""If set, it collects what such an extension passes on."""
 
 
 class Attributes:
@@ -26,8 +27,6 @@ class Attributes:
         self._hints = hints_of(machine, self._name)
         self._not_state = {*_RESERVED, *getattr(machine, "transient_attributes", ())}
         self._names = [name for name, hint in self._hints.items() if ClassVar not in (hint, get_origin(hint))]
-        self.restores = 0
-        """Counts the calls of ``restore``, which shows whether an override has called it."""
 
     @cached_property
     def annotations(self) -> dict[str, Annotation]:
@@ -70,13 +69,13 @@ class Attributes:
 
     def restore(self, machine: object, snapshot: Any) -> None:
         """An attribute that the snapshot lacks gets its default. Raises ValueError rather than drop anything."""
-        self.restores += 1
         advice = "override restore to convert the old state"
         if not isinstance(snapshot, dict):
             raise ValueError(f"the stored state is a {type(snapshot).__name__}, not a set of attributes; {advice}")
         for name in snapshot:
             if name not in self.annotations:
                 raise ValueError(f"the stored attribute {name!r} would be lost; add it to {self._name}, or {advice}")
+        restored_values.get({}).update(snapshot)
         values = {name: self.annotations[name].convert(value, state_builder.get()) for name, value in snapshot.items()}
         for name in self.annotations:
             setattr(machine, name, values[name] if name in values else self.default_of(name))
@@ -100,8 +99,9 @@ class Attributes:
     def _undeclared(self, machine: object) -> list[str]:
         """Attributes that look like state. A container in the class would even be shared by all instances."""
         public = [name for name in vars(machine) if not name.startswith("_")]
-        containers = inspect.getmembers_static(self._class, lambda value: isinstance(value, (dict, list, set)))
-        shared = [name for name, _ in containers if not name.startswith("__") and not name.isupper()]
+        members = {name: value for base in self._class.__mro__[::-1] for name, value in vars(base).items()}
+        containers = [name for name, value in members.items() if isinstance(value, (dict, list, set))]
+        shared = [name for name in containers if not name.startswith("__") and not name.isupper()]
         return [name for name in public + shared if name not in self._hints and name not in self._not_state]
 
 

@@ -9,6 +9,7 @@ import inspect
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cache
 from itertools import repeat
+from types import GenericAlias
 from typing import Any
 
 import msgspec
@@ -67,19 +68,26 @@ class Method:
         self._signature = inspect.Signature(parameters)
         self._annotations = {one.name: self._annotation_of(one, hints) for one in parameters}
         self._is_positional = all(one.kind <= one.POSITIONAL_OR_KEYWORD for one in parameters)
-        exact_types = [annotation.exact for annotation in self._annotations.values()]
-        self.exact_types = exact_types if self._is_positional else None
-        """Positional arguments of these types need no conversion."""
+        self._counts = range(sum(one.default is one.empty for one in parameters), len(parameters) + 1)
+        self._decoders: dict[int, Callable[[bytes], Any]] = {}
+        """The first byte of positional arguments -> msgspec's decoder, which is trusted if it has changed nothing."""
+        for count in self._counts if self._is_positional else ():
+            passed = list(self._annotations.values())[:count]
+            if all(one.is_native for one in passed):
+                hint = GenericAlias(tuple, tuple(one.hint for one in passed))
+                self._decoders[array_header(count)[0]] = msgspec.msgpack.Decoder(hint).decode
+        self._takes_scalars = all(one.exact for one in self._annotations.values())
         self._vague = [name for name, annotation in self._annotations.items() if annotation.is_vague]
         self.result = Annotation(hints.get("return", Any), f"the result of {self.name}")
 
     def encode_arguments(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bytes:
         """Raises ValueError or TypeError if the method would not receive these arguments."""
-        if not kwargs and [*map(type, args)] == self.exact_types:
-            try:
-                return _encode(args)
-            except OverflowError:
-                return pack(args)
+        try:
+            encoded = _encode(args)
+            if not kwargs and self._decoders[encoded[0]](encoded) == args:
+                return encoded
+        except Exception:
+            pass  # the general way succeeds, or says what is wrong
         encoded = pack_arguments(args, kwargs)
         self.decode_arguments(encoded)
         if self._vague:
@@ -89,9 +97,15 @@ class Method:
         return encoded
 
     def decode_arguments(self, encoded: bytes, keeps_objects: bool = True) -> tuple[Sequence[Any], dict[str, Any]]:
+        try:
+            args = self._decoders[encoded[0]](encoded)
+            if self._takes_scalars or _encode(args) == encoded:
+                return args, {}
+        except Exception:
+            pass
         args, kwargs = unpack_arguments(encoded)
         builder = Builder if keeps_objects and encoded[:1] in (_WIDEST_ARRAY, _WIDEST_MAP) else None
-        if not kwargs and self._is_positional and len(args) == len(self._annotations):
+        if not kwargs and self._is_positional and len(args) in self._counts:
             return list(map(Annotation.convert, self._annotations.values(), args, repeat(builder))), kwargs
         bound = self._bind(args, kwargs)
         for name, value in bound.arguments.items():
@@ -126,6 +140,7 @@ class Method:
 method_of = cache(Method)
 
 
+@cache
 def command_functions(machine: type) -> dict[str, Callable[..., Any]]:
     """The public methods of a class."""
     return {

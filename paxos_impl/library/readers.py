@@ -8,12 +8,11 @@ from typing import Annotated, Any
 
 import msgspec
 
+from paxos_impl.library.factories import CONSTANT_FACTORIES, with_equal_defaults
 from paxos_impl.library.schema import COLLECTIONS, RECORDS, Catalogue, Definition, Type, default_of
 from paxos_impl.library.values import LEAVES, pack, post_init_of, unpack
 
 _ARRAYS = (list, tuple, set, frozenset)
-_CLOCKS = {"now", "utcnow", "today", "time", "time_ns", "monotonic"}
-_RANDOM_SOURCES = {"uuid1", "uuid4", "uuid7", "random", "randint", "urandom", "token_hex", "token_urlsafe"}
 
 
 class Validator:
@@ -48,19 +47,17 @@ class Validator:
         declared = self._definitions[name].fields
         for key, field in declared.items():
             if key in fields:
-                values[key] = self.read(fields[key], field.type)
+                try:
+                    values[key] = self.read(fields[key], field.type)
+                except ValueError as error:
+                    raise ValueError(f"{error}, in {name}.{key}") from None
             elif field.is_required:
                 raise ValueError(f"{name}.{key} is missing")
-            else:
-                self.check_default(name, key)
         if len(values) < len(fields) and not self.drops_unknown_fields:
             raise ValueError(
                 f"{name} has no field {min(map(repr, fields.keys() - declared))}, so its value would be lost"
             )
         return values
-
-    def check_default(self, name: str, key: str) -> None:
-        """A schema has no defaults."""
 
     def read_single(self, value: Any, members: tuple[Type, ...]) -> Any:
         if len(members) > 1:  # an integer becomes a float only if nothing else takes it
@@ -115,34 +112,36 @@ def _within(kind: Type, container: Any) -> Any:
 
 
 class FieldChecker(Validator):
-    """Checks what msgspec has accepted, because it drops unknown fields, and fills in any default."""
+    """Checks what msgspec is about to convert, because it drops unknown fields, and fills in any default."""
 
     def __init__(self, catalogue: Catalogue) -> None:
         super().__init__(catalogue.definitions)
         self._catalogue = catalogue
+        self.factories: dict[str, Any] = {}
+        """Those of the missing fields."""
 
     def read_single(self, value: Any, members: tuple[Type, ...]) -> Any:
         return value
 
-    def check_default(self, name: str, key: str) -> None:
-        """Logs hold calls that were refused for these names, and must replay as they ran."""
-        factory = next(one.default_factory for one in self._catalogue.infos[name].fields if one.encode_name == key)
-        code = getattr(factory, "__code__", None)
-        if {getattr(factory, "__name__", ""), *(code.co_names if code else ())} & (_CLOCKS | _RANDOM_SOURCES):
-            raise ValueError(f"{name}.{key} is missing, and each replica would make another default; supply it")
+    def read_record(self, fields: dict[Any, Any], name: str) -> None:
+        super().read_record(fields, name)
+        for one in self._catalogue.infos[name].fields:
+            if one.encode_name not in fields and one.default_factory not in CONSTANT_FACTORIES:
+                self.factories[f"{name}.{one.encode_name}"] = one.default_factory
 
 
-class Builder(FieldChecker):
+class Builder(Validator):
     """Rebuilds objects that have existed before. Unlike msgspec, it lets no ``__post_init__`` change their fields."""
 
     ignored_errors: tuple[type[Exception], ...] = ()
     """What ``__post_init__`` may raise."""
 
+    def __init__(self, catalogue: Catalogue) -> None:
+        super().__init__(catalogue.definitions)
+        self._catalogue = catalogue
+
     def collect(self, container: Any, items: Any) -> Any:
         return container(items)
-
-    def read_single(self, value: Any, members: tuple[Type, ...]) -> Any:
-        return Validator.read_single(self, value, members)
 
     def read_named(self, value: Any, kind: Type) -> Any:
         return msgspec.convert(value, self._catalogue.classes[kind.name])
@@ -154,7 +153,7 @@ class Builder(FieldChecker):
             return {key: values[key] for key in fields if key in values}
         declared = self._catalogue.infos[name].fields
         named = {
-            one.name: values[one.encode_name] if one.encode_name in values else default_of(one) for one in declared
+            one.name: values[one.encode_name] if one.encode_name in values else _default(name, one) for one in declared
         }
         record = _construct(kind, named)
         if post_init := post_init_of(kind):  # it may derive other attributes
@@ -189,6 +188,12 @@ class ExactStateBuilder(StateBuilder):
             if kinds & {"int", "float", "decimal"} and "enum" not in kinds:
                 return value
         return super().read_single(value, members)
+
+
+def _default(record: str, field: Any) -> Any:
+    if field.default_factory in CONSTANT_FACTORIES:
+        return default_of(field)
+    return with_equal_defaults(field.default_factory, {f"{record}.{field.encode_name}": field.default_factory})
 
 
 def _construct(kind: Any, fields: dict[str, Any]) -> Any:

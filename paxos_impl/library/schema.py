@@ -10,7 +10,8 @@ from typing import Any, get_origin
 import msgspec
 from msgspec import inspect as types
 
-from paxos_impl.library.values import LEAVES, pack
+from paxos_impl.library.factories import CONSTANT_FACTORIES
+from paxos_impl.library.values import LEAVES, pack, post_init_of
 
 COLLECTIONS = {"list": list, "vartuple": tuple, "set": set, "frozenset": frozenset}
 RECORDS = ("record", "typeddict")
@@ -66,6 +67,8 @@ class Catalogue:
         """What ``msgspec.inspect`` knows about each definition."""
         self.classes: dict[str, Any] = {}
         self.is_vague = False
+        self.is_native = True
+        """msgspec alone encodes these types as ``pack`` does, and decodes them without running the user's code."""
 
     def describe(self, info: Any) -> Type:
         """Raises TypeError for a class that cannot be stored."""
@@ -81,7 +84,10 @@ class Catalogue:
             return Type(kind, tuple(sorted(map(self.describe, info.types), key=msgspec.json.encode)))
         if kind in (*LEAVES, *COLLECTIONS, "dict", "tuple"):
             parts = [getattr(info, name) for name in ("item_type", "key_type", "value_type") if hasattr(info, name)]
-            return Type(kind, tuple(map(self.describe, getattr(info, "item_types", parts))), limits=limits)
+            inner = tuple(map(self.describe, getattr(info, "item_types", parts)))
+            if kind in ("set", "frozenset", "datetime") or (kind == "dict" and inner[0].kind not in LEAVES):
+                self.is_native = False
+            return Type(kind, inner, limits=limits)
         if kind == "custom" and info.cls is not object:
             raise TypeError(getattr(info.cls, "__name__", info.cls))
         self.is_vague = True
@@ -102,6 +108,9 @@ class Catalogue:
 
     def _define_record(self, definition: Definition, info: Any, kind: Any) -> None:
         definition.fields = {one.encode_name: Field(self.describe(one.type), one.required) for one in info.fields}
+        is_special = any(one.name[:1] == "_" or one.default_factory not in CONSTANT_FACTORIES for one in info.fields)
+        if is_special or post_init_of(kind):
+            self.is_native = False
         if getattr(info, "tag_field", None):
             definition.tag = (info.tag_field, info.tag)
         if issubclass(kind, tuple) or getattr(info, "array_like", False):

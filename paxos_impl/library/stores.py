@@ -22,7 +22,7 @@ from paxos_impl.library.values import SCALARS, find_tuples, pack, unpack, with_t
 from paxos_impl.messages import Command
 from paxos_impl.state_machine import StateMachine, check_declarations, has_typed_commands, has_typed_state
 
-STATE_KEY, _SCHEMA_KEY, _TUPLES_KEY = "state", "schema", "tuples"
+STATE_KEY, SCHEMA_KEY, _TUPLES_KEY = "state", "schema", "tuples"
 """The entries of a snapshot. Earlier releases write and read only the first."""
 _PLAIN_RESULTS = frozenset({str, bytes, bool, float})
 _NONE = encode(None)
@@ -128,9 +128,9 @@ class CallStore:
             raise StateMachineError(f"{self._name}.snapshot raised {type(error).__name__}: {error}") from error
         try:
             if self.transition and self.transition.keeps_layout and self._encode_state is pack:
-                entries = {STATE_KEY: self.transition.pack_state(state, type(self.machine)), _SCHEMA_KEY: self.schema}
+                entries = {STATE_KEY: self.transition.pack_state(state, type(self.machine)), SCHEMA_KEY: self.schema}
             else:
-                entries = {STATE_KEY: self._encode_state(state), _SCHEMA_KEY: self.own_schema}
+                entries = {STATE_KEY: self._encode_state(state), SCHEMA_KEY: self.own_schema}
             if self.keeps_tuples and (tuples := find_tuples(state)):
                 entries[_TUPLES_KEY] = encode(tuples)
             return entries
@@ -153,7 +153,7 @@ class CallStore:
         self.load(snapshot)
 
     def load(self, snapshot: dict[str, Any]) -> None:
-        written_with = snapshot.get(_SCHEMA_KEY, "")
+        written_with = snapshot.get(SCHEMA_KEY, "")
         transition = self.check_schema(written_with)
         builder = ExactStateBuilder if transition is None or not transition.changes.in_state else StateBuilder
         token = state_builder.set(builder if self.schema and written_with else None)
@@ -201,9 +201,7 @@ class TypedStore(CallStore):
             return refusal(no_such_command(self._name, command.key, self._commands))
         has_begun = False
         try:
-            args, kwargs = unpack(command.value), None
-            if type(args) is not list or [*map(type, args)] != method.exact_types:
-                args, kwargs = method.decode_arguments(command.value, keeps_objects=bool(self.schema))
+            args, kwargs = method.decode_arguments(command.value, self.schema != "")
             has_begun = True
             result = method.function(self.machine, *args, **kwargs) if kwargs else method.function(self.machine, *args)
         except BaseException as error:

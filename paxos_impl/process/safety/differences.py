@@ -28,15 +28,17 @@ class Comparison:
         self._live = live
         self._restored = restored
         self._root: Path = (None, "{}", type(live).__name__ if name is None else name)
-        self._ordered = True
+        self._attribute = ""
         self._copies = {id(live): (self._root, live, restored)}
         """A live object's id -> where it was first seen. The entry keeps both objects alive, so no id is reused."""
         self._originals = {id(restored): self._root}
         self.met_opaque = False
+        self.reordered: dict[str, str] = {}
+        """An attribute -> the first of its dictionaries that has another order."""
 
-    def difference_in(self, attribute: str, ordered: bool) -> str:
-        """Returns "" if the attribute is the same in both objects. ``ordered`` applies to dictionaries."""
-        self._ordered = ordered
+    def difference_in(self, attribute: str) -> str:
+        """Returns "" if the attribute is the same in both objects, apart from what is ``reordered``."""
+        self._attribute = attribute
         pending = [iter([_attribute_pair(self._root, attribute, self._live, self._restored)])]
         try:
             while pending:
@@ -93,9 +95,10 @@ class Comparison:
             if key == copied_key or key not in restored:
                 yield key_path, key, copied_key
                 yield (path, "[{!r:.60}]", key), item, copy
-            elif self._ordered:
-                raise _Different(path, f"is restored in another order: {_show(copied_key)} before {_show(key)}")
             else:
+                if self._attribute not in self.reordered:
+                    order = f"{_show(copied_key)} before {_show(key)}"
+                    self.reordered[self._attribute] = f"{_format(path)} is restored in another order: {order}"
                 yield (path, "[{!r:.60}]", key), item, restored[key]
 
     def _was_seen(self, path: Path, live: Any, restored: Any) -> bool:

@@ -2,7 +2,7 @@
 
 import reprlib
 import zlib
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from types import SimpleNamespace
 from typing import Any
@@ -66,13 +66,15 @@ class Examiner:
             outer = self._outer_state()
             unsaved = _unchanged(self.store.machine, self._initial) | outer.keys()
             fingerprint = self._fingerprint(snapshot, outer)
+            copy = None
             if snapshot is not None:
                 size_bytes = sum(map(len, snapshot.values()))
                 try:
-                    fault, unsaved = self._try_restore(snapshot, outer)
+                    copy, fault, unsaved = self._try_restore(snapshot, outer)
                 except StateMachineError as error:
                     fault = f"{error}{self._name_unencodable()}"
-            fingerprint = _with_unsaved(fingerprint, unsaved - self._named_in_snapshot())
+            unsaved &= fingerprint.attributes.keys()
+            fingerprint = _with_unsaved(fingerprint, unsaved - _saved(copy or self._make_store(), unsaved))
         except Exception as error:  # from a user's __eq__ or __repr__, for example
             fault = f"it cannot be checked: {type(error).__name__}: {error}"
         return Findings(
@@ -80,8 +82,7 @@ class Examiner:
         )
 
     def fingerprint(self) -> Fingerprint:
-        snapshot, _ = self._try_snapshot()
-        return self._fingerprint(snapshot, self._outer_state())
+        return self._fingerprint(_snapshot_or_none(self.store), self._outer_state())
 
     def checksum(self) -> int:
         """A checksum that is equal on replicas with the same state and code."""
@@ -99,13 +100,6 @@ class Examiner:
     def _outer_state(self) -> dict[str, Any]:
         return self.variables.values(self.variables.changed(), self.store.machine)
 
-    def _named_in_snapshot(self) -> set[str]:
-        machine = self.store.machine
-        if self._is_typed:
-            return set(declarations_of(machine.__class__).annotations)
-        code = getattr(machine.snapshot, "__code__", None)
-        return set(code.co_names if code else ())
-
     def _fingerprint(self, snapshot: dict[str, Any] | None, outer: dict[str, Any]) -> Fingerprint:
         machine = self.store.machine
         checksum = None if snapshot is None else zlib.crc32(snapshot[STATE_KEY])
@@ -113,8 +107,8 @@ class Examiner:
         # Until there is a schema, the node may go back to a release that would miss the paths of classes.
         return fingerprint if self.store.schema else Fingerprint(fingerprint.without_classes(), checksum)
 
-    def _try_restore(self, snapshot: dict[str, Any], outer: dict[str, Any]) -> tuple[str, set[str]]:
-        """Returns the fault, and the attributes that ``restore`` leaves alone. Raises StateMachineError."""
+    def _try_restore(self, snapshot: dict[str, Any], outer: dict[str, Any]) -> tuple[CallStore, str, set[str]]:
+        """Returns the copy, its fault, and the attributes that ``restore`` leaves alone. Raises StateMachineError."""
         live = self.store.machine
         with self.variables.reset(outer):
             copy = self._make_store()
@@ -130,7 +124,7 @@ class Examiner:
         kept = [name for name, value in new.items() if restored.get(name) is value]
         unsaved = {name for name in kept if sum_attributes({name: new[name]}, machine) == new_sums[name]}
         unsaved |= attributes_of(live).keys() - restored.keys()
-        return self._find_fault(snapshot, copy, copy_initial) or _outer_fault(outer, restored_outer), unsaved
+        return copy, self._find_fault(snapshot, copy, copy_initial) or _outer_fault(outer, restored_outer), unsaved
 
     def _find_fault(self, snapshot: dict[str, Any], copy: CallStore, copy_initial: dict[str, bytes]) -> str:
         live = self.store.machine
@@ -139,10 +133,12 @@ class Examiner:
         comparison = Comparison(live, copy.machine)
         either = attributes_of(live) | attributes_of(copy.machine)  # the live one may still use a default of its class
         names = [name for name in either if name not in constants and hasattr(live, name)]
-        ordered = _with_order(live, names)
         for name in names:
-            if difference := comparison.difference_in(name, name in ordered):
+            if difference := comparison.difference_in(name):
                 return difference
+        if comparison.reordered and not isinstance(live, KeyValueStore):
+            for name in sorted(_saved(copy, comparison.reordered)):  # an index that restore derives may have any order
+                return comparison.reordered[name]
         if comparison.met_opaque or not names:
             again = copy.snapshot()
             if again != snapshot and _sum_of(again) != _sum_of(snapshot):
@@ -166,18 +162,34 @@ def _unchanged(machine: Any, initial: dict[str, bytes]) -> set[str]:
     return {name for name, _ in plain_attributes_of(machine).items() & initial.items()}
 
 
-def _with_order(machine: Any, names: list[str]) -> list[str]:
-    """The attributes whose dictionaries must keep their order. An index that ``snapshot`` does not mention need not."""
-    if isinstance(machine, KeyValueStore):
-        return []
-    code = getattr(machine.snapshot, "__code__", None)
-    return [name for name in names if code and name in code.co_names] or names
+def _saved(copy: CallStore, names: Collection[str]) -> set[str]:
+    """Those of these attributes that are declared as state, or without which the copy's snapshot is not the same."""
+    machine = copy.machine
+    if has_typed_state(type(machine)):
+        return declarations_of(machine.__class__).annotations.keys() & names
+    values = {name: getattr(machine, name) for name in names if hasattr(machine, name)}
+    whole = _snapshot_or_none(copy) if values else None
+    is_steady = whole is None or _snapshot_or_none(copy) == whole  # it may hold the time, for example
+    saved = set()
+    for name, value in values.items():
+        object.__setattr__(machine, name, object())
+        without = _snapshot_or_none(copy)
+        if without != whole and (is_steady or without is None):
+            saved.add(name)
+        object.__setattr__(machine, name, value)
+    return saved
+
+
+def _snapshot_or_none(store: CallStore) -> dict[str, Any] | None:
+    with suppress(StateMachineError):
+        return store.snapshot()
+    return None
 
 
 def _outer_fault(live: dict[str, Any], restored: dict[str, Any]) -> str:
     comparison = Comparison(SimpleNamespace(**live), SimpleNamespace(**restored), name="")
     for name in live:
-        if difference := comparison.difference_in(name, ordered=True):
+        if difference := comparison.difference_in(name) or comparison.reordered.get(name):
             return f"commands have changed a class attribute or a global: {difference}"
     return ""
 

@@ -45,6 +45,8 @@ class State(msgspec.Struct, frozen=True, array_like=True, tag="state"):
     slot: int
     version: int
     fingerprint: Fingerprint
+    is_faithful: bool = False
+    """A snapshot of this state is known to have been."""
 
 
 class Forecast(msgspec.Struct, frozen=True, array_like=True, tag="forecast"):

@@ -27,9 +27,6 @@ from paxos_impl.sessions import StateMachine
 from paxos_impl.state_machine import has_typed_commands, has_typed_state
 from paxos_impl.tally import QuorumTest, Tally
 
-OPERATIONS_MAX = 64
-"""The first uses of so many operations are each followed by an examination."""
-EXAMINED_USES = (1, 2, 4, 8)
 COMPARISON_TIMEOUTS = 10
 """How many election timeouts an outvoted node waits for a comparison of states."""
 
@@ -108,10 +105,7 @@ class CheckingLearner(LibraryLearner):
         self.snapshots.on_fingerprint = self.record_state
         self.peers = PeerStates(context, self.learners, self.on_other_state)
         self.handlers[Reply] = self.on_state_report
-        self._uses: dict[str, int] = {}
         self._reads: set[str] = set()
-        self._familiar = {""}
-        """The operations whose first uses have been examined."""
         self._expected_state: State | None = None
         self._recovered_slot: int | None = None
         self._newly_recorded: set[int] = set()
@@ -173,8 +167,8 @@ class CheckingLearner(LibraryLearner):
         if has_decrees:
             self.record_owner()
             self.snapshots.take_snapshot()  # so that later code need not execute the commands before it
-        if not self.chosen.recovering:
-            self.examine_if_due(value, self.snapshots.is_due_after(slot))
+        if not self.chosen.recovering and self.snapshots.is_due_after(slot):
+            self.examine()
         return True
 
     def execute_silently(self, value: Value) -> None:
@@ -198,23 +192,10 @@ class CheckingLearner(LibraryLearner):
 
     # -- recording ----------------------------------------------------------------------------------------------------
 
-    def examine_if_due(self, value: Value, is_due: bool) -> None:
-        snapshots = self.snapshots
-        for command in value:
-            if command.key not in self._familiar:
-                is_due |= self.count_use(command.key) and snapshots.is_quick
-        if is_due and snapshots.examined_slot < self.applier.applied:
+    def examine(self) -> None:
+        if self.snapshots.examined_slot < self.applier.applied:
             self.record_owner()
-            snapshots.examine()
-
-    def count_use(self, operation: str) -> bool:
-        """Returns whether this use of the operation deserves an examination."""
-        if operation not in self._uses and len(self._uses) >= OPERATIONS_MAX:
-            return False
-        uses = self._uses[operation] = self._uses.get(operation, 0) + 1
-        if uses == EXAMINED_USES[-1]:
-            self._familiar.add(operation)
-        return uses in EXAMINED_USES
+            self.snapshots.examine()
 
     def note_read(self, operation: str) -> None:
         """A read takes no slot, so the same one is examined again."""
@@ -225,8 +206,8 @@ class CheckingLearner(LibraryLearner):
 
     def examine_when_rested(self) -> None:
         """The last commands before a pause are examined too, as soon as the budget allows."""
-        if not self.applier.unfinished:
-            self.examine_if_due((), self.context.now_ns >= self.snapshots.rested_ns)
+        if not self.applier.unfinished and self.context.now_ns >= self.snapshots.rested_ns:
+            self.examine()
         if self.snapshots.examined_slot < self.applier.applied:
             self.set_timer("examine", max(self.config.heartbeat_ns, self.snapshots.rested_ns - self.context.now_ns))
 
@@ -241,7 +222,7 @@ class CheckingLearner(LibraryLearner):
             )
         if self._recovered_slot in (None, slot) and slot not in self.history.states:
             self._newly_recorded.add(slot)
-        self.history.add_state(State(slot, self.code.version, fingerprint))
+        self.history.add_state(State(slot, self.code.version, fingerprint, not self.snapshots.fault))
         self.peers.add_own(slot, fingerprint)
 
     def on_comparison_due(self) -> None:
@@ -287,8 +268,9 @@ class CheckingLearner(LibraryLearner):
             results.append(Results(slot, identify(value), self.applier.outcomes))
         if results:
             state = None
-            if fingerprint := self.snapshots.examiner.examine().fingerprint:
-                state = State(self.applier.applied, self.code.version, fingerprint)
+            findings = self.snapshots.examiner.examine()
+            if findings.fingerprint:
+                state = State(self.applier.applied, self.code.version, findings.fingerprint, not findings.fault)
             self.history.unwritten.append(Forecast(results, state))
         self.history.flush()
 

@@ -7,16 +7,19 @@ import copy
 import enum
 import io
 import pickle
+import site
 import sys
 import zlib
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
 from types import FunctionType, ModuleType
 from typing import Any
 
 from paxos_impl.process.safety.shapes import Shape, attributes_of, content_of, shape_of
 
-_LIBRARY = ("paxos_impl", "harness", "nemesis", "reports")
+_LIBRARY = tuple(f"{Path(__file__).parents[3] / name}/" for name in ("paxos_impl", "harness", "nemesis", "reports"))
+_INSTALLED = tuple(f"{path}/" for path in (site.getusersitepackages(), *site.getsitepackages()))
 
 
 class OutsideVariables:
@@ -97,11 +100,12 @@ class OutsideVariables:
             self._places[name] = (owner, attribute)
 
     def _is_own(self, module: str) -> bool:
+        """Whether it belongs to the class's package, or lies outside Python's directories for installed ones."""
         package, _, _ = str(module).partition(".")
-        if package == self._machine.__module__.partition(".")[0]:
-            return package not in _LIBRARY and package != "abc"  # which ``type(…)`` names as the module
         file = getattr(sys.modules.get(module), "__file__", None) or ""
-        return package not in _LIBRARY and package not in sys.stdlib_module_names and "-packages/" not in file
+        if package == self._machine.__module__.partition(".")[0]:
+            return not file.startswith(_LIBRARY) and package != "abc"  # which ``type(…)`` names as the module
+        return package not in sys.stdlib_module_names and not file.startswith(_LIBRARY + _INSTALLED)
 
     def _is_data(self, kind: Any) -> bool:
         """The objects of other packages, such as loggers and metrics, are not."""

@@ -5,25 +5,25 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing, suppress
 from itertools import count, takewhile
 from pathlib import Path
-from typing import cast
+from typing import Any, cast
 
 import msgspec
 
 from paxos_impl.config import Config
 from paxos_impl.errors import SetupError
 from paxos_impl.files import Files
-from paxos_impl.library.attributes import attributes_of
+from paxos_impl.library.attributes import restored_values
 from paxos_impl.library.calls import CALL
 from paxos_impl.library.comparing import name_operations
-from paxos_impl.library.stores import STATE_KEY, HistoryDiffers, StateMachineError
-from paxos_impl.library.values import pack
+from paxos_impl.library.stores import HistoryDiffers, StateMachineError
 from paxos_impl.log import Checkpoint, Log, StorageFault
 from paxos_impl.messages import Value
 from paxos_impl.parts import Parts
 from paxos_impl.process.monitor import Monitor
 from paxos_impl.process.safety.code import Program
+from paxos_impl.process.safety.conversion import lost_attributes, lost_fields
 from paxos_impl.process.safety.forked import Forked
-from paxos_impl.process.safety.history import identify
+from paxos_impl.process.safety.history import State, identify
 from paxos_impl.process.safety.learners import CheckingLearner, LibraryLearner
 from paxos_impl.process.safety.versions import UPGRADE
 from paxos_impl.process.safety.watchdog import watching_commands
@@ -128,47 +128,80 @@ def _compare_with_history(
 ) -> int:
     """Returns the last slot after which the state is known to be what it was."""
     history = learner.history
-    if image := history.read_parting(checkpoint.slot, learner.code.version) or checkpoint.state:
-        _load(learner, image)
+    image = history.read_parting(checkpoint.slot, learner.code.version) or checkpoint.state
+    given = _load(learner, image) if image else {}
     first_slot = learner.applier.applied
     _include_forecast(learner)
     values = _recorded_values(learner, commit, logs)
-    state_slot = max((slot for slot in history.states if first_slot <= slot <= first_slot + len(values)), default=0)
-    state = history.states.get(state_slot)
-    has_restore = type(learner.machine.store.machine).restore is not StateMachine.restore
-    if state is not None and state.version < learner.code.version and has_restore:
-        has_calls = any(command.f == CALL for value in values[: state_slot - first_slot] for command in value)
-        if not has_calls:
-            state = None  # a new version may convert the state as it restores it
-    if state is not None and state.slot == first_slot:
-        learner.check_state(state)
-    for slot, value in enumerate(values, first_slot + 1):
-        learner.execute_silently(value)
-        if slot in history.results:
-            learner.check_results(history.results[slot], value)
-        if state is not None and state.slot == slot:
+    state_slot = max(
+        (slot for slot in history.states if first_slot <= slot <= first_slot + len(values)), default=first_slot
+    )
+    before, after = values[: state_slot - first_slot], values[state_slot - first_slot :]
+    _execute(learner, before)
+    if state := history.states.get(state_slot):
+        is_restored = bool(image) and not _has_calls(before)
+        has_restore = type(learner.machine.store.machine).restore is not StateMachine.restore
+        may_convert = has_restore and state.version < learner.code.version
+        if not may_convert or _has_calls(before):
             learner.check_state(state)
-    return max(first_slot, state_slot)
+        elif is_restored:
+            _check_conversion(learner, state, image, given)
+        given.clear()  # it is as large as the state
+        if state.is_faithful or is_restored:
+            _check_own_snapshot(learner)
+    _execute(learner, after)
+    return state_slot
 
 
-def _load(learner: CheckingLearner, image: bytes) -> None:
-    """Refuse a ``restore`` that ignores the stored state. No checksum shows that after a conversion."""
-    kind = learner.machine.store.machine.__class__
-    if not has_typed_state(kind) or learner.program.may_change_history:
+def _execute(learner: CheckingLearner, values: list[Value]) -> None:
+    for value in values:
+        learner.execute_silently(value)
+        if recorded := learner.history.results.get(learner.applier.applied):
+            learner.check_results(recorded, value)
+
+
+def _has_calls(values: list[Value]) -> bool:
+    return any(command.f == CALL for value in values for command in value)
+
+
+def _load(learner: CheckingLearner, image: bytes) -> dict[str, Any]:
+    """Returns what the class's ``restore`` has passed to ``super().restore``."""
+    given: dict[str, Any] = {}
+    token = restored_values.set(given)
+    try:
         learner.applier.load(image)
-        return
-    attributes = attributes_of(kind)
-    earlier_restores = attributes.restores
-    learner.applier.load(image)
-    if attributes.restores > earlier_restores or learner.code.version <= learner.machine.version:
-        return
-    initial = learner.program().machine.snapshot()
-    stored = msgspec.msgpack.decode(image, type=StateImage).data[STATE_KEY]
-    if learner.machine.store.machine.snapshot() == initial and stored != pack(initial):
+    finally:
+        restored_values.reset(token)
+    return given
+
+
+def _check_conversion(learner: CheckingLearner, recorded: State, image: bytes, given: dict[str, Any]) -> None:
+    machine = learner.machine.store.machine
+    lost = lost_attributes(recorded.fingerprint, machine, learner.program().machine, given)
+    lost |= lost_fields(msgspec.msgpack.decode(image, type=StateImage).data, machine, given)
+    if lost:
+        advice = "Pass old or new values to super().restore" if has_typed_state(type(machine)) else "Restore them too"
         raise HistoryDiffers(
-            f"{kind.__name__}.restore has kept nothing of the stored state. End it with super().restore(snapshot). "
-            f"To begin again with a new state, start with --accept-replay {learner.code.digest}"
+            f"{learner.code.name}.restore has lost the stored values of {', '.join(sorted(lost))}. {advice}. "
+            f"To discard them, start with --accept-replay {learner.code.digest}"
         )
+
+
+def _check_own_snapshot(learner: CheckingLearner) -> None:
+    """An upgrade cannot be undone, so the new code must save and restore what the old code could."""
+    code, store = learner.code, learner.machine.store
+    if code.version <= learner.machine.version and store.transition is None:
+        return
+    schema = store.schema
+    store.use_schema(store.own_schema)
+    store.machine.cluster_version = code.version
+    if fault := learner.snapshots.examiner.examine().fault:
+        raise HistoryDiffers(
+            f"this code cannot restore its own snapshot: {fault}. Make restore read both the old state and the new "
+            "one, and convert only the old. List an attribute that is not state in transient_attributes"
+        )
+    store.use_schema(schema)
+    store.machine.cluster_version = learner.machine.version
 
 
 def _check_clean_stop(learner: LibraryLearner, version: int, verified_slot: int, values: dict[int, Value]) -> None:
@@ -180,7 +213,7 @@ def _check_clean_stop(learner: LibraryLearner, version: int, verified_slot: int,
     if code.version <= max([version, *(state.version for state in history.states.values())]):
         return
     unverified = [values[slot] for slot in takewhile(values.__contains__, count(verified_slot + 1))]
-    if any(command.f == CALL for value in unverified for command in value):
+    if _has_calls(unverified):
         raise EffectUnknown(
             f"the state after the last commands ({name_operations(unverified)}) was not saved, and code_version "
             f"{code.version} may give them another effect. Start the earlier class once, and stop it cleanly. "

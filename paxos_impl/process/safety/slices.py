@@ -65,14 +65,16 @@ class SlicingApplier(CallApplier):
 
     def note_outcomes(self, outcomes: list[Any]) -> None:
         """Dictionaries that differ only in their order are the same result."""
-        for place, outcome in enumerate(outcomes):
+        compared = []
+        for outcome in outcomes:
             if type(outcome.result) is list:
                 encoded = outcome.result[0]
                 if encoded is None:
-                    outcomes[place] = None
+                    outcome = None
                 elif encoded[0] in _CONTAINERS and self.machine.level >= LEVEL:
-                    outcomes[place] = _sorted(encoded)
-        self.outcomes = zlib.crc32(encode(outcomes), self.outcomes)
+                    outcome = _sorted(encoded)
+            compared.append(outcome)
+        self.outcomes = zlib.crc32(encode(compared), self.outcomes)
 
     def _note_if_slow(self) -> None:
         """A single command cannot be sliced, so the election timeouts must allow for it."""

@@ -108,6 +108,20 @@ def test_index_may_be_rebuilt_in_another_order():
     assert "Box.index['b']" in examine(indexed, content=["a", "b"], index={"b": 2, "a": 0}).fault
 
 
+def test_order_counts_for_what_a_snapshot_holds_whatever_its_code_names():
+    def restore(self, snapshot):
+        self.content, self.price_cache = snapshot
+        self.copy = dict(sorted(self.content.items()))
+
+    def prices(self):
+        return dict(sorted(self.price_cache.items()))
+
+    machine = edited(Box, snapshot=lambda self: [self.content.copy(), prices(self)], restore=restore)
+    unsorted = {"b": 1, "a": 2}
+    assert "price_cache is restored in another order" in examine(machine, content={}, price_cache=unsorted).fault
+    assert examine(machine, content=unsorted, copy=dict(unsorted)).fault == ""
+
+
 def test_state_in_a_default_of_the_class_is_compared():
     assert "Decimal" in examine(edited(Box, __init__=lambda self: None, content=[Decimal(1)])).fault
 

@@ -1,6 +1,9 @@
 """What commands change outside the annotated attributes is state too."""
 
 import itertools
+import sys
+from pathlib import Path
+from types import ModuleType
 
 import pytest
 
@@ -67,3 +70,11 @@ def test_name_does_not_excuse_an_attribute_of_an_annotated_class():
             self._cache.append(1)
 
     assert "Jobs._cache" in fault_after_a_command(Jobs)
+
+
+@pytest.mark.parametrize("file", ["/srv/shop/reports.py", "/srv/gift-packages/serials.py"])
+def test_name_does_not_excuse_a_module(monkeypatch, file):
+    module = ModuleType(Path(file).stem)
+    vars(module).update(__file__=file, issued=[])
+    monkeypatch.setitem(sys.modules, module.__name__, module)
+    assert "issued" in fault_after_a_command(edited(Till, apply=lambda self, operation: module.issued.append(1)))

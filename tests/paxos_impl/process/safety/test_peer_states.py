@@ -10,7 +10,7 @@ import pytest
 from paxos_impl import StateMachine
 from paxos_impl.library.comparing import ResultsDiffer
 from paxos_impl.process.safety.peer_states import PeerStates
-from tests.paxos_impl.process.safety.nodes import FAILED, SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
+from tests.paxos_impl.process.safety.nodes import SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
 
 ALL = (0, 1, 2)
 
@@ -162,17 +162,3 @@ def test_rolling_upgrade_may_add_attributes_and_fields(version):
         learner = nodes.learner(node)
         assert list(learner.peers.agreed_slot.values()) == [learner.applied_slot()] * 2
     assert not nodes.events("states_differ")
-
-
-def test_argument_cannot_leave_a_random_default_to_the_replicas():
-    @dataclasses.dataclass
-    class Job:
-        key: uuid.UUID = dataclasses.field(default_factory=uuid.uuid4)
-        tags: list[str] = dataclasses.field(default_factory=list)
-
-    def put(self, job: Job) -> None:
-        self.total = job.key.int
-
-    nodes = Nodes(edited(Purse, put=put))
-    assert nodes.call("put", {}) == FAILED
-    assert nodes.call("put", {"key": uuid.UUID(int=1)}) is None

@@ -148,6 +148,12 @@ def test_post_init_changes_a_record_only_once(knows_class):
     assert repr(first.restarted_as(holder(Crate)).store.machine.held) == repr(crates)
 
 
+def test_stored_value_that_does_not_fit_is_named():
+    machine = holder(Crate)()
+    with pytest.raises(ValueError, match=r"Crate\.size"):
+        machine.restore({"held": [{"size": None}]})
+
+
 def test_post_init_changes_a_struct_only_once():
     price = defstruct("Price", ["cents"], namespace={"__post_init__": lambda self: self.cents.append(0)})
     first = OneStore(holder(price))

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
-from paxos_impl import Cluster, KeyValueStore, SetupError, StateMachine
+from paxos_impl import Cluster, KeyValueStore, SetupError
 from paxos_impl.library.comparing import ResultsDiffer
 from paxos_impl.library.stores import HistoryDiffers
 from paxos_impl.messages import MALFORMED, Command, Request
@@ -309,27 +309,3 @@ def test_refused_cluster_leaves_every_file_untouched_and_can_be_upgraded(tmp_pat
     assert contents() == before
     assert call(Till, "add") == 5
     assert call(edited(Doubling, code_version=2), "add", 1) == 7
-
-
-class Meter(StateMachine):
-    total: int = 0
-
-    def add(self, amount: int) -> int:
-        self.total += amount
-        return self.total
-
-
-def test_conversion_that_ignores_the_stored_state_is_refused():
-    def forgetful(self, snapshot):
-        snapshot["total"] *= 100
-
-    def assigning(self, snapshot):
-        self.total = snapshot["total"]
-
-    nodes = Nodes(Meter)
-    nodes.call("add", 5)
-    nodes.stop(*ALL)
-    with pytest.raises(HistoryDiffers, match="has kept nothing"):
-        nodes.run(edited(Meter, code_version=2, restore=forgetful), 0)
-    nodes.run(edited(Meter, code_version=2, restore=assigning), *ALL)
-    assert nodes.call("add", 1) == 6
