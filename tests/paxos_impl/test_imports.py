@@ -20,8 +20,12 @@ FORBIDDEN = {
 OUTSIDERS = {"harness", "nemesis", "reports"}
 TOOLING = {"mutants/registry.py": {"pathlib"}}
 """Modules no agent imports, and what they may use to find and load files."""
-PASSIVE = {"library/values.py": {"datetime", "uuid"}, "library/failures.py": {"signal"}}
-"""Imports that serve only to recognise a user's values and signal handlers."""
+PASSIVE = {
+    "library/values.py": {"datetime", "uuid"},
+    "library/failures.py": {"signal"},
+    "library/factories.py": {"datetime", "os", "random", "time", "uuid"},
+}
+"""Imports that serve only to recognise a user's values, default factories and signal handlers."""
 
 MODULES = sorted(path for path in PACKAGE.rglob("*.py") if path.relative_to(PACKAGE).parts[0] not in HOSTED)
 

@@ -6,12 +6,14 @@ It watches every variable of the class's modules, and of those that they import,
 import copy
 import enum
 import io
+import os
 import pickle
 import site
 import sys
 import zlib
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from functools import cache
 from pathlib import Path
 from types import FunctionType, ModuleType
 from typing import Any
@@ -19,12 +21,12 @@ from typing import Any
 from paxos_impl.process.safety.shapes import Shape, attributes_of, content_of, shape_of
 
 _LIBRARY = tuple(f"{Path(__file__).parents[3] / name}/" for name in ("paxos_impl", "harness", "nemesis", "reports"))
-_INSTALLED = tuple(f"{path}/" for path in (site.getusersitepackages(), *site.getsitepackages()))
 
 
 class OutsideVariables:
     def __init__(self, machine: Any) -> None:
         self._machine = machine
+        self._installed = _installed_directories(_file_of(machine.__module__))
         self._places: dict[str, tuple[Any, str]] = {}
         """The name in reports -> the variable's owner and attribute."""
         self._owners: dict[int, Any] = {}
@@ -100,12 +102,12 @@ class OutsideVariables:
             self._places[name] = (owner, attribute)
 
     def _is_own(self, module: str) -> bool:
-        """Whether it belongs to the class's package, or lies outside Python's directories for installed ones."""
+        """Whether it belongs to the class's package, or lies outside the directories of installed ones."""
         package, _, _ = str(module).partition(".")
-        file = getattr(sys.modules.get(module), "__file__", None) or ""
+        file = _file_of(module)
         if package == self._machine.__module__.partition(".")[0]:
             return not file.startswith(_LIBRARY) and package != "abc"  # which ``type(…)`` names as the module
-        return package not in sys.stdlib_module_names and not file.startswith(_LIBRARY + _INSTALLED)
+        return package not in sys.stdlib_module_names and not file.startswith(_LIBRARY + self._installed)
 
     def _is_data(self, kind: Any) -> bool:
         """The objects of other packages, such as loggers and metrics, are not."""
@@ -119,6 +121,19 @@ class OutsideVariables:
         with suppress(Exception):  # from a user's __repr__, for example
             _Reader(content, self._is_data, resources).dump(getattr(*self._places[name]))
         return zlib.crc32(content.getbuffer())
+
+
+def _file_of(module: str) -> str:
+    return getattr(sys.modules.get(module), "__file__", None) or ""
+
+
+@cache
+def _installed_directories(own_file: str) -> tuple[str, ...]:
+    """Python's own, and the others on its path in which an installer has left its records."""
+    paths = [Path(path).absolute() for path in sys.path]
+    others = [path for path in paths if os.access(path, os.R_OK) and any(path.glob("*.dist-info"))]
+    foreign = [path for path in others if path not in Path(own_file).parents]
+    return tuple(f"{path}/" for path in (*site.getsitepackages(), *foreign))
 
 
 class _Reader(pickle.Pickler):

@@ -18,7 +18,7 @@ from paxos_impl import StateMachine
 from paxos_impl.process.safety import snapshots
 from paxos_impl.process.safety.code import Program
 from paxos_impl.process.safety.faithful import Examiner
-from tests.paxos_impl.process.safety.nodes import SECOND_NS, Nodes, Till, edited
+from tests.paxos_impl.process.safety.nodes import SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
 
 
 @dataclasses.dataclass(frozen=True)
@@ -160,7 +160,8 @@ def test_fingerprint_ignores_new_attributes_and_the_order_of_sets():
 DecimalTill = edited(Till, worth=lambda self, amount: Decimal(amount))
 
 
-def test_fault_is_reported_after_the_first_command():
+def test_fault_is_reported_after_the_first_command(monkeypatch):
+    examine_in_a_millisecond(monkeypatch)
     nodes = Nodes(DecimalTill)
     nodes.call("add", 1)
     assert "Till.total is Decimal('1')" in nodes.events("snapshot_unfaithful")[0]

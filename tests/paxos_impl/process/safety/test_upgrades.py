@@ -14,11 +14,16 @@ from paxos_impl.messages import MALFORMED, Command, Request
 from paxos_impl.process.safety import slices
 from paxos_impl.process.safety.history import FILE_NAME, History, Results
 from paxos_impl.process.safety.replay import EffectUnknown
-from tests.paxos_impl.process.safety.nodes import CLIENT, SECOND_NS, Nodes, Till, edited
+from tests.paxos_impl.process.safety.nodes import CLIENT, SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
 
 ALL = (0, 1, 2)
 Doubling = edited(Till, worth=lambda self, amount: 2 * amount)
 Versioned = edited(Till, code_version=2, worth=lambda self, amount: self.cluster_version * amount)
+
+
+@pytest.fixture(autouse=True)
+def _examinations_take_a_millisecond(monkeypatch):
+    examine_in_a_millisecond(monkeypatch)
 
 
 class Register(Till):
