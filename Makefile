@@ -117,7 +117,7 @@ test-newest: set-up ## run the tests with the newest versions of all packages
 test-toolchains: set-up ## run the tests that depend on the version of Python, Go or Java, on those of conda-forge
 	@.ci/test-on $(TOOLCHAINS)
 
-nightly: set-up ## run the long checks part by part, or continue them (hours; option: PARTS='starts tests')
+nightly: set-up ## run the long checks part by part, or continue them (at most four hours; option: PARTS='starts tests')
 	@exec $(BIN)/python -m harness.devtools.nightly $(NIGHTLY_PARTS) --only '$(PARTS)'
 
 $(NIGHTLY_TARGETS): export CI := true
@@ -127,6 +127,7 @@ $(NIGHTLY_TARGETS): set-up
 servers: set-up
 	@.ci/install-programs --nightly
 	@$(BIN)/python .ci/install-clients
+	@$(BIN)/pip install --quiet --disable-pip-version-check dramatiq==2.2.1
 
 nightly-starts: servers
 	@$(BIN)/pytest -q -m nightly $(STARTS)

@@ -2,6 +2,8 @@
 
 A part that fails or hangs does not stop the later ones. The results are stored as they come, so the next call on the same
 commit runs only the parts that have not passed. Once all have, it begins again.
+
+A call takes at most four hours. The parts that do not fit are postponed, and come first in the next call, on any commit.
 """
 
 import argparse
@@ -22,12 +24,14 @@ from harness.record.own_commit import own_commit
 
 DIRECTORY = Path("store/nightly")
 RESULTS = DIRECTORY / "parts.json"
+POSTPONED = DIRECTORY / "postponed.txt"
+NIGHT_S = 4 * 3600.0
 PART_LIMIT_S = 3 * 3600.0
 CLEAN_UP_S = 60.0
 
 
 class Result(msgspec.Struct, frozen=True):
-    outcome: Literal["passed", "failed", "timed out"]
+    outcome: Literal["passed", "failed", "timed out", "postponed"]
     seconds: float
     commit: str
 
@@ -47,14 +51,19 @@ def log_of(part: str) -> Path:
     return DIRECTORY / f"{part}.log"
 
 
-def run_part(part: str, commit: str) -> Result:
+def run_part(part: str, commit: str, left_s: float) -> Result:
+    """``left_s``: the rest of the night."""
+    if left_s <= 0:
+        return Result("postponed", 0, commit)
     began_s = time.monotonic()
     command = ["make", "--no-print-directory", f"nightly-{part}"]
     with log_of(part).open("wb") as log:
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
     try:
-        exit_code = process.wait(PART_LIMIT_S)
+        exit_code = process.wait(min(PART_LIMIT_S, left_s))
     except subprocess.TimeoutExpired:
+        if left_s < PART_LIMIT_S:
+            return Result("postponed", left_s, commit)
         return Result("timed out", PART_LIMIT_S, commit)
     finally:
         if process.returncode is None:
@@ -75,25 +84,31 @@ def _stop(process: subprocess.Popen[bytes]) -> None:
 def describe(part: str, result: Result) -> str:
     minutes, seconds = divmod(round(result.seconds), 60)
     line = f"{result.outcome:<9} {minutes:3}:{seconds:02}"
-    return line if result.outcome == "passed" else f"{line}  see {log_of(part)}"
+    return line if result.outcome in ("passed", "postponed") else f"{line}  see {log_of(part)}"
 
 
 def run_parts(parts: Sequence[str], commit: str) -> bool:
-    """Print a row for each part. Returns whether all have passed."""
+    """Print a row for each part. Returns whether all have passed that were not postponed."""
     DIRECTORY.mkdir(parents=True, exist_ok=True)
     results = {part: result for part, result in read_results(commit).items() if result.outcome == "passed"}
     if results.keys() >= set(parts):
         results = {part: result for part, result in results.items() if part not in parts}
     width = max(map(len, parts))
+    postponed = POSTPONED.read_text().split() if POSTPONED.exists() else []
+    parts = list(dict.fromkeys([*(part for part in postponed if part in parts), *parts]))
+    end_s = time.monotonic() + NIGHT_S - CLEAN_UP_S
     for part in parts:
         print(part.ljust(width), end="  ", flush=True)
         if part in results:
             print(f"{describe(part, results[part])}  in an earlier call", flush=True)
             continue
-        results[part] = run_part(part, commit)
+        results[part] = run_part(part, commit, end_s - time.monotonic())
         write_atomically(RESULTS, msgspec.json.encode(results))
         print(describe(part, results[part]), flush=True)
-    return all(results[part].outcome == "passed" for part in parts)
+    postponed = [part for part in postponed if part not in parts]
+    postponed += [part for part in parts if results[part].outcome == "postponed"]
+    write_atomically(POSTPONED, "\n".join(postponed).encode())
+    return all(results[part].outcome in ("passed", "postponed") for part in parts)
 
 
 def main(arguments: Sequence[str]) -> int:

@@ -52,6 +52,14 @@ def test_hanging_part_is_stopped(monkeypatch):
     assert not any(map(psutil.pid_exists, started))
 
 
+def test_parts_that_do_not_fit_come_first_in_the_next_night(monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(nightly, "NIGHT_S", 0)
+        assert call(parts=["third"]) == (True, [])
+    assert call("def") == (True, ["third", "first", "second"])
+    assert call("ghi") == (True, PARTS)
+
+
 def test_unknown_part_is_refused_before_any_runs():
     with pytest.raises(SystemExit, match="2"):
         nightly.main([*PARTS, "--only", "first,fourth"])
