@@ -18,6 +18,7 @@ Rules
 
 from collections import Counter
 from collections.abc import Callable
+from difflib import get_close_matches
 from typing import Literal
 
 from nemesis.aim import CALL, StepHost
@@ -27,7 +28,7 @@ from nemesis.faults import KINDS, Fault, Trait, fault_params, has_trait, ignores
 from nemesis.faults.steps import Active, Nodes
 from nemesis.plan import Plan, fault_key
 from nemesis.port import AgentView, EndsTheRun, Evidence, FaultHost, NotSupported
-from nemesis.request_steps import is_request
+from nemesis.request_steps import RequestHost, RequestStep, is_request
 from nemesis.sites import operation_of
 from nemesis.targets import LEADING_ROLES, VOTING_ROLES, depends_on_leader, resolve
 from nemesis.timetable import Timetable
@@ -82,6 +83,7 @@ class Scheduler:
         """When faults ``BEGIN`` and ``END``."""
         self._triggered_by: dict[int, int] = {}
         """Index of a fault that has yet to begin -> the node that triggered it."""
+        self._request_names: set[str] = set()
         self._active: dict[int, Active] = {}
         self._triggers = self._new_triggers(
             {index: fault.trigger for index, fault in self._own_faults() if fault.trigger is not None}
@@ -152,7 +154,15 @@ class Scheduler:
 
     def _note_not_begun(self, index: int, why: str) -> None:
         fault = self.plan.faults[index]
+        if is_request(event_of(fault.trigger)) and not fault.scenario:
+            why += self._similar_requests(event_of(fault.trigger))
         self._record("note", index, fault.kind, (), {"not_begun": f"trigger {fault.trigger!r} {why}"})
+
+    def _similar_requests(self, event: str) -> str:
+        if isinstance(self.backend, RequestHost):
+            self._request_names.update(sighting.step.name for sighting in self.backend.requests_seen())
+        names = get_close_matches(RequestStep.parse(event).name, self._request_names, cutoff=0)
+        return f"; the most similar requests were {', '.join(map(repr, names))}" if names else ""
 
     def _disabled_by(self, active: Active) -> list[int]:
         return steps_of(active.fault).disables(active, self.nodes)

@@ -26,6 +26,7 @@ import re
 from collections import Counter
 from collections.abc import Mapping
 from functools import lru_cache
+from itertools import pairwise
 
 import msgspec
 from msgspec.structs import replace
@@ -166,6 +167,7 @@ def parse_trigger(text: str) -> Trigger:
         words = words[:-2]
     if not words:
         raise TriggerError(f"trigger {text!r}: names no event; allowed: {', '.join(WATCHABLE)}")
+    _check_prefixes(head, text)
     kind = words.pop()
     if kind not in (*WATCHABLE, FAILOVER, SERVED, VERIFIED) and not kind.startswith((SAID, FAULT, *PREFIXES)):
         raise TriggerError(
@@ -176,6 +178,16 @@ def parse_trigger(text: str) -> Trigger:
     if nth < 1:
         raise TriggerError(f"trigger {text!r}: counting starts at 1st")
     return _with_nodes(Trigger(kind, nth, slot=slot, in_a_life=in_a_life), words, text)
+
+
+def _check_prefixes(head: str, text: str) -> None:
+    """A misspelt prefix would make the last word of its site look like the event."""
+    known = [SAID, FAULT, *(prefix for prefix in PREFIXES if prefix != BEFORE)]
+    for before, word in pairwise(["", *head.split()]):
+        name, colon, _ = word.partition(":")
+        if colon and name + colon not in known and before not in ("agent", "role"):
+            hint = did_you_mean(name + colon, known)
+            raise TriggerError(f"trigger {text!r}: unknown event {word!r}{hint}; the prefixes are {', '.join(known)}")
 
 
 def _with_nodes(trigger: Trigger, words: list[str], text: str) -> Trigger:

@@ -65,7 +65,12 @@ def _sentence(table: TableSummary) -> str:
     parts += [f"{number:,} {LEGEND[state][1]}" for state, number in numbers.items() if number]
     if table.is_truncated:
         parts.append(f"the table holds only {MAX_ROWS:,} rows, so further steps were left out")
-    parts.append("it is complete" if table.is_complete else "--continue goes on with it")
+    if table.is_complete:
+        parts.append("it is complete")
+    elif table.open or table.is_truncated:
+        parts.append("--continue goes on with it")
+    else:
+        parts.append("none is left to try, but --continue looks for further steps on the disk")
     return "; ".join(parts) + "."
 
 

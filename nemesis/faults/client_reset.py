@@ -58,5 +58,9 @@ KIND = Kind(
     on_messages=ClientReset,
     steps=_Steps(ClientReset),
     traits=Trait.RESETS_CLIENTS | Trait.DELAYS_MESSAGES,
-    words=Words("replies of {who} were lost to connection resets", noun="loss of replies"),
+    words=Words(
+        "replies of {who} were lost to connection resets",
+        noun="loss of replies",
+        plain_noun="loss of replies to clients",
+    ),
 )

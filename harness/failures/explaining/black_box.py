@@ -52,6 +52,7 @@ from harness.record.store import read_environment
 from harness.systems.hooks import node_roles, trusted_names
 from harness.systems.resolve import named_system, system_of
 from harness.temporary import TemporaryDirectory
+from nemesis.faults import Trait, has_trait
 from nemesis.plan import Plan
 from nemesis.reproducer import Symptom
 
@@ -182,9 +183,13 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
 def _with_requests(subject: Subject, drawn: Drawn, taken: Taken, replayer: Replayer, notes: list[str]) -> Explanation:
     roots = Clues(summary=drawn.summary, notes=[*notes, *dict.fromkeys(taken.problems)])
     shown = [clue._replace(event=with_own_lines(taken.attach(clue).event)) for clue in drawn.clues]
-    earlier_faults = [fault for fault in subject.run.faults if fault.start_ns <= subject.until_ns]
+    earlier_faults = [
+        fault
+        for fault in subject.run.faults
+        if fault.start_ns <= subject.until_ns and not has_trait(fault.kind, Trait.ADDS_REQUESTS)
+    ]
     if len(earlier_faults) > sum(clue.event.lane == "fault" for clue in shown):
-        roots.notes.append("The run had other faults too. `torture shrink` finds out which of them the failure needs.")
+        roots.notes.append("Some faults are not shown. `torture shrink` finds out whether the failure needs them.")
     stacks = chain.from_iterable(taken.stacks.values())
     sources = find_sources(replayer.plan, [clue.event for clue in shown], stacks, roots.notes)
     return replace(_assemble(subject, roots, Selection(shown, []), replayer, exact=not notes), sources=sources)

@@ -44,13 +44,13 @@ class Order:
         self._used_by_load = _files_of_load(table)
         self._synced = {_object(entry) for entry in table if _operation(entry) in ("sync", "rename")}
         self._strikes: Counter[str | Cell] = Counter()
-        """By route, by fault kind, by step, and by cell in all contexts."""
+        """By route, by fault kind, by both, by step, and by cell in all contexts."""
         self._setbacks: Counter[str] = Counter()
         """The strikes that have ended a run: by object, and by fault kind."""
         for entry in (entry for entry in table if entry.counts.strikes):
             kind = WAYS[entry.cell.way].kind
             self._strikes[entry.cell] += entry.counts.strikes
-            for key in (entry.context.route, kind, entry.cell.step):
+            for key in (entry.context.route, kind, entry.cell.step, _kind_on_route(entry)):
                 self._strikes[key] += entry.counts.strikes
             for key in (_object(entry), kind):
                 self._setbacks[key] += entry.counts.failed + entry.counts.unchecked
@@ -66,7 +66,8 @@ class Order:
         cost = self._costs[context.route] * (1 + len(context.causes))
         # Routes, fault kinds and steps take turns, so that a short campaign gets to all of them.
         similar = self._strikes[context.route] + self._strikes[WAYS[entry.cell.way].kind]
-        turns = math.sqrt(1 + similar / MORE + self._strikes[entry.cell.step])
+        closer = self._strikes[entry.cell.step] + self._strikes[_kind_on_route(entry)]
+        turns = math.sqrt(1 + similar / MORE + closer)
         repetition = 1 + FAR_MORE * (entry.misses + counts.strikes) + counts.earlier + self._strikes[entry.cell] / 2
         doubt = 1 if entry.is_usual else MORE
         return cost * turns * repetition * doubt * self._way_rank(entry) * self._step_rank(entry)
@@ -97,6 +98,10 @@ def _files_of_load(table: Sequence[Entry]) -> set[str]:
         if new in files:
             files |= {old, rename}
     return files
+
+
+def _kind_on_route(entry: Entry) -> str:
+    return f"{WAYS[entry.cell.way].kind} in {entry.context.route}"
 
 
 def _operation(entry: Entry) -> str:

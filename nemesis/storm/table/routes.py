@@ -27,6 +27,8 @@ SURVIVES_POWER_CUT = "a start after a power cut"
 ON_SUBJECT = (TRANSFER, JOIN)
 """These concern one node, which begins its work again after each fault."""
 SURVEYED_STIMULI = (SURGE, QUIET, ELECTION, *ON_SUBJECT)
+_COSTS = {TRANSFER: 1, JOIN: 6}
+"""A transfer takes several cells at once. An interrupted join often ends in a long wait."""
 
 
 class Route(NamedTuple):
@@ -59,8 +61,7 @@ def routes_for(scene: Scene) -> dict[str, Route]:
         routes[SURGE] = Route(partial(_written, _surge), cost=1.5, surveys=1)
     for name, stimulus in stimuli_for(scene).items():
         if name not in routes and stimulus.untested(scene) and not is_spared(scene, name):
-            is_cheap = name == TRANSFER or (name == QUIET and SURGE not in routes)  # a transfer takes several cells
-            cost = 1 if is_cheap else 2
+            cost = 1 if name == QUIET and SURGE not in routes else _COSTS.get(name, 2)
             surveys = int(name in SURVEYED_STIMULI)
             routes[name] = Route(partial(_played_alone, stimulus), cost, surveys=surveys, chooses_nodes=True)
     return routes
@@ -127,6 +128,8 @@ def _first_requests(script: Script, nodes: Sequence[str]) -> Opening:
 
 def _action(name: str, script: Script, nodes: Sequence[str]) -> Opening:
     _give_work(script)
+    if len(script.cluster.nodes) > 1:  # the action should meet entries that are applied, and not yet stored
+        script.writes_in_flight()
     script.act(name, group(nodes))
     return script.opening()
 

@@ -67,6 +67,16 @@ def test_correct_application_passes_a_complete_table(search, tmp_path):
     assert sum(episode["parts"] == ["dependency restart"] for episode in episodes) == 2
 
 
+def test_mistyped_request_in_a_plan_gets_the_real_names(search, tmp_path, capsys):
+    fault = {"kind": "reset", "target": "it", "trigger": "request:INCR cuont:*"}
+    plan = tmp_path / "plan.json"
+    plan.write_text(
+        json.dumps({"duration": "1s", "workload": {"rate": 20}, "final_power_cut": False, "faults": [fault]})
+    )
+    assert main(["run", "--backend=virtual", f"--system={STACK}", f"--plan={plan}", f"--store={tmp_path}"]) == 3
+    assert "INCR count:?" in capsys.readouterr().out
+
+
 def test_lost_update_is_shrunk_and_drawn_side_by_side(search, tmp_path):
     search("--runs 1 --rate 2 --fail-fast --no-explain --set bug=race")
     [failure] = (tmp_path / "campaign/latest").glob("failure-*")
