@@ -138,6 +138,8 @@ class Table(msgspec.Struct, omit_defaults=True):
         if failed_ns is not None:
             underway = [one for one in self.trials if one.struck_ns <= failed_ns <= (one.checked_ns or failed_ns)]
             on_key = [one for one in self.trials if one.struck_ns <= failed_ns and one.key and one.key == failed_key]
+            if failed_key:
+                underway = [one for one in underway if not one.key]
             suspects = on_key or underway  # a lost job shows only in the final reads
             culprit = suspects[-1].episode if suspects else ""
         for trial in self.trials:

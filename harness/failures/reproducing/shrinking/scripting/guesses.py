@@ -113,8 +113,9 @@ def request_drafts(whole: Draft) -> Iterator[Draft]:
         on_key = [call for call in whole.calls if call.key in source.failing_keys]
         needed = [*source.proof, *struck.interrupted(on_key)]
         changes = [call for call in on_key if call.operation not in source.queries and call.outcome != "fail"]
-        yield struck.with_calls(needed)
-        yield struck.with_calls([*needed, *changes])
+        uncut = changed(struck, base=replace(struck.base, final_power_cut=False))
+        yield uncut.with_calls(needed)
+        yield uncut.with_calls([*needed, *changes])
         yield changed(struck.with_calls(on_key), overlaps=Overlaps.RECORDED)
 
 

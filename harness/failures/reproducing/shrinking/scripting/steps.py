@@ -11,6 +11,8 @@ from harness.failures.reproducing.shrinking.scripting.guesses import workload_an
 from harness.failures.reproducing.shrinking.scripting.shared_ids import sharing_ids
 from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall, Transcript
 from harness.record.rows import TIMED_OUT
+from harness.systems.hooks import trusted_names
+from harness.systems.resolve import system_of
 from harness.workloads.specified.calls import show_call, show_result
 from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.narrative import noun, place_in_words, processes_of, silences_connections, what_happened
@@ -36,12 +38,12 @@ def steps_of(plan: Plan, attempt: Attempt) -> Steps:
     """``attempt``: a failed run of the plan, with its record."""
     run = FailedRun(plan, attempt)
     _, transcript = workload_and_transcript(run)
-    return steps_in(run, transcript)
+    return steps_in(run, transcript, is_application=bool(trusted_names(system_of(plan))))
 
 
-def steps_in(run: FailedRun, transcript: Transcript) -> Steps:
-    calls = _without_retries(transcript)
-    steps = [*(_Step(call.start_ns, call=call) for call in calls), *_fault_steps(run, calls)]
+def steps_in(run: FailedRun, transcript: Transcript, *, is_application: bool = False) -> Steps:
+    calls = _without_equal_final_reads(_without_retries(transcript), transcript.proof)
+    steps = [*(_Step(call.start_ns, call=call) for call in calls), *_fault_steps(run, calls, is_application)]
     steps.sort(key=lambda step: step.time_ns)
     if not transcript.proof:
         steps.append(_Step(AFTER_ALL_CALLS_NS, run.attempt.sentence))
@@ -76,6 +78,16 @@ def _without_retries(transcript: Transcript) -> list[RecordedCall]:
     return [call for call in transcript.calls if call.id not in repeated or call in transcript.proof]
 
 
+def _without_equal_final_reads(calls: list[RecordedCall], proof: list[RecordedCall]) -> list[RecordedCall]:
+    """The harness repeats a wrong final read at every node, while it waits for it to become right."""
+    cited = [(call.operation, call.arguments, call.result) for call in proof if call.is_final]
+
+    def is_repetition(call: RecordedCall) -> bool:
+        return call.is_final and call not in proof and (call.operation, call.arguments, call.result) in cited
+
+    return [call for call in calls if not is_repetition(call)]
+
+
 def _is_running(step: _Step, time_ns: int) -> bool:
     return step.call is not None and time_ns < step.call.end_ns
 
@@ -104,7 +116,7 @@ def _outcome(call: RecordedCall, transcript: Transcript) -> str:
     return f"{text}: {transcript.violation.anomaly or transcript.violation.rule}"
 
 
-def _fault_steps(run: FailedRun, calls: list[RecordedCall]) -> Iterator[_Step]:
+def _fault_steps(run: FailedRun, calls: list[RecordedCall], is_application: bool) -> Iterator[_Step]:
     """A fault's end is a step of its own if a call or a fault begins before it."""
     starts_ns = [call.start_ns for call in calls] + [begun.time_ns for begun in run.begun.values()]
     for index, begun in run.begun.items():
@@ -121,7 +133,8 @@ def _fault_steps(run: FailedRun, calls: list[RecordedCall]) -> Iterator[_Step]:
         else:
             yield _Step(begun.time_ns, f"{text}, and restarted" if is_down else text)
     if run.plan.final_power_cut and run.attempt.final_cut_ns:
-        yield _Step(run.attempt.final_cut_ns, "all nodes lost power, and restarted")
+        who = "the application's nodes" if is_application else "all nodes"
+        yield _Step(run.attempt.final_cut_ns, f"{who} lost power, and restarted")
 
 
 def _fault_in_words(fault: Fault, targets: tuple[str, ...]) -> str:
