@@ -57,7 +57,7 @@ def test_plan_round_trips_through_json(tmp_path: Path) -> None:
         ({"faults": [{"kind": "kill", "at_ns": "soon"}]}, r"faults\[0\]\.at_ns: 'soon' is not a duration"),
         ({"faults": [{"kind": "kill", "when": 3}]}, r"faults\[0\]: unknown field 'when'; allowed: kind, target, at_ns"),
         ({"faults": [{"kind": "kill", "at_ns": 0, "duration_ns": -2}]}, r"\.duration_ns: must be at least 0"),
-        ({"faults": [{"kind": "delay", "at_ns": 0}]}, "duration_ns: a delay"),
+        ({"faults": [{"kind": "delay", "at_ns": 0}]}, "duration_ns: delay"),
         ({"faults": [{"kind": "kill", "at_ns": 0, "target": "leadr"}]}, r"faults\[0\]\.target.*did you mean 'leader'"),
         ({"faults": [{"kind": "kill", "at_ns": 0, "target": "agent:r0,r9"}]}, "no node is named 'r9'.*: r0, r1, r2"),
         ({"faults": [{"kind": "kill", "at_ns": 0, "target": "role:voter"}]}, "unknown role 'voter'"),

@@ -41,8 +41,8 @@ def search(tmp_path):
     if why := why_no_virtual_time():
         pytest.skip(why)
 
-    def run(options):
-        code = main(["simulate", "--system", str(STACK), "--store", str(tmp_path), "--jobs=1", *options.split()])
+    def run(options, system=STACK):
+        code = main(["simulate", "--system", str(system), "--store", str(tmp_path), "--jobs=1", *options.split()])
         return code, summarize(read_sites(tmp_path / "campaign/latest").table)
 
     return run
@@ -65,6 +65,12 @@ def test_correct_application_passes_a_complete_table(search, tmp_path):
     assert (table.steps, table.request_steps, table.passed) == (2, 2, 12)
     episodes = map(json.loads, (tmp_path / "campaign/latest/episodes.jsonl").read_text().splitlines())
     assert sum(episode["parts"] == ["dependency restart"] for episode in episodes) == 2
+
+
+def test_trusted_process_beside_the_application_is_spared(search):
+    code, table = search("--runs 2", STACK.with_name("one_node.py"))
+    assert code == 0
+    assert (table.request_steps, table.passed) == (2, 12)
 
 
 def test_mistyped_request_in_a_plan_gets_the_real_names(search, tmp_path, capsys):
