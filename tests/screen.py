@@ -80,6 +80,10 @@ class Screen:
         return self.process.wait(PATIENCE_S)
 
     def type(self, keys):
+        """Ctrl-C makes the terminal discard its pending output, so first read the rest of a half-drawn frame."""
+        deadline = time.monotonic() + PATIENCE_S
+        while self.output.rfind(b"\x1b[?7l") > self.output.rfind(b"\x1b[?7h") and self._read(deadline):
+            pass
         os.write(self._near, keys.encode())
 
     def resize(self, columns, rows=24):

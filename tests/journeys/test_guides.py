@@ -64,7 +64,8 @@ def test_own_operations_from_the_template_to_a_finding(user):
 @pytest.mark.nightly
 @pytest.mark.usefixtures("virtual_time")
 def test_application_from_its_installation_to_a_complete_table(user):
-    follow("test-an-application.md", user)
+    # The environment borrows its libraries, but not their programs.
+    follow("test-an-application.md", user, {"python -m": "--ignore-installed", "torture simulate": "--jobs 1"})
 
 
 @pytest.mark.nightly

@@ -27,13 +27,13 @@ def value(name):
 
 
 def add(name):
-    is_racy = bug == "race" and name > "k009"  # the first keys get concurrent calls without any fault
-    if is_racy or bug == "lock":
+    is_late_key = name > "k009"  # the first keys get concurrent calls without any fault
+    if (bug == "race" and is_late_key) or bug == "lock":
         while bug == "lock" and redis("SET", f"lock:{name}", "held", "NX", "EX", "1") != "OK":
             time.sleep(0.1)
         redis("SET", f"count:{name}", str(value(name) + 1))
         redis("DEL", f"lock:{name}")
-    elif bug == "halves":
+    elif bug == "halves" and is_late_key:
         redis("INCRBY", f"count:{name}", "2")
         redis("DECR", f"count:{name}")
     else:
