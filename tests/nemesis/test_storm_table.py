@@ -238,6 +238,14 @@ def test_chance_sighting_is_listed_only_until_a_route_to_its_step_is_known():
     assert [entry.state for entry in entries(table)] == [State.OPEN]
 
 
+@pytest.mark.parametrize(("missed", "state"), [("eio-once", State.UNREACHED), ("enospc-once", State.OPEN)])
+def test_misses_count_for_the_whole_step_unless_they_needed_a_growing_file(missed, state):
+    table = Table(ways=[missed, "kill"])
+    table.add(Table.of_cell(Context(START), Cell(APPEND, missed), Counts(seen=1, missed=3)))
+    table.add(Table.of_cell(Context(START), Cell(APPEND, "kill"), Counts(seen=1)))
+    assert {entry.cell.way: entry.state for entry in entries(table)} == {missed: State.UNREACHED, "kill": state}
+
+
 def test_page_and_progress_show_the_table(filled, tmp_path):
     write_json(tmp_path / SITES, filled[0])
     assert table_view(tmp_path).states[STEADY] == {APPEND: dict.fromkeys(WAYS, State.PASSED)}

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from enum import StrEnum
 from typing import NamedTuple
 
-from nemesis.aim import Cell
+from nemesis.aim import WAYS, Cell
 from nemesis.storm.kinds import ACTION
 from nemesis.storm.memory import ELECTION, ELSEWHERE, JOIN, QUIET, STEADY, SURGE, TRANSFER, WITHOUT_FAULTS
 from nemesis.storm.table.counts import Context, Counts, Row, Section, Table
@@ -66,17 +66,23 @@ class Entry(NamedTuple):
 
     @property
     def misses(self) -> int:
-        """Until some fault has struck the step, a miss counts for all its cells."""
-        neighbours = self.row.ways.values()
-        if any(counts.strikes for counts in neighbours):
+        """Until some fault has struck the step, a miss counts for all the cells that it must have missed too."""
+        neighbours = self.row.ways
+        if any(counts.strikes for counts in neighbours.values()):
             return self.counts.missed
-        return sum(counts.missed for counts in neighbours)
+        relevant = [way for way in neighbours if needs_growth(self.cell.way) or not needs_growth(way)]
+        return sum(neighbours[way].missed for way in relevant)
 
     @property
     def is_due(self) -> bool:
         state = self.state
         deserves_retry = state == State.SUSPECT and self.counts.strikes + self.counts.missed < MAX_STRIKES
         return state == State.OPEN or deserves_retry
+
+
+def needs_growth(way: str) -> bool:
+    """A full disk fails only the calls that need more space."""
+    return WAYS[way].kind == "disk_full"
 
 
 def entries(table: Table) -> list[Entry]:

@@ -23,7 +23,7 @@ from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script, group
 from nemesis.storm.selection import episode_of, scenarios_for
 from nemesis.storm.table import routes
-from nemesis.storm.table.cells import FIRST_REQUESTS, START, Entry, State, entries
+from nemesis.storm.table.cells import FIRST_REQUESTS, START, Entry, State, entries, needs_growth
 from nemesis.storm.table.counts import Context, Table
 from nemesis.storm.table.order import Order, reorders, tests_barrier
 from nemesis.storm.table.tracker import Visit
@@ -86,10 +86,10 @@ class Filler:
         due = [entry for entry in due if self._is_playable(entry)]
         # A kind that this run avoids because of a finding comes last. The table cannot be completed without it.
         due = order.sorted([entry for entry in due if self._has_kinds(entry)] or due)
-        needs_growth = [entry for entry in due if entry.misses and WAYS[entry.cell.way].kind == "disk_full"]
-        if needs_growth and not tried:  # a store that reuses its space may grow only while it is new
-            return self._strike(self._batch(needs_growth))
-        due = [entry for entry in due if entry not in needs_growth or entry.misses < tuning.TRIES - 1]
+        full_disks = [entry for entry in due if entry.misses and needs_growth(entry.cell.way)]
+        if full_disks and not tried:  # a store that reuses its space may grow only while it is new
+            return self._strike(self._batch(full_disks))
+        due = [entry for entry in due if entry not in full_disks or entry.misses < tuning.TRIES - 1]
         survey_ranks = self._survey_ranks()
         route = min(survey_ranks, key=survey_ranks.__getitem__, default="")
         if route and (not due or survey_ranks[route] <= order.rank(due[0])):
