@@ -118,7 +118,7 @@ class FieldChecker(Validator):
         super().__init__(catalogue.definitions)
         self._catalogue = catalogue
         self.factories: dict[str, Any] = {}
-        """Those of the missing fields."""
+        """The default factory of each missing field."""
 
     def read_single(self, value: Any, members: tuple[Type, ...]) -> Any:
         return value

@@ -44,7 +44,7 @@ class Order:
         self._used_by_load = _files_of_load(table)
         self._synced = {_object(entry) for entry in table if _operation(entry) in ("sync", "rename")}
         self._strikes: Counter[str | Cell] = Counter()
-        """By route, by fault kind, by both, by step, and by cell in all contexts."""
+        """The number of strikes for each route, fault kind, pair of those, step and cell."""
         self._setbacks: Counter[str] = Counter()
         """The strikes that have ended a run: by object, and by fault kind."""
         for entry in (entry for entry in table if entry.counts.strikes):

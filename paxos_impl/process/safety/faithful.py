@@ -163,7 +163,7 @@ def _unchanged(machine: Any, initial: dict[str, bytes]) -> set[str]:
 
 
 def _saved(copy: CallStore, names: Collection[str]) -> set[str]:
-    """Those of these attributes that are declared as state, or without which the copy's snapshot is not the same."""
+    """The named attributes that are declared as state, or whose removal changes the copy's snapshot."""
     machine = copy.machine
     if has_typed_state(type(machine)):
         return declarations_of(machine.__class__).annotations.keys() & names
