@@ -28,6 +28,8 @@ STARTS := tests/harness/systems/test_bundled_starts.py
 # Rates depend on the machine, so `make nightly` measures the search beside that of version 0.2.
 EARLIER_SEARCH := 4b189b24
 SHORT := --duration 350ms --settle 1300ms --clients 3 --rate 60 --keys 2
+# The log names each test as it ends, in case the part is stopped, and lists the slowest.
+NIGHTLY_LOG := -vv --durations 40
 SIMULATE = $(BIN)/torture simulate --jobs $(JOBS) --seed "$$(date +%s)"
 NIGHTLY_PARTS := starts oldest newest toolchains tests etcd real-bugs search findings planted-bugs \
 	paxos paxos-sizes paxos-together paxos-heavy paxos-short
@@ -130,7 +132,7 @@ servers: set-up
 	@$(BIN)/pip install --quiet --disable-pip-version-check dramatiq==2.2.1
 
 nightly-starts: servers
-	@$(BIN)/pytest -q -m nightly $(STARTS)
+	@$(BIN)/pytest -q -m nightly $(STARTS) $(NIGHTLY_LOG)
 
 nightly-oldest: servers test-oldest
 
@@ -139,7 +141,7 @@ nightly-newest: servers test-newest
 nightly-toolchains: servers test-toolchains
 
 nightly-tests: servers
-	@$(BIN)/pytest -q -n $(JOBS) --dist worksteal -m nightly --ignore $(STARTS)
+	@$(BIN)/pytest -q -n $(JOBS) --dist worksteal -m nightly --ignore $(STARTS) $(NIGHTLY_LOG)
 
 nightly-etcd: servers
 	@$(BIN)/pytest -q -m slow $(SLOW_WITH_ETCD)

@@ -58,10 +58,5 @@ def test_correct_paxos_passes_a_few_plans() -> None:
 
 
 @pytest.mark.nightly
-def test_correct_paxos_passes_six_hundred_plans() -> None:
-    assert survive(range(1000, 1600)) == {"collapsed": 300, "classic": 300}
-
-
-@pytest.mark.nightly
 def test_correct_paxos_passes_ten_thousand_plans() -> None:
     assert survive(range(1000, 11_000)) == {"collapsed": 5000, "classic": 5000}
