@@ -25,6 +25,7 @@ from harness.paxos.backends.simulated.orders.cluster import OrderedCluster
 from harness.paxos.backends.simulated.orders.player import StepPlayer
 from harness.paxos.backends.simulated.processor import KB
 from harness.paxos.checkers import end_of_run
+from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
 from harness.record.results import Violation
 from harness.record.rows import UNPLANNED, FaultEvent
 from harness.record.unstarted import Unstarted
@@ -324,20 +325,27 @@ class Simulation:
     def _check_rejoined(self) -> None:
         """Liveness: long after the heal, agents that lost their disks are readmitted.
 
-        This is not required if the leader is still faulted.
+        That takes a leader, so they get as long as the leadership has to settle, even if ``settle_ns`` is shorter.
         """
+        settled_ns = self.healed_ns + SETTLED_TIMEOUTS * self.plan.timing.election_timeout_ns
+        if self._not_rejoined() and self.loop.now_ns < settled_ns:
+            self.loop.run_until(settled_ns)
+        for name in self._not_rejoined():
+            sentence = f"{name} lost its disk and was not readmitted after the faults were healed"
+            self.observer.report_violation("liveness/not-rejoined", sentence, (name,))
+
+    def _not_rejoined(self) -> list[str]:
+        """The agents that wait to be readmitted, and could be. None could if the leader is still faulted."""
         broken = self.nemesis.scheduler.broken()
         if self.observer.last_leader in broken:
-            return
+            return []
+        names = []
         for agent in sorted(self.observer.ledger.abstaining):
             process = self.processes[agent]
             is_healthy_member = process.up and agent in self.observer.members.agents and agent not in broken
             if process.config.by_decree and is_healthy_member and not self._majority_is_lost():
-                self.observer.report_violation(
-                    "liveness/not-rejoined",
-                    f"{process.name} lost its disk and was not readmitted after the faults were healed",
-                    (process.name,),
-                )
+                names.append(process.name)
+        return names
 
     def _check_memory(self) -> None:
         """Report any memory corruption that remains although all learners are up (``oracles/checksums.py``)."""
