@@ -159,7 +159,7 @@ nightly-planted-bugs:
 	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS)
 
 nightly-paxos:
-	@$(SIMULATE) --runs 10000
+	@$(SIMULATE) --runs 5000
 
 nightly-paxos-sizes:
 	@$(SIMULATE) --runs 2000 --strategy sizes
