@@ -10,11 +10,11 @@ from typing import get_args
 
 import msgspec
 
+from benchmarks.contests import take
 from benchmarks.measure import Load, Outcome, Place, Report, Table, median_outcome
 from benchmarks.peers import System, catalogue
 from benchmarks.peers.built_in import BuiltInPaxos
 from benchmarks.peers.library import PaxosLibrary
-from benchmarks.real import take
 from nemesis.plan import Plan, Reads
 
 OUTSTANDING = (1, 16)

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from benchmarks import deployments, real
 from benchmarks.children import ROOT, Children
 from benchmarks.failover import kill_plan, outages_ns
 from benchmarks.measure import Load, Machine, Outcome, Report, Table, median_outcome, outcome
 from benchmarks.peers.built_in import BuiltInPaxos, outcome_of
-from benchmarks.real import CONTESTS
 from benchmarks.show import page
 from harness.record.rows import FaultEvent, Operation
 from nemesis.plan import validate
@@ -47,7 +47,12 @@ def test_throughput_and_latency_exclude_the_warm_up() -> None:
 
 
 def test_benchmark_plans_are_valid() -> None:
-    for system in {system for contest in CONTESTS for system in contest.systems if isinstance(system, BuiltInPaxos)}:
+    for system in {
+        system
+        for contest in (*real.CONTESTS, *deployments.CONTESTS)
+        for system in contest.systems
+        if isinstance(system, BuiltInPaxos)
+    }:
         validate(system.plan("disk", 64, 3.0))
     validate(kill_plan(20))
 
