@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Literal
 
 import msgspec
+import psutil
 
 from harness.files import write_atomically
 from harness.record.own_commit import own_commit
@@ -72,10 +73,11 @@ def run_part(part: str, commit: str, left_s: float) -> Result:
 
 
 def _stop(process: subprocess.Popen[bytes]) -> None:
-    """Give the part time to remove its clusters, and then kill what is left."""
-    with suppress(ProcessLookupError, subprocess.TimeoutExpired):
+    """Give the part time to remove its clusters, and then kill what is left. `make` does not wait for all of it."""
+    with suppress(ProcessLookupError, psutil.NoSuchProcess):
+        descendants = psutil.Process(process.pid).children(recursive=True)
         os.killpg(process.pid, signal.SIGTERM)
-        process.wait(CLEAN_UP_S)
+        psutil.wait_procs(descendants, CLEAN_UP_S)
     with suppress(ProcessLookupError):
         os.killpg(process.pid, signal.SIGKILL)
     process.wait()

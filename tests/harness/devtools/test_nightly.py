@@ -1,4 +1,5 @@
 import re
+import subprocess
 from pathlib import Path
 
 import psutil
@@ -6,11 +7,14 @@ import pytest
 
 from harness.devtools import nightly
 from harness.record.own_commit import PACKAGE_ROOT
+from tests.processes import wait_until
 
 PARTS = ["first", "second", "third"]
 MAKEFILE = """\
 nightly-hanging:
 \techo $$$$ >pid; exec sleep 600
+nightly-tidy:
+\tsh -c 'trap "sleep 0.2; touch tidied; exit" TERM; touch began; sleep 60 & wait'; true
 nightly-%:
 \techo $* >>ran
 \ttest ! -e $*.broken
@@ -28,6 +32,13 @@ def call(commit="abc", parts=PARTS):
     Path("ran").write_text("")
     passed = nightly.run_parts(parts, commit)
     return passed, Path("ran").read_text().split()
+
+
+def test_stopped_part_can_clean_up_although_make_ends_at_once():
+    make = subprocess.Popen(["make", "nightly-tidy"], start_new_session=True)
+    wait_until(Path("began").exists, "the part has begun")
+    nightly._stop(make)
+    assert Path("tidied").exists()
 
 
 def test_failed_part_does_not_hide_later_ones_and_is_resumed_alone():
