@@ -31,8 +31,12 @@ SHORT := --duration 350ms --settle 1300ms --clients 3 --rate 60 --keys 2
 # The log names each test as it ends, in case the part is stopped, and lists the slowest.
 NIGHTLY_LOG := -vv --durations 40
 SIMULATE = $(BIN)/torture simulate --jobs $(JOBS) --seed "$$(date +%s)"
+# How long each of the special searches of the built-in Paxos lasts. Every night has new seeds.
+SOAK ?= 5m
+RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state store/nightly/real-bugs.jsonl
+SOUND_STORES := sqlite sqlite_wal
 NIGHTLY_PARTS := starts oldest newest toolchains tests etcd real-bugs search findings planted-bugs \
-	paxos paxos-sizes paxos-together paxos-heavy paxos-short
+	paxos paxos-sizes paxos-together paxos-heavy paxos-short tables buggy-releases random-faults newest-releases
 NIGHTLY_TARGETS := $(addprefix nightly-,$(NIGHTLY_PARTS))
 
 # Container images often set this. The tests start hundreds of Python processes, which would each compile what they import.
@@ -156,22 +160,35 @@ nightly-findings: servers
 	@$(BIN)/python -m benchmarks.search findings etcd-paused-leader etcd-compaction-crash --trials 3 --limit 600
 
 nightly-planted-bugs:
-	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS)
+	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS) --ids "$$($(BIN)/python -m harness.devtools.kill_matrix.turns)"
 
 nightly-paxos:
 	@$(SIMULATE) --runs 5000
 
 nightly-paxos-sizes:
-	@$(SIMULATE) --runs 2000 --strategy sizes
+	@$(SIMULATE) --for $(SOAK) --strategy sizes
 
 nightly-paxos-together:
-	@$(SIMULATE) --runs 3000 --strategy together
+	@$(SIMULATE) --for $(SOAK) --strategy together
 
 nightly-paxos-heavy:
-	@$(SIMULATE) --runs 1000 --strategy heavy
+	@$(SIMULATE) --for $(SOAK) --strategy heavy
 
 nightly-paxos-short:
-	@$(SIMULATE) --runs 100000 $(SHORT)
+	@$(SIMULATE) --for $(SOAK) $(SHORT)
+
+nightly-tables:
+	@$(BIN)/python -m benchmarks.stores $(SOUND_STORES)
+
+# These three measure the search for docs/reference/measured.md. They fail only if a release cannot be tested.
+nightly-buggy-releases:
+	@$(RELEASES) --set-aside
+
+nightly-random-faults:
+	@$(RELEASES) --set-aside --strategy fast_uniform
+
+nightly-newest-releases:
+	@$(RELEASES) --ids newest
 
 power: set-up ## compare how fast the default strategy and a Jepsen-style nemesis find planted bugs (about two hours)
 	@$(BIN)/torture matrix --power --budget 100 --trials 2 --jobs $(JOBS) --state store/power.jsonl
