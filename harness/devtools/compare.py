@@ -30,7 +30,7 @@ from nemesis.plan import SECOND, Disk, Plan, Workload, encode_plan
 from nemesis.strategies.torture import TIMING
 
 PAIRS = 32
-"""Identical runs on two cores vary by about 12 %. This many pairs detect a 20 % slowdown (docs/reference/measured.md)."""
+"""Identical runs on two cores vary by about 12 %. This many pairs detect a 20 % slowdown (`--calibrate`)."""
 RUN_NS = SECOND
 RUN_TIMEOUT_S = 120.0
 VIRTUAL_TIMEOUT_S = 1800.0

@@ -1,6 +1,6 @@
 """Bugs K01 to K40, written blind: from the protocol code alone, before strategies and checkers had been seen.
 
-How many of them are found is a forecast for bugs that nobody has in mind; docs/reference/measured.md has the figures.
+The search has since been tuned on them. For a blind score, check out the commit that added this file.
 
     torture matrix --mutants tests/blind_bugs/set_k.py --trials 1 --budget 150
 """

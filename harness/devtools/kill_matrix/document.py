@@ -41,13 +41,13 @@ This page is generated from `docs/kill-matrix.json`; do not edit it. `torture ma
 
 {_totals(bugs)}{_misses(bugs, most_schedules)}
 
-Measured with these [versions](measured.md) of the harness, with their numbers of bugs: {measured_by}.
+Measured with these versions of the harness, with their numbers of bugs: {measured_by}.
 A later version may take longer, or miss a bug.
 
 The strategies were tuned with these bugs in view. The harness also reads each bug's code: the {aimed} bugs in optional
 features get three quarters of their plans from [the strategy for that feature](mutants.md#measure-many), which you
 could not choose for an unknown bug. A few trials say little about a single bug, and bugs without a record have not been
-measured. For a forecast, see the [blind scores](measured.md#planted-bugs).
+measured.
 
 ## The hardest bugs
 

@@ -18,13 +18,14 @@ TITLE = """\
 
 This page shows what the [default search](../internals/search.md) finds in other people's programs.
 It is generated from the tables in `harness/devtools/known_bugs/` and from `docs/real-bugs.jsonl`; do not edit it.
-Each result names the [version](measured.md) of the harness that measured it. A later one may take longer, or miss the failure.
+Each result names the commit of the harness that measured it.
 """
 INTRODUCTION = """\
 ## Failures of installed systems
 
 Each row of the remaining tables names a system, its settings and a workload. The search chooses the faults and their times.
-These rows were written with the failure in view, so they show what the harness can reproduce, not what it finds unaided.
+These rows were written with the failure in view, so they show what the harness has reproduced, not what it finds unaided.
+The present search may take long for a row, or miss it. To measure that, and to add the results to this page:
 
 ```sh
 torture matrix --systems --write --trials 1 --for 30m     # the rows without a result; run it again to continue
@@ -62,17 +63,10 @@ def document(rows: Sequence[Row], state: State) -> str:
     for title, kinds, about in SECTIONS:
         listed = [row for row in rows if row.kind in kinds]
         if listed:
-            table = markdown_table(
-                ("row", "system", "symptom", "settings", "processor time", "found in trials", "measured by"),
-                (_bug_cells(row, state) for row in listed),
-            )
-            blocks += [f"### {title}", f"{about} {_totals(listed, state)}", table]
-    controls = markdown_table(
-        ("control", "system", "expected", "runs", "minutes of load", "alarms", "measured by"),
-        (_control_cells(row, state) for row in rows if row.kind == "control" and not row.broken_by),
-    )
+            blocks += [f"### {title}", *_bug_blocks(about, listed, state)]
+    controls = [row for row in rows if row.kind == "control" and not row.broken_by]
     about = "These should pass, so an alarm is a mistake of the harness or a new bug. Inconclusive runs do not count."
-    blocks += ["### Controls", about, controls]
+    blocks += ["### Controls", about, _control_table(controls, state)]
     former_controls = [f"`{row.id}` finds [{row.broken_by}](#{row.broken_by})" for row in rows if row.broken_by]
     if former_controls:
         blocks.append(f"These are no longer controls: {'; '.join(former_controls)}.")
@@ -81,6 +75,21 @@ def document(rows: Sequence[Row], state: State) -> str:
         details = "\n".join(f"* {line.rstrip('.')}." for line in _details(row, state.smallest.get(row.id)))
         blocks += [f"### {row.id}", details, f"```console\n$ {row.command}\n```"]
     return "\n\n".join(block.strip() for block in blocks) + "\n"
+
+
+def _bug_blocks(about: str, rows: Sequence[Row], state: State) -> list[str]:
+    columns = ["row", "system", "symptom", "settings"]
+    if any(state.trials[row.id] for row in rows):
+        columns += ["processor time", "found in trials", "measured by"]
+        about = f"{about} {_totals(rows, state)}"
+    return [about, markdown_table(columns, (_bug_cells(row, state)[: len(columns)] for row in rows))]
+
+
+def _control_table(rows: Sequence[Row], state: State) -> str:
+    columns = ["control", "system", "expected"]
+    if any(state.trials[row.id] for row in rows):
+        columns += ["runs", "minutes of load", "alarms", "measured by"]
+    return markdown_table(columns, (_control_cells(row, state)[: len(columns)] for row in rows))
 
 
 def _finds(row: Row, state: State) -> list[Trial]:
@@ -100,7 +109,8 @@ def _totals(rows: Sequence[Row], state: State) -> str:
 
 
 def _system(row: Row, state: State) -> str:
-    return f"{row.system_name} {', '.join(dict.fromkeys(trial.version for trial in state.trials[row.id]))}"
+    versions = ", ".join(dict.fromkeys(trial.version for trial in state.trials[row.id]))
+    return f"{row.system_name} {versions or row.seen_in}"
 
 
 def _bug_cells(row: Row, state: State) -> tuple[str, ...]:
@@ -130,7 +140,7 @@ def _bug_cells(row: Row, state: State) -> tuple[str, ...]:
     return (
         f"{_linked_id(row)} (new)" if row.kind == "new" else _linked_id(row),
         _system(row, state),
-        row.seen,
+        f"{row.seen} (unconfirmed)" if row.why_not else row.seen,
         settings,
         time,
         f"{len(finds)} of {len(trials)}" if trials else "",

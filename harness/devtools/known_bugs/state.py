@@ -125,7 +125,7 @@ class State:
     def add(self, line: Trial | Smallest) -> None:
         if isinstance(line, Trial):
             self.trials[line.row].append(line)
-        elif self.trials[line.row] and line.shown:
+        elif line.shown:
             self.smallest[line.row] = line
 
 

@@ -101,7 +101,7 @@ def test_pages_named_in_the_source_exist() -> None:
     named = {
         name for path in sources for name in re.findall(r"docs/[\w./-]+\.(?:md|json|html)\b", path.read_text("utf-8"))
     }
-    written_on_request = {str(matrix.CONFIRMED), str(matrix.POWER)}
+    written_on_request = {"docs/reference/kill-matrix.md", str(matrix.CONFIRMED), str(matrix.POWER)}
     assert {name for name in named - written_on_request if not (DOCS.parent / name).exists()} == set()
 
 

@@ -53,8 +53,7 @@ def sections(scores: Sequence[Score]) -> list[str]:
     set_aside = bugs_set_aside()
     blocks = [INTRODUCTION, *_bug_blocks(bugs_in_view(), sides), "### Bugs set aside"]
     blocks.append(
-        f"{len(set_aside)} more bugs were set aside at random, to show whether the search works on bugs that it was not "
-        "developed with. Only the scores up to 27485375 are blind. "
+        f"{len(set_aside)} more bugs were set aside at random. They are no longer blind, because their scores are known. "
         "`--set-aside` scores them too, from the same campaigns."
     )
     if revealed := [bug for bug in set_aside if bug.id in scored]:

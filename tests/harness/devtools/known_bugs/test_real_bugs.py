@@ -245,7 +245,12 @@ def test_control_system_is_skipped_if_it_has_a_known_bug_itself(results: dict[st
 
 def test_page_names_the_versions_that_measured_a_row() -> None:
     assert cells(BUG, trial(BUG, 1, measured_by="0.3.0"), trial(BUG, 2, measured_by="abc"))[-1] == "0.3.0, abc"
-    assert cells(BUG)[4:] == ["not measured", "", ""]
+
+
+def test_table_has_columns_for_results_only_if_one_of_its_rows_is_measured() -> None:
+    rows = [BUG, replace(BUG, id="other")]
+    assert "| not measured |" in document(rows, State(rows, [trial(BUG)]))
+    assert len(cells(BUG)) == 4
 
 
 @pytest.mark.parametrize(
