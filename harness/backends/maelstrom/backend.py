@@ -37,7 +37,7 @@ from harness.systems.system import Cluster, Node, System, functions_of
 from harness.temporary import TemporaryDirectory
 from nemesis.faults import KindsWhere, Parameter, Trait, kinds_with
 from nemesis.plan import Plan, encode_plan, members
-from nemesis.port import Evidence, NotSupported
+from nemesis.port import Evidence, LinkRule, NotSupported
 from nemesis.processes import Tree
 from paxos_impl.ipc.seq_queue import SeqQueue
 
@@ -314,6 +314,11 @@ class MaelstromBackend(RealTimeBackend[Member]):
             else:
                 evidence[node.name]["error"] = self.clients.nodes[node.name]
         return evidence
+
+    def add_links(self, rules: list[LinkRule]) -> Evidence:
+        if rules and (why := self.unsupported_kinds().get(rules[0].kind)):
+            raise NotSupported(why)
+        return super().add_links(rules)
 
     def power_cut(self, agents: list[int], unsynced: str, seed: int) -> Evidence:
         raise NotSupported(NO_DEVICE_FAULTS)
