@@ -133,7 +133,7 @@ $(NIGHTLY_TARGETS): set-up
 servers: set-up
 	@.ci/install-programs --nightly
 	@$(BIN)/python .ci/install-clients
-	@$(BIN)/pip install --quiet --disable-pip-version-check dramatiq==2.2.1
+	@$(BIN)/pip install --quiet --disable-pip-version-check dramatiq==2.2.1 redis
 
 nightly-starts: servers
 	@$(BIN)/pytest -q -m nightly $(STARTS) $(NIGHTLY_LOG)

@@ -13,7 +13,7 @@ TABLE = (ROOT / "docs/reference/hunt.md").read_text(encoding="utf-8")
 NIGHTLY = re.findall(r"benchmarks/hunt/([\w-]+)/README\.md.*\| yes \|$", TABLE, re.MULTILINE)
 EXAMPLE = re.compile(r"^\$ (?P<command>(?:torture|GO111MODULE).*)\n(?P<shown>[^$`].*)$", re.MULTILINE)
 """The command that shows the bug, and the first line of its output."""
-ANOMALY = re.compile(r"[A-Z][a-z]+(?: [a-z`]+)?:")
+ANOMALY = re.compile(r"[A-Z][a-z]+(?: [a-z`]+)*:")
 UNSTABLE = ROOT / "build/debian-unstable/bin"
 LIMIT_S = 1800
 
