@@ -24,18 +24,22 @@ TORTURE_ROLES := --duration 26s
 TORTURE_SIMULATE := --for 15s $(if $(filter Linux,$(shell uname -s)),--lockstep 2)
 TOOLCHAINS := python=3.11 python=3.12 python=3.13 python=3.14 go=1.15 go openjdk=17 openjdk
 SLOW_WITH_ETCD := tests/harness/runs/test_known_systems_slow.py tests/harness/backends/boxes/disk/test_databases.py
+# These nightly tests are parts of their own.
 STARTS := tests/harness/systems/test_bundled_starts.py
+HUNT := tests/benchmarks/test_hunt.py
+ACCIDENTS := tests/harness/campaigns/test_accidents.py
+GUIDES := tests/journeys/test_guides.py
 # Rates depend on the machine, so `make nightly` measures the search beside that of version 0.2.
 EARLIER_SEARCH := 4b189b24
 SHORT := --duration 350ms --settle 1300ms --clients 3 --rate 60 --keys 2
 # The log names each test as it ends, in case the part is stopped, and lists the slowest.
-NIGHTLY_LOG := -vv --durations 40
+NIGHTLY_TESTS = $(BIN)/pytest -v --durations 40 -n $(JOBS) --dist worksteal -m nightly
 SIMULATE = $(BIN)/torture simulate --jobs $(JOBS) --seed "$$(date +%s)"
 # How long each of the special searches of the built-in Paxos lasts. Every night has new seeds.
 SOAK ?= 5m
 RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state store/nightly/real-bugs.jsonl
 SOUND_STORES := sqlite sqlite_wal
-NIGHTLY_PARTS := starts oldest newest toolchains tests etcd real-bugs search findings planted-bugs \
+NIGHTLY_PARTS := starts oldest newest toolchains tests hunt accidents guides etcd real-bugs search findings planted-bugs \
 	paxos paxos-sizes paxos-together paxos-heavy paxos-short tables buggy-releases random-faults newest-releases
 NIGHTLY_TARGETS := $(addprefix nightly-,$(NIGHTLY_PARTS))
 
@@ -136,7 +140,7 @@ servers: set-up
 	@$(BIN)/pip install --quiet --disable-pip-version-check dramatiq==2.2.1 redis
 
 nightly-starts: servers
-	@$(BIN)/pytest -q -m nightly $(STARTS) $(NIGHTLY_LOG)
+	@$(NIGHTLY_TESTS) $(STARTS)
 
 nightly-oldest: servers test-oldest
 
@@ -145,7 +149,16 @@ nightly-newest: servers test-newest
 nightly-toolchains: servers test-toolchains
 
 nightly-tests: servers
-	@$(BIN)/pytest -q -n $(JOBS) --dist worksteal -m nightly --ignore $(STARTS) $(NIGHTLY_LOG)
+	@$(NIGHTLY_TESTS) $(addprefix --ignore=,$(STARTS) $(HUNT) $(ACCIDENTS) $(GUIDES))
+
+nightly-hunt: servers
+	@$(NIGHTLY_TESTS) $(HUNT)
+
+nightly-accidents: servers
+	@$(NIGHTLY_TESTS) $(ACCIDENTS)
+
+nightly-guides: servers
+	@$(NIGHTLY_TESTS) $(GUIDES)
 
 nightly-etcd: servers
 	@$(BIN)/pytest -q -m slow $(SLOW_WITH_ETCD)

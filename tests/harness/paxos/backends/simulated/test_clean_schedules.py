@@ -1,14 +1,7 @@
-"""The protocol without planted bugs survives ten thousand schedules: the false-alarm test of every oracle, and the gate
-before any of this code runs on real processes.
+"""The protocol without planted bugs survives short schedules of the whole portfolio, in both deployments.
 
-What it covers: schedules of the whole portfolio of strategies, half of them collapsed (3 or 5 replicas), half classic (2
-proposers, 3 or 5 acceptors, 2 learners); 0.35 s of load and faults each, on 2 keys with 3 clients at 60 operations a second;
-snapshots every 10, 30 or 100 slots or none, pages of 4 or 64 kB, windows of 1, 4 or 16; then heal, 1.3 s for liveness, a
-power cut of all nodes, 1.3 s to come back, and the judgement of what was acknowledged. Over the ten thousand about
-25,000 power cuts (ten thousand of them the final ones), 5,000 kills, partitions and pauses each, disk and clock faults.
-One in a hundred is run twice: their digests are equal. About five minutes of one core.
-
-What it does not cover: long runs (logs of more than some hundred slots), large states, real time.
+One in a hundred is run twice, and must give the same digest. `make nightly PARTS=paxos-short` runs many more such
+schedules, under new seeds.
 """
 
 from __future__ import annotations
@@ -58,5 +51,5 @@ def test_correct_paxos_passes_a_few_plans() -> None:
 
 
 @pytest.mark.nightly
-def test_correct_paxos_passes_ten_thousand_plans() -> None:
-    assert survive(range(1000, 11_000)) == {"collapsed": 5000, "classic": 5000}
+def test_correct_paxos_passes_six_hundred_plans() -> None:
+    assert survive(range(1000, 1600)) == {"collapsed": 300, "classic": 300}
