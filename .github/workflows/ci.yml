@@ -38,8 +38,20 @@ jobs:
         if: github.event_name != 'schedule'
         env:
           GATE_BASE: ${{ github.event.pull_request.base.sha || (!github.event.created && github.event.before) || '' }}
+      # The parts that did not fit into the last night come first.
+      - uses: actions/cache/restore@v5
+        if: github.event_name == 'schedule'
+        with:
+          path: store/nightly/postponed.txt
+          key: nightly-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: nightly-
       - run: exec make nightly
         if: github.event_name == 'schedule'
+      - uses: actions/cache/save@v5
+        if: always() && github.event_name == 'schedule'
+        with:
+          path: store/nightly/postponed.txt
+          key: nightly-${{ github.run_id }}-${{ github.run_attempt }}
       - name: Keep the runs
         if: failure()
         uses: actions/upload-artifact@v6
