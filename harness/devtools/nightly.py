@@ -73,11 +73,17 @@ def run_part(part: str, commit: str, left_s: float) -> Result:
 
 
 def _stop(process: subprocess.Popen[bytes]) -> None:
-    """Give the part time to remove its clusters, and then kill what is left. `make` does not wait for all of it."""
+    """Give the part time to remove its clusters, and then kill what is left.
+
+    `make` does not wait for all of it, and tests start commands in sessions of their own.
+    """
     with suppress(ProcessLookupError, psutil.NoSuchProcess):
         descendants = psutil.Process(process.pid).children(recursive=True)
         os.killpg(process.pid, signal.SIGTERM)
-        psutil.wait_procs(descendants, CLEAN_UP_S)
+        _, survivors = psutil.wait_procs(descendants, CLEAN_UP_S)
+        for survivor in survivors:
+            with suppress(psutil.Error):
+                survivor.kill()
     with suppress(ProcessLookupError):
         os.killpg(process.pid, signal.SIGKILL)
     process.wait()

@@ -7,7 +7,7 @@ import pytest
 
 from harness.devtools import nightly
 from harness.record.own_commit import PACKAGE_ROOT
-from tests.processes import wait_until
+from tests.processes import wait_for_end, wait_until
 
 PARTS = ["first", "second", "third"]
 MAKEFILE = """\
@@ -15,6 +15,8 @@ nightly-hanging:
 \techo $$$$ >pid; exec sleep 600
 nightly-tidy:
 \tsh -c 'trap "sleep 0.2; touch tidied; exit" TERM; touch began; sleep 60 & wait'; true
+nightly-detached:
+\tsetsid --wait sh -c 'touch began; exec sleep 600'; true
 nightly-%:
 \techo $* >>ran
 \ttest ! -e $*.broken
@@ -39,6 +41,15 @@ def test_stopped_part_can_clean_up_although_make_ends_at_once():
     wait_until(Path("began").exists, "the part has begun")
     nightly._stop(make)
     assert Path("tidied").exists()
+
+
+def test_stopped_part_leaves_no_process_in_another_session(monkeypatch):
+    monkeypatch.setattr(nightly, "CLEAN_UP_S", 0.1)
+    make = subprocess.Popen(["make", "nightly-detached"], start_new_session=True)
+    wait_until(Path("began").exists, "the part has begun")
+    started = psutil.Process(make.pid).children(recursive=True)
+    nightly._stop(make)
+    wait_for_end(started)
 
 
 def test_failed_part_does_not_hide_later_ones_and_is_resumed_alone():
