@@ -25,6 +25,7 @@ _SMALL_VALUE_BYTES = 16
 """The largest value size in bytes that is used with tiny pages. With more, a state transfer would outlast the run."""
 _CROWDED = 0.2
 """Share of plans in which more commands are waiting than fit into one slot, even after the heal."""
+_CROWDED_DELAY_NS = 2 * MILLISECOND
 _FULL_LIST = 0.05
 """Share of plans in which a list becomes full. They have many commands and take as long as several other plans."""
 
@@ -45,6 +46,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     crowd = stream(f"{seed}/margins/crowd")
     if crowd() < _CROWDED:
         limits, workload = _crowded(limits, workload, crowd)
+        plan = replace(plan, network=_fast_enough(plan.network))
     if draw() < 0.5:
         limits = replace(limits, max_sessions=workload.clients)
     if workload.value_bytes > _SMALL_VALUE_BYTES:
@@ -97,6 +99,13 @@ def _crowded(limits: Limits, workload: Workload, draw: Draw) -> tuple[Limits, Wo
         queue_commands=4096,
     )
     return limits, replace(workload, clients=8, rate=choice(draw, (30.0, 60.0)), settle_rate=1.0)
+
+
+def _fast_enough(network: Network) -> Network:
+    """In a crowded plan, each command can take a round trip of its own. Slow links would overload the cluster."""
+    latency_ns = min(network.latency_ns, _CROWDED_DELAY_NS)
+    jitter_ns = min(network.jitter_ns, _CROWDED_DELAY_NS)
+    return replace(network, latency_ns=latency_ns, jitter_ns=jitter_ns)
 
 
 def _workload(workload: Workload, draw: Draw) -> Workload:
