@@ -167,7 +167,8 @@ nightly-real-bugs: servers
 	@$(BIN)/python -m harness.devtools.known_bugs.releases.written_plans
 
 nightly-search:
-	@$(BIN)/python -m benchmarks.search compare --before $(EARLIER_SEARCH) --at-least 2
+	@rm -rf store/nightly/search
+	@$(BIN)/python -m benchmarks.search compare --before $(EARLIER_SEARCH) --at-least 2 --out store/nightly/search
 
 nightly-findings: servers
 	@$(BIN)/python -m benchmarks.search findings etcd-paused-leader etcd-compaction-crash --trials 3 --limit 600

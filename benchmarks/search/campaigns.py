@@ -18,6 +18,7 @@ from harness.regression.checkout import check_out
 from harness.regression.repository import Repository
 
 SYSTEM = Path(__file__).with_name("witness_system.py")
+QUOTED_LINES = 40
 RUN_END = "the end of the run"
 
 
@@ -57,7 +58,8 @@ def run_campaign(tree: Path, options: str, seed: int, seconds: float, directory:
     with output.open("w") as file:
         done = run_python(tree, command, {RECORDS: str(records)}, cwd=tree, stdout=file, stderr=file)
     if done.returncode:
-        raise click.ClickException(f"a campaign on the correct server ended with code {done.returncode}; see {output}")
+        ending = "\n".join(output.read_text().splitlines()[-QUOTED_LINES:])
+        raise click.ClickException(f"a campaign on the correct server ended with code {done.returncode}:\n{ending}")
 
 
 def read_runs(directory: Path) -> list[Run]:

@@ -17,7 +17,7 @@ WITNESS = Path(__file__).with_name("witness.py")
 def keep_record(run: Recording) -> None:
     """Save what the oracle reads, because a campaign deletes its passing runs."""
     plan = json.loads((run.directory / "plan.json").read_text())
-    starts_ns = {fault["scenario"]: fault["from_ns"] for fault in plan.get("faults", ()) if "scenario" in fault}
+    starts_ns = {fault["scenario"]: fault["from_ns"] for fault in plan.get("faults", ()) if "from_ns" in fault}
     lines = [(line.time_ns, line.node, line.text) for line in run.logs]
     cuts = [(fault.start_ns, node) for fault in run.faults if fault.kind == "power" for node in fault.nodes]
     record = {"lines": lines, "power_cuts": cuts, "episodes": [(time_ns, name) for name, time_ns in starts_ns.items()]}

@@ -9,7 +9,9 @@ import sys
 import tomllib
 from types import SimpleNamespace
 
+import msgspec
 import pytest
+from click import ClickException
 from click.testing import CliRunner
 
 from benchmarks.children import ROOT
@@ -20,8 +22,9 @@ from benchmarks.search.campaigns import Episode, Run, read_runs, run_campaign
 from benchmarks.search.oracle import BLIND, BUGS, CLASSIC, Record, sightings
 from benchmarks.search.rates import Tally, mean_ratio, ratio
 from benchmarks.search.tables import RAREST, by_part
+from benchmarks.search.witness_system import RECORDS, keep_record
 from harness.examples import raft_kv
-from nemesis.plan import Plan
+from nemesis.plan import Fault, Plan
 
 
 def seen(node, kind, **fields):
@@ -121,6 +124,20 @@ def test_campaign_on_the_witness_counts_triggers_but_learns_no_site_from_them(tm
     memory = json.loads((tmp_path / "1" / "store" / "campaign" / "latest" / "sites.json").read_text())
     first_words = {site.removeprefix("log:").split()[0] for site in memory["reached"] if site.startswith("log:")}
     assert {"applied", "became"} <= first_words <= {"applied", "became", "started", "installed", "fatal:"}
+
+
+def test_faults_while_the_cluster_forms_are_no_episode(tmp_path, monkeypatch):
+    forming = Fault("pause", "agent:n1", at_ns=0, scenario="forming cluster", while_forming=True)
+    later = Fault("pause", "agent:n1", at_ns=9, scenario="1: election", from_ns=5)
+    (tmp_path / "plan.json").write_bytes(msgspec.json.encode({"seed": 7, "faults": [forming, later]}))
+    monkeypatch.setenv(RECORDS, str(tmp_path))
+    keep_record(SimpleNamespace(directory=tmp_path, logs=[], faults=[]))
+    assert json.loads((tmp_path / "7.json").read_text())["episodes"] == [[5, "1: election"]]
+
+
+def test_error_quotes_the_campaign_because_its_directory_may_be_temporary(tmp_path):
+    with pytest.raises(ClickException, match="--nonesuch"):
+        run_campaign(ROOT, "--nonesuch", 1, 600, tmp_path / "1")
 
 
 @pytest.mark.parametrize("mechanism", ABLATIONS)
