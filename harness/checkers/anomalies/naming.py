@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from harness.checkers.anomalies import causes
 from harness.checkers.anomalies.missed_writes import Access, KeyHistory, Miss, accesses, key_history
-from harness.checkers.blackbox.facts import final_rounds_ns, verifications
+from harness.checkers.blackbox.facts import final_reads_end_ns, final_rounds_ns, verifications
 from harness.checkers.case import Case
 from harness.checkers.linearizability.history import show_value
 from harness.checkers.linearizability.result import DIAGNOSIS
@@ -315,7 +315,7 @@ class Explainer:
             miss = next(filter(self._could_be_lost, key.later_misses(miss)), miss)
             return _loss(key, miss, newer, split_brain=split is not None)
         text = _describe_miss(key, miss)
-        if self._could_be_lost(miss):
+        if self._could_be_lost(miss) or self._follows_final_reads(read):
             text += MAY_BE_LOST
         return Explanation(STALE, text, [newer, read])
 
@@ -338,7 +338,13 @@ class Explainer:
 
     def _is_final(self, op: Op) -> bool:
         rounds_ns = final_rounds_ns(self._case)
-        return bool(rounds_ns) and op.start_ns + self._case.started_ns >= rounds_ns[0]
+        if not rounds_ns or self._follows_final_reads(op):
+            return False
+        return op.start_ns + self._case.started_ns >= rounds_ns[0]
+
+    def _follows_final_reads(self, op: Op) -> bool:
+        """Old keys are then changed and read back only once, so a replica has no time to catch up."""
+        return op.start_ns + self._case.started_ns >= final_reads_end_ns(self._case)
 
     def _could_be_lost(self, miss: Miss) -> bool:
         """Whether a crash or failover could have lost the value.

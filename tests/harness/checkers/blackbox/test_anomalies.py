@@ -5,6 +5,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from harness.checkers.anomalies.naming import MAY_BE_LOST
+from harness.record import rewrites
 from harness.record.results import RERUNS, Reruns, Verdict, Violation
 from tests.harness.checkers.blackbox.recordings import NODES, Run
 
@@ -58,6 +60,16 @@ def test_replica_that_catches_up_during_final_reads_is_not_reported_for_a_lost_w
     run.op(22.4, "n1", "read", result="new")
     run.op(22.5, "n3", "read", result="new")
     assert run.violation().anomaly == "Stale read"
+    assert run.check("durability").verdict is Verdict.PASS
+
+
+def test_single_read_after_the_change_of_an_old_key_does_not_prove_a_loss(run: Run) -> None:
+    run.op(22, "n1", "read", result="new")
+    run.note(23, rewrites.BEGIN)
+    run.op(23.1, "n1", "write", "newest")
+    run.op(23.2, "n1", "read", result="new")
+    assert run.violation().anomaly == "Stale read"
+    assert MAY_BE_LOST in run.violation().sentence
     assert run.check("durability").verdict is Verdict.PASS
 
 
