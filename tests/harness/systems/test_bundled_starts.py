@@ -23,8 +23,11 @@ pytestmark = pytest.mark.nightly
 WHY_UNAVAILABLE = {"boxes": why_no_boxes, "virtual": why_no_virtual_time}
 MAELSTROM_NODE = ROOT / "tests/harness/maelstrom/nodes/node.py"
 USER_ERROR = 2
-MAY_FAIL = {"pyraft": {"linearizability"}}
-"""The checks that a system can fail without any fault. The followers of pyraft serve stale reads."""
+MAY_FAIL = {"pyraft": {"linearizability"}, "tarantool": {"linearizability", "durability"}}
+"""The checks that a system can fail without any fault.
+
+The followers of pyraft serve stale reads. Tarantool's masters replicate asynchronously, and do not resolve conflicts.
+"""
 
 
 def short_run(system, backend):
