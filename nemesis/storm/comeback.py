@@ -23,10 +23,10 @@ from nemesis.storm.script import ISOLATE, MUTE, Script, group
 from nemesis.storm.tuning import (
     BEYOND_FAILOVER,
     BRIEF,
+    CENTRAL,
     DOMINANT,
     HEAD_START,
     LONG_HEAD_START,
-    MAJOR,
     MINOR,
     SMALLEST_CLUSTER,
     USUALLY,
@@ -41,7 +41,7 @@ _FIRST_CONNECTION = {"window_ns": 1}
 
 @scenario(
     "comeback",
-    weight=MAJOR,
+    weight=CENTRAL,
     needs=("partition",),
     min_nodes=SMALLEST_CLUSTER,
     traits=(Trait.PRECISE, *INTRICATE),

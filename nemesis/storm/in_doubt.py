@@ -8,7 +8,7 @@ from nemesis.storm.episode import Opening
 from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import DEAF, MUTE, Script, group
-from nemesis.storm.tuning import IN_FLIGHT_NS, NEVER, NORMAL, PAIR, SHORT, SMALLEST_CLUSTER, WAITING_READS
+from nemesis.storm.tuning import IN_FLIGHT_NS, MAJOR, NEVER, NORMAL, PAIR, SHORT, SMALLEST_CLUSTER, WAITING_READS
 
 LOSSES = ("kill", "partition", "pause", "power")
 _LOSSES = {
@@ -22,6 +22,7 @@ _LOSSES = {
 
 @scenario(
     "writes in doubt",
+    weight=MAJOR,
     needs=LOSSES,
     min_nodes=PAIR,
     traits=COMPLETE,

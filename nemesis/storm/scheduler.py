@@ -502,7 +502,7 @@ class StormScheduler(LivePlan):
         if len(self.names) == 1:
             return tuning.TABLE_SHARE if self._offer.is_specified else tuning.TABLE_SHARE_ALONE
         is_early = self._knowledge.known.episodes < tuning.EARLY_EPISODES
-        return tuning.EARLY_TABLE_SHARE if is_early else tuning.LATE_TABLE_SHARE
+        return tuning.EARLY_TABLE_SHARE if is_early else tuning.TABLE_SHARE
 
     def _is_within(self, share: float, scene: Scene, credit: int = 0) -> bool:
         """Whether the table has had less than this share of the run's cost. A scenario may need a fresh cluster."""
