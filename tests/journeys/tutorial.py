@@ -60,7 +60,7 @@ def _type_commands(user, console, phrases, extra_words):
         outcome = user.run(f"{line} {extra_words.get(command, '')}", exit_code=_exit_code(line, shown))
         if phrases:
             for phrase in [*VERDICT.findall(shown), *phrases]:
-                assert phrase in _one_line(outcome.text) or phrase not in _one_line(shown)
+                assert phrase in _one_line(outcome.text) or phrase not in _one_line(shown), outcome.text
         else:
             _check_excerpts(shown, outcome.text)
         yield command, outcome
