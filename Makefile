@@ -29,6 +29,8 @@ STARTS := tests/harness/systems/test_bundled_starts.py
 HUNT := tests/benchmarks/test_hunt.py
 ACCIDENTS := tests/harness/campaigns/test_accidents.py
 GUIDES := tests/journeys/test_guides.py
+# It forks thousands of nodes, which is slow in a process that other tests have made large.
+LIBRARY := tests/paxos_impl/process/test_nothing_is_lost.py
 # Rates depend on the machine, so `make nightly` measures the search beside that of version 0.2.
 EARLIER_SEARCH := 4b189b24
 SHORT := --duration 350ms --settle 1300ms --clients 3 --rate 60 --keys 2
@@ -39,7 +41,7 @@ SIMULATE = $(BIN)/torture simulate --jobs $(JOBS) --seed "$$(date +%s)"
 SOAK ?= 5m
 RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state store/nightly/real-bugs.jsonl
 SOUND_STORES := sqlite sqlite_wal
-NIGHTLY_PARTS := starts oldest newest toolchains tests hunt accidents guides etcd real-bugs search findings planted-bugs \
+NIGHTLY_PARTS := starts oldest newest toolchains tests hunt accidents guides library etcd real-bugs search findings planted-bugs \
 	paxos paxos-sizes paxos-together paxos-heavy paxos-short tables buggy-releases random-faults newest-releases
 NIGHTLY_TARGETS := $(addprefix nightly-,$(NIGHTLY_PARTS))
 
@@ -149,7 +151,7 @@ nightly-newest: servers test-newest
 nightly-toolchains: servers test-toolchains
 
 nightly-tests: servers
-	@$(NIGHTLY_TESTS) $(addprefix --ignore=,$(STARTS) $(HUNT) $(ACCIDENTS) $(GUIDES))
+	@$(NIGHTLY_TESTS) $(addprefix --ignore=,$(STARTS) $(HUNT) $(ACCIDENTS) $(GUIDES) $(LIBRARY))
 
 nightly-hunt: servers
 	@$(NIGHTLY_TESTS) $(HUNT)
@@ -159,6 +161,9 @@ nightly-accidents: servers
 
 nightly-guides: servers
 	@$(NIGHTLY_TESTS) $(GUIDES)
+
+nightly-library:
+	@$(NIGHTLY_TESTS) $(LIBRARY)
 
 nightly-etcd: servers
 	@$(BIN)/pytest -q -m slow $(SLOW_WITH_ETCD)
