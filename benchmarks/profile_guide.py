@@ -25,6 +25,7 @@ SYSTEMS = (
     *("--system=etcd --election-timeout=300", "--name=etcd"),
 )
 """Both have an election timeout of 300 ms, and take snapshots as often as they do by default."""
+FAULTS = ("--faults=kill,deaf,delay,slow_sync,drop,stutter", "--on=leader")
 ROWS = (
     HEALTHY,
     Cell("kill", "leader"),
@@ -33,14 +34,12 @@ ROWS = (
     Cell("slow_sync", "leader", 120e6, "ns"),
     Cell("drop", "leader", 0.2, "share"),
     Cell("stutter", "leader", 0.05, "share"),
-    Cell("delay", "all+kill", 400e6, "ns"),
-    Cell("slow_sync", "all+kill", 400e6, "ns"),
 )
 _TABLE = re.compile(r"(?<=<!-- profiles -->\n).*(?=<!-- end of profiles -->)", re.DOTALL)
 
 
 def measured() -> Path:
-    command = [sys.executable, "-m", "harness", "profile", *SYSTEMS, "--json"]
+    command = [sys.executable, "-m", "harness", "profile", *SYSTEMS, *FAULTS, "--json"]
     result = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=False).stdout)
     if not result["run_directory"]:
         raise SystemExit(result["exit_code"])
