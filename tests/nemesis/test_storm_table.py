@@ -13,7 +13,7 @@ from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.plan import SECOND, Storm, validate
 from nemesis.sites import file_site
 from nemesis.storm import forgetting
-from nemesis.storm.kinds import ERRORS
+from nemesis.storm.kinds import CRASHES, ERRORS
 from nemesis.storm.memory import ELSEWHERE, STEADY, Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.scheduler import StormScheduler
@@ -76,13 +76,14 @@ class Program(Model):
             self.leftovers.discard(node)
 
 
-def play(model, memory, seed, lane=(0, 1), kinds=()):
+def play(model, memory, seed, lane=(0, 1), kinds=(), final_power_cut=True):
     """One run of a campaign. Returns its plan, and what it has learned."""
     known = msgspec.json.decode(msgspec.json.encode(memory), type=Memory)
     known.table.lane = lane
     offer = Offer(OFFERED, actions=("flush",), names_leader=model.names_leader, failover_ns=SECOND)
     learned = []
     plan = plan_of(model.nodes, seconds=1, seed=seed, storm=Storm(kinds, scenarios=10), durable_first_boot=True)
+    plan = msgspec.structs.replace(plan, final_power_cut=final_power_cut)
     plan = model.run(StormScheduler(plan, model, model.record, offer, known=known, on_end=learned.append))
     has_failed = any(row[5].get("outcome") == "failed" for row in model.rows)
     learned[0].table.settle(has_passed=not has_failed, failed_ns=model.now if has_failed else None)
@@ -113,6 +114,8 @@ def checked_cells(model, plan):
                 later += "v"
             elif next_edge == "begin" and kind in ("kill", "power") and names[0] in targets:
                 later += "r"
+        if model.nodes > 1 and plan.final_power_cut and plan.faults[index].kind in CRASHES:
+            later += "rv"  # they share the final power cut, which the model does not play
         if "r" in later.strip("r"):
             yield cell_of(plan.faults[index])
 
@@ -128,8 +131,9 @@ def filled():
 
 @pytest.mark.sampled
 @pytest.mark.parametrize(("shape", "nodes", "names_leader"), [(1, 1, False), (2, 3, True), (5, 2, False)])
-def test_every_step_is_hit_by_every_fault_and_checked_and_the_plans_replay(shape, nodes, names_leader):
-    memory, runs = fill(lambda: Program(shape, nodes, names_leader=names_leader))
+@pytest.mark.parametrize("final_power_cut", [True, False])
+def test_every_step_is_hit_by_every_fault_and_checked_and_the_plans_replay(shape, nodes, names_leader, final_power_cut):
+    memory, runs = fill(lambda: Program(shape, nodes, names_leader=names_leader), final_power_cut=final_power_cut)
     model, plan = runs[-1]
     steps = {APPEND, CLEAN_UP, *model.at_start, *model.in_action}
     checked = Counter(cell for run in runs for cell in checked_cells(*run))
