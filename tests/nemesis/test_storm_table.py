@@ -114,7 +114,7 @@ def checked_cells(model, plan):
                 later += "v"
             elif next_edge == "begin" and kind in ("kill", "power") and names[0] in targets:
                 later += "r"
-        if model.nodes > 1 and plan.final_power_cut and plan.faults[index].kind in CRASHES:
+        if model.nodes > 2 and plan.final_power_cut and plan.faults[index].kind in CRASHES:
             later += "rv"  # they share the final power cut, which the model does not play
         if "r" in later.strip("r"):
             yield cell_of(plan.faults[index])
