@@ -64,7 +64,7 @@ def main() -> None:
         (DOCS / "failure.png").write_bytes(counterexample_picture(run / "report.html", scratch / "profile"))
 
         run = failed_run(scratch / "etcd", DEAD_STREAM, "--system=etcd", "--set=recovery=prompt")
-        shutil.copyfile(run / "timeline.png", DOCS / "case-study.png")
+        shutil.copyfile(run / "timeline.png", DEAD_STREAM.with_name("timeline.png"))
 
 
 if __name__ == "__main__":

@@ -90,7 +90,7 @@ def show(first: Path, second: Path | None) -> None:
 def findings(bugs: tuple[str, ...], without: tuple[str, ...], **options: Any) -> None:
     """Switch each bug on, and search until it is found. Fails if most trials miss a bug.
 
-    BUGS are planted bugs of the example Raft server, or rows of docs/reference/real-bugs.md.
+    BUGS are planted bugs of the example Raft server, or rows of harness/devtools/known_bugs/rows.toml.
     """
     system, control = options["system"], options["control"]
     if bool(system) != bool(control) or not (bugs or system):

@@ -76,7 +76,7 @@ class Etcd(System):
 
     @property
     def recovery_s(self) -> float:  # type: ignore[override]
-        """etcd 3.5 can leave a member cut off until TCP keepalive acts after 30 s; see docs/reference/case-study.md."""
+        """etcd 3.5 can cut off a member until TCP keepalive acts after 30 s; see benchmarks/hunt/etcd-dead-stream."""
         return 12.0 if self.setting("recovery") == "prompt" else 40.0
 
     @property

@@ -23,20 +23,22 @@ Each result names the commit of the harness that measured it.
 INTRODUCTION = """\
 ## Failures of installed systems
 
-Each row of the remaining tables names a system, its settings and a workload. The search chooses the faults and their times.
-These rows were written with the failure in view, so they show what the harness has reproduced, not what it finds unaided.
-The present search may take long for a row, or miss it. To measure that, and to add the results to this page:
+`harness/devtools/known_bugs/rows.toml` lists bugs and documented limitations of the bundled systems, with their settings,
+causes and sources. Its rows were written with the failure in view, and the present search may miss it.
+A row appears on this page once you have measured it:
 
 ```sh
 torture matrix --systems --write --trials 1 --for 30m     # the rows without a result; run it again to continue
 torture matrix --systems --write --ids ID --again         # replace the results of one row
 ```
-
+"""
+LEGEND = """\
 * A *trial* is one search with its own seeds: in virtual time up to the row's budget, or up to ten runs in real time.
 * *Processor time* is the median over the trials that found the failure, counted as in a campaign.
 * *Settings* are `defaults` if the bundled system was tested as it comes. Any others were chosen with the bug in view.
-* `harness/devtools/known_bugs/rows.toml` has each row's workload, expected behaviour and source.
 """
+BUG_COLUMNS = ("row", "system", "symptom", "settings", "processor time", "found in trials", "measured by")
+CONTROL_COLUMNS = ("control", "system", "expected", "runs", "minutes of load", "alarms", "measured by")
 REAL_BUGS = ("bug", "new")
 """The kinds of rows that get a section with details."""
 SECTIONS = (
@@ -59,37 +61,40 @@ SECTIONS = (
 
 
 def document(rows: Sequence[Row], state: State) -> str:
+    """The page. It leaves out the rows that have no trial, but counts them in the totals."""
+    measured = [row for row in rows if state.trials[row.id]]
     blocks = [TITLE, *release_sections(state.scores), INTRODUCTION]
+    if measured:
+        blocks.append(LEGEND)
     for title, kinds, about in SECTIONS:
-        listed = [row for row in rows if row.kind in kinds]
-        if listed:
-            blocks += [f"### {title}", *_bug_blocks(about, listed, state)]
-    controls = [row for row in rows if row.kind == "control" and not row.broken_by]
-    about = "These should pass, so an alarm is a mistake of the harness or a new bug. Inconclusive runs do not count."
-    blocks += ["### Controls", about, _control_table(controls, state)]
-    former_controls = [f"`{row.id}` finds [{row.broken_by}](#{row.broken_by})" for row in rows if row.broken_by]
-    if former_controls:
-        blocks.append(f"These are no longer controls: {'; '.join(former_controls)}.")
-    blocks.append("## Details of the real bugs")
-    for row in (row for row in rows if row.kind in REAL_BUGS):
-        details = "\n".join(f"* {line.rstrip('.')}." for line in _details(row, state.smallest.get(row.id)))
-        blocks += [f"### {row.id}", details, f"```console\n$ {row.command}\n```"]
+        cells = [_bug_cells(row, state) for row in measured if row.kind in kinds]
+        if cells:
+            totals = _totals([row for row in rows if row.kind in kinds], state)
+            blocks += [f"### {title}", f"{about} {totals}", markdown_table(BUG_COLUMNS, cells)]
+    blocks += _control_blocks(measured, state)
+    blocks += _detail_blocks(measured, state)
     return "\n\n".join(block.strip() for block in blocks) + "\n"
 
 
-def _bug_blocks(about: str, rows: Sequence[Row], state: State) -> list[str]:
-    columns = ["row", "system", "symptom", "settings"]
-    if any(state.trials[row.id] for row in rows):
-        columns += ["processor time", "found in trials", "measured by"]
-        about = f"{about} {_totals(rows, state)}"
-    return [about, markdown_table(columns, (_bug_cells(row, state)[: len(columns)] for row in rows))]
+def _control_blocks(rows: Sequence[Row], state: State) -> Iterator[str]:
+    cells = [_control_cells(row, state) for row in rows if row.kind == "control" and not row.broken_by]
+    if cells:
+        yield "### Controls"
+        yield "These should pass, so an alarm is a mistake of the harness or a new bug. Inconclusive runs do not count."
+        yield markdown_table(CONTROL_COLUMNS, cells)
+    former_controls = [f"`{row.id}` finds `{row.broken_by}`" for row in rows if row.broken_by]
+    if former_controls:
+        yield f"These are no longer controls: {'; '.join(former_controls)}."
 
 
-def _control_table(rows: Sequence[Row], state: State) -> str:
-    columns = ["control", "system", "expected"]
-    if any(state.trials[row.id] for row in rows):
-        columns += ["runs", "minutes of load", "alarms", "measured by"]
-    return markdown_table(columns, (_control_cells(row, state)[: len(columns)] for row in rows))
+def _detail_blocks(rows: Sequence[Row], state: State) -> Iterator[str]:
+    bugs = [row for row in rows if row.kind in REAL_BUGS]
+    if bugs:
+        yield "## Details of the real bugs"
+    for row in bugs:
+        yield f"### {row.id}"
+        yield "\n".join(f"* {line.rstrip('.')}." for line in _details(row, state.smallest.get(row.id)))
+        yield f"```console\n$ {row.command}\n```"
 
 
 def _finds(row: Row, state: State) -> list[Trial]:
@@ -129,13 +134,11 @@ def _bug_cells(row: Row, state: State) -> tuple[str, ...]:
         settings = f"defaults, then {options}"
     if finds:
         time = f"{median(trial.cpu_s or 0 for trial in finds):.0f} s"
-    elif not trials:
-        time = NOT_MEASURED
     elif row.why_not:
         time = "unconfirmed"
     else:
         time = f"not found in {sum(trial.cpu_s or 0 for trial in trials):.0f} s"
-    if trials and not row.in_virtual_time:
+    if not row.in_virtual_time:
         time += " (real-time runs)"
     return (
         f"{_linked_id(row)} (new)" if row.kind == "new" else _linked_id(row),
@@ -143,7 +146,7 @@ def _bug_cells(row: Row, state: State) -> tuple[str, ...]:
         f"{row.seen} (unconfirmed)" if row.why_not else row.seen,
         settings,
         time,
-        f"{len(finds)} of {len(trials)}" if trials else "",
+        f"{len(finds)} of {len(trials)}",
         _measured_by(trials),
     )
 

@@ -227,7 +227,7 @@ def test_page_gives_the_median_processor_time_and_the_shrunk_plan() -> None:
 
 def test_page_names_the_settings_needed_to_find_a_bug() -> None:
     row = replace(BUG, settings={"reads": "replica"}, nodes=1)
-    assert cells(row)[3] == "needs `reads=replica`, `--nodes 1`"
+    assert cells(row, trial(row))[3] == "needs `reads=replica`, `--nodes 1`"
     assert "Found: 1. Found with the defaults: 0." in document([row], State([row], [trial(row, found_s=1.0)]))
 
 
@@ -239,7 +239,7 @@ def test_inconclusive_control_runs_are_excluded_from_the_totals() -> None:
 def test_control_system_is_skipped_if_it_has_a_known_bug_itself(results: dict[str, list[Any]], tmp_path: Path) -> None:
     rows = [replace(CONTROL, broken_by="bug")]
     state = State(rows, [trial(CONTROL, verdict="FAIL")])
-    assert "| control | redis" not in document(rows, state) and "[bug](#bug)" in document(rows, state)
+    assert "| control | redis" not in document(rows, state) and "`control` finds `bug`" in document(rows, state)
     assert matrix.measure(rows, state, tmp_path / "state.jsonl", 3, lambda text: None).ran == 0
 
 
@@ -247,10 +247,12 @@ def test_page_names_the_versions_that_measured_a_row() -> None:
     assert cells(BUG, trial(BUG, 1, measured_by="0.3.0"), trial(BUG, 2, measured_by="abc"))[-1] == "0.3.0, abc"
 
 
-def test_table_has_columns_for_results_only_if_one_of_its_rows_is_measured() -> None:
-    rows = [BUG, replace(BUG, id="other")]
-    assert "| not measured |" in document(rows, State(rows, [trial(BUG)]))
-    assert len(cells(BUG)) == 4
+def test_unmeasured_row_is_counted_but_not_shown() -> None:
+    rows = [BUG, replace(BUG, id="never-tried")]
+    page = document(rows, State(rows, [trial(BUG)]))
+    assert "Measured: 1 of 2. Found: 0." in page
+    assert "not found in 30 s" in page
+    assert "never-tried" not in page
 
 
 @pytest.mark.parametrize(

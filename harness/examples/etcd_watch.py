@@ -1,9 +1,11 @@
-# A watch client
+"""Tests etcd's watches, with a client that uses only the standard library.
 
-This system file tests etcd's watches, with a client that uses only the standard library. It takes the command line from the bundled `etcd`.
-[Versions, watches and leases](versions.md#watches) defines the methods.
+    torture run --system examples/etcd_watch.py --set retention=all --set actions=none
 
-```python
+docs/reference/versions.md defines the client's methods. A stream stays open from one call of ``watch`` to the next.
+``poll`` waits 100 ms at most, and raises an error when the stream has ended, so that the harness connects a new client.
+"""
+
 import json
 import socket
 from base64 import b64decode, b64encode
@@ -89,17 +91,3 @@ class Stream:
                 changes.append(change(event["kv"]))
                 self.after = changes[-1][0]
         return changes
-```
-
-A stream stays open from one call of `watch` to the next. `poll` waits 100 ms at most, and raises an error when the stream has ended, so that the
-harness connects a new client. Save the file as `watched.py`. With etcd 3.4.23:
-
-```console
-$ torture run --system watched.py --backend virtual --faults kill,partition --duration 3s --seed 1 --set retention=all --set actions=none
-…
-  ✔ linearizability  1,135 watches delivered 539 of 539 changes in order and without gaps
-…
-  ✔ recovery         every kind of operation succeeded again, every client was served and every node
-                     was back within 40 s; every consumer reached the end
-…
-```
