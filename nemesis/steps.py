@@ -3,7 +3,7 @@
 In such a run nothing happens by itself: no timer fires, no message arrives and no client asks. Each step does one thing
 to one node, and then lets a group of nodes exchange messages. A step refers to no other step, so any can be deleted.
 
-A field's docstring is its description in docs/reference/plan-format.md.
+A field's docstring is its description in docs/schemas/plan.schema.json.
 """
 
 from collections.abc import Iterator, Sequence

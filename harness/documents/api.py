@@ -70,6 +70,15 @@ RECORDS = (
     InjectedFault,
     LogLine,
 )
+MAIN_MEMBERS: dict[type, str] = {
+    CampaignResult: "verdict sentence runs failures findings failed_runs violations excused not_tried directory report",
+    ReplayResult: "verdict tries reproduced violations exact directory exit_code",
+    Explanation: "headline summary events notes exact",
+    ShrinkResult: "plan rule sentences minimal plan_file test_file run variations variations_failed",
+    Finding: "status state title count sentence rule directory cause plan other_plans explanation",
+    PlanRetest: "plan verdict sentence chance run",
+}
+"""The members of large results that the page describes. It names the others, which are just as public."""
 
 
 def reference() -> str:
@@ -84,9 +93,20 @@ def reference() -> str:
         "Derive your class from `System`. It needs `command` or `image`, and `connect` or `client_command`.",
         markdown_table(("attribute", "default", "meaning"), _attributes(System)),
         markdown_table(("method", "meaning"), _methods(System)),
-        *(f"## {kind.__name__}\n\n{markdown_table(('member', 'meaning'), _members(kind))}" for kind in RECORDS),
+        *map(_record, RECORDS),
     ]
     return "\n\n".join(part.strip() for part in parts) + "\n"
+
+
+def _record(kind: type) -> str:
+    members = dict(_members(kind))
+    if kind not in MAIN_MEMBERS:
+        return f"## {kind.__name__}\n\n{markdown_table(('member', 'meaning'), members.items())}"
+    main = [f"`{name}`" for name in MAIN_MEMBERS[kind].split()]
+    table = markdown_table(("member", "meaning"), ((name, members[name]) for name in main))
+    others = ", ".join(name for name in members if name not in main)
+    source = kind.__module__.replace(".", "/")
+    return f"## {kind.__name__}\n\n{table}\n`{source}.py` describes its other members: {others}."
 
 
 def _function(name: str, function: Callable[..., Any]) -> str:

@@ -5,6 +5,7 @@ In a hand-written page, ``fill`` replaces the text between ``<!-- table: NAME --
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from fnmatch import fnmatchcase
 from typing import Any
 
 import msgspec
@@ -30,6 +31,27 @@ from nemesis.triggers import WATCHABLE
 
 _MARKERS = re.compile(r"(?P<begin><!-- table: (?P<name>[a-z ]+) -->\n).*?(?P<end><!-- end of table -->)", re.DOTALL)
 Row = Sequence[str]
+_GENERATED_FIELDS = (
+    "version",
+    "storm",
+    "reproducer",
+    "leader_from_logs",
+    "exact_slowdowns",
+    "cluster.names",
+    "workload.settle_rate",
+    "workload.lists_apart",
+    "workload.bound",
+    "workload.malformed",
+    "workload.generation",
+    "workload.extras",
+    "workload.examples",
+    "workload.audit",
+    "faults.scenario",
+    "costs.*",
+    "virtual.*",
+    "steps.*",
+)
+"""Patterns for the fields of a plan that users rarely write. The page only names them; the schema describes them."""
 
 
 def fill(text: str) -> str:
@@ -78,7 +100,17 @@ def checks(listed: Iterable[tuple[str, str, Any]] = CHECKERS) -> str:
 
 def fields() -> str:
     """Every field of a plan, with nested ones as ``part.field``."""
-    return markdown_table(("field", "default", "meaning"), _fields(Plan, ""))
+    described = []
+    only_named = []
+    for row in _fields(Plan, ""):
+        name = row[0]
+        if any(fnmatchcase(name, f"`{pattern}`") for pattern in _GENERATED_FIELDS):
+            only_named.append(name)
+        else:
+            described.append(row)
+    table = markdown_table(("field", "default", "meaning"), described)
+    note = "The harness usually writes the remaining fields, which the [schema](../schemas/plan.schema.json) describes"
+    return f"{table}\n{note}: {', '.join(only_named)}.\n"
 
 
 def _fields(record: type[msgspec.Struct], prefix: str) -> Iterator[Row]:

@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import re
+
 import click
 
 from harness.cli import COMMANDS, torture
 from harness.documents.commands import reference
 
 
-def test_reference_lists_every_command() -> None:
-    text = reference()
-    assert all(f"## torture {command}\n" in text for command in COMMANDS)
+def test_reference_names_every_option_under_its_command() -> None:
+    sections = dict(section.split("\n", 1) for section in reference().split("## torture ")[1:])
+    for name in COMMANDS:
+        command = torture.get_command(click.Context(torture), name)
+        assert command is not None
+        named = {"--json", *re.findall(r"--[\w-]+", sections[name])}
+        options = [option for option in command.params if isinstance(option, click.Option) and not option.hidden]
+        assert [option.name for option in options if named.isdisjoint(option.opts)] == [], name
 
 
 def test_every_command_takes_json_as_the_reference_says() -> None:

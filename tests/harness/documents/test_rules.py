@@ -5,16 +5,14 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from harness.checkers.linearizability.explain import RULES
-from harness.documents.rules import Rule, checkers_with_rules, rules_of
+from harness.documents.rules import Rule, document, rules_of
 from harness.record import excuses
 
 ROOT = Path(__file__).parents[3]
 
 
 def test_every_rule_in_the_code_is_documented() -> None:
-    told = {name for _, _, rules in checkers_with_rules() for rule in rules for name in rule.names}
-    told |= {f"linearizability/{name}" for name in RULES}
+    told = set(re.findall(r"`([^`\s]+)`", document()))
     folders = [
         ROOT / "harness" / name for name in ("checkers", "paxos/oracles", "paxos/checkers", "paxos/backends/simulated")
     ]
