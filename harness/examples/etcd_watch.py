@@ -79,7 +79,7 @@ class Stream:
         if not data:
             raise ConnectionError("the stream has ended")
         *lines, self.unread = (self.unread + data).split(b"\n")
-        changes = []
+        changes: list[list[int | str | None]] = []
         for line in lines:
             if not line.startswith(b"{"):  # an HTTP header
                 continue
