@@ -3,7 +3,7 @@
 All times are nanoseconds of the run's own time (virtual in the simulator). A plan made for the simulator runs in real
 time after its times are multiplied by ``timing.scale``, since real timers may be off by 10 ms.
 
-A field's docstring is its description in docs/reference/plan-format.md.
+A field's docstring is its description in docs/schemas/plan.schema.json and docs/reference/plan-format.md.
 """
 
 from typing import Any, Literal

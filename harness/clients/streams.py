@@ -4,6 +4,9 @@ The load's own watchers reconnect after every error, and a new subscription hide
 *standing* watcher does nothing but watch one key, so its stream survives whatever the node's connection survives. Each
 verification changes that key in every way, and waits for each change on every open stream. A stream that reports an
 error owes nothing: its watcher subscribes again.
+
+A watcher also subscribes again after its node has restarted, and after any ``power`` or ``client_partition`` fault,
+which can cut a connection without telling the client.
 """
 
 import threading

@@ -71,6 +71,7 @@ RECORDS = (
     LogLine,
 )
 MAIN_MEMBERS: dict[type, str] = {
+    InjectedFault: "kind nodes start_ns end_ns hit(node)",
     CampaignResult: "verdict sentence runs failures findings failed_runs violations excused not_tried directory report",
     ReplayResult: "verdict tries reproduced violations exact directory exit_code",
     Explanation: "headline summary events notes exact",

@@ -50,6 +50,10 @@ _GENERATED_FIELDS = (
     "costs.*",
     "virtual.*",
     "steps.*",
+    "calls.*",
+    "limits.*",
+    "network.*",
+    "disk.*",
 )
 """Patterns for the fields of a plan that users rarely write. The page only names them; the schema describes them."""
 

@@ -2,6 +2,9 @@
 
 ``register@+delete,+watch`` names a workload with extras. Deletes act on the registers. The others are *side loads*:
 each has its own key, clients and model (``harness/clients/side_loads.py``).
+
+While a node lags, the watched key changes more often. In runs with watches, the search makes a running follower install
+a snapshot. In runs with leases, it freezes the leader for longer than a lease lasts.
 """
 
 from typing import NamedTuple

@@ -6,6 +6,8 @@ After that it is *overdue*. Overdue transfers are unlikely to take effect, not u
 
 * if they evidently do take effect, only the whole run is checked;
 * if they can explain the only mismatch, that is a doubt and not a violation.
+
+After the last fault, the load pauses for an *audit*, which makes each possible transfer and reads after each.
 """
 
 import math

@@ -61,6 +61,7 @@ class Pack(NamedTuple):
 
 
 def can_pack(plan: Plan, backend: str) -> bool:
+    """Only plans in virtual time are packed, and none that lists its calls or changes a node for good."""
     if backend != BACKEND or plan.storm is not None or plan.calls:
         return False
     system = system_of(plan)
