@@ -64,6 +64,8 @@ class Caveats(NamedTuple):
     """The excuses that most runs need. They are not in ``excused`` either."""
     limits: str = ""
     """Replaces ``not_tried`` if all runs had steps instead of faults."""
+    usual: str = ""
+    """``routine`` in plain words."""
 
 
 def caveats_of(outcome: Outcome) -> Caveats:
@@ -72,15 +74,17 @@ def caveats_of(outcome: Outcome) -> Caveats:
         caveats = caveats._replace(limits=LIMITS_OF_STEPS)
     elif outcome.verdict == "PASS":
         caveats = caveats._replace(not_tried=_untried_faults(outcome.not_tried))
+    usual = []
     for excuse in outcome.excused:
         rule = RULES.get(excuse.rule)  # a later release may have written the results
         if rule and rule.is_warning:
             caveats.warnings.extend(_rows(excuse))
         elif rule and rule.is_routine:
             caveats.routine.extend(_rows(excuse))
+            usual.append(f"{excuse.count:,} × {rule.what}")
         else:
             caveats.excused.extend(_rows(excuse))
-    return caveats
+    return caveats._replace(usual="; ".join(usual))
 
 
 def _rows(excuse: Excuse) -> Iterator[ExcuseRow]:

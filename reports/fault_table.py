@@ -24,12 +24,20 @@ LEGEND = {
 
 
 @dataclass(frozen=True)
+class FailedRun:
+    seed: int
+    link: str
+    """Its report or folder, relative to the campaign. Empty if the run was not kept."""
+
+
+@dataclass(frozen=True)
 class TableView:
     sentence: str
     faults: dict[str, str]
     """The columns, each with its meaning."""
     states: dict[str, dict[str, dict[str, State]]]
     """The state of each cell, keyed by context, step and fault."""
+    failed_runs: dict[tuple[str, str, str], FailedRun]
     legend = LEGEND
 
 
@@ -39,11 +47,22 @@ def table_view(directory: Path) -> TableView | None:
     if memory is None or summary is None:
         return None
     states: dict[str, dict[str, dict[str, State]]] = defaultdict(dict)
+    failed_runs = {}
     for entry in entries(memory.table):
+        if (seed := entry.row.failed_seeds.get(entry.cell.way)) is not None:
+            failed_runs[entry.context.name, entry.cell.step, entry.cell.way] = _failed_run(directory, seed)
         states[entry.context.name].setdefault(entry.cell.step, {})[entry.cell.way] = entry.state
     used = {way for steps in states.values() for ways in steps.values() for way in ways}
     faults = {name: way.about for name, way in WAYS.items() if name in used}
-    return TableView(_sentence(summary), faults, dict(states))
+    return TableView(_sentence(summary), faults, dict(states), failed_runs)
+
+
+def _failed_run(directory: Path, seed: int) -> FailedRun:
+    run = next(directory.glob(f"failure-*-{seed}"), None)
+    if run is None:
+        return FailedRun(seed, "")
+    has_report = (run / "report.html").is_file()
+    return FailedRun(seed, f"{run.name}/report.html" if has_report else f"{run.name}/")
 
 
 def table_lines(table: TableSummary) -> list[str]:

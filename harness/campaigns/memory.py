@@ -104,6 +104,7 @@ class CampaignMemory:
     def add(self, learned: bytes, seed: int) -> None:
         added = msgspec.msgpack.decode(learned, type=_Packet)
         has_new_binary = self._follow_moved_lines(added.coverage)
+        added.sites.table.mark_failures(seed)
         self.sites.add(added.sites)
         if has_new_binary:
             self.note_rebuild()

@@ -13,7 +13,6 @@ from harness.commands.one_screen import COLUMNS, ROWS, Paragraph, print_fitted
 from harness.commands.output import MARKS, MAX_SENTENCE, print_headline
 from harness.commands.wrapping import wrapped_to
 from harness.findings.finding import NOT_CONFIRMED
-from harness.record.excuses import RULES
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, Results, Verdict
 from nemesis.faults import KINDS
@@ -121,12 +120,10 @@ def _excuses(outcome: Outcome) -> Iterator[Paragraph]:
     texts = [f"{row.example} ({row.frequency})" for row in caveats.excused]
     if len(texts) > MAX_EXCUSES:
         texts[MAX_EXCUSES:] = [f"and {len(texts) - MAX_EXCUSES} more in the report"]
-    routine_rules = {row.rule for row in caveats.routine}
-    routine = [f"{one.count:,} × {RULES[one.rule].what}" for one in outcome.excused if one.rule in routine_rules]
     for number, text in enumerate(texts):
         yield Paragraph("" if number else "excused", text, is_essential=not number)
-    if routine:
-        yield Paragraph("as in most runs", "; ".join(routine))
+    if caveats.usual:
+        yield Paragraph("as in most runs", caveats.usual)
 
 
 def _coverage(directory: Path) -> Iterator[Paragraph]:
@@ -173,7 +170,7 @@ def _faults(results: Results) -> Iterator[Paragraph]:
     if not results.faults and not caveats_of(results).limits:
         yield Paragraph("faults", "none were injected during the load", is_essential=True)
         return
-    if kinds := dict.fromkeys(plain_noun(fault.kind) for fault in results.faults if fault.landed):
+    if kinds := dict.fromkeys(fault.kind for fault in results.faults if fault.landed):
         yield Paragraph("faults", abbreviated(list(kinds)))
     yield from _not_tried(results)
     virtual = [kind for kind in results.not_tested if not_tested.needs_virtual_time(kind)]

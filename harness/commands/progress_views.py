@@ -82,7 +82,7 @@ class RunView:
     def line(self) -> str:
         status = self.status
         counts = status.operations
-        limit = f"/{status.duration_ns / 1e9:g} s" if status.elapsed_ns <= status.duration_ns else " s"
+        limit = f"/{round(status.duration_ns / 1e9, 1):g} s" if status.elapsed_ns <= status.duration_ns else " s"
         return (
             f"{status.phase:9} {status.elapsed_ns / 1e9:5.1f}{limit}  "
             f"ok {counts.get('ok', 0)}  fail {counts.get('fail', 0)}  unknown {counts.get('info', 0)}  "
@@ -161,7 +161,7 @@ class CampaignView:
 
     def line(self) -> str:
         wall_s = time.monotonic() - self.started_s
-        limit = "" if self.limit_s is None else f"/{self.limit_s:g}"
+        limit = "" if self.limit_s is None else f"/{self.limit_s:.0f}"
         parts = (f"{wall_s:4.0f}{limit} s", f"{self._runs()} ({pace(self.runs, wall_s)})", *self._outcomes())
         table = [f"table: {self._table(*self.cells)}"] if self.cells else []
         return "  ".join((*parts, *table, *self._side_work(), *self.ongoing[:1]))

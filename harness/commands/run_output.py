@@ -149,8 +149,8 @@ def print_excuses(caveats: Caveats) -> None:
     for row in caveats.excused:
         click.echo(wrapped("    ", printed(f"{row.frequency}  {row.rule}: {row.example}", MAX_EXAMPLE), hang=2))
         _print_kept_run(row)
-    if caveats.routine:
-        print_note("routinely excused: " + "; ".join(f"{row.rule} {row.frequency}" for row in caveats.routine))
+    if caveats.usual:
+        print_note(f"as in most runs: {caveats.usual}")
 
 
 def _print_kept_run(row: ExcuseRow) -> None:

@@ -9,6 +9,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from harness.campaigns.memory import CampaignMemory, learned_in
+from harness.record.search_files import SITES, write_json
+from nemesis.aim import Cell
+from nemesis.storm.memory import STEADY, Memory
+from nemesis.storm.table.counts import Context, Counts, Table
 from reports.campaign import grid, read_campaign, situations, strategies, write_campaign_page
 from reports.index import entries, write_index
 
@@ -23,6 +28,19 @@ def test_failures_link_to_their_first_run_wherever_the_store_was_moved(
     assert 'href="failure-vote-lost-2/report.html"' in html and "/somewhere/else" not in html
     assert "torture shrink failure-vote-lost-2" in html
     assert "<script>document.title" not in html and "\u202e" not in html
+
+
+def test_failed_cell_links_to_its_first_run(make_campaign: MakeCampaign, tmp_path: Path) -> None:
+    directory = make_campaign(tmp_path / "campaign")
+    table = Table.of_cell(Context(STEADY), Cell("file:write log", "kill"), Counts(seen=1, failed=1))
+    table.ways = ["kill"]
+    write_json(tmp_path / SITES, Memory(table=table))
+    memory = CampaignMemory()
+    for seed in (2, 3):
+        memory.add(learned_in(tmp_path), seed)
+    write_json(directory / SITES, memory.sites)
+    _, cell = write_campaign_page(directory).read_text().split('<td class="cell failed" title="failed">')
+    assert cell.startswith('<a href="failure-vote-lost-2/report.html"')
 
 
 def test_campaign_counts_strategies_and_warns_of_damaged_rows(make_campaign: MakeCampaign, tmp_path: Path) -> None:

@@ -61,6 +61,8 @@ class Row(msgspec.Struct, omit_defaults=True):
     ways: dict[str, Counts] = {}
     nodes: list[str] = []
     """The nodes that were seen to take the step."""
+    failed_seeds: dict[str, int] = {}
+    """For each way that has failed, the seed of the first such run."""
 
 
 class Section(msgspec.Struct, omit_defaults=True):
@@ -127,6 +129,7 @@ class Table(msgspec.Struct, omit_defaults=True):
                     continue
             row = section.rows.setdefault(step, Row())
             row.nodes = sorted({*row.nodes, *added_row.nodes})
+            row.failed_seeds = added_row.failed_seeds | row.failed_seeds
             for way, counts in added_row.ways.items():
                 row.ways[way] = counts.plus(row.ways.get(way, Counts()))
         if section.rows or section.visits:
@@ -153,6 +156,12 @@ class Table(msgspec.Struct, omit_defaults=True):
                 counts = Counts(passed=1) if has_passed else Counts(unchecked=1)
             self.add(Table(pairs=counts) if trial.is_pair else Table.of_cell(trial.context, trial.cell, counts))
         self.trials = []
+
+    def mark_failures(self, seed: int) -> None:
+        """Note in the settled table of one run which run that was."""
+        for section in self.sections.values():
+            for row in section.rows.values():
+                row.failed_seeds = {way: seed for way, counts in row.ways.items() if counts.failed}
 
     def for_new_build(self) -> Table:
         """No result holds for another build. But the cells that have passed least often will come first."""

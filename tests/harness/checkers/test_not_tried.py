@@ -54,8 +54,11 @@ def test_terminal_json_and_report_qualify_a_pass(tmp_path, capsys):
     print_verdict(results, tmp_path, [])
     render_run(tmp_path, None, with_pictures=False)
     pages = [(tmp_path / name).read_text().replace("\\", "") for name in ("report.html", "summary.md")]
-    for text in (capsys.readouterr().out, *pages):
-        assert all(word in text for word in ("reordered", "unknown/operation", "io_uring_setup"))
+    printed = capsys.readouterr().out
+    assert "may or may not have taken effect" in printed
+    assert all("unknown/operation" in page for page in pages)
+    for text in (printed, *pages):
+        assert all(word in text for word in ("reordered", "io_uring_setup"))
         assert "disk corruption" in " ".join(text.split())
     assert all(summary(results, tmp_path)[key] for key in ("not_tried", "excused", "refused_calls"))
     assert caveats_of(replace(results, verdict=Verdict.FAIL)).not_tried == ""

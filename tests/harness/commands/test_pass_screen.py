@@ -82,7 +82,9 @@ def test_only_piped_output_has_the_internal_terms(screen, results, tmp_path, cap
     print_verdict(results, tmp_path, [])
     piped = capsys.readouterr().out
     text = screen(print_verdict, results, tmp_path, [])
-    for term in ("unknown/operation", "(zones)", "evidence"):
+    assert "as in most runs" in piped
+    assert "unknown/operation" not in piped + text
+    for term in ("(zones)", "evidence"):
         assert term in piped
         assert term not in text
 
