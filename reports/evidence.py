@@ -162,6 +162,8 @@ _WITH_DICTIONARY: dict[str, Phrase] = {
     "outcomes": _each("the action on {}: {}"),
 }
 _PHRASES: dict[str, Phrase] = _WITH_DICTIONARY | {
+    "contradicted": _text("had no effect: {}"),
+    "not_observed": _text("{}"),
     # Whether and why it began.
     "unsupported": _text("not supported: {}"),
     "error": _text("failed: {}"),

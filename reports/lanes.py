@@ -12,7 +12,8 @@ from reports.paxos.leaders import traced_terms
 
 MAX_NODES = 50
 MAX_LANES = 24
-"""The most rows to draw. Each node has at least one, and further faults share its rows."""
+MAX_FAULT_ROWS = 40
+"""If the faults and their names need more rows, they share ``MAX_LANES`` rows. Each node has at least one."""
 MAX_MARKS = 500
 """The most log lines to draw in one lane. If there are more, they are sampled evenly."""
 LETTER_SHARE = 0.0062
@@ -59,13 +60,15 @@ def node_lanes(model: RunModel) -> list[Lane]:
         for node in _nodes_hit(fault, names):
             bars.setdefault(node, []).append(_fault_bar(fault, model.duration_ns))
     leaderships = _leaderships(model)
-    max_rows = max(1, MAX_LANES // max(1, len(bars)))
+    max_rows = MAX_FAULT_ROWS
+    if sum(len(_rows(own, max_rows, model.duration_ns)) for own in bars.values()) >= MAX_FAULT_ROWS:
+        max_rows = max(1, MAX_LANES // len(bars))
     lanes = []
     for node in list(bars)[:MAX_NODES]:
         led = tuple(bar for bar in leaderships if node in bar.targets)
         if led:
             lanes.append(Lane(node, "leader", led))
-        rows = _rows(bars[node], max_rows, letter_ns=LETTER_SHARE * model.duration_ns)
+        rows = _rows(bars[node], max_rows, model.duration_ns)
         if not rows and not led:
             rows = [[]]
         lanes += [Lane(node, "faults", tuple(row)) for row in rows]
@@ -154,17 +157,22 @@ def shaded(lanes: Iterable[Lane]) -> dict[str, list[tuple[int, int]]]:
     return {category: merged(spans) for category, spans in sorted(periods.items())}
 
 
-def labelled_end_ns(bar: Bar, letter_ns: float) -> float:
-    """Where the bar ends with its label, which follows it if it does not fit inside."""
-    label_ns = letter_ns * len(bar.kind)
-    return bar.end_ns if label_ns <= bar.end_ns - bar.begin_ns else bar.end_ns + label_ns
+def labelled_extent_ns(bar: Bar, duration_ns: int) -> tuple[float, float]:
+    """Where the bar begins and ends with its label. That goes inside it, or else after it, or at the run's end before it."""
+    label_ns = LETTER_SHARE * duration_ns * (len(bar.kind) + 1)
+    if label_ns <= bar.end_ns - bar.begin_ns:
+        return bar.begin_ns, bar.end_ns
+    if bar.end_ns + label_ns <= duration_ns:
+        return bar.begin_ns, bar.end_ns + label_ns
+    return bar.begin_ns - label_ns, bar.end_ns
 
 
-def _rows(bars: list[Bar], max_rows: int, letter_ns: float = 0) -> list[list[Bar]]:
+def _rows(bars: list[Bar], max_rows: int, duration_ns: int = 0) -> list[list[Bar]]:
     """Put each bar into the first row where it overlaps no other or its label, or else into the row that ends first."""
     rows: list[list[Bar]] = []
     for bar in bars:
-        free = next((row for row in rows if labelled_end_ns(row[-1], letter_ns) <= bar.begin_ns), None)
+        begin_ns, _ = labelled_extent_ns(bar, duration_ns)
+        free = next((row for row in rows if labelled_extent_ns(row[-1], duration_ns)[1] <= begin_ns), None)
         if free:
             free.append(bar)
         elif len(rows) < max_rows:

@@ -6,6 +6,7 @@ Files have raw timestamps. The model counts from ``started_ns``, the start of th
 
 from __future__ import annotations
 
+import dataclasses
 import json
 from collections.abc import Callable, Iterable
 from pathlib import Path
@@ -15,6 +16,7 @@ import msgspec
 import numpy as np
 
 from harness.record.availability import kind_of, reads_in
+from harness.record.recovery import fault_starts_ns
 from harness.record.results import SHRINK_FACTS, FaultResult, ShrinkFacts, read_results
 from harness.record.rows import (
     NO_NODE,
@@ -27,6 +29,7 @@ from harness.record.rows import (
     read_rows,
     with_final_restart,
 )
+from harness.record.service_level import service_level
 from harness.workloads.specified.calls import is_call
 from nemesis.evidence import took_effect
 from reports.model import OUTCOMES, ProtocolEvent, RunModel
@@ -87,7 +90,7 @@ def load(directory: Path) -> RunModel:
     operation_ids = zip(operations["process"].tolist(), operations["seq"].tolist(), strict=True)
     shrink = _read_shrink_facts(directory / SHRINK_FACTS, warnings)
     planned = [row for row in fault_events if row.is_planned]
-    return RunModel(
+    model = RunModel(
         directory=directory,
         results=results,
         plan=plan,
@@ -107,6 +110,25 @@ def load(directory: Path) -> RunModel:
         fault_rows=tuple(faults),
         commands={name: row for row, name in enumerate(operation_ids)},
     )
+    return _with_recovery_times(model)
+
+
+def _with_recovery_times(model: RunModel) -> RunModel:
+    """Like the outages, they come from the history, so that the two agree even if an earlier release checked the run."""
+    if not model.all_faults or model.operations.empty:
+        return model
+    starts_ns = fault_starts_ns(model.fault_rows, model.started_ns)
+    recovery = service_level(model.attempts, model.duration_ns, model.healed_ns, starts_ns=starts_ns).recovery
+
+    def measured(fault: FaultResult) -> FaultResult:
+        return msgspec.structs.replace(
+            fault,
+            first_ok_after_begin_ns=recovery.after_start_ns(fault.begin_ns, fault.end_ns),
+            first_ok_after_heal_ns=recovery.after_ns(fault.end_ns),
+        )
+
+    faults = tuple(map(measured, model.faults))
+    return dataclasses.replace(model, faults=faults, final_faults=tuple(map(measured, model.final_faults)))
 
 
 def _read_or_warn(read: Callable[[], Part], missing: Part, name: str, warnings: list[str]) -> Part:
@@ -194,6 +216,7 @@ def _operations_table(
         - started_ns
     )
     values = [_shown_value(row.value, end) for row, end in zip(rows, ends, strict=True)]
+    kinds = [kind_of(row.f, row.value) for row in rows]
     frame = pd.DataFrame(
         {
             "process": np.array([row.process for row in rows], dtype=np.int64),
@@ -204,7 +227,8 @@ def _operations_table(
             "seen": pd.Series([None if row is None else row.seen for row in ends], dtype=object),
             "node": np.array([NO_NODE if row is None else row.node for row in ends], dtype=np.int64),
             "error": pd.Series([None if row is None else row.error for row in ends], dtype=object),
-            "reads": np.array([kind_of(row.f, row.value) in reads for row in rows], dtype=np.bool_),
+            "kind": pd.Series(kinds, dtype=object),
+            "reads": np.array([kind in reads for kind in kinds], dtype=np.bool_),
             "intended_ns": intended,
             "invoke_ns": invoke,
             "end_ns": end,
@@ -263,18 +287,11 @@ def _faults_from_record(fault_events: list[FaultEvent], operations: pd.DataFrame
             landed=begin is not None and took_effect(edge.kind, edge.targets, evidence),
             operations_ok_inside=int(((done >= low) & (done <= high)).sum()),
             operations_unknown_inside=int(((unknown >= low) & (unknown <= high)).sum()),
-            first_ok_after_begin_ns=_time_to_next(done, begin),
-            first_ok_after_heal_ns=_time_to_next(done, end),
+            first_ok_after_begin_ns=None,
+            first_ok_after_heal_ns=None,
         )
         found.append(result)
     return tuple(found)
-
-
-def _time_to_next(times: Any, since: int | None) -> int | None:
-    if since is None:
-        return None
-    position = int(np.searchsorted(times, since))
-    return int(times[position]) - since if position < len(times) else None
 
 
 def _learned_table(protocol: tuple[ProtocolEvent, ...]) -> tuple[pd.DataFrame, tuple[tuple[Command, ...], ...]]:

@@ -20,12 +20,13 @@ import numpy.typing as npt
 
 from harness.checkers.case import Case
 from harness.checkers.recorded.availability import service_level_of
-from harness.record.availability import Availability, window_width_ns
+from harness.record.availability import Attempt, Availability, weak_reads_in, window_width_ns
 from harness.record.fault_reach import NodeEvent
 from harness.record.log_lines import LogLine, Logs
 from harness.record.majority import without_majority
 from harness.record.outage_causes import Cause
-from harness.record.periods import Period
+from harness.record.periods import Period, total_ns
+from harness.record.recovery import fault_starts_ns
 from harness.record.results import CheckResult, FaultResult, Results, ShrinkFacts, Verdict
 from harness.record.rows import (
     NO_NODE,
@@ -34,11 +35,10 @@ from harness.record.rows import (
     FaultEvent,
     RecordedRun,
 )
-from harness.record.service_level import ServiceLevel, service_level, stored_causes
+from harness.record.service_level import ServiceLevel, service_level, side_loads_in, stored_causes
 from harness.record.unstarted import count_unstarted
 from harness.systems.declared import NOTE, Declared
 from nemesis.faults import KINDS
-from nemesis.narrative import noun
 from nemesis.plan import Plan
 from nemesis.steps import STEP_NOTE
 from reports.palette import DEVICE_COLOURS
@@ -98,8 +98,8 @@ class RunModel:
     """One row per operation, ordered by intended_ns.
 
     The columns are process, seq, f, key, value, seen, node, error, intended_ns (its scheduled start), invoke_ns,
-    end_ns, latency_ns (end minus intended), outcome (ok, fail or info), reads (whether it is a read) and answered. An
-    unanswered operation ends with the run, as info.
+    end_ns, latency_ns (end minus intended), outcome (ok, fail or info), kind (see ``kind_of``), reads (whether it is
+    a read) and answered. An unanswered operation ends with the run, as info.
     """
     faults: tuple[FaultResult, ...]
     final_faults: tuple[FaultResult, ...]
@@ -136,7 +136,7 @@ class RunModel:
 
     @property
     def recovery_times(self) -> list[int | None]:
-        """For each effective fault that was healed, the time until the next success; None if there was none."""
+        """For each effective fault that was healed, the time until the service had recovered; None if it never did."""
         return [fault.first_ok_after_heal_ns for fault in self.faults if fault.landed and fault.end_ns is not None]
 
     @cached_property
@@ -208,27 +208,40 @@ class RunModel:
         return windowed_counts(self.completions_ns(outcome), self.duration_ns, self.window_ns) / (self.window_ns / 1e9)
 
     @cached_property
-    def service_level(self) -> ServiceLevel:
+    def attempts(self) -> list[Attempt]:
+        """The operations by which availability is measured."""
         table = self.operations
+        table = table[~table["key"].isin(list(side_loads_in(self.fault_rows)))]
         due_ns = np.minimum(table["intended_ns"], table["invoke_ns"])
-        columns = (due_ns, table["end_ns"], table["outcome"] == "ok", table["reads"])
-        healed_ns = self.results.healed_ns if self.results else None
+        is_weak = table["kind"].isin(weak_reads_in(self.typed_plan, self.fault_rows))
+        columns = (due_ns, table["invoke_ns"], table["end_ns"], table["outcome"] == "ok", table["reads"], is_weak)
+        return list(map(Attempt, *(column.tolist() for column in columns)))
+
+    @property
+    def healed_ns(self) -> int | None:
+        return self.results.healed_ns if self.results else None
+
+    @cached_property
+    def service_level(self) -> ServiceLevel:
+        healed_ns = self.healed_ns
         level = service_level(
-            list(zip(*(column.tolist() for column in columns), strict=True)),
+            self.attempts,
             self.duration_ns,
             healed_ns,
             unstarted=count_unstarted(self.fault_rows, None if healed_ns is None else self.started_ns + healed_ns),
             without_majority=self._without_majority(),
+            starts_ns=fault_starts_ns(self.fault_rows, self.started_ns),
         )
-        return msgspec.structs.replace(level, causes=self._outage_causes()) if level.all_outages() else level
+        return msgspec.structs.replace(level, causes=self._outage_causes(level)) if level.all_outages() else level
 
-    def _outage_causes(self) -> dict[Cause, list[Period]]:
-        """They are in results.json, unless an earlier release has written it. Without that file, they are unknown."""
+    def _outage_causes(self, level: ServiceLevel) -> dict[Cause, list[Period]]:
+        """They are in results.json, unless an earlier release found other outages. Without that file, they are unknown."""
         if self.results is None or self.typed_plan is None:
             return {}
         with suppress(OSError, ValueError, LookupError, msgspec.MsgspecError):  # a damaged file must not stop a report
-            if "outage_causes_ns" in self.results.metrics:
-                return stored_causes(self.results.metrics)
+            metrics = self.results.metrics
+            if "outage_causes_ns" in metrics and metrics["outage_ns"] == level.overall.outage_ns:
+                return stored_causes(metrics)
             return service_level_of(Case(RecordedRun(self.directory), self.typed_plan)).causes
         return {}
 
@@ -255,6 +268,16 @@ class RunModel:
     @property
     def availability(self) -> Availability:
         return self.service_level.overall
+
+    def outage_during_ns(self, fault: FaultResult) -> int:
+        """The time in outages that overlap a fault or the recovery from its heal. Each counts in full."""
+        if fault.begin_ns is None:
+            return 0
+        until_ns = self.duration_ns
+        if fault.end_ns is not None and fault.first_ok_after_heal_ns is not None:
+            until_ns = fault.end_ns + fault.first_ok_after_heal_ns
+        outages = self.availability.outages
+        return total_ns((begin, end) for begin, end in outages if begin < until_ns and end > fault.begin_ns)
 
     @property
     def verdict(self) -> Verdict | None:
@@ -285,8 +308,8 @@ def run_time(model: RunModel, time_ns: int) -> int:
 
 
 def fault_name(fault: FaultResult) -> str:
-    """Kind and targets: ``delay of a0``."""
-    return f"{noun(fault.kind)} of {joined(fault.targets[:8])}" if fault.targets else noun(fault.kind)
+    """Kind and targets: ``delay on a0``."""
+    return f"{fault.kind} on {joined(fault.targets[:8])}" if fault.targets else fault.kind
 
 
 def takes_down(kind: str) -> bool:

@@ -250,7 +250,7 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
     recovery = censored_quantile(model.recovery_times, 0.5)
     if recovery is None:
         return [*rows, ("recovery p50", "—", "no fault was healed")]
-    return [*rows, ("recovery p50", wording.span(recovery), "first success after a fault ended")]
+    return [*rows, ("recovery p50", wording.span(recovery), "from a heal to steady service")]
 
 
 def _availability_figures(level: ServiceLevel) -> list[tuple[str, str, str]]:

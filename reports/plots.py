@@ -26,13 +26,14 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Patch
 from matplotlib.ticker import FuncFormatter, MaxNLocator
 from PIL import Image
+from PIL.PngImagePlugin import PngInfo
 
-from harness.record.availability import Availability
+from harness.record.availability import Availability, without_weak_reads
 from harness.record.outage_causes import LABELS, Cause
 from harness.record.periods import Period
 from harness.record.results import FaultResult
 from harness.record.service_level import ServiceLevel
-from reports.lanes import LETTER_SHARE, Bar, Lane, labelled_end_ns, node_lanes, shaded, timeline_lanes
+from reports.lanes import Bar, Lane, labelled_extent_ns, node_lanes, shaded, timeline_lanes
 from reports.model import OUTCOME_WORDS, OUTCOMES, RunModel
 from reports.palette import (
     CAUSE_COLOURS,
@@ -48,6 +49,7 @@ from reports.palette import (
     VERDICT_COLOURS,
     VERDICT_WORDS,
 )
+from reports.picture_header import HEADER_ROWS
 from reports.statistics import Floats, nearest_rank, windowed_counts, windowed_quantiles
 from reports.wording import ascii_shown, backend_name, count, share, span
 
@@ -57,6 +59,10 @@ WIDTH_INCHES = 11.0
 MAX_RECOVERY_ROWS = 30
 CAUSE_COLUMNS = 4
 _BELOW_WITH_LEGEND = 0.85
+_TITLE_INCHES = 0.34
+"""The room above a panel for its title and legend."""
+_STRIP_INCHES = 1.2
+_FAULT_NAMES_SHARE = 0.09
 _BAND_ALPHA = 0.14
 _DOTS: dict[str, Any] = {"markersize": 2.0, "markeredgewidth": 0, "alpha": 0.5, "zorder": 2}
 _OUTLINES = {"markersize": 4.0, "markeredgewidth": 0.8, "markerfacecolor": "none", "alpha": 0.9, "zorder": 3}
@@ -93,7 +99,7 @@ def timeline_png(model: RunModel) -> bytes:
     """The nodes' lanes, latency of every operation by outcome, throughput and availability over one time axis."""
     lanes = timeline_lanes(model)
     with matplotlib.style.context(["default", STYLE]):
-        heights = (0.1 + 0.2 * max(2, len(lanes)), 2.6, 1.3, 1.1)
+        heights = (_lanes_inches(lanes), 2.2, 1.0, _STRIP_INCHES)
         figure, panels = figure_with_header(model, heights, shared=True, below=_BELOW_WITH_LEGEND)
         nodes, latency, throughput, availability = panels
         _draw_lanes(nodes, lanes, model)
@@ -108,12 +114,14 @@ def timeline_png(model: RunModel) -> bytes:
 
 
 def latency_png(model: RunModel) -> bytes:
-    """Latency quantiles of successful operations over time, and their distribution over the whole run."""
-    lanes = node_lanes(model)
+    """The faults, the latency quantiles of successful operations over time, and the distribution over the whole run."""
+    lanes = [lane for lane in node_lanes(model) if lane.device == "faults"]
     with matplotlib.style.context(["default", STYLE]):
-        figure, (over_time, distribution) = figure_with_header(
-            model, (2.6, 2.4), shared=False, below=_BELOW_WITH_LEGEND
-        )
+        heights = (_lanes_inches(lanes), 2.4, 2.0)
+        figure, panels = figure_with_header(model, heights, shared=False, below=_BELOW_WITH_LEGEND)
+        nodes, over_time, distribution = panels
+        _draw_lanes(nodes, lanes, model)
+        nodes.set_xlim(0, model.duration_ns / 1e9)
         _draw_quantiles(over_time, model)
         _shade(over_time, lanes)
         _band_legend(figure, lanes)
@@ -128,7 +136,7 @@ def availability_png(model: RunModel) -> bytes:
     rows = min(len(begun), MAX_RECOVERY_ROWS)
     kinds = list(model.availability_by_kind)
     with matplotlib.style.context(["default", STYLE]):
-        heights = (0.8, *[1.3] * len(kinds), 0.55 + 0.34 * max(1, rows))
+        heights = (_STRIP_INCHES, *[1.1] * len(kinds), 0.3 + 0.22 * max(1, rows))
         figure, (*over_time, recovery) = figure_with_header(model, heights, shared=False)
         _draw_availability_strip(over_time[0], model)
         for panel, kind in zip(over_time[1:], kinds, strict=True):
@@ -136,7 +144,7 @@ def availability_png(model: RunModel) -> bytes:
         for panel in over_time:
             _time_axis(panel, model)
             panel.xaxis.label.set_visible(panel is over_time[-1])
-        _draw_recovery(recovery, begun)
+        _draw_recovery(figure, recovery, model, begun)
         return png_bytes(figure)
 
 
@@ -186,7 +194,11 @@ def png_bytes(figure: Figure) -> bytes:
     size = figure.canvas.get_width_height()
     picture = Image.frombuffer("RGBA", size, pixels.getvalue()).convert("RGB")
     indexed = picture.quantize(COLOURS, Image.Quantize.MAXCOVERAGE, dither=Image.Dither.NONE)
-    indexed.save(target, "PNG", optimize=True, dpi=(DPI, DPI))
+    panels_top = max((panel.get_position().y1 for panel in figure.axes), default=1.0)
+    header_rows = round((1 - panels_top) * picture.height - _TITLE_INCHES * DPI)
+    entries = PngInfo()
+    entries.add_text(HEADER_ROWS, str(max(0, header_rows)))
+    indexed.save(target, "PNG", optimize=True, dpi=(DPI, DPI), pnginfo=entries)
     return target.getvalue()
 
 
@@ -199,6 +211,10 @@ def _latency_ms(operations: pd.DataFrame) -> Floats:
 def _time_axis(panel: Axes, model: RunModel) -> None:
     panel.set_xlim(0, model.duration_ns / 1e9)
     panel.set_xlabel("time since the run began (s)")
+
+
+def _lanes_inches(lanes: list[Lane]) -> float:
+    return 0.1 + 0.19 * max(2, len(lanes))
 
 
 def _draw_lanes(panel: Axes, lanes: list[Lane], model: RunModel) -> None:
@@ -242,16 +258,21 @@ def _bar_style(category: str, landed: bool) -> dict[str, Any]:
 
 
 def _label_bars(panel: Axes, row: int, bars: Sequence[Bar], duration_ns: int) -> None:
-    """Write each bar's name inside it, or else after it if there is room."""
+    """Write each bar's name inside it, or else beside it if there is room."""
+    margin_ns = 0.003 * duration_ns
     next_begins_ns = [*(bar.begin_ns for bar in bars[1:]), duration_ns]
+    taken_until_ns = 0.0
     for bar, next_begin_ns in zip(bars, next_begins_ns, strict=False):
-        end_ns = labelled_end_ns(bar, LETTER_SHARE * duration_ns)
-        write = partial(panel.text, y=row + 0.03, s=ascii_shown(bar.kind, 16), va="center", fontsize=7)
-        if end_ns == bar.end_ns:
+        begin_ns, end_ns = labelled_extent_ns(bar, duration_ns)
+        write = partial(panel.text, y=row + 0.03, s=ascii_shown(bar.kind, 16), va="center", fontsize=7.5)
+        if (begin_ns, end_ns) == (bar.begin_ns, bar.end_ns):
             colour = "white" if bar.is_fault and bar.landed else INK
             write((bar.begin_ns + bar.end_ns) / 2e9, ha="center", color=colour)
-        elif bar.is_fault and end_ns <= next_begin_ns:
-            write((bar.end_ns + 0.002 * duration_ns) / 1e9, color=INK)
+        elif bar.is_fault and bar.end_ns < end_ns <= next_begin_ns:
+            write((bar.end_ns + margin_ns) / 1e9, color=INK)
+        elif bar.is_fault and taken_until_ns <= begin_ns < bar.begin_ns:
+            write((bar.begin_ns - margin_ns) / 1e9, ha="right", color=INK)
+        taken_until_ns = max(taken_until_ns, end_ns)
 
 
 def _draw_scatter(panel: Axes, model: RunModel) -> None:
@@ -270,7 +291,10 @@ def _draw_scatter(panel: Axes, model: RunModel) -> None:
         label = f"{OUTCOME_WORDS[outcome]} ({count(len(rows))})"
         seconds = rows["intended_ns"].to_numpy() / 1e9
         panel.plot(seconds, _latency_ms(rows), linestyle="", marker=OUTCOME_MARKERS[outcome], label=label, **style)
-    _legend(panel, None, count(len(table), "operation"))
+    title = count(len(table), "operation")
+    if unstarted := model.service_level.unstarted:
+        title += f"; {count(unstarted)} more never started"
+    _legend(panel, None, title)
 
 
 def _draw_throughput(panel: Axes, model: RunModel) -> None:
@@ -296,9 +320,8 @@ def _draw_availability_strip(panel: Axes, model: RunModel) -> None:
     rows = level.rows()
     panel.grid(False)
     height = max(1, len(rows))
-    panel.set_ylim(height, -0.55 * height)  # the legend has two lines, so it needs room inside the panel
-    labels = [f"{kind} {share(measured.share)}" for kind, measured in rows.items()]
-    panel.set_yticks([row + 0.5 for row in range(len(rows))], labels)
+    panel.set_ylim(height, -0.65 * height)  # the legend has two lines, so it needs room inside the panel
+    panel.set_yticks([row + 0.5 for row in range(len(rows))], list(rows))
     panel.tick_params(axis="y", length=0)
     panel.spines["left"].set_visible(False)
     for row, measured in enumerate(rows.values()):
@@ -312,7 +335,7 @@ def _draw_availability_strip(panel: Axes, model: RunModel) -> None:
         for cause, label in LABELS.items()
         if totals_ns[cause]
     ]
-    _legend(panel, [], f"{share(level.served_share)} of {count(level.due, 'due operation')} served; outages by cause")
+    _legend(panel, [], f"outages by cause: {_ascii_span(level.overall.outage_ns)} in all" if handles else "no outage")
     if handles:
         panel.legend(
             handles=handles, loc="upper left", ncols=CAUSE_COLUMNS, borderaxespad=0, borderpad=0, **_COMPACT_LEGEND
@@ -393,8 +416,9 @@ def _draw_distribution(panel: Axes, model: RunModel) -> None:
 def _draw_successes(panel: Axes, model: RunModel, kind: str) -> None:
     panel.set_ylabel(f"successful\n{kind} per s")
     width = model.window_ns
-    table = model.succeeded
-    ended = table.loc[table["reads"] == (kind == "reads"), "end_ns"].to_numpy(np.int64)
+    of_kind = [attempt for attempt in model.attempts if attempt.is_read == (kind == "reads")]
+    counted = without_weak_reads(of_kind, model.healed_ns)
+    ended = np.array([attempt.ended_ns for attempt in counted if attempt.ok], np.int64)
     rate = windowed_counts(ended, model.duration_ns, width) / (width / 1e9)
     edges = np.append(np.arange(len(rate)) * width, model.duration_ns) / 1e9
     panel.stairs(rate, edges, fill=True, color=OUTCOME_COLOURS["ok"], alpha=0.85, zorder=2)
@@ -410,37 +434,51 @@ def _draw_successes(panel: Axes, model: RunModel, kind: str) -> None:
     _legend(panel, _outage_handles(level, measured), title)
 
 
-def _draw_recovery(panel: Axes, begun: list[FaultResult]) -> None:
+def _draw_recovery(figure: Figure, area: Axes, model: RunModel, begun: list[FaultResult]) -> None:
+    """Replace ``area`` by a panel for each figure, with a row for each fault. All have one scale."""
     faults = begun[:MAX_RECOVERY_ROWS]
-    panel.set_xlabel("time to the first success (ms)")
     if not faults:
-        _empty(panel, "no faults")
+        _empty(area, "no faults")
         return
-    waits = [fault.first_ok_after_begin_ns or 0 for fault in faults]
-    waits += [fault.first_ok_after_heal_ns or 0 for fault in faults]
-    limit = max([*waits, 1e6]) / 1e6 * 1.18
-    panel.set_xlim(0, limit)
-    panel.set_ylim(len(faults) - 0.45, -0.55)
-    panel.grid(False, axis="y")
-    panel.set_yticks(range(len(faults)), [_fault_name(fault) for fault in faults])
-    panel.tick_params(axis="y", length=0)
-    for row, fault in enumerate(faults):
-        sides = ((-0.19, fault.first_ok_after_begin_ns, "#0072b2"), (0.19, fault.first_ok_after_heal_ns, "#e08a00"))
-        for shift, wait, colour in sides:
-            y = row + shift
-            if wait is None:
-                panel.barh(y, limit, height=0.32, facecolor="white", edgecolor=colour, hatch="////", linewidth=0)
-                plate = {"facecolor": "white", "edgecolor": "none", "pad": 1}
-                panel.text(limit * 0.004, y, " never before the end ", bbox=plate, **_BAR_LABEL)
-            else:
-                panel.barh(y, wait / 1e6, height=0.32, color=colour)
-                panel.text(wait / 1e6 + limit * 0.006, y, _ascii_span(wait), **_BAR_LABEL)
-    never = sum(fault.first_ok_after_heal_ns is None for fault in faults)
-    handles = [
-        Patch(color="#0072b2", label="after the fault began"),
-        Patch(color="#e08a00", label=f"after it was healed ({never} never)"),
-    ]
-    _legend(panel, handles, f"recovery: {len(faults)} of {count(len(begun), 'fault')}")
+    columns: dict[str, list[int | str]] = {
+        "recovery after the fault's start": [_or_never(fault.first_ok_after_begin_ns) for fault in faults],
+        "recovery after its heal": [
+            "not healed" if fault.end_ns is None else _or_never(fault.first_ok_after_heal_ns) for fault in faults
+        ],
+        "outages that overlap it": [model.outage_during_ns(fault) or "none" for fault in faults],
+    }
+    times_ns = [value for values in columns.values() for value in values if isinstance(value, int)]
+    limit_ns = 1.3 * max([*times_ns, 1e6])
+    box = area.get_position()
+    area.remove()
+    left = box.x0 + _FAULT_NAMES_SHARE
+    width = (box.x1 - left) / len(columns)
+    for index, (title, values) in enumerate(columns.items()):
+        panel = figure.add_axes((left + index * width, box.y0, width, box.height - 0.15 / figure.get_figheight()))
+        _draw_times(panel, values, limit_ns)
+        _legend(panel, [], title)
+        if index == 0:
+            panel.set_yticks(range(len(faults)), [_fault_name(fault) for fault in faults], fontsize=8.5)
+            panel.set_xlabel(f"{len(faults)} of {count(len(begun), 'fault')}", loc="left", fontsize=8.5, color=QUIET)
+
+
+def _or_never(time_ns: int | None) -> int | str:
+    return "never" if time_ns is None else time_ns
+
+
+def _draw_times(panel: Axes, values: Sequence[int | str], limit_ns: float) -> None:
+    """A labelled bar for each time in ns. A text says why there is no time."""
+    panel.set(xlim=(0, limit_ns), ylim=(len(values) - 0.5, -0.5), xticks=[], yticks=[])
+    panel.grid(False)
+    panel.tick_params(length=0)
+    panel.spines["bottom"].set_visible(False)
+    for row, value in enumerate(values):
+        if isinstance(value, str):
+            colour = OUTAGE if value == "never" else QUIET
+            panel.text(0.015 * limit_ns, row, value, **_BAR_LABEL | {"color": colour})
+        else:
+            panel.barh(row, value, height=0.62, color=OUTCOME_COLOURS["ok"])
+            panel.text(value + 0.015 * limit_ns, row, _ascii_span(value), **_BAR_LABEL)
 
 
 def _lane_names(kinds: list[str]) -> list[str]:
@@ -453,7 +491,8 @@ def _lane_names(kinds: list[str]) -> list[str]:
 
 def _fault_name(fault: FaultResult) -> str:
     who = " ".join(fault.targets) if len(fault.targets) < 3 else f"{len(fault.targets)} nodes"
-    return textwrap.shorten(ascii_shown(f"{fault.kind} {who}", 40), 20, placeholder=" ..")
+    name = textwrap.shorten(ascii_shown(f"{fault.kind} {who}", 40), 22, placeholder=" ..")
+    return f"{name} at {(fault.begin_ns or 0) / 1e9:.1f} s"
 
 
 def _shade(panel: Axes, lanes: list[Lane]) -> None:

@@ -71,7 +71,7 @@ class FaultRow:
     fault: FaultResult
     evidence: str
     silence: str
-    """The longest outage that overlaps the fault."""
+    """The time in the outages that overlap the fault."""
     recovered: str
     """yes, never, or not healed"""
 
@@ -87,17 +87,16 @@ def fault_rows(model: RunModel) -> list[FaultRow]:
             recovered = "never"
         else:
             recovered = "yes"
-        outage = _longest_outage(model, fault)
+        outage = _outage(model, fault)
         rows.append(FaultRow(fault, evidence_text(fault.evidence), outage, recovered))
     return rows
 
 
-def _longest_outage(model: RunModel, fault: FaultResult) -> str:
+def _outage(model: RunModel, fault: FaultResult) -> str:
     if fault.begin_ns is None:
         return "—"
-    end_ns = model.duration_ns if fault.end_ns is None else fault.end_ns
-    lengths_ns = [end - begin for begin, end in model.availability.outages if begin <= end_ns and end > fault.begin_ns]
-    return span(max(lengths_ns)) if lengths_ns else "none"
+    outage_ns = model.outage_during_ns(fault)
+    return span(outage_ns) if outage_ns else "none"
 
 
 class CheckRow(NamedTuple):

@@ -721,6 +721,7 @@ NAMES: dict[str, dict[str, str]] = {
         "DECISION_WORDS": "harness.regression.result:DECISION_WORDS",
         "GateResult": "harness.regression.result:GateResult",
     },
+    "harness.regression.measure": {"recoveries": "harness._compat.retired:recoveries"},
     "harness.regression.gate": {
         "HERE": "FOLDER",
         "KEPT_AT_MOST": "MAX_KEPT_RUNS",

@@ -4,8 +4,10 @@ The harness itself no longer uses them.
 """
 
 import inspect
+from bisect import bisect_right
 from collections import namedtuple
 from collections.abc import Callable, Sequence
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -159,3 +161,19 @@ def write_kill_matrix_page(matrix: Any, path: Path) -> Path:
 
 
 Slowdown = Callable[[Figures], Figures]
+
+
+def recoveries(spans: Sequence[tuple[int, int]], successes: Sequence[int], until_ns: int) -> tuple[list[int], int]:
+    """Returns the recovery times, and the number of faults without a recovery. ``successes`` must be sorted."""
+    recoveries = []
+    never = 0
+    for begin_ns, end_ns in spans:
+        first = bisect_right(successes, begin_ns)
+        after = bisect_right(successes, end_ns)
+        if after == len(successes) or successes[after] > until_ns:
+            never += 1
+            continue
+        last_before_ns = successes[first - 1] if first else 0
+        times = [last_before_ns, *successes[first : after + 1]]
+        recoveries.append(max(later - earlier for earlier, later in pairwise(times)))
+    return recoveries, never

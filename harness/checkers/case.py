@@ -20,11 +20,14 @@ from harness.checkers.calls import Call, OperationName, pair
 from harness.checkers.model import EFFECTS, LOCAL_READ
 from harness.checkers.roster import Roster, roster_of
 from harness.plugins.registry import plugin_for
-from harness.record.availability import kind_of, reads_in
+from harness.record.availability import kind_of, reads_in, weak_reads_in
 from harness.record.excuses import Excuse, in_one_run
 from harness.record.log_lines import Logs
+from harness.record.recovery import fault_starts_ns
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.record.rows import AgentEvent, FaultEvent, Operation, RecordedRun
+from harness.record.service_level import ServiceLevel, attempts_in, service_level, side_loads_in
+from harness.record.unstarted import count_unstarted
 from nemesis.plan import Plan
 
 Part = Literal["end", "history", "decided", "trace", "faults"]
@@ -118,16 +121,28 @@ class Case:
 
     @cached_property
     def side_loads(self) -> dict[str, dict[str, Any]]:
-        """Key -> the ``model`` and ``init`` of the watches or the lease that ran beside the workload.
-
-        They say nothing about availability: a node may serve a watch without a quorum, and must refuse a taken lease.
-        """
-        return next((dict(row.evidence.get("side_loads", {})) for row in self.notes("workload")), {})
+        return side_loads_in(self.faults)
 
     @cached_property
     def reads(self) -> frozenset[str]:
         """The kinds of operation that change nothing."""
         return reads_in(self.faults)
+
+    @cached_property
+    def weak_reads(self) -> frozenset[str]:
+        return weak_reads_in(self.plan, self.faults)
+
+    @cached_property
+    def service_level(self) -> ServiceLevel:
+        """It lacks the causes of the outages, which the availability check adds."""
+        zero_ns = self.started_ns
+        return service_level(
+            attempts_in(self.main_operations, zero_ns, self.ended_ns, self.reads, self.weak_reads),
+            duration_ns=self.ended_ns - zero_ns,
+            healed_ns=None if self.healed_ns is None else self.healed_ns - zero_ns,
+            unstarted=count_unstarted(self.faults, self.healed_ns),
+            starts_ns=fault_starts_ns(self.faults, zero_ns),
+        )
 
     def is_read(self, call: Call) -> bool:
         return kind_of(call.f, call.value) in self.reads

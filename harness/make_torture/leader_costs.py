@@ -1,4 +1,4 @@
-"""The cost to the clients of killing, pausing and delaying the leader, from the record of a run.
+"""The cost to the clients of a kill, a pause and a stutter of the leader, from the record of a run.
 
 A fault gets figures only if the record shows that it hit the node that led at that moment, and that no other fault was active.
 """
@@ -8,7 +8,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from harness.record.periods import Period, split, total_ns
+from harness.record.availability import without_weak_reads
+from harness.record.periods import Period
 from harness.record.unstarted import count_unstarted
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.strategies.torture import LEADER_FAULTS_NEED_NS
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
     from harness.record.results import FaultResult
     from reports.model import RunModel
 
-VERBS = {"kill": "killed", "pause": "paused", "stutter": "delayed"}
+LEADER_FAULTS = ("kill", "pause", "stutter")
 AFTERMATH_NS = 500 * MILLISECOND
 """The old leader's return can disturb the cluster too, so requests count for this long after the heal."""
 
@@ -34,8 +35,10 @@ class Cost:
     unserved: int
     """The requests that failed, timed out or never started."""
     longest_wait_ns: int
+    """Among the requests that needed a quorum."""
     outage_ns: int
     leader_at_end: str | None
+    recovery_ns: int | None = None
 
 
 @dataclass(frozen=True)
@@ -47,8 +50,8 @@ class Miss:
 
 
 def leader_costs(model: RunModel, plan: Plan) -> dict[str, Cost | Miss]:
-    """For each of the ``VERBS``, the cost of the first such fault that the plan aims at the leader."""
-    return {verb: _cost_of_kind(kind, model, plan) for kind, verb in VERBS.items()}
+    """For each of the ``LEADER_FAULTS``, the cost of the first such fault that the plan aims at the leader."""
+    return {kind: _cost_of_kind(kind, model, plan) for kind in LEADER_FAULTS}
 
 
 def _cost_of_kind(kind: str, model: RunModel, plan: Plan) -> Cost | Miss:
@@ -64,7 +67,7 @@ def _cost_of_kind(kind: str, model: RunModel, plan: Plan) -> Cost | Miss:
         return Miss("not reached", "the run ended too early")
     period = (fault.begin_ns, fault.end_ns)
     miss = _too_weak(fault, plan) or _badly_timed(model, fault, period)
-    return miss or _cost(model, fault.targets[0], period)
+    return miss or _cost(model, fault, period)
 
 
 def _too_weak(fault: FaultResult, plan: Plan) -> Miss | None:
@@ -97,25 +100,24 @@ def _leader_at(model: RunModel, time_ns: int) -> str | None:
     return max(terms, key=lambda term: term.ballot).agent if terms else None
 
 
-def _cost(model: RunModel, node: str, period: Period) -> Cost | Miss:
+def _cost(model: RunModel, fault: FaultResult, period: Period) -> Cost | Miss:
     begin_ns, end_ns = period
     until_ns = _end_of_aftermath_ns(model, end_ns)
-    operations = model.operations
-    waiting = operations[(operations["end_ns"] >= begin_ns) & (operations["intended_ns"] <= until_ns)]
-    if waiting.empty:
+    waiting = [one for one in model.attempts if one.ended_ns >= begin_ns and one.due_ns <= until_ns]
+    if not waiting:
         return Miss("no requests", "no client sent a request during the fault")
 
     unstarted = count_unstarted(model.fault_rows, model.started_ns + until_ns)
     unstarted -= count_unstarted(model.fault_rows, model.started_ns + begin_ns)
-    outages, _ = split(model.service_level.overall.outages, [(begin_ns, until_ns)])
     return Cost(
-        node,
+        fault.targets[0],
         begin_ns,
         end_ns,
         requests=len(waiting) + unstarted,
-        unserved=int((waiting["outcome"] != "ok").sum()) + unstarted,
-        longest_wait_ns=int(waiting["latency_ns"].max()),
-        outage_ns=total_ns(outages),
+        unserved=sum(not one.ok for one in waiting) + unstarted,
+        longest_wait_ns=max(one.ended_ns - one.due_ns for one in without_weak_reads(waiting, None)),
+        outage_ns=model.outage_during_ns(fault),
+        recovery_ns=fault.first_ok_after_begin_ns,
         leader_at_end=_leader_at(model, end_ns),
     )
 

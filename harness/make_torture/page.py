@@ -1,6 +1,7 @@
 """The page of `make torture`: the verdicts of its parts, their plots, and links to their reports."""
 
 import base64
+import contextlib
 import os
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -11,9 +12,10 @@ from harness.make_torture.leader_costs import AFTERMATH_NS
 from harness.make_torture.outcome import Outcome, leading_outcome
 from harness.make_torture.screen import STATUSES, brief, headline
 from harness.record.results import EXIT_CODES
+from nemesis.faults import KINDS
 
 PAGE = "summary.html"
-PLOTS = ("latency", "availability")
+PLOTS = ("timeline", "latency", "availability")
 _VERDICTS = {code: verdict.value for verdict, code in EXIT_CODES.items()}
 
 
@@ -30,7 +32,7 @@ class _Section(NamedTuple):
     """Chooses the sign and the colour."""
     brief: str
     link: str | None
-    plots: list[_Plot]
+    plots: dict[str, _Plot]
 
 
 def write_summary(store: Path, outcomes: Sequence[Outcome], repeat: str) -> Path:
@@ -45,6 +47,7 @@ def write_summary(store: Path, outcomes: Sequence[Outcome], repeat: str) -> Path
         "headline": headline(outcomes),
         "repeat": repeat,
         "ended": datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"),
+        "meanings": {kind: _meaning(kind) for outcome in outcomes for kind in outcome.faults},
         "aftermath_ns": AFTERMATH_NS,
     }
     write_page(store / PAGE, render("make_torture.html.j2", context, scripts=()))
@@ -58,17 +61,27 @@ def _section(outcome: Outcome, store: Path) -> _Section:
         verdict=_VERDICTS.get(outcome.exit_code, "NONE"),
         brief=brief(outcome),
         link=_link(outcome.report, store) if outcome.report else None,
-        plots=_plots(outcome.run, store) if outcome.run else [],
+        plots=_plots(outcome.run, store) if outcome.run else {},
     )
 
 
-def _plots(run: Path, store: Path) -> list[_Plot]:
-    files = [run / f"{name}.png" for name in PLOTS]
-    return [
-        _Plot(file.stem, _link(file, store), base64.b64encode(file.read_bytes()).decode())
-        for file in files
-        if file.is_file()
-    ]
+def _meaning(kind: str) -> str:
+    """The first sentence of the fault's description in the manual."""
+    sentence, _, _ = KINDS[kind].about.partition(". ")
+    return sentence.removesuffix(".") + "."
+
+
+def _plots(run: Path, store: Path) -> dict[str, _Plot]:
+    """A missing or damaged picture is left out."""
+    from reports.picture_header import without_header
+
+    plots = {}
+    for name in PLOTS:
+        file = run / f"{name}.png"
+        with contextlib.suppress(OSError):
+            encoded = base64.b64encode(without_header(file.read_bytes())).decode()
+            plots[name] = _Plot(name, _link(file, store), encoded)
+    return plots
 
 
 def _link(file: Path, store: Path) -> str:

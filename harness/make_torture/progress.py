@@ -7,20 +7,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from msgspec.structs import replace
-
 from harness.commands.control_characters import one_line
 from harness.commands.display import View, can_redraw
 from harness.commands.progress import Terminal
 from harness.make_torture.outcome import FAILED, Outcome
 from harness.make_torture.parts import Part
 from harness.make_torture.screen import STATUSES, TITLE_COLUMNS, brief
-from nemesis.narrative import plain_noun
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
-
-    from harness.runs.progress import Status
 
 
 @dataclass(frozen=True)
@@ -66,9 +61,6 @@ class PartProgress(Terminal):
     def step(self, text: str) -> None:
         if not can_redraw(sys.stderr):
             super().step(text)
-
-    def run_progress(self, status: Status) -> None:
-        super().run_progress(replace(status, active=tuple(map(plain_noun, status.active))))
 
     def _show(self, view: View, *, first_at_once: bool = False) -> None:
         super()._show(PartsView(self._parts, self._finished, view), first_at_once=first_at_once)

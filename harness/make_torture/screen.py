@@ -13,11 +13,10 @@ from typing import NamedTuple
 
 from harness.commands.output import MARKS, MAX_SENTENCE
 from harness.commands.wrapping import wrapped_to
-from harness.make_torture.leader_costs import VERBS, Cost, Miss
+from harness.make_torture.leader_costs import LEADER_FAULTS, Cost, Miss
 from harness.make_torture.outcome import ERROR, FAILED, INCONCLUSIVE, PASSED, Outcome, leading_outcome
 from harness.record.outage_causes import LABELS
 from harness.record.results import EXIT_INTERRUPTED, EXIT_USAGE
-from nemesis.narrative import plain_noun
 from reports.wording import count, printed, share, shown, span
 
 COLUMNS = 80
@@ -165,19 +164,19 @@ def _leader_table(outcomes: Sequence[Outcome]) -> list[Line]:
             has_miss = any(isinstance(cost, Miss) for cost in costs)
             row = _leader_row(f"  {outcome.title}", [_cost_text(cost) for cost in costs])
             lines.append(Line(row, "yellow" if has_miss else None))
-    heading = _leader_row("longest wait", [f"leader {verb}" for verb in VERBS.values()])
+    heading = _leader_row("longest wait", [f"leader {kind}" for kind in LEADER_FAULTS])
     return [Line(heading), *lines] if lines else []
 
 
 def _leader_row(label: str, cells: Sequence[str]) -> str:
-    return f"{label:{TITLE_COLUMNS + 2}}" + " ".join(f"{cell:>{COST_COLUMNS}}" for cell in cells)
+    return f"{label:{TITLE_COLUMNS + 2}} " + " ".join(f"{cell:>{COST_COLUMNS}}" for cell in cells)
 
 
 def _cost_text(cost: Cost | Miss) -> str:
     if isinstance(cost, Miss):
         return cost.label
     wait = span(cost.longest_wait_ns)
-    return f" {wait}, {cost.unserved:,} failed" if cost.unserved else f"{wait}, all served"
+    return f"{wait}, {cost.unserved:,} unserved" if cost.unserved else f"{wait}, all served"
 
 
 def _outages(outcomes: Sequence[Outcome], columns: int, max_rows: int) -> list[Line]:
@@ -204,11 +203,11 @@ def _seconds(ns: int) -> str:
 
 
 def _faults(outcomes: Sequence[Outcome], columns: int) -> list[Line]:
-    nouns = Counter(plain_noun(kind) for outcome in outcomes for kind in outcome.faults)
-    if not nouns:
+    kinds = Counter(kind for outcome in outcomes for kind in outcome.faults)
+    if not kinds:
         return []
-    heading = f"{'faults':{LABEL_COLUMNS}}{nouns.total()} on real processes:"
-    rows = _breakdown(heading, nouns, lambda noun, number: count(number, noun), columns, PARAGRAPH_ROWS)
+    heading = f"{'faults':{LABEL_COLUMNS}}{kinds.total()} on real processes:"
+    rows = _breakdown(heading, kinds, lambda kind, number: f"{kind} {number}", columns, PARAGRAPH_ROWS)
     return [Line(row) for row in rows]
 
 
@@ -245,9 +244,9 @@ def _warnings(leading: Outcome, outcomes: Sequence[Outcome], columns: int) -> li
     warnings = [f"{outcome.title}: {outcome.sentence}" for outcome in unstarted if outcome.sentence != leading.sentence]
     warnings += [f"{outcome.title}: {warning}" for outcome in outcomes for warning in outcome.warnings]
     warnings += [
-        f"{outcome.title}, leader {verb}: {cost.reason}"
+        f"{outcome.title}, leader {kind}: {cost.reason}"
         for outcome in outcomes
-        for verb, cost in outcome.leader_costs.items()
+        for kind, cost in outcome.leader_costs.items()
         if isinstance(cost, Miss) and outcome.exit_code == PASSED
     ]
     if not warnings:

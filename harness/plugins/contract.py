@@ -64,6 +64,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     sends_malformed_requests: bool = False
     inapplicable_faults: tuple[str, ...] = ()
     """Devices, kinds and variants of fault that its systems cannot have, and that a pass does not list as untried."""
+    weak_reads: tuple[str, ...] = ()
+    """The operations of its own workload that a node may answer without a quorum."""
     history_model: str | None = None
     """The model that an exported history names. None means the workload's model."""
 

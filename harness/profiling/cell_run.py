@@ -88,9 +88,9 @@ def outcome_of(results: Results) -> tuple[Outcome, str]:
 
 def _due_operations(case: Case, zero_ns: int, healed_ns: int) -> tuple[Due, ...]:
     operations = [Due(time_ns - zero_ns, None) for time_ns in unstarted_times_ns(case.faults)]
-    for due_ns, ended_ns, ok, _ in attempts_in(case.operations, zero_ns, healed_ns):
-        is_served = ok and ended_ns < healed_ns - zero_ns
-        operations.append(Due(due_ns, ended_ns if is_served else None))
+    for attempt in attempts_in(case.operations, zero_ns, healed_ns, weak_reads=case.weak_reads):
+        is_served = attempt.ok and attempt.ended_ns < healed_ns - zero_ns
+        operations.append(Due(attempt.due_ns, attempt.ended_ns if is_served else None, attempt.is_weak))
     return tuple(operations)
 
 

@@ -19,6 +19,8 @@ class Due(NamedTuple):
     due_ns: int
     served_ns: int | None
     """When it succeeded; None if it failed, never started, or succeeded only after the heal."""
+    is_weak: bool = False
+    """Whether it is a read that needs no quorum, and so ends no gap."""
 
     def is_prompt(self, prompt_ns: int) -> bool:
         return self.served_ns is not None and self.served_ns - self.due_ns <= prompt_ns
@@ -43,7 +45,9 @@ def service_of(operations: Sequence[Due], hold_ns: int, prompt_ns: int) -> Servi
 
 
 def _longest_gap_ns(operations: Sequence[Due], hold_ns: int) -> int:
-    successes_ns = sorted(one.served_ns for one in operations if one.served_ns is not None)
+    has_strong = any(not one.is_weak and one.due_ns < hold_ns for one in operations)
+    counted = [one for one in operations if not one.is_weak] if has_strong else operations
+    successes_ns = sorted(one.served_ns for one in counted if one.served_ns is not None)
     edges_ns = [0, *(time_ns for time_ns in successes_ns if 0 < time_ns < hold_ns), hold_ns]
     return max(later - earlier for earlier, later in pairwise(edges_ns))
 

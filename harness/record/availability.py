@@ -1,34 +1,54 @@
 """Outages, computed from the history alone. The checker, the reports and the regression gate share this definition.
 
-A request *waits* from the time when it is due until it ends. An *outage* is a gap between two successes in which
+A request *waits* from the time when it is due until it ends. A *stop* is a gap between two successes in which
 requests waited. It begins with the first of that waiting and ends with the last, which is normally the next success. So
 idle time before a request is not part of it, but the pauses between failed requests are.
 
-Every request waits a little, so a gap must exceed a *threshold* to count. Outages that begin after the final heal do
-not count, and one that began earlier counts in full.
+Every request waits a little, so a stop is an *outage* only if it exceeds a *threshold*, alone or in a series of frequent
+stops. Outages that begin after the final heal do not count, and one that began earlier counts in full.
+
+*Weak reads*, which a node may answer without a quorum, neither begin nor end an outage.
 """
 
-from bisect import bisect_right
-from collections.abc import Iterable, Sequence
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, pairwise
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
+from harness.plugins.registry import plugin_for
 from harness.record.periods import Period, total_ns
 from harness.record.rows import FaultEvent
-
-Attempt = tuple[int, int, bool, bool]
-"""An operation: when it was due, when it ended, whether it succeeded, and whether it is a read."""
+from nemesis.plan import Plan
 
 MIN_THRESHOLD_NS = 100_000_000
 MAX_THRESHOLD_NS = 1_000_000_000
 THRESHOLD_LATENCIES = 5
 """Within those limits, the threshold is this multiple of the latency of the fastest success."""
+MIN_STOP_NS = 40_000_000
+CALM_STOP_FACTOR = 2
+"""A stop in a series must also exceed this multiple of the longest one in the calmest stretch of the run."""
+STRETCH_SUCCESSES = 50
+STRETCH_NS = 250_000_000
+"""A stretch has at least that many successes, and at least this length."""
+SERIES_GAP_NS = 1_000_000_000
+"""Stops that are further apart belong to different series."""
 MAX_WINDOWS = 120
 READ_ONLY_TXN = "read-only txn"
 READS = frozenset({"read", "local-read", "poll", "vread", "watch", READ_ONLY_TXN})
 """The kinds of operation that change nothing."""
+
+
+class Attempt(NamedTuple):
+    """An operation, with times in ns since the run began."""
+
+    due_ns: int
+    sent_ns: int
+    ended_ns: int
+    ok: bool
+    is_read: bool = False
+    is_weak: bool = False
 
 
 def kind_of(function: str, value: Any) -> str:
@@ -44,6 +64,26 @@ def reads_in(faults: Iterable[FaultEvent]) -> frozenset[str]:
     """The kinds of operation that change nothing in the run with this fault log, with the queries of its specification."""
     notes = (row for row in faults if row.kind == "workload" and not row.is_planned)
     return READS.union(*(row.evidence.get("queries", ()) for row in notes))
+
+
+def weak_reads_in(plan: Plan | None, faults: Iterable[FaultEvent]) -> frozenset[str]:
+    """The kinds of operation that need no quorum, as the plug-in and the workload declare them."""
+    kinds = set(plugin_for(plan).weak_reads if plan else ())
+    for row in faults:
+        if row.kind != "workload" or row.is_planned:
+            continue
+        if "weak_reads" in row.evidence:
+            kinds.update(row.evidence["weak_reads"])
+        elif row.evidence.get("must_converge"):  # all reads may lag
+            kinds.update(reads_in([row]))
+    return frozenset(kinds)
+
+
+def without_weak_reads(attempts: Sequence[Attempt], until_ns: int | None) -> Sequence[Attempt]:
+    """A load that consists of weak reads until the final heal, ``until_ns``, is measured by those."""
+    strong = [attempt for attempt in attempts if not attempt.is_weak]
+    has_load = any(until_ns is None or attempt.due_ns < until_ns for attempt in strong)
+    return strong if has_load else attempts
 
 
 def window_width_ns(duration_ns: int) -> int:
@@ -70,6 +110,8 @@ class Availability(msgspec.Struct, frozen=True):
     period: Period = (0, 0)
     """From the first due operation to the final heal, or to the end of the outage that lasted beyond it."""
     threshold_ns: int = MIN_THRESHOLD_NS
+    shortest_stop_ns: int = MIN_STOP_NS
+    """The length that a stop had to exceed in a series."""
 
     @property
     def outage_ns(self) -> int:
@@ -81,16 +123,26 @@ class Availability(msgspec.Struct, frozen=True):
 
 
 def availability(
-    operations: Iterable[tuple[int, int, bool]], duration_ns: int, width_ns: int, until_ns: int | None = None
+    operations: Iterable[tuple[int, int, bool]],
+    duration_ns: int,
+    width_ns: int,
+    until_ns: int | None = None,
+    shortest_stop_ns: int = 0,
 ) -> Availability:
-    """``operations``: (when it was due, when it ended, whether it succeeded). ``until_ns``: the final heal."""
+    """``operations``: (when it was due, when it ended, whether it succeeded). ``until_ns``: the final heal.
+
+    By default, ``shortest_stop_ns`` follows from the operations.
+    """
     ordered = sorted(operations)
     threshold_ns = _threshold_ns(ordered)
-    outages = _outages(ordered, threshold_ns)
+    load = [operation for operation in ordered if until_ns is None or operation[0] < until_ns]
+    shortest_stop_ns = min(shortest_stop_ns or _shortest_stop_ns(load), threshold_ns)
+    stops = _stops(ordered, threshold_ns, shortest_stop_ns)
+    under_load = [(begin, end) for begin, end in stops if until_ns is None or begin < until_ns]
+    outages = [stop for series in _series(under_load) if total_ns(series) > threshold_ns for stop in series]
     begin_ns = ordered[0][0] if ordered else 0
     end_ns = max((ended_ns for _, ended_ns, _ in ordered), default=0)
     if until_ns is not None:
-        outages = [(begin, end) for begin, end in outages if begin < until_ns]
         end_ns = max([begin_ns, min(end_ns, until_ns), *(end for _, end in outages)])
 
     windows = range(max(1, (duration_ns + width_ns - 1) // width_ns))
@@ -103,6 +155,7 @@ def availability(
         outages=tuple(outages),
         period=(begin_ns, end_ns),
         threshold_ns=threshold_ns,
+        shortest_stop_ns=shortest_stop_ns,
     )
 
 
@@ -112,28 +165,71 @@ def _threshold_ns(operations: Sequence[tuple[int, int, bool]]) -> int:
     return min(max(THRESHOLD_LATENCIES * fast_ns, MIN_THRESHOLD_NS), MAX_THRESHOLD_NS)
 
 
-def _outages(ordered: Sequence[tuple[int, int, bool]], threshold_ns: int) -> list[Period]:
-    """``ordered`` is sorted by due time."""
+def _shortest_stop_ns(operations: Sequence[tuple[int, int, bool]]) -> int:
+    """Stops that occur even at the best of times, as in a system that commits on a timer, are only latency."""
+    successes = sorted((ended_ns, due_ns) for due_ns, ended_ns, ok in operations if ok)
+    longest_ns = []
+    stops_ns = []
+    length_ns = 0
+    for (before_ns, _), (ended_ns, due_ns) in pairwise(successes):
+        stops_ns.append(ended_ns - max(before_ns, due_ns))
+        length_ns += ended_ns - before_ns
+        if len(stops_ns) >= STRETCH_SUCCESSES and length_ns >= STRETCH_NS:
+            longest_ns.append(max(stops_ns))
+            stops_ns.clear()
+            length_ns = 0
+    calm_ns = min(longest_ns, default=max(stops_ns, default=0))
+    return max(CALM_STOP_FACTOR * calm_ns, MIN_STOP_NS)
+
+
+def _stops(ordered: Sequence[tuple[int, int, bool]], threshold_ns: int, shortest_ns: int) -> Iterator[Period]:
+    """``ordered`` is sorted by due time.
+
+    Up to the threshold, one request must have waited for all of ``shortest_ns``. Otherwise the pause after each of a
+    follower's refusals would be a stop.
+    """
     if not ordered:
-        return []
+        return
     dues_ns = [due_ns for due_ns, _, _ in ordered]
     latest_ends_ns = list(accumulate((ended_ns for _, ended_ns, _ in ordered), max))
     successes_ns = sorted(ended_ns for _, ended_ns, ok in ordered if ok)
-    outages = []
     for before_ns, after_ns in pairwise([dues_ns[0] - 1, *successes_ns, latest_ends_ns[-1]]):
-        if after_ns - before_ns <= threshold_ns:
+        if after_ns - before_ns <= shortest_ns:
             continue
         first = bisect_right(latest_ends_ns, before_ns)  # the first operation that had not ended when the gap began
         begin_ns = max(before_ns, dues_ns[first])
-        if after_ns - begin_ns > threshold_ns:
-            outages.append((begin_ns, after_ns))
-    return outages
+        unanswered = bisect_left(latest_ends_ns, after_ns)  # the first one that waited until the gap ended
+        if after_ns - begin_ns > threshold_ns or after_ns - dues_ns[unanswered] > shortest_ns:
+            yield begin_ns, after_ns
 
 
-def by_kind(operations: Iterable[Attempt], duration_ns: int, until_ns: int | None = None) -> dict[str, Availability]:
+def _series(stops: Iterable[Period]) -> list[list[Period]]:
+    series: list[list[Period]] = []
+    last_end_ns = 0
+    for begin_ns, end_ns in stops:
+        if not series or begin_ns - last_end_ns > SERIES_GAP_NS:
+            series.append([])
+        series[-1].append((begin_ns, end_ns))
+        last_end_ns = end_ns
+    return series
+
+
+def quorum_availability(
+    attempts: Sequence[Attempt], duration_ns: int, until_ns: int | None, shortest_stop_ns: int = 0
+) -> Availability:
+    operations = ((one.due_ns, one.ended_ns, one.ok) for one in without_weak_reads(attempts, until_ns))
+    return availability(operations, duration_ns, window_width_ns(duration_ns), until_ns, shortest_stop_ns)
+
+
+def by_kind(
+    operations: Iterable[Attempt], duration_ns: int, until_ns: int | None = None, shortest_stop_ns: int = 0
+) -> dict[str, Availability]:
     """The availability of ``reads`` and of ``writes``, if there were any."""
-    kinds: dict[str, list[tuple[int, int, bool]]] = {"reads": [], "writes": []}
-    for due_ns, ended_ns, ok, reads in operations:
-        kinds["reads" if reads else "writes"].append((due_ns, ended_ns, ok))
-    width_ns = window_width_ns(duration_ns)
-    return {kind: availability(ops, duration_ns, width_ns, until_ns) for kind, ops in kinds.items() if ops}
+    kinds: dict[str, list[Attempt]] = {"reads": [], "writes": []}
+    for attempt in operations:
+        kinds["reads" if attempt.is_read else "writes"].append(attempt)
+    return {
+        kind: quorum_availability(attempts, duration_ns, until_ns, shortest_stop_ns)
+        for kind, attempts in kinds.items()
+        if attempts
+    }

@@ -4,6 +4,9 @@ from collections.abc import Sequence
 
 import msgspec
 
+DEFINITION = 1
+"""Raise it when the meaning of outages or recovery changes, so that the gate does not compare them with older figures."""
+
 
 class Figures(msgspec.Struct, frozen=True, array_like=True):
     """Sums over one simulated run, or over several runs of one plan. ``harness.regression.measure`` computes them."""
@@ -27,6 +30,8 @@ class Figures(msgspec.Struct, frozen=True, array_like=True):
     """The operations that were due by the final heal, started or not (``service_level.py``). 0 in older baselines."""
     served: int = 0
     outage_ns: int = 0
+    definition: int = 0
+    """The ``DEFINITION`` by which outages and recovery were measured. It is not summed."""
 
 
 NOTHING = Figures(
@@ -45,7 +50,8 @@ NOTHING = Figures(
 
 def pooled(many: Sequence[Figures]) -> Figures:
     columns = zip(*map(msgspec.structs.astuple, (NOTHING, *many)), strict=True)
-    return Figures(*map(sum, columns))
+    definition = max((figures.definition for figures in many), default=0)
+    return msgspec.structs.replace(Figures(*map(sum, columns)), definition=definition)
 
 
 class WallFigures(msgspec.Struct, frozen=True):

@@ -134,7 +134,7 @@ class FaultResult(msgspec.Struct, frozen=True):
     operations_ok_inside: int
     operations_unknown_inside: int
     first_ok_after_begin_ns: int | None
-    """The time from the fault's start to the first success; None if there was none before the end of the run."""
+    """The time from the fault's start until the service had recovered (``recovery.py``); None if it never did."""
     first_ok_after_heal_ns: int | None
 
 

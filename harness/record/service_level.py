@@ -10,14 +10,15 @@ from harness.record.availability import (
     READS,
     Attempt,
     Availability,
-    availability,
     by_kind,
     kind_of,
-    window_width_ns,
+    quorum_availability,
+    without_weak_reads,
 )
 from harness.record.outage_causes import LABELS, Cause, Phase
 from harness.record.periods import Period, merged, split, total_ns
-from harness.record.rows import Operation
+from harness.record.recovery import Recovery
+from harness.record.rows import FaultEvent, Operation
 
 
 class ServiceLevel(msgspec.Struct, frozen=True):
@@ -29,6 +30,7 @@ class ServiceLevel(msgspec.Struct, frozen=True):
     overall: Availability
     by_kind: dict[str, Availability]
     """The availability of ``reads`` and of ``writes``, if there were any."""
+    recovery: Recovery
     without_majority: tuple[Period, ...] = ()
     """When no majority could communicate, whether or not that caused an outage."""
     causes: dict[Cause, list[Period]] = {}
@@ -93,6 +95,7 @@ class ServiceLevel(msgspec.Struct, frozen=True):
             "no_majority_outage_ns": no_majority_ns,
             "avoidable_outage_ns": avoidable_ns,
             "outage_threshold_ns": measured.threshold_ns,
+            "shortest_stop_ns": measured.shortest_stop_ns,
             "host_outage_ns": totals_ns["host"],
             "outage_causes_ns": totals_ns,
         }
@@ -125,21 +128,37 @@ def service_level(
     healed_ns: int | None,
     unstarted: int = 0,
     without_majority: Iterable[Period] = (),
+    starts_ns: Iterable[int] = (),
 ) -> ServiceLevel:
-    outcomes = Counter(ok for due_ns, _, ok, _ in attempts if healed_ns is None or due_ns <= healed_ns)
-    of_any_kind = ((due_ns, ended_ns, ok) for due_ns, ended_ns, ok, _ in attempts)
+    """``starts_ns``: when the faults began."""
+    outcomes = Counter(attempt.ok for attempt in attempts if healed_ns is None or attempt.due_ns <= healed_ns)
+    overall = quorum_availability(attempts, duration_ns, healed_ns)
     return ServiceLevel(
         started=outcomes.total(),
         unstarted=unstarted,
         served=outcomes[True],
-        overall=availability(of_any_kind, duration_ns, window_width_ns(duration_ns), healed_ns),
-        by_kind=by_kind(attempts, duration_ns, healed_ns),
+        overall=overall,
+        recovery=Recovery(without_weak_reads(attempts, healed_ns), overall, starts_ns),
+        by_kind=by_kind(attempts, duration_ns, healed_ns, overall.shortest_stop_ns),
         without_majority=tuple(without_majority),
     )
 
 
+def side_loads_in(faults: Iterable[FaultEvent]) -> dict[str, dict[str, Any]]:
+    """Key -> the ``model`` and ``init`` of the watches or the lease that ran beside the workload.
+
+    They say nothing about availability: a node may serve a watch without a quorum, and must refuse a taken lease.
+    """
+    notes = (row for row in faults if row.kind == "workload" and not row.is_planned)
+    return next((dict(row.evidence.get("side_loads", {})) for row in notes), {})
+
+
 def attempts_in(
-    history: Iterable[Operation], zero_ns: int, end_ns: int, reads: Container[str] = READS
+    history: Iterable[Operation],
+    zero_ns: int,
+    end_ns: int,
+    reads: Container[str] = READS,
+    weak_reads: Container[str] = (),
 ) -> list[Attempt]:
     """The operations of a history, with times since ``zero_ns``. One without a completion waits until ``end_ns``."""
     invocations = {}
@@ -155,5 +174,7 @@ def attempts_in(
         due_ns = min(invocation.intended_ns or invocation.time_ns, invocation.time_ns)
         ended_ns = end_ns if completion is None else completion.time_ns
         ok = completion is not None and completion.type == "ok"
-        attempts.append((due_ns - zero_ns, ended_ns - zero_ns, ok, kind_of(invocation.f, invocation.value) in reads))
+        kind = kind_of(invocation.f, invocation.value)
+        times_ns = (due_ns - zero_ns, invocation.time_ns - zero_ns, ended_ns - zero_ns)
+        attempts.append(Attempt(*times_ns, ok, is_read=kind in reads, is_weak=kind in weak_reads))
     return attempts

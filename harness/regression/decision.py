@@ -18,7 +18,7 @@ from typing import Any
 
 import msgspec
 
-from harness.record.availability import MIN_THRESHOLD_NS
+from harness.record.availability import MIN_STOP_NS, MIN_THRESHOLD_NS
 from harness.record.figures import Figures, WallFigures
 from harness.regression.result import Comparison, Decision, Finding
 from harness.regression.units import Unit, change_between, percent, written
@@ -72,10 +72,10 @@ NEVER = "schedules that never recover"
 VIRTUAL: tuple[Metric, ...] = (
     Metric(
         RECOVERY,
-        "longest gap between successful operations, from the start of a fault to the first success after it is "
-        "healed; mean over faults",
+        "until the service is steady again, after the start or the heal of a fault, whichever is longer; "
+        "mean over faults, and at least the shortest stop that counts",
         floor=0.05,
-        value=lambda plan: plan.recovery_ns / plan.recovered if plan.recovered else None,
+        value=lambda plan: max(plan.recovery_ns / plan.recovered, MIN_STOP_NS) if plan.recovered else None,
         written=_as_time,
     ),
     Metric(
@@ -101,6 +101,10 @@ VIRTUAL: tuple[Metric, ...] = (
         unit="",
     ),
 )
+OTHER_DEFINITION = (
+    "recovery and outages were not compared, because the two sides measured them differently; "
+    "renew a stored baseline with --write-baseline"
+)
 LOST_FLOOR = 0.05
 MIN_NEVER_RECOVERED = 3
 """A regression needs this many more plans that never recover; fewer cannot be significant."""
@@ -120,11 +124,16 @@ def compare_virtual(
         # An older release measured one side, so only the figures that it had can be compared.
         metrics = [metric for metric in metrics if metric.name != OUTAGES]
         base, head = _as_counted_earlier(base), _as_counted_earlier(head)
+    has_one_definition = len({plan.definition for plan in (*base, *head)}) <= 1
+    if not has_one_definition:
+        metrics = [metric for metric in metrics if metric.name not in (RECOVERY, OUTAGES)]
     drafts = [
         *(_ratio_of_plans(metric, base, head, confidence, resamples) for metric in metrics),
         _lost_operations(base, head, confidence, resamples),
-        _never_recovered(base, head),
     ]
+    if not has_one_definition:
+        return Comparison("virtual time", hard, "plan", _decide_all(drafts, ALPHA_VIRTUAL, {}), (OTHER_DEFINITION,))
+    drafts.append(_never_recovered(base, head))
     findings = _decide_all(drafts, ALPHA_VIRTUAL, {NEVER: _never_recovered_p_value(base, head)})
     same = sum(before == after for before, after in zip(base, head, strict=True))
     note = f"{same} of {count(len(base), 'plan')} ran exactly as in the base"

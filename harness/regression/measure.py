@@ -1,15 +1,13 @@
 """Measures one run on a deterministic backend, for the regression gate. No figure depends on the machine.
 
-* *Recovery*: for each fault, the longest time without a success between its start and the first success after its end.
-  If nothing succeeds after a fault, it counts as never recovered. Faults that last for the whole run are left out.
+* *Recovery*: for each fault, the longer of the two that reports show, after its start and after its heal
+  (``harness/record/recovery.py``). Faults that last for the whole run are left out.
 * *Latency*: measured from an operation's scheduled start, for successful operations scheduled before the final heal.
 * *Due operations* and *outages*: as in every report (``harness/record/service_level.py``).
 """
 
 import tempfile
-from bisect import bisect_right
 from collections.abc import Sequence
-from itertools import pairwise
 from pathlib import Path
 
 import msgspec
@@ -18,10 +16,13 @@ from msgspec.structs import replace
 from harness.errors import HarnessFault
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.plugins.registry import plugin_for
-from harness.record.figures import Figures
+from harness.record.availability import weak_reads_in
+from harness.record.figures import DEFINITION, Figures
+from harness.record.periods import Period
+from harness.record.recovery import Recovery, fault_starts_ns
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent, Operation, RecordedRun
-from harness.record.service_level import attempts_in, service_level
+from harness.record.service_level import attempts_in, service_level, side_loads_in
 from harness.record.unstarted import count_unstarted
 from harness.runs.execute import execute
 from nemesis.plan import Plan
@@ -73,15 +74,19 @@ def figures_of(
 ) -> Figures:
     """The times in ``history`` and ``faults`` must be relative to the start of the load."""
     wanted, latencies = _latencies(history, plan.duration_ns)
-    successes = [row.time_ns for row in history if row.type == "ok"]
-    recovery, never = recoveries(episodes(faults, healed_ns), successes, healed_ns + plan.settle_ns)
     end_ns = history[-1].time_ns if history else healed_ns
-    level = service_level(attempts_in(history, 0, end_ns), end_ns, healed_ns, unstarted)
+    side_loads = side_loads_in(faults)
+    main_load = [row for row in history if row.key not in side_loads] if side_loads else history
+    attempts = attempts_in(main_load, 0, end_ns, weak_reads=weak_reads_in(plan, faults))
+    level = service_level(attempts, end_ns, healed_ns, unstarted, starts_ns=fault_starts_ns(faults, 0))
+    until_ns = healed_ns + plan.settle_ns
+    times_ns = [_recovery_ns(level.recovery, episode, until_ns) for episode in episodes(faults, healed_ns)]
+    recovery = [time_ns for time_ns in times_ns if time_ns is not None]
     return Figures(
         runs=1,
         recovery_ns=sum(recovery),
         recovered=len(recovery),
-        never_recovered=int(never > 0),
+        never_recovered=int(None in times_ns),
         p99_ns=latencies[(99 * len(latencies) - 1) // 100] if latencies else 0,
         with_latency=int(bool(latencies)),
         messages=0,
@@ -91,6 +96,7 @@ def figures_of(
         due=level.due,
         served=level.served,
         outage_ns=level.overall.outage_ns,
+        definition=DEFINITION,
     )
 
 
@@ -121,17 +127,10 @@ def episodes(faults: Sequence[FaultEvent], healed_ns: int) -> list[tuple[int, in
     return [(begin_ns, min(ended.get(fault, healed_ns), healed_ns)) for fault, begin_ns in begun.items()]
 
 
-def recoveries(spans: Sequence[tuple[int, int]], successes: Sequence[int], until_ns: int) -> tuple[list[int], int]:
-    """Returns the recovery times, and the number of faults without a recovery. ``successes`` must be sorted."""
-    recoveries = []
-    never = 0
-    for begin_ns, end_ns in spans:
-        first = bisect_right(successes, begin_ns)
-        after = bisect_right(successes, end_ns)
-        if after == len(successes) or successes[after] > until_ns:
-            never += 1
-            continue
-        last_before_ns = successes[first - 1] if first else 0
-        times = [last_before_ns, *successes[first : after + 1]]
-        recoveries.append(max(later - earlier for earlier, later in pairwise(times)))
-    return recoveries, never
+def _recovery_ns(recovery: Recovery, episode: Period, until_ns: int) -> int | None:
+    """None if the service had not recovered by ``until_ns``."""
+    begin_ns, end_ns = episode
+    after_heal_ns = recovery.after_ns(end_ns)
+    if after_heal_ns is None or end_ns + after_heal_ns > until_ns:
+        return None
+    return max(recovery.after_start_ns(begin_ns, end_ns) or 0, after_heal_ns)

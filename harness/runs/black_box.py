@@ -264,6 +264,8 @@ class BlackBoxProcedure:
             queries = workload.queries_with(self._run.plan.workload.examples)
             facts["queries"] = sorted(map(recorded_name, queries))
             facts["checks_results"] = workload.description.linearizable
+        if workload.weak_reads:
+            facts["weak_reads"] = sorted(workload.weak_reads)
         if side_loads := side_loads_of(workload):
             facts["side_loads"] = {key: {"model": side.model, "init": side.init} for key, side in side_loads.items()}
         self._run.note("workload", (), facts)

@@ -19,6 +19,7 @@ class Logs(Workload):
     mix: ClassVar[dict[str, float]] = {"poll": 0.5, "send": 0.5}
     settings: ClassVar[dict[str, int]] = {"keys": 3, "writes": 0}
     has_consumers = True
+    weak_reads = ("poll",)
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)

@@ -46,6 +46,7 @@ class Watches(Versions):
     settings: ClassVar[dict[str, int]] = {"keys": 2, "writes": 0}
     mix: ClassVar[dict[str, float]] = {WATCH: 0.4, WRITE: 0.3, DELETE: 0.2, READ: 0.1}
     has_consumers = True
+    weak_reads = ("watch",)
     changes_per_key = (4, 16, 32, 64)
 
     def __init__(self, *args: Any, **options: Any) -> None:

@@ -115,6 +115,11 @@ class Workload:
     """Whether the final requests change data. They could then hide a loss, and so are not sent before the power cut."""
     reads_may_lag: ClassVar[bool] = False
     """Whether the model accepts stale reads. The final reads are then repeated until all nodes agree."""
+    weak_reads: ClassVar[tuple[str, ...]] = ()
+    """The functions of the history that a node may answer without a quorum, and that therefore end no outage.
+
+    By default these are all reads if ``reads_may_lag`` or the level is weak, and otherwise none.
+    """
     has_consumers: ClassVar[bool] = False
     """Whether each client must catch up after the faults; see ``backlog``."""
     contended: ClassVar[bool] = False

@@ -44,5 +44,5 @@ KIND = Kind(
     on_process=StutterProcess(),
     on_child=StutterChild(),
     traits=Trait.INTERRUPTS,
-    words=Words("{who} ran in short bursts", plain_noun="CPU slowdown"),
+    words=Words("{who} ran in short bursts"),
 )

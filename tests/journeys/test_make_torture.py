@@ -26,10 +26,10 @@ def test_make_torture_passes_and_writes_the_reports_and_plots(user_in_clone):
     page = (store / "summary.html").read_text()
     linked = {store / link for link in re.findall(r'<a href="([^"]+)"', page)}
     assert linked == {(store / part / "latest/report.html").resolve() for part in stores}
-    assert page.count("data:image/png") == 4
+    assert page.count("data:image/png") == 6
     for cluster in ("three replicas", "separate roles"):
         # On an overloaded machine a fault can fall into an election, or start late. The screen must then say so.
-        cost = r"[\d.]+ m?s, (all served|[\d,]+ failed)"
+        cost = r"[\d.]+ m?s, (all served|[\d,]+ unserved)"
         assert re.search(rf"{cluster}( +({cost}|missed the leader|not alone|too short)){{3}}", made.text)
         assert re.search(rf"{cluster} .*{cost}", made.text)
     replicas = (user_in_clone.folder / "store/latest/report.html").read_text()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import dataclasses
 import hashlib
 import re
 from collections.abc import Callable
@@ -10,6 +11,7 @@ from html.parser import HTMLParser
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from harness.checkers.verdict import quantiles
 from reports import page
@@ -102,7 +104,10 @@ def test_a_linearizability_violation_shows_operations_and_reasons(make_run: Make
 
 
 def test_faults_without_effect_or_recovery_are_marked(make_run: MakeRun) -> None:
-    text = Outline(_page(make_run("inconclusive", operations=400))).text
+    model = load(make_run("inconclusive", operations=400))
+    first, *others = model.faults
+    model = dataclasses.replace(model, faults=(replace(first, first_ok_after_heal_ns=None), *others))
+    text = Outline(report_html(model, [], [])).text
     assert "✕ no" in text and "this machine cannot stop processes" in text
     assert "✕ never" in text
     assert "4 of 5 planned faults took effect" in text

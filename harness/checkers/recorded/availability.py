@@ -22,8 +22,7 @@ from harness.record.majority import RELEVANT_EVENTS, without_majority
 from harness.record.outage_causes import LABELS, ranked
 from harness.record.results import CheckResult, Coverage, Verdict
 from harness.record.rows import NO_CONNECTION, NO_NODE
-from harness.record.service_level import ServiceLevel, attempts_in, service_level
-from harness.record.unstarted import count_unstarted
+from harness.record.service_level import ServiceLevel
 from nemesis.faults.verify import VERIFY
 
 NAME = "availability"
@@ -41,24 +40,14 @@ MAX_ERROR_CHARACTERS = 80
 
 
 def service_level_of(case: Case) -> ServiceLevel:
-    level = _without_causes(case)
+    level = case.service_level
     events = list(_node_events(case))
     forced = without_majority(case.plan, case.faults, events, case.started_ns, case.ended_ns)
     return replace(level, without_majority=tuple(forced), causes=attribute(case, events, level.all_outages()))
 
 
 def availability_of(case: Case) -> Availability:
-    return _without_causes(case).overall
-
-
-def _without_causes(case: Case) -> ServiceLevel:
-    zero_ns = case.started_ns
-    return service_level(
-        attempts_in(case.main_operations, zero_ns, case.ended_ns, case.reads),
-        duration_ns=case.ended_ns - zero_ns,
-        healed_ns=None if case.healed_ns is None else case.healed_ns - zero_ns,
-        unstarted=count_unstarted(case.faults, case.healed_ns),
-    )
+    return case.service_level.overall
 
 
 def _node_events(case: Case) -> Iterator[NodeEvent]:
@@ -181,7 +170,7 @@ def _blame(no_majority_ns: int, avoidable_ns: int, host_ns: int) -> str:
     if not no_majority_ns and not avoidable_ns and not host_ns:
         return "no outage"
     text = f"outages of {_seconds(no_majority_ns)} without a majority and {_seconds(avoidable_ns)} with one"
-    return f"{text}, plus {_seconds(host_ns)} in which the host stalled" if host_ns else text
+    return f"{text}, plus {_seconds(host_ns)} in which the host stalled" if host_ns >= MIN_NAMED_NS else text
 
 
 def _seconds(time_ns: int) -> str:

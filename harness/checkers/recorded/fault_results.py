@@ -128,6 +128,7 @@ def _result(
     if not events:
         evidence["not_begun"] = "the record has no event of this fault"
     window = None if begin_ns is None else (begin_ns, max(end_ns or case.ended_ns, begin_ns + MIN_WINDOW_NS))
+    recovery = case.service_level.recovery
     return FaultResult(
         index=index,
         kind=fault.kind,
@@ -139,8 +140,8 @@ def _result(
         landed=begin is not None and took_effect(fault.kind, targets, evidence),
         operations_ok_inside=_count_inside(successes_ns, window),
         operations_unknown_inside=_count_inside(unknown_ns, window),
-        first_ok_after_begin_ns=_delay_until_next(successes_ns, begin_ns),
-        first_ok_after_heal_ns=_delay_until_next(successes_ns, end_ns),
+        first_ok_after_begin_ns=recovery.after_start_ns(_run_time_ns(case, begin_ns), _run_time_ns(case, end_ns)),
+        first_ok_after_heal_ns=recovery.after_ns(_run_time_ns(case, end_ns)),
     )
 
 
@@ -151,8 +152,5 @@ def _count_inside(times: list[int], window: tuple[int, int] | None) -> int:
     return bisect_right(times, end_ns) - bisect_left(times, begin_ns)
 
 
-def _delay_until_next(times: list[int], at: int | None) -> int | None:
-    if at is None:
-        return None
-    position = bisect_left(times, at)
-    return times[position] - at if position < len(times) else None
+def _run_time_ns(case: Case, moment_ns: int | None) -> int | None:
+    return None if moment_ns is None else moment_ns - case.started_ns

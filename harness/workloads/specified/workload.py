@@ -5,6 +5,7 @@ from functools import cache, cached_property
 from typing import Any, ClassVar
 
 from harness.workloads.answers import UnreadableAnswer
+from harness.workloads.specified.calls import recorded_name
 from harness.workloads.specified.description import Description, Operation
 from harness.workloads.specified.dry_run import find_queries
 from harness.workloads.specified.examples import Examples, examples_for
@@ -169,5 +170,6 @@ def workload_of(
         "model": name + SPECIFICATION_ATTRIBUTE,
         "settings": {"keys": LIVE_KEYS} if key is not None and not key.values else {},
         "reads_may_lag": may_lag,
+        "weak_reads": tuple(recorded_name(method) for method, operation in operations.items() if operation.stale),
     }
     return type(description.name, (base,), attributes)

@@ -41,7 +41,7 @@ def costs_if_stutter(model, **changes):
 
 
 def test_longest_wait_is_that_of_the_raw_history(model):
-    history = RecordedRun(model.directory).history()
+    history = [row for row in RecordedRun(model.directory).history() if row.f != "local-read"]
     due_ns = {(row.process, row.seq): row.intended_ns for row in history if row.type == "invoke"}
     costs = leader_costs(model, PLAN)
     for cost, following in pairwise(costs.values()):
@@ -79,7 +79,7 @@ def test_screen_says_that_a_fault_hit_a_follower_although_the_nemesis_took_it_fo
     ],
 )
 def test_spoiled_fault_gets_no_figures(model, changes, label):
-    assert costs_if_stutter(model, **changes)["delayed"].label == label
+    assert costs_if_stutter(model, **changes)["stutter"].label == label
 
 
 @pytest.mark.parametrize(
@@ -88,8 +88,8 @@ def test_spoiled_fault_gets_no_figures(model, changes, label):
 )
 def test_process_must_have_shown_the_fault(model, observed, label):
     evidence = dict.fromkeys(model.faults[2].targets, observed)
-    assert costs_if_stutter(model, evidence=evidence)["delayed"].label == label
+    assert costs_if_stutter(model, evidence=evidence)["stutter"].label == label
 
 
 def test_short_plan_without_the_fault_names_the_duration_that_it_needs(model):
-    assert "20s" in leader_costs(model, replace(PLAN, faults=PLAN.faults[:2]))["delayed"].reason
+    assert "20s" in leader_costs(model, replace(PLAN, faults=PLAN.faults[:2]))["stutter"].reason

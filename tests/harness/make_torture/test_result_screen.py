@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from rich.cells import chop_cells
 
-from harness.make_torture.leader_costs import VERBS, Cost
+from harness.make_torture.leader_costs import LEADER_FAULTS, Cost
 from harness.make_torture.outcome import Outcome, outcome_of_run
 from harness.make_torture.parts import PARTS
 from harness.make_torture.screen import STATUSES, result_screen
@@ -38,7 +38,7 @@ def crowded_outcomes(exit_codes):
         outcome.warnings = ["a long warning " * 40] * 3
         if not part.is_simulated:
             outcome = replace(outcome, metrics=METRICS, load_ns=40 * SECOND, faults=list(KINDS) * 12)
-            outcome.leader_costs = dict.fromkeys(VERBS.values(), COST)
+            outcome.leader_costs = dict.fromkeys(LEADER_FAULTS, COST)
         if exit_code == 0:
             outcome.agreed = 1_234_567
         else:
@@ -111,4 +111,4 @@ def test_figures_are_those_of_the_run(tmp_path):
     lines = lines_of([outcome_of_run("a part", RunResult(tmp_path))])
 
     assert f"all {results.counts['slots']:,} " in next(line for line in lines if line.startswith("✔ a part"))
-    assert any(line.endswith(": 1 power cut") for line in lines)
+    assert any(line.endswith(": power 1") for line in lines)

@@ -1,13 +1,17 @@
 """One page has the verdicts and plots of all parts, however they ended."""
 
 import base64
+import io
 import re
 from urllib.parse import unquote
 
 import pytest
+from PIL import Image
+from PIL.PngImagePlugin import PngInfo
 
 from harness.make_torture.page import write_summary
 from harness.make_torture.screen import STATUSES
+from reports.picture_header import HEADER_ROWS
 from tests.harness.make_torture.test_result_screen import crowded_outcomes
 
 
@@ -27,8 +31,11 @@ def test_page_has_every_verdict_and_keeps_text_as_text(exit_code, tmp_path):
 def test_page_holds_the_plots_and_its_links_outlast_the_next_run(tmp_path):
     run = tmp_path / "other store" / "run #1"
     run.mkdir(parents=True)
-    for name in ("report.html", "latency.png", "availability.png"):
-        (run / name).write_text(name)
+    (run / "report.html").touch()
+    header = PngInfo()
+    header.add_text(HEADER_ROWS, "4")
+    for width, name in enumerate(("timeline.png", "latency.png", "availability.png"), 1):
+        Image.new("P", (width, 10)).save(run / name, pnginfo=header)
     latest = tmp_path / "latest"
     latest.symlink_to(run)
     outcome = crowded_outcomes([0, 1, 0, 0])[1]
@@ -41,4 +48,5 @@ def test_page_holds_the_plots_and_its_links_outlast_the_next_run(tmp_path):
     links = re.findall(r'<a href="([^"#]+)', page)
     assert {(tmp_path / "store" / unquote(link)).resolve() for link in links} == {run / "report.html"}
     pictures = re.findall(r'data:image/png;base64,([^"]+)', page)
-    assert list(map(base64.b64decode, pictures)) == [b"latency.png", b"availability.png"]
+    sizes = [Image.open(io.BytesIO(base64.b64decode(picture))).size for picture in pictures]
+    assert sizes == [(1, 6), (2, 6), (3, 6)], "the timeline comes first, and no picture repeats the verdict"

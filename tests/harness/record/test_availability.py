@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from harness.record.availability import MAX_WINDOWS, availability, by_kind, window_width_ns
+from harness.record.availability import MAX_WINDOWS, SERIES_GAP_NS, Attempt, availability, by_kind, window_width_ns
 from harness.record.periods import merged, split
 from harness.record.service_level import service_level
 from harness.record.unstarted import MAX_BURSTS, Unstarted, count_unstarted
@@ -54,6 +54,23 @@ def test_gap_must_exceed_the_threshold():
     assert outages_ms([*steady(0, 1000), (1000, 1101, True)]) == [(1000, 1101)]
 
 
+def test_short_stops_count_only_if_they_are_frequent():
+    assert outages_ms([*steady(0, 2000), (2000, 2090, True), (2500, 2590, True)]) == [(2000, 2090), (2500, 2590)]
+    assert outages_ms([*steady(0, 2000), (2000, 2090, True), (3500, 3590, True)]) == []
+
+
+def test_usual_waits_are_no_short_stops_although_some_requests_are_fast():
+    assert outages_ms([(due, due + (1 if due % 400 else 80), True) for due in range(0, 20_000, 100)]) == []
+
+
+def test_commits_on_a_timer_are_no_short_stops():
+    assert outages_ms([(due, due - due % 80 + 81, True) for due in range(3000)] * 3) == []
+
+
+def test_refusals_of_a_follower_are_no_short_stops():
+    assert outages_ms([(due, due + 1, due % 120 == 0) for due in range(0, 20_000, 60)]) == []
+
+
 def test_usual_latency_of_a_slow_system_is_no_outage_but_a_long_wait_is():
     slow = [(due, due + 300, True) for due in range(0, 3000, 300)]
     assert outages_ms([*slow, (3000, 4600, True)]) == [(3000, 4600)]
@@ -79,16 +96,16 @@ def test_availability_is_none_without_operations():
 
 
 def test_successful_reads_do_not_hide_an_outage_of_writes():
-    reads = [(due * MS, ended * MS, ok, True) for due, ended, ok in steady(0, 2000)]
-    kinds = by_kind([*reads, (0, MS, True, False), (500 * MS, 2000 * MS, False, False)], 2000 * MS)
+    reads = [Attempt(due * MS, due * MS, ended * MS, ok, is_read=True) for due, ended, ok in steady(0, 2000)]
+    kinds = by_kind([*reads, Attempt(0, 0, MS, True), Attempt(500 * MS, 500 * MS, 2000 * MS, False)], 2000 * MS)
     assert kinds["reads"].outages == ()
     assert kinds["writes"].outages == ((500 * MS, 2000 * MS),)
 
 
-def ticks_in_outages(operations, until, threshold):
+def ticks_in_outages(operations, until, threshold, shortest):
     """Decide for each tick by itself. Tick t lies between the times t and t + 1."""
     successes = [ended for _, ended, ok in operations if ok]
-    found = set()
+    stops = set()
     for tick in range(200):
         before = max((time for time in successes if time <= tick), default=-1)
         after = min((time for time in successes if time > tick), default=1000)
@@ -97,9 +114,16 @@ def ticks_in_outages(operations, until, threshold):
             continue
         first = max(before, min(due for due, _ in in_gap))
         last = min(after, max(ended for _, ended in in_gap))
-        if first <= tick < last and last - first > threshold and (until is None or first < until):
-            found.add(tick)
-    return found
+        waited = max(last - max(due, first) for due, ended in in_gap if ended >= last)
+        if (
+            first <= tick < last
+            and (last - first > threshold or waited > shortest)
+            and (until is None or first < until)
+        ):
+            stops.add(tick)
+    reach = SERIES_GAP_NS // TICK + 1
+    series = [stops.intersection(range(*span)) for span in merged((tick, tick + reach) for tick in stops)]
+    return {tick for ticks in series if len(ticks) > threshold for tick in ticks}
 
 
 @settings(derandomize=True, max_examples=200, deadline=None)
@@ -111,7 +135,7 @@ def test_outages_equal_a_brute_force_computation(drawn, until):
     operations = [(due, due + latency, ok) for due, latency, ok in drawn]
     in_ns = [(due * TICK, ended * TICK, ok) for due, ended, ok in operations]
     found = availability(in_ns, 200 * TICK, TICK, None if until is None else until * TICK)
-    expected = ticks_in_outages(operations, until, found.threshold_ns // TICK)
+    expected = ticks_in_outages(operations, until, found.threshold_ns // TICK, found.shortest_stop_ns // TICK)
     assert [tick for begin, end in found.outages for tick in range(begin // TICK, end // TICK)] == sorted(expected)
     under_load = {
         tick
@@ -137,7 +161,7 @@ def test_split_assigns_each_instant_to_one_side(periods, by):
 
 
 def test_operations_that_never_started_are_not_served():
-    attempts = [(0, MS, True, False), (MS, 2 * MS, False, False), (9 * MS, 10 * MS, True, False)]
+    attempts = [Attempt(0, 0, MS, True), Attempt(MS, MS, 2 * MS, False), Attempt(9 * MS, 9 * MS, 10 * MS, True)]
     level = service_level(attempts, 10 * MS, healed_ns=5 * MS, unstarted=2)
     assert (level.due, level.served, level.served_share) == (4, 1, 0.25)
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from harness.record.figures import NOTHING, Figures, pooled
+from harness.record.figures import DEFINITION, NOTHING, Figures, pooled
 from harness.record.rows import FaultEvent
-from harness.regression.measure import episodes, measure, recoveries
+from harness.regression.decision import OTHER_DEFINITION, OUTAGES, P99, RECOVERY, compare_virtual
+from harness.regression.measure import episodes, measure
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan, Plant, Workload
 from paxos_impl.mutants.registry import find, hash_of
@@ -21,16 +22,13 @@ def event(edge: str, fault: int, time_ns: int, targets: tuple[str, ...] = ("r0",
     return FaultEvent(time_ns, edge, fault, "kill", targets, {})  # type: ignore[arg-type]
 
 
-def test_recovery_is_the_longest_wait_until_the_first_success_after_the_heal() -> None:
-    successes = [100, 180, 200, 500, 520, 700, 900]
-    assert recoveries([(210, 600)], successes, 1000) == ([300], 0)
-    assert recoveries([(210, 400)], successes, 1000) == ([300], 0)
-    assert recoveries([(50, 60)], successes, 1000) == ([100], 0), "nothing succeeded before: from the very begin"
-
-
-def test_fault_without_a_later_success_never_recovered() -> None:
-    assert recoveries([(210, 600), (750, 950)], [100, 700, 900], 1000) == ([600], 1)
-    assert recoveries([(210, 600)], [100, 700], until_ns=650) == ([], 1)
+def test_figures_of_an_earlier_definition_are_not_compared() -> None:
+    head = pooled([measure(KILL).figures] * 3)
+    base = replace(head, recovery_ns=head.recovery_ns // 2, outage_ns=head.outage_ns // 2, p99_ns=head.p99_ns // 2)
+    for definition, worse in ((DEFINITION, {RECOVERY, OUTAGES, P99}), (0, {P99})):
+        comparison = compare_virtual([replace(base, definition=definition)] * 20, [head] * 20)
+        assert set(comparison.having("worse")) == worse
+        assert (OTHER_DEFINITION in comparison.notes) == (definition == 0)
 
 
 def test_fault_episodes_end_at_the_final_heal_and_omit_permanent_faults() -> None:
