@@ -8,6 +8,7 @@
 
 import math
 import re
+import textwrap
 from collections.abc import Sequence
 from functools import cache
 from typing import NamedTuple
@@ -16,7 +17,12 @@ from harness.regression.units import Unit
 
 TRAILER = "Gate-Accept"
 SYNTAX = "write it like `syncs per command +20%` or `memory growth <= 4 kB`"
-_TRAILER_LINE = re.compile(rf"^([ \t]*){TRAILER}:[ \t]*(\S.*?)[ \t\r]*$", re.IGNORECASE | re.MULTILINE)
+_TRAILER_LINE = re.compile(
+    rf"^([ \t]*)(?:[*-] +)*{TRAILER}:[ \t]*(\S.*?)(?: \([#!]\d+\))*[ \t\r]*$", re.IGNORECASE | re.MULTILINE
+)
+"""A squash on a server puts a bullet before each subject, and the number of the pull request after the title."""
+_SQUASHED_COMMIT = re.compile(r"^commit [0-9a-f]{40,}\n(?:\w+: .*\n)+((?:\n| {4}.*)+)", re.MULTILINE)
+"""How `git merge --squash` quotes a message."""
 _NUMBER = r"(?:\d{1,3}(?:,\d{3})+|\d+)(?:\.\d+)?(?:e-\d+)?"
 _INCREASE = re.compile(rf"([^+<=≤%]+?)(?: ?\+ ?| )({_NUMBER}) ?%")
 _LIMIT = re.compile(rf"([^+<=≤%]+?) ?(?:<=|≤) ?({_NUMBER}) ?(\S*)")
@@ -70,8 +76,9 @@ def _number(text: str) -> float:
 
 
 def lines_in(messages: str) -> tuple[str, ...]:
-    """The lines of commit messages. One with a number may be indented, as it is after `git merge --squash`."""
-    found = _TRAILER_LINE.findall(messages)
+    """The lines of commit messages, squashed or not. An indented one without a number is taken for a quotation."""
+    unquoted = _SQUASHED_COMMIT.sub(lambda commit: textwrap.dedent(commit[1]), messages)
+    found = _TRAILER_LINE.findall(unquoted)
     return tuple(line for indent, line in found if not indent or _ATTEMPTED_NUMBER.search(line))
 
 

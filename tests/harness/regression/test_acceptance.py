@@ -163,3 +163,21 @@ def test_failing_gate_names_a_line_that_matches_no_metric(line, hint):
     result = gate({"idle": 100}, {"idle": 100}, {"idle": 150}, accepted=(line,))
     assert result.exit_code == 4
     assert any(line in sentence and hint in sentence for sentence in advice(result))
+
+
+@pytest.mark.parametrize("line", ["syncs (idle) +20%", "memory <= 4 kB", "all"])
+@pytest.mark.parametrize(
+    "message",
+    [
+        "Sync more (#1)\n\n* Sync more\n\n* Gate-Accept: {}\r\n",
+        "Merged (#2)\n\n- * Gate-Accept: {}",
+        "Gate-Accept: {} (#12)",
+        f"Squashed commit of the following:\n\ncommit {'a' * 40}\nAuthor: A\nDate:   today\n\n    Gate-Accept: {{}}\n",
+    ],
+)
+def test_accepted_cost_survives_a_squash(message, line):
+    assert lines_in(message.format(line)) == (line,)
+
+
+def test_quoted_line_accepts_nothing():
+    assert lines_in("Explain\n\n    Gate-Accept: all\n* Document Gate-Accept: all +5%\n") == ()
