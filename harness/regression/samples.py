@@ -7,12 +7,15 @@ its mean falls within the tolerance.
 
 A suspect that remains is *undecided*, never "the same". If the base varies as much from seed to seed, it is only
 reported. Otherwise it gets still more pairs, and then keeps the gate from passing.
+
+A cost that depends on the machine has no such distribution: a load comes in bursts, which can hit one side several times
+in a row. It is worse only if even the head's best run is, and it never keeps the gate from passing while undecided.
 """
 
 import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from statistics import fmean, median, stdev
+from statistics import fmean, stdev
 
 import msgspec
 
@@ -25,6 +28,7 @@ FIRST_SEED = 1
 MIN_PAIRS = 3
 MIN_PAIRS_WITH_FAULTS = 5
 """With faults a cost often jumps between two levels, and three pairs can agree by chance."""
+MIN_INEXACT_PAIRS = 7
 USUAL_PAIRS = 9
 """Every suspect gets this many pairs."""
 MAX_PAIRS = 27
@@ -129,6 +133,8 @@ class Scenario(msgspec.Struct):
             return "better"
         if excess <= 1:
             return "same"
+        if not cost.exact:
+            return "worse" if self._exceeds_any_load(cost) else "unknown"
         if self._is_obvious(cost):
             return "worse"
         pairs = len(self.head)
@@ -141,19 +147,29 @@ class Scenario(msgspec.Struct):
         critical_t = min(value for least, value in _CRITICAL_T.items() if least <= pairs)
         return "worse" if self._effect_size(cost) * math.sqrt(pairs) > critical_t else "unknown"
 
+    def _exceeds_any_load(self, cost: Cost) -> bool:
+        """Whether the best run has grown, and all pairs but one that a stall of the base may have spoilt."""
+        grown = sum(after > before + _tolerated(cost, before) / 2 for before, after in self._pairs(cost))
+        return grown >= max(MIN_INEXACT_PAIRS, len(self.head) - 1) and self._has_best_run_grown(cost)
+
+    def _has_best_run_grown(self, cost: Cost) -> bool:
+        best = min(_totals(self.base, cost))
+        return min(_totals(self.head, cost)) > best + _tolerated(cost, best)
+
     def _may_be_noise(self, cost: Cost) -> bool:
         """Whether noise may explain the growth of this cost.
 
         Noise is estimated from the base alone, because outliers that only the head has are part of the change.
         """
         pairs = len(self.head)
+        if not cost.exact:
+            return pairs >= USUAL_PAIRS or (pairs >= MIN_PAIRS and not self._has_best_run_grown(cost))
         if pairs < USUAL_PAIRS:
             return False
         before = _totals(self.base, cost)
         after = _totals(self.head, cost)
-        typical = fmean if cost.exact else median  # a busy machine causes outliers on either side
         standard_error = stdev(before) * math.sqrt(2 / pairs)
-        return typical(after) - typical(before) <= _tolerated(cost, typical(before)) + NOISE_ERRORS * standard_error
+        return fmean(after) - fmean(before) <= _tolerated(cost, fmean(before)) + NOISE_ERRORS * standard_error
 
     def _pairs(self, cost: Cost) -> Iterator[tuple[float, float]]:
         return zip(_totals(self.base, cost), _totals(self.head, cost), strict=True)

@@ -79,6 +79,26 @@ def test_noise_far_above_the_tolerance_is_no_regression():
     assert all(one.head_value <= 1.05 * one.base_value for one in findings if one.decision == "same")
 
 
+@pytest.mark.parametrize(("slowdown", "exit_code", "at_least"), [(1, 0, 200), (2.5, 4, 150)])
+def test_bursts_of_load_neither_fail_a_change_nor_hide_a_slow_one(slowdown, exit_code, at_least):
+    random = Random(3)
+    latency = Cost("latency", "ns", 0.5, exact=False)
+    exit_codes = []
+    for _ in range(200):
+        # The burst hits the head's first runs, and stalls hit either side.
+        burst = iter([random.uniform(1.7, 10)] * random.randrange(6))
+
+        def base():
+            return {"": random.uniform(1, 1.1) * (random.uniform(1, 5) if random.random() < 0.1 else 1)}
+
+        def head(burst=burst):
+            return {"": slowdown * next(burst, 1) * base()[""]}
+
+        finding, _ = measured(base, head, latency)
+        exit_codes.append(result_of(finding).exit_code)
+    assert exit_codes.count(exit_code) >= at_least
+
+
 def result_of(finding):
     return GateResult("base", "head", 9, (), (Comparison("costs", True, "pair of runs", (finding,)),))
 
