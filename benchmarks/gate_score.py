@@ -14,6 +14,8 @@ from typing import NamedTuple
 
 import click
 
+from harness.commands.gate import BUDGET_S
+from harness.commands.options import Duration
 from harness.paxos.gate.revision import borrow_compiled, environment_for
 from harness.paxos.gate.sources import PACKAGES
 from harness.record.own_commit import PACKAGE_ROOT
@@ -21,6 +23,17 @@ from harness.regression.repository import Repository
 from harness.temporary import TemporaryDirectory
 
 FAILING = (1, 4)
+ONLY_THE_VERDICT = """
+import json, pathlib, sys
+from harness.api.listener import Listener
+from harness.paxos.gate.judge import Options, judge
+
+options = Options(pathlib.Path("store"), float(sys.argv[1]), int(sys.argv[2]), "HEAD", keeps_evidence=False)
+result = judge(options, Listener())
+print(json.dumps({"schedules": result.schedules, "sentence": result.sentence}))
+sys.exit(result.exit_code)
+"""
+"""Explaining a failure and writing the reports often takes longer than finding it."""
 
 
 class Score(NamedTuple):
@@ -34,7 +47,7 @@ class Score(NamedTuple):
         return self.exit_code == 0 if self.harmless else self.exit_code in FAILING
 
 
-def judge_patch(clone: Repository, patch: Path, options: list[str], results: Path | None) -> Score:
+def judge_patch(clone: Repository, patch: Path, budget_s: float, jobs: int, results: Path | None) -> Score:
     harmless = patch.name.startswith("h")
     clone.git("reset", "--hard", "--quiet")
     clone.git("clean", "-d", "--force", "--quiet")
@@ -43,9 +56,10 @@ def judge_patch(clone: Repository, patch: Path, options: list[str], results: Pat
     )
     if applying.returncode:
         return Score(harmless, None, f"does not apply: {applying.stderr.strip().splitlines()[-1]}")
-    command = [sys.executable, "-m", "harness", "gate", "--base", "HEAD", "--json", *options]
+    command = [sys.executable, "-c", ONLY_THE_VERDICT, str(budget_s), str(jobs)]
     if results is not None:
-        command += ["--store", str(results.absolute() / patch.stem)]
+        command = [sys.executable, "-m", "harness", "gate", "--base", "HEAD", "--json", "--jobs", str(jobs)]
+        command += ["--budget", f"{budget_s}s", "--store", str(results.absolute() / patch.stem)]
     done = subprocess.run(command, cwd=clone.top, env=environment_for(clone.top), capture_output=True, text=True)
     try:
         printed = json.loads(done.stdout)
@@ -61,10 +75,10 @@ def processor_s() -> float:
 
 @click.command(help=__doc__)
 @click.argument("paths", nargs=-1, required=True, type=click.Path(exists=True, path_type=Path))
-@click.option("--budget", default="210s", show_default=True, help="The budget of each gate.")
+@click.option("--budget", type=Duration(), default=f"{BUDGET_S:g}s", show_default=True, help="The budget of each gate.")
 @click.option("--jobs", default=2, show_default=True)
-@click.option("--results", type=click.Path(path_type=Path), help="Keep the store of each gate in this folder.")
-def main(paths: tuple[Path, ...], budget: str, jobs: int, results: Path | None) -> None:
+@click.option("--results", type=click.Path(path_type=Path), help="Write the reports of each gate into this folder.")
+def main(paths: tuple[Path, ...], budget: int, jobs: int, results: Path | None) -> None:
     patches = [patch for path in paths for patch in (sorted(path.glob("*.patch")) if path.is_dir() else [path])]
     scores = []
     with TemporaryDirectory() as scratch:
@@ -74,9 +88,7 @@ def main(paths: tuple[Path, ...], budget: str, jobs: int, results: Path | None) 
         for patch in patches:
             began_s = time.monotonic()
             used_s = processor_s()
-            score = judge_patch(
-                Repository(scratch / "clone"), patch, ["--budget", budget, "--jobs", str(jobs)], results
-            )
+            score = judge_patch(Repository(scratch / "clone"), patch, budget / 1e9, jobs, results)
             scores.append(score)
             times = f"{time.monotonic() - began_s:.0f} s, {processor_s() - used_s:.0f} processor s"
             mark = "right" if score.is_right else "WRONG"

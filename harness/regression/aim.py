@@ -57,6 +57,8 @@ class Aim:
         return self._go_after(self._pick_line())
 
     def record(self, choice: Choice, executed: Collection[int]) -> None:
+        if choice.source in self._untried:
+            self._untried.remove(choice.source)
         if not choice.salt:
             self._new_plans[choice.source] += 1
         for index in executed:

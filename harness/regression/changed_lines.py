@@ -64,7 +64,7 @@ def affected_lines(old: Mapping[str, str], new: Mapping[str, str]) -> list[Line]
     A removed statement counts as a change of its neighbour. A changed constant or field counts as a change of the
     statements that use its name.
     """
-    program = {path: _statements_if_valid(text) for path, text in new.items()}
+    program = {path: _statements_if_valid(text) for path, text in new.items() if path in old}
     lines: set[Line] = set()
     names: set[str] = set()
     for path, text in old.items():
@@ -76,6 +76,7 @@ def affected_lines(old: Mapping[str, str], new: Mapping[str, str]) -> list[Line]
                 names.update(_assigned_names(one.node))
                 lines.update(_line(path, entry) for entry in _entry_of(one, statements))
     if names:
+        program |= {path: _statements_if_valid(text) for path, text in new.items() if path not in old}
         names = _with_derived_names(names, program)
         for path, statements in program.items():
             lines.update(_line(path, one) for one in statements if one.in_function and names & _used_names(one.node))

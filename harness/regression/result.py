@@ -121,9 +121,13 @@ class ArmUse(msgspec.Struct, frozen=True):
     name: str
     runs: int
     runs_on_change: int
-    """Runs that are made together, such as orders of messages, all count if one has executed a changed line."""
     budget_s: float
     """How much of the budget they took, summed over the jobs."""
+
+
+class LineRuns(msgspec.Struct, frozen=True):
+    line: Line
+    runs: int
 
 
 class Reach(msgspec.Struct, frozen=True):
@@ -147,6 +151,8 @@ class Reach(msgspec.Struct, frozen=True):
     """Whether such a function keeps the gate from passing. Otherwise the verdict only names it."""
     doubt: str = ""
     """If no changed line could be watched: a clause that says what is known about whether the change ran."""
+    least_run: LineRuns | None = None
+    """Of the changed lines that ran, the one that the fewest runs executed."""
 
 
 def functions_never_run(lines: Iterable[Line], executed: Iterable[Line]) -> tuple[str, ...]:
@@ -214,13 +220,16 @@ class GateResult(msgspec.Struct, frozen=True):
     @property
     def coverage_gap(self) -> str:
         """A clause about the changed code that never ran, or ""."""
+        reach = self.reach
+        if reach is None:
+            return ""
+        lines = f"{len(reach.missed):,} of {count(reach.lines, 'changed line')}"
+        in_all = f" (in all, {lines} did not)" if reach.missed else ""
         if len(self.never_ran) == 1:
-            return f"the changed function {self.never_ran[0]} never ran"
+            return f"the changed function {self.never_ran[0]} never ran{in_all}"
         if self.never_ran:
-            return f"{len(self.never_ran):,} changed functions never ran, such as {self.never_ran[0]}"
-        if self.reach is not None and 0 < self.reach.lines == len(self.reach.missed):
-            return "no changed line ever ran"
-        return self.reach.doubt if self.reach else ""
+            return f"{len(self.never_ran):,} changed functions never ran, such as {self.never_ran[0]}{in_all}"
+        return f"{lines} never ran" if reach.missed else reach.doubt
 
     @property
     def worse(self) -> list[str]:

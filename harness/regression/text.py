@@ -166,10 +166,13 @@ def reach_sentence(result: GateResult) -> str:
     reach = result.reach
     if reach is None or not reach.lines or result.broken:
         return ""
-    on_change = f"{reach.runs_on_change:,} of the search's {count(reach.runs, 'run')} executed the change"
+    on_change = f"{reach.runs_on_change:,} of the search's {count(reach.runs, 'run')} executed a changed line"
+    if least := reach.least_run:
+        place = f"{least.line.path}:{least.line.number} in {least.line.function}"
+        on_change += f"; the least-run one, {place}, ran in {count(least.runs, 'checked run')}"
     lines = count(reach.lines, "changed line")
     if reach.missed:
-        return f"{on_change}; no run executed {len(reach.missed):,} of its {lines}:"
+        return f"{on_change}; no run executed {len(reach.missed):,} of the {lines}:"
     return f"{on_change}; every changed line ran"
 
 
@@ -267,7 +270,7 @@ def _blocks(result: GateResult) -> Iterator[str]:
         yield f"- {code(broken.rule, 80)} {text(broken.what, 160)}: {text(broken.sentence, 400)}{again}"
     if sentence := reach_sentence(result):
         yield "\n".join(
-            [text(sentence, 300), *(f"- {code(place, 200)}" for place in missed_places(result, MAX_MISSED))]
+            [text(sentence, 600), *(f"- {code(place, 200)}" for place in missed_places(result, MAX_MISSED))]
         )
     for function in never_ran(result, MAX_MISSED):
         yield f"- {VERDICT_SIGNS['INCONCLUSIVE']} never ran: {code(function, 200)}"

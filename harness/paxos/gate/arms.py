@@ -1,9 +1,8 @@
 """The *arms* of the search: the ways in which the gate runs the built-in Paxos."""
 
-import shlex
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import NamedTuple
+from typing import NamedTuple, NoReturn
 
 import msgspec
 
@@ -114,9 +113,8 @@ def _tour(choice: Choice, store: str) -> requests.CheckTour:
     return msgspec.structs.replace(_TOURS[choice.source], seed=_seed_of(choice), store=store)
 
 
-def _tests(choice: Choice, store: str) -> requests.CheckTests:
-    marks, *files = shlex.split(choice.source)
-    return requests.CheckTests(tuple(files), marks, store)
+def _tests(_choice: Choice, _store: str) -> NoReturn:
+    raise NotImplementedError("no seed chooses the tests")
 
 
 def _server(choice: Choice, store: str) -> requests.CheckServer:
@@ -167,5 +165,5 @@ SERVER = Arm("TCP servers in virtual time", 0.5, {"generated faults": 1.0}, _ser
 TOURS = Arm("tours of the library", 1.5, dict.fromkeys(_TOURS, 1.0), _tour, _is_in_library, 10.0, is_real_time=True)
 ARMS = (ORDERS, SIMULATOR, PROCESSES, TOURS, CLUSTER, FILES, TCP, SERVER)
 """The arms that make a new run from each seed."""
-TESTS = Arm("unit tests", 0.0, {}, _tests, _is_in_library, 10.0, is_real_time=True)
-"""Its runs come from ``fixed_runs``."""
+TESTS = Arm("unit tests", 0.0, {}, _tests, lambda _: True, 10.0, is_real_time=True)
+"""Its runs come from ``unit_tests``."""

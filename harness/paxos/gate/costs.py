@@ -1,21 +1,28 @@
 """Measures the cost scenarios in both revisions. ``harness.regression.driver`` decides how often."""
 
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from harness.paxos.gate.arms import scenario_check
-from harness.paxos.gate.revision import Revision
+from harness.paxos.gate.real_checks import REAL_TRIES
+from harness.paxos.gate.revision import Answer, Revision
 from harness.paxos.gate.scenarios import CostScenario, LibraryScenario
-from harness.paxos.gate.session import Session
-from harness.paxos.meters.requests import ALLOCATED, Failed, Sample
+from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Session
+from harness.paxos.meters.requests import ALLOCATED, Failed, Request, Sample
 from harness.regression.driver import confirm_costs
 from harness.regression.samples import FIRST_SEED, Cost, Scenario
 from reports.wording import count, joined
 
 AnyScenario = CostScenario | LibraryScenario
+
+MIN_SCENARIOS = 2
+PAIRS_TO_DECIDE = 4
+"""About how many more pairs a suspect takes."""
+OVERTIME = 0.5
+"""How much of its own time a stage may plan to add for deciding suspects."""
 
 
 class _Pair(NamedTuple):
@@ -36,33 +43,79 @@ class CostStage:
         self, session: Session, scenarios: Sequence[AnyScenario], costs: Sequence[Cost], *, real: bool = False
     ) -> None:
         self._session = session
-        self._scenarios = {one.name: one for one in scenarios}
+        self.scenarios = {one.name: one for one in scenarios}
         self._store = str(session.scratch) if real else ""
         self._samples = {one.name: Scenario(one.name, costs, one.headlines, one.steady) for one in scenarios}
+        self._begun: set[str] = set()
+        self.is_real = real
         self.unknown: list[str] = []
 
     @property
     def samples(self) -> list[Scenario]:
         return list(self._samples.values())
 
-    def run(self, until: float, accepted: Sequence[str], without: Sequence[AnyScenario] = ()) -> None:
-        """Begin scenarios until that share of the budget is spent. Suspects are always decided. Raises Violated."""
-        wanted = [scenario for scenario in self._scenarios.values() if scenario not in without]
-        begun = self._session.until(until, wanted, at_least=2)
-        failed = self._measure(_Pair(scenario, FIRST_SEED) for scenario in begun)
-        if skipped := [one.name for one in wanted if not self._samples[one.name].head and one.name not in failed]:
-            self._session.notes.append(f"the budget left no time for {_named(skipped)}")
-        confirm_costs(self.samples, self._add_pairs, self._session.seed, accepted)
-        allocating = [self._scenarios[samples.name] for samples in self.samples if samples.has_grown(ALLOCATED)]
+    def has_regression(self, accepted: Sequence[str]) -> bool:
+        return any(samples.has_regression(accepted) for samples in self.samples)
+
+    def probe(self, name: str) -> Answer:
+        """Run a scenario with the probes. In the simulator, that run is checked."""
+        session = self._session
+        scenario = self.scenarios[name]
+        if isinstance(scenario, CostScenario) and not self.is_real:
+            return session.probed.ask(scenario_check(scenario, FIRST_SEED))
+        began_s = time.monotonic()
+        answer = session.probed.ask(scenario.request(FIRST_SEED, self._store))
+        session.extra_s += max(0.0, (time.monotonic() - began_s) / WAITING_RUNS_PER_JOB - answer.processor_s)
+        return answer
+
+    def run(self, names: Sequence[str], until: float, accepted: Sequence[str]) -> None:
+        """Begin these scenarios until that share of the budget is spent, and decide the suspects. Raises Violated."""
+        session = self._session
+        latest = until + OVERTIME * (until - session.spent())
+        while True:
+            begun = len(self._begun)
+            self._measure(self._first_pairs(names, until, latest, accepted))
+            if len(self._begun) == begun:
+                break
+            confirming_from = session.spent()
+            confirm_costs(self.samples, self._add_pairs, session.seed, accepted)
+            until = min(latest, until + session.spent() - confirming_from)
+        if skipped := [name for name in names if name not in self._begun]:
+            session.notes.append(f"the budget left no time for {_named(skipped)}")
+        allocating = [self.scenarios[samples.name] for samples in self.samples if samples.has_grown(ALLOCATED)]
         if allocating and isinstance(allocating[0], CostScenario):
             self._find_allocating_functions(allocating[0])
+
+    def _first_pairs(
+        self, names: Sequence[str], until: float, latest: float, accepted: Sequence[str]
+    ) -> Iterator[_Pair]:
+        """It stops early if deciding the suspects so far would last beyond ``latest``."""
+        session = self._session
+        began = session.spent()
+        for number, name in enumerate([name for name in names if name not in self._begun]):
+            suspects = 0 if self.has_regression(accepted) else sum(one.suspicion(accepted) > 0 for one in self.samples)
+            pair_s = (session.spent() - began) * session.budget_s / max(1, number)
+            has_time = session.left_s(until) > 0 and session.left_s(latest) > suspects * PAIRS_TO_DECIDE * pair_s
+            is_required = len(self._begun) < MIN_SCENARIOS and not session.is_late
+            if not has_time and not is_required:
+                return
+            self._begun.add(name)
+            yield _Pair(self.scenarios[name], FIRST_SEED)
+
+    def _ask(self, revision: Revision, request: Request) -> Answer:
+        """A stalled machine can spoil a run in real time, so one that fails is repeated."""
+        for _ in range(REAL_TRIES if self.is_real else 1):
+            answer = revision.ask(request)
+            if not isinstance(answer.value, Failed):
+                break
+        return answer
 
     def sample(self, revision: Revision, name: str, seed: int) -> Sample | None:
         """One run outside the comparison with the base; None if it has failed. Raises Violated."""
         session = self._session
-        scenario = self._scenarios[name]
+        scenario = self.scenarios[name]
         began_s = time.monotonic()
-        answer = revision.ask(scenario.request(seed, self._store))
+        answer = self._ask(revision, scenario.request(seed, self._store))
         if self._store:
             session.extra_s += max(0.0, time.monotonic() - began_s - answer.processor_s)
         sample: Sample | Failed = answer.value
@@ -83,7 +136,7 @@ class CostStage:
             self._samples[scenario.name].details = (base, head)
 
     def _add_pairs(self, samples: Scenario, seeds: Sequence[int]) -> bool:
-        failed = self._measure(_Pair(self._scenarios[samples.name], seed) for seed in seeds)
+        failed = self._measure(_Pair(self.scenarios[samples.name], seed) for seed in seeds)
         return not failed
 
     def _measure(self, pairs: Iterable[_Pair]) -> set[str]:
@@ -121,6 +174,6 @@ class CostStage:
         # The revisions take turns to go first, so that a rising load on the machine favours neither.
         order = (session.base, session.head) if pair.seed % 2 else (session.head, session.base)
         began_s = time.monotonic()
-        answers = {revision: revision.ask(request) for revision in order}
+        answers = {revision: self._ask(revision, request) for revision in order}
         waited_s = time.monotonic() - began_s - sum(answer.processor_s for answer in answers.values())
         return answers[session.base].value, answers[session.head].value, max(0.0, waited_s) if self._store else 0.0

@@ -16,6 +16,7 @@ from harness.paxos.meters.requests import (
     CheckTests,
     CheckTour,
     Failed,
+    FindBug,
 )
 from harness.record.store import new_run_directory
 from harness.regression.result import Broken
@@ -29,7 +30,7 @@ def keep(violated: Violated, session: Session, code: Path, store: Path) -> Broke
     outcome = violated.outcome
     what = violated.what
     request = violated.request
-    if isinstance(request, CheckTests):
+    if isinstance(request, CheckTests | FindBug):
         return Broken(what, outcome.rule, outcome.sentence)
     if isinstance(request, CheckLibrary | CheckTour | CheckFiles):
         return Broken(f"{what}, seed {request.seed}", outcome.rule, outcome.sentence)

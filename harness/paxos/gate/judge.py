@@ -1,12 +1,12 @@
 """Judges a change to the built-in Paxos: safety, liveness and cost, against a base that is measured in the same run.
 
-The stages are a search of message orders, a short search with all arms, the quick unit tests, the costs, recovery from
-faults, the slow unit tests, and then the search again for the rest of the budget. A stage that the change cannot affect is
-left out. The first violation ends the gate at once, and a regression ends it after its stage.
+The cheap stages come first: message orders, the nearest tests, the simulator, the other quick tests, planted bugs, all
+arms of the search, and the slow tests. Only then is the base prepared, for the costs and the recovery from faults. The
+search gets the rest of the budget. A stage that the change cannot affect is left out. The first violation ends the gate at
+once, and a regression ends it after its stage.
 """
 
 import shutil
-import sys
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
@@ -17,11 +17,12 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.api.listener import Listener
-from harness.backends.probe.abilities import why_no_virtual_time
 from harness.errors import UserError
-from harness.paxos.gate import arms, fixed_runs, scenarios, sources
+from harness.paxos.gate import arms, sources
+from harness.paxos.gate.cost_schedule import CostSchedule
 from harness.paxos.gate.costs import CostStage
 from harness.paxos.gate.evidence import keep
+from harness.paxos.gate.planted_bugs import PlantedBugStage
 from harness.paxos.gate.recovery import RecoveryStage
 from harness.paxos.gate.revision import (
     CannotRun,
@@ -34,9 +35,10 @@ from harness.paxos.gate.revision import (
     copy_packages,
 )
 from harness.paxos.gate.search import Search
-from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Moment, Session, Violated
+from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Moment, OutOfTime, Session, Violated
 from harness.paxos.gate.sources import Scope
-from harness.paxos.meters.requests import Check, Failed, MeasureLibrary
+from harness.paxos.gate.unit_tests import NEEDED_BY_TESTS, QUICK, SLOW, UnitTestStage
+from harness.paxos.meters.requests import Check, Failed
 from harness.record.figures import Figures
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.base import NO_HISTORY
@@ -46,26 +48,31 @@ from harness.regression.drift import Drift, Meters, not_compared, without_releas
 from harness.regression.driver import cost_comparisons, run_stages
 from harness.regression.gate import BASELINE, read_baseline
 from harness.regression.preconditions import without_base
-from harness.regression.repository import Repository
+from harness.regression.repository import Commit, Repository
 from harness.regression.result import Broken, Comparison, GateResult
 from harness.regression.samples import Sample
 from harness.regression.seeds import seed_of
 from harness.temporary import TemporaryDirectory, remove_leftovers
-from reports.wording import count, joined
+from reports.wording import joined
 
-# Shares of the budget. The first stages and the slow tests are part of the search.
-SEARCH_SHARE = 0.5
-ORDERS_SHARE = 0.04
-FIRST_SEARCH_UNTIL = 0.15
-SCREENING_SHARE = 0.12
+# Shares of the budget. What a stage does not need goes to the last search.
+ORDERS_SHARE = 0.015
+SIMULATOR_SHARE = 0.04
+ALL_ARMS_SHARE = 0.06
+PLANTED_BUGS_SHARE = 0.05
 SLOW_TESTS_SHARE = 0.06
-SLOW_LIBRARY_TESTS_SHARE = 0.25
-# When each measurement must end, as a share of the budget that was not spent on the search.
-COSTS_UNTIL = 0.34
-REAL_COSTS_UNTIL = 0.4
-RECOVERY_UNTIL = 1 - SEARCH_SHARE
-DRIFT_SHARE = 0.1
-"""The share that those measurements give up if there is a release to compare with."""
+FOCUS = 3
+"""Multiplies each of the last two for a change that the simulator says little about."""
+PROBING_SHARE = 0.12
+COSTS_SHARE = 0.3
+RECOVERY_SHARE = 0.1
+DRIFT_SHARE = 0.08
+SEARCH_SHARE = 0.45
+"""The least that the search and the slow tests get in all."""
+QUICK_TESTS_SHARE = 0.25
+"""This comes on top of the budget."""
+MIN_QUICK_TESTS_S = 30.0
+"""For all jobs together."""
 TREES = "lib/python"
 """Virtual time lets a program read compiled modules, which hold the probes, only below a folder of this name."""
 
@@ -80,6 +87,8 @@ class Options(msgspec.Struct, frozen=True):
     accepted: tuple[str, ...] = ()
     seed: int | None = None
     """By default, it is derived from the change."""
+    keeps_evidence: bool = True
+    """Whether a run that breaks a rule is stored and explained."""
 
 
 def judge(options: Options, listener: Listener, root: Path = PACKAGE_ROOT) -> GateResult:
@@ -105,10 +114,15 @@ def judge(options: Options, listener: Listener, root: Path = PACKAGE_ROOT) -> Ga
     with TemporaryDirectory() as scratch:
         scratch = scratch.resolve()
         listener.busy("checking out")
-        scope = _prepare_trees(scratch / TREES, root, repository, change, changed)
-        code = root if change is None or change.in_working_tree else scratch / TREES / "head"
-        with _session(scratch, len(scope.lines), options, listener, began, seed) as session:
-            result = _Gate(session, scope, result).run(code, options.store)
+        code = root
+        if repository and change and not change.in_working_tree:
+            code = scratch / TREES / "commit"
+            check_out(repository, change.head, code)
+            borrow_compiled(code, root)
+        scope = _prepare_trees(scratch / TREES, code, changed)
+        older = _older_revisions(scratch / TREES, repository, change)
+        with _session(scratch, len(scope.lines), older, options, listener, began, seed) as session:
+            result = _Gate(session, scope, result, code, changed).run(options)
     remove_leftovers()  # of real processes that were killed
     return result
 
@@ -136,43 +150,50 @@ def _against_baseline(result: GateResult, why: str) -> GateResult:
     return replace(result, base="the baseline", compared=compared)
 
 
-def _prepare_trees(
-    trees: Path, root: Path, repository: Repository | None, change: Change | None, changed: dict[str, str]
-) -> Scope:
-    """Fill base/, head/ and probed/. Later edits to the working tree have no effect."""
-    trees.mkdir(parents=True)
+def _prepare_trees(trees: Path, code: Path, changed: dict[str, str]) -> Scope:
+    """Fill head/ and probed/. Later edits to the working tree have no effect on them."""
     head = trees / "head"
-    if repository and change and not change.in_working_tree:
-        check_out(repository, change.head, head, (*sources.PACKAGES, *fixed_runs.NEEDED_BY_TESTS))
-        borrow_compiled(head, root)
-    else:
-        copy_packages(root, head)
+    copy_packages(code, head)
     scope = sources.scope_of(changed, head)
     add_meters(head)
-    shutil.copytree(head, trees / "probed", ignore_dangling_symlinks=True, ignore=shutil.ignore_patterns(".git"))
-    if scope.is_in_system and change and change.in_working_tree:
-        copy_if_present(root, trees / "probed", fixed_runs.NEEDED_BY_TESTS)
+    shutil.copytree(head, trees / "probed", ignore_dangling_symlinks=True)
+    if scope.is_in_system:
+        copy_if_present(code, trees / "probed", NEEDED_BY_TESTS)
     add_probes(trees / "probed", scope.lines)
-    if repository and change and change.base:
-        older = {"base": change.base}
-        if change.reference is not None:
-            older["reference"] = change.reference.commit
-        for name, commit in older.items():
-            check_out(repository, commit, trees / name, sources.PACKAGES)
-            borrow_compiled(trees / name, root)
-            add_meters(trees / name)
     return scope
+
+
+def _older_revisions(trees: Path, repository: Repository | None, change: Change | None) -> dict[str, Revision]:
+    if repository is None or change is None or change.base is None:
+        return {}
+
+    def prepare(commit: Commit, tree: Path) -> None:
+        check_out(repository, commit, tree, sources.PACKAGES)
+        borrow_compiled(tree, repository.top)
+        add_meters(tree)
+        add_counters(tree)
+
+    commits = {"base": change.base}
+    if change.reference is not None:
+        commits["reference"] = change.reference.commit
+    return {name: Revision(trees / name, prepare=partial(prepare, commit)) for name, commit in commits.items()}
 
 
 @contextmanager
 def _session(
-    scratch: Path, probes: int, options: Options, listener: Listener, began: Moment, seed: int
+    scratch: Path,
+    probes: int,
+    older: dict[str, Revision],
+    options: Options,
+    listener: Listener,
+    began: Moment,
+    seed: int,
 ) -> Iterator[Session]:
     trees = scratch / TREES
-    head = Revision(trees / "head")
+    head = Revision(trees / "head", prepare=add_counters)
     probed = Revision(trees / "probed", probes)
-    base = Revision(trees / "base") if (trees / "base").exists() else None
-    reference = Revision(trees / "reference") if (trees / "reference").exists() else None
+    base = older.get("base")
+    reference = older.get("reference")
     with ExitStack() as stack:
         # Beyond the jobs, threads wait for runs in real time, and one for the base to start.
         threads = stack.enter_context(ThreadPoolExecutor(options.jobs * (1 + WAITING_RUNS_PER_JOB) + 1))
@@ -193,17 +214,6 @@ def _session(
         )
 
 
-def _library_scenarios(scope: Scope) -> list[scenarios.LibraryScenario]:
-    """The library's scenarios that the change can affect, and that this machine can run."""
-
-    def is_wanted(load: object) -> bool:
-        if not isinstance(load, MeasureLibrary):
-            return not why_no_virtual_time()
-        return load.over_tcp or scope.can_affect(arms.CLUSTER.can_run)
-
-    return [one for one in scenarios.LIBRARY if is_wanted(one.load)] if scope.is_in_library else []
-
-
 def _why_cannot_run(revision: Revision | None) -> str:
     if revision is None:
         return ""
@@ -215,27 +225,30 @@ def _why_cannot_run(revision: Revision | None) -> str:
 
 
 class _Gate:
-    def __init__(self, session: Session, scope: Scope, result: GateResult) -> None:
+    """``code`` holds the whole newer revision, and ``changed`` the earlier text of each changed file."""
+
+    def __init__(self, session: Session, scope: Scope, result: GateResult, code: Path, changed: dict[str, str]) -> None:
         self._session = session
         self._scope = scope
         self._result = result
+        self._code = code
+        self._changed = changed
         self._search = Search(session, scope)
-        self._costs = CostStage(session, scenarios.simulated_in_order(session.seed), scenarios.SIMULATED_COSTS)
-        self._real_costs = CostStage(session, scenarios.REAL, scenarios.REAL_COSTS, real=True)
-        self._library_costs = CostStage(session, _library_scenarios(scope), scenarios.LIBRARY_COSTS, real=True)
-        self._cost_stages = (self._costs, self._real_costs, self._library_costs)
+        self._tests = UnitTestStage(session, scope, self._search, code)
+        self._cost_stages: Sequence[CostStage] = ()
         self._recovery: RecoveryStage | None = None
         self._unmeasured: list[str] = []
         self._uncharged_s = 0.0
-        self._preparation = 0.0
-        """The share of the budget that checking out and compiling took. It would leave a short one no measurements."""
+        self._affects_runs = scope.can_affect(lambda _: True)
 
-    def run(self, code: Path, store: Path) -> GateResult:
+    def run(self, options: Options) -> GateResult:
         stages = (
-            self._search_and_test,
+            self._run_quick_checks,
+            self._find_planted_bugs,
+            self._run_slow_checks,
             self._measure_costs,
-            self._measure_real_costs,
             self._measure_recovery,
+            self._enter_all_functions,
             self._measure_drift,
         )
         try:
@@ -243,64 +256,64 @@ class _Gate:
         except Violated as violated:
             self._session.probed.close()
             broken = Broken(violated.what, violated.outcome.rule, violated.outcome.sentence)
-            with suppress(KeyboardInterrupt, CannotRun, OSError):
-                broken = keep(violated, self._session, code, store)
+            if options.keeps_evidence:
+                with suppress(KeyboardInterrupt, CannotRun, OSError, OutOfTime):
+                    broken = keep(violated, self._session, self._code, options.store)
         except CannotRun as error:
             broken = Broken("loading the code", "crash/start", str(error))
+        except OutOfTime as activity:
+            limit = f"the gate was still {activity} at its limit of {self._session.limit_s:.0f} s"
+            advice = f"judge fewer commits at once, or raise the limit with --budget {self._session.limit_s:.0f}s"
+            return replace(self.result, unknown=(f"{limit}; {advice}", *self.result.unknown))
         return replace(self.result, broken=(broken,))
 
-    def _search_and_test(self) -> None:
+    def _after(self, share: float) -> float:
+        return self._session.spent() + share
+
+    def _run_quick_checks(self) -> None:
         session = self._session
         search = self._search
-        search.run(session.spent() + ORDERS_SHARE, only=[arms.ORDERS])
-        for revision in filter(None, (session.head, session.base)):
-            add_counters(revision.tree)  # this takes seconds, which the first stage does not wait for
-        trying_base = session.threads.submit(_why_cannot_run, session.base)
-        search.run(FIRST_SEARCH_UNTIL)
-        if why := trying_base.result():
-            session.base = None
-            self._result = _against_baseline(self._result, f"the base {self._result.base} cannot be run: {why}")
-        self._run_quick_tests()
-        self._preparation = max(0.0, session.spent() - self._searched())
-
-    def _run_quick_tests(self) -> None:
-        """They always run, so charging them would leave nothing of a short budget."""
-        session = self._session
-        batches = fixed_runs.quick_tests(session.probed.tree, self._scope)
-        if not batches:
-            if self._scope.is_in_system:
-                session.notes.append(f"no unit test was run, because {fixed_runs.TESTS}/ is missing")
-            return
-        self._search.run_fixed(batches)
-        self._search.finish()
-        self._uncharged_s = self._search.charged_s([arms.TESTS])
+        search.run(self._after(ORDERS_SHARE), only=[arms.ORDERS])
+        self._tests.run_nearest()
+        search.run(self._after(SIMULATOR_SHARE), only=[arms.SIMULATOR])
+        share = max(QUICK_TESTS_SHARE, MIN_QUICK_TESTS_S / (session.jobs * session.budget_s))
+        self._tests.run(QUICK, self._after(share if self._affects_runs else max(share, 1.0)))
+        search.finish()
+        self._uncharged_s = search.charged_s([arms.TESTS])
         session.extra_s -= self._uncharged_s
+
+    def _find_planted_bugs(self) -> None:
+        scope = self._scope
+        if texts := [self._changed[path] for path in scope.harness if path in scope.files]:
+            share = PLANTED_BUGS_SHARE * (1 if scope.is_in_system else FOCUS)
+            PlantedBugStage(self._session, self._code, "\n".join(texts)).run(self._after(share))
+
+    def _run_slow_checks(self) -> None:
+        self._search.run(self._after(ALL_ARMS_SHARE))
+        is_in_protocol = any(arms.SIMULATOR.can_run(line.path) for line in self._scope.lines)
+        share = SLOW_TESTS_SHARE * (1 if is_in_protocol else FOCUS)
+        self._tests.run(SLOW, self._after(share if self._affects_runs else 1.0))
+
+    def _enter_all_functions(self) -> None:
+        if self._search.unentered:
+            self._tests.run_for_unentered()
+            self._search.run_for_unentered()
+            self._search.finish()
 
     def _search_to_the_end(self) -> None:
         session = self._session
         search = self._search
-        slow_tests = fixed_runs.slow_tests(session.probed.tree, self._scope)
-        tests_until = session.spent() + (SLOW_LIBRARY_TESTS_SHARE if self._scope.is_in_library else SLOW_TESTS_SHARE)
-        # Whether a function was entered must not depend on the budget, so the runs that look for one ignore it.
-        skipped = search.run_fixed(slow_tests, lambda arm: session.spent() < tests_until or search.may_enter_more(arm))
-        search.run_fixed(fixed_runs.one_of_each_source(), search.may_enter_more)
-        if skipped:
-            session.notes.append(
-                f"the budget left no time for {len(skipped)} of {count(len(slow_tests), 'group')} of slow unit tests"
-            )
         # Deciding a suspect cost may have taken more than its part, which the search does not pay for.
-        search.run(until=max(1.0, session.spent() + SEARCH_SHARE - self._searched()))
+        searched = (search.charged_s() - self._uncharged_s) / (session.jobs * session.budget_s)
+        until = max(1.0, self._after(SEARCH_SHARE - searched))
+        self._tests.run(QUICK, until)
+        if not self._scope.is_in_system:
+            self._tests.run(SLOW, until)
+        search.run(until)
+        if session.is_late:
+            session.notes.append(f"the search was cut short, to end within {session.limit_s:.0f} s")
         search.finish()
-
-    def _searched(self) -> float:
-        """The share of the budget that the search has had."""
-        return (self._search.charged_s() - self._uncharged_s) / (self._session.jobs * self._session.budget_s)
-
-    def _deadline(self, until: float) -> float:
-        """When a measurement against the base must end, as a share of the whole budget."""
-        if self._result.change and self._result.change.reference:
-            until *= 1 - DRIFT_SHARE / RECOVERY_UNTIL
-        return self._preparation + self._searched() + until
+        session.notes += self._tests.notes
 
     def _can_affect(self, arm: arms.Arm, what: str) -> bool:
         can_affect = self._scope.can_affect(arm.can_run)
@@ -309,29 +322,24 @@ class _Gate:
         return can_affect
 
     def _measure_costs(self) -> None:
-        if not self._can_affect(arms.SIMULATOR, "the costs in the simulator"):
+        session = self._session
+        is_simulated = self._can_affect(arms.SIMULATOR, "the costs in the simulator")
+        self._can_affect(arms.PROCESSES, "the costs of real processes")
+        if not self._affects_runs:
             return
-        screening_until = self._session.spent() + SCREENING_SHARE
-        unaffected = self._search.unaffected(scenarios.SIMULATED, screening_until) if self._session.base else []
-        if unaffected:
-            some = f"{len(unaffected)} of {count(len(scenarios.SIMULATED), 'cost scenario')}"
-            self._session.notes.append(f"{some} entered no changed function, and so were not measured")
-        self._costs.run(self._deadline(COSTS_UNTIL), self._result.accepted, without=unaffected)
-        self._search.collect_finished()
-
-    def _measure_real_costs(self) -> None:
-        """Real processes call the protocol in their own way, so any change to it can affect their costs alone."""
-        if self._session.base is None or sys.platform != "linux":
-            return
+        trying_base = session.threads.submit(_why_cannot_run, session.base)
         self._search.finish()
-        if self._can_affect(arms.PROCESSES, "the costs of real processes"):
-            self._real_costs.run(self._deadline(REAL_COSTS_UNTIL), self._result.accepted)
-        if not self.result.worse:
-            self._library_costs.run(self._deadline(REAL_COSTS_UNTIL), self._result.accepted)
+        if why := trying_base.result():
+            session.base = None
+            self._result = _against_baseline(self._result, f"the base {self._result.base} cannot be run: {why}")
+        schedule = CostSchedule(session, self._scope, self._search)
+        self._cost_stages = schedule.stages
+        schedule.probe(self._after(PROBING_SHARE))
+        schedule.measure(COSTS_SHARE if is_simulated else COSTS_SHARE + RECOVERY_SHARE, self._result.accepted)
 
     def _measure_recovery(self) -> None:
         if self._can_affect(arms.SIMULATOR, "the metrics under faults"):
-            until = self._deadline(RECOVERY_UNTIL)
+            until = self._after(RECOVERY_SHARE)
             self._recovery = RecoveryStage(self._session, self._scope.is_confined, until, self._result.accepted)
             self._recovery.run()
 
@@ -346,8 +354,8 @@ class _Gate:
         if change.reference is None or session.reference is None or not (measured or plans):
             return
         meters = self._drift_meters(session.reference)
-        add_counters(session.reference.tree)
-        why = _why_cannot_run(session.reference)
+        has_time = session.until_late_s > DRIFT_SHARE * session.budget_s
+        why = _why_cannot_run(session.reference) if has_time else "no time was left"
         if not why:
             self._result = replace(self._result, drift=Drift(self._result, meters).compare(measured, plans))
         if not self._result.drift:
@@ -380,7 +388,8 @@ class _Gate:
     @property
     def result(self) -> GateResult:
         comparisons: list[Comparison] = []
-        unknown = [sentence for stage in (*self._cost_stages, self._search) for sentence in stage.unknown]
+        unknown = [sentence for stage in self._cost_stages for sentence in stage.unknown]
+        unknown += self._search.unknown
         notes = [*self._search.notes, *self._session.notes]
         if self._unmeasured:
             notes.append(f"not measured, because their runs use no changed file: {joined(self._unmeasured)}")

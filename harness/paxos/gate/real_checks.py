@@ -4,8 +4,10 @@ A stalled machine can leave a run in real time without a verdict, or make it mis
 liveness violation or a failed test counts only if every try has one. Any other violation counts at once.
 """
 
+from msgspec.structs import replace
+
 from harness.paxos.gate.revision import Answer, CannotRun, Revision
-from harness.paxos.meters.requests import TEST_FAILED, AnyCheck, Checked, Failed
+from harness.paxos.meters.requests import TEST_FAILED, AnyCheck, Checked, CheckTests, Failed
 
 REAL_TRIES = 3
 
@@ -13,11 +15,14 @@ REAL_TRIES = 3
 def ask_until_certain(revision: Revision, request: AnyCheck) -> Answer:
     tries = [revision.ask(request)]
     while len(tries) < REAL_TRIES and _doubt(tries[-1].value):
+        if isinstance(request, CheckTests) and isinstance(tries[-1].value, Checked):
+            request = replace(request, first=tries[-1].value.failed_test)
         tries.append(revision.ask(request))
     outcome = tries[-1].value
     if _doubt(outcome) and len({_doubt(answer.value) for answer in tries}) > 1:
         outcome = Checked(sentence=f"its {REAL_TRIES} tries failed in different ways", undecided=True)
-    return Answer(outcome, tries[-1].executed, sum(answer.processor_s for answer in tries))
+    executed = frozenset[int]().union(*(answer.executed for answer in tries))
+    return Answer(outcome, executed, sum(answer.processor_s for answer in tries))
 
 
 def blame(failure: Failed, request: AnyCheck, base: Revision | None) -> Checked | Failed:

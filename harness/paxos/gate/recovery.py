@@ -1,6 +1,7 @@
 """Measures recovery time and latency in the stored plans. ``harness.regression.driver`` decides in how many."""
 
 from collections.abc import Iterator, Sequence
+from itertools import takewhile
 
 from msgspec.structs import replace
 
@@ -58,7 +59,8 @@ class RecoveryStage:
 
     def _run_plans(self, indexes: Sequence[int], at_least: int) -> Iterator[tuple[int, PlanPair]]:
         session = self._session
-        begun = session.until(self._until, indexes, at_least)
+        wanted = session.until(self._until, indexes, at_least)
+        begun = takewhile(lambda _: len(self.rounds.pairs) < MIN_PLANS or not session.is_late, wanted)
         for index, (base, head) in session.each(self._run, begun, "measuring recovery"):
             for request, outcome in head:
                 session.count_run(f"stored plan {index + 1}", request, outcome)
@@ -72,7 +74,7 @@ class RecoveryStage:
         request = self._request(index)
         requests = [replace(request, salt=salt * SALT_SEED_STEP) for salt in range(salts)]
         answers = [self._session.probed.ask(one) for one in requests]
-        self._session.executed.update(*(answer.executed for answer in answers))
+        self._session.executed.update([index for answer in answers for index in answer.executed])
         head: Outcomes = [(one, answer.value) for one, answer in zip(requests, answers, strict=True)]
         base = self._session.base
         if base is None:

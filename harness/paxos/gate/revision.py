@@ -11,7 +11,8 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Sequence
+import time
+from collections.abc import Callable, Sequence
 from functools import cache
 from itertools import groupby
 from pathlib import Path
@@ -20,9 +21,10 @@ from typing import Any, NamedTuple
 
 from harness.errors import UserError
 from harness.paxos.gate.sources import PACKAGES, matters
-from harness.paxos.meters.hits import HITS_VARIABLE
-from harness.paxos.meters.requests import COSTS_VARIABLE, Request
+from harness.paxos.meters.hits import HITS_VARIABLE, marked
+from harness.paxos.meters.requests import COSTS_VARIABLE, Checked, Request
 from harness.record.own_commit import PACKAGE_ROOT, git_environment
+from harness.regression.build_server import TARGET_VARIABLES
 from harness.regression.changed_lines import Line, with_probes
 from harness.regression.work_counters import with_counters
 
@@ -131,7 +133,7 @@ def _store_compiled(source: Path, code: CodeType) -> None:
 
 def environment_for(tree: Path) -> dict[str, str]:
     """Python imports from ``tree``, uses the compiled files there, and orders sets alike in every process."""
-    unwanted = ("PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX", "PYTHONOPTIMIZE")
+    unwanted = ("PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX", "PYTHONOPTIMIZE", *TARGET_VARIABLES)
     inherited = {name: value for name, value in git_environment().items() if name not in unwanted}
     return inherited | {"PYTHONPATH": str(tree), "PYTHONHASHSEED": "0", "OPENBLAS_NUM_THREADS": "1"}
 
@@ -150,10 +152,16 @@ def run_torture(code: Path, *arguments: str, timeout_s: float = 120) -> dict[str
 
 
 class Revision:
-    """Any number of threads may call ``ask``. Each gets a process, which is kept for later requests."""
+    """Any number of threads may call ``ask``. Each gets a process, which is kept for later requests.
 
-    def __init__(self, tree: Path, probes: int = 0) -> None:
+    ``prepare`` completes the tree before the first request, so a revision that is never asked costs nothing.
+    """
+
+    def __init__(self, tree: Path, probes: int = 0, prepare: Callable[[Path], None] | None = None) -> None:
         self.tree = tree
+        self.slowdowns: list[float] = []
+        """For each request that only computes: its real time as a multiple of its processor time."""
+        self._prepare = prepare
         self._probes = probes
         self._lock = threading.Lock()
         self._servers: list[_Server] = []
@@ -165,11 +173,17 @@ class Revision:
         with self._lock:
             if self._closed:
                 raise CannotRun("the gate has ended")
+            if self._prepare is not None:
+                self._prepare(self.tree)
+                self._prepare = None
             if not self._idle:
                 self._servers.append(_Server(self.tree, len(self._servers), self._probes))
                 self._idle.append(self._servers[-1])
             server = self._idle.pop()
+        began_s = time.monotonic()
         answer = server.ask(request)
+        if not request.store and answer.processor_s:
+            self.slowdowns.append((time.monotonic() - began_s) / answer.processor_s)
         with self._lock:
             self._idle.append(server)
         return answer
@@ -217,7 +231,9 @@ class _Server:
             self.processor_s = pickle.load(self._process.stdout)
         except (EOFError, OSError, ValueError, pickle.UnpicklingError) as error:
             raise CannotRun(self._last_words()) from error
-        executed = frozenset(index for index, hit in enumerate(self._hits.read_bytes()) if hit)
+        executed = marked(self._hits.read_bytes())
+        if isinstance(value, Checked):
+            executed = executed.union(*value.executed)
         return Answer(value, executed, self.processor_s - before_s)
 
     def kill(self) -> None:

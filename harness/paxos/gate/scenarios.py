@@ -265,7 +265,7 @@ SIMULATED = (
     _slow_later("all links become slow", "delay", "all", delay_ns=15 * MILLISECOND),
     _slow_later("a follower's disk becomes slow", "slow_sync", "follower", delay_ns=60 * MILLISECOND),
 )
-"""The most telling scenarios come first, because a short budget may not reach the last ones."""
+"""The most telling scenarios come first. That order decides between those that execute the same changed lines."""
 ALWAYS_FIRST = 9
 
 
@@ -320,13 +320,17 @@ _OWN_CLASS = MeasureLibrary(over_tcp=False, clients=1, bursts=60, burst=8, at_on
 LIBRARY = (
     LibraryScenario("library, a user's class", _OWN_CLASS),
     LibraryScenario("TCP, a user's class with a large state", replace(_OWN_CLASS, over_tcp=True, labels=3000)),
-    *(LibraryScenario(f"library, {name}", load) for name, load in _LIBRARY_LOADS.items()),
-    *(LibraryScenario(f"TCP, {name}", replace(load, over_tcp=True)) for name, load in _LIBRARY_LOADS.items()),
     LibraryScenario(
         "TCP, a long network outage", _server_plan(14_000, _fault("drop", "all", 500, 8000, probability=1.0))
     ),
     LibraryScenario("TCP, a majority restarts", _server_plan(11_000, _fault("power", "majority", 500, 7000))),
+    *(
+        LibraryScenario(f"{kind}, {name}", replace(load, over_tcp=kind == "TCP"))
+        for name, load in _LIBRARY_LOADS.items()
+        for kind in ("TCP", "library")
+    ),
 )
+"""Those that differ most come first."""
 
 REAL_CHECKS: dict[str, Json] = {
     "power cuts": _real_plan(

@@ -2,7 +2,7 @@
 
 import sys
 import time
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -10,16 +10,15 @@ from typing import NamedTuple
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.paxos.gate import arms
 from harness.paxos.gate.arms import ARMS, Arm
-from harness.paxos.gate.fixed_runs import FixedRun
 from harness.paxos.gate.real_checks import ask_until_certain, blame
 from harness.paxos.gate.revision import Answer
 from harness.paxos.gate.scenarios import CostScenario
 from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Session
 from harness.paxos.gate.sources import Scope
-from harness.paxos.meters.requests import AnyCheck, Checked, Failed
+from harness.paxos.meters.requests import AnyCheck, Checked, CheckTests, Failed
 from harness.regression.aim import Aim, Choice
 from harness.regression.changed_lines import Line
-from harness.regression.result import ArmUse, Reach
+from harness.regression.result import ArmUse, LineRuns, Reach
 from harness.regression.samples import FIRST_SEED
 from harness.regression.shares import Tally, shares_of
 from reports.wording import count, joined
@@ -29,8 +28,6 @@ MIN_SIMULATED_RUNS = len(arms.STRATEGIES)
 MIN_ORDER_REQUESTS = 3
 MIN_TOURS = 2
 """For a change to the library."""
-SELDOM = 0.5
-"""A share of the simulated runs."""
 
 
 @dataclass
@@ -73,14 +70,15 @@ class Search:
         self._changed = {index for index, line in enumerate(scope.lines) if line.changed}
         self._accounts = {arm.name: self._new_account(arm) for arm in (*ARMS, arms.TESTS)}
         self._running: dict[Future[tuple[Answer, float]], _Run] = {}
+        self.finished_tests: list[CheckTests] = []
 
     def _new_account(self, arm: Arm) -> _Account:
         scope = self._scope
         aim = Aim(arm.sources, scope.lines, self._session.seed)
         # The TCP server in virtual time is slow, and the simulator checks the protocol better.
         is_open = scope.is_in_library if arm is arms.SERVER else scope.can_affect(arm.can_run)
-        account = _Account(arm, aim, Tally(arm.weight, arm.can_run), is_open)
-        if is_open and (why := _why_unavailable(arm)):
+        account = _Account(arm, aim, Tally(arm.weight, arm.can_run), is_open or arm is arms.TESTS)
+        if account.is_open and (why := _why_unavailable(arm)):
             self._close(account, why)
         return account
 
@@ -98,66 +96,59 @@ class Search:
                 return
             self._collect(timeout_s=1.0)
 
-    def run_fixed(self, runs: Iterable[FixedRun], is_wanted: Callable[[Arm], bool] = lambda _: True) -> list[FixedRun]:
-        """Start each run that is still wanted at its turn, and return the others. Raises Violated."""
-        unwanted = []
-        for arm, choice in runs:
+    def run_tests(self, batches: Iterable[CheckTests]) -> None:
+        """A batch is taken only when there is room, so it can depend on results. Raises Violated."""
+        account = self._accounts[arms.TESTS.name]
+        self._wait_for_room()
+        for batch in batches if account.is_open else ():
+            self._submit(_Run(account, Choice("", FIRST_SEED), batch))
+            self._wait_for_room()
+
+    def run_for_unentered(self) -> None:
+        """Try each source with a fixed seed, while it might enter a changed function that nothing has. Raises Violated."""
+        for arm in (arms.SIMULATOR, arms.ORDERS, arms.FILES, arms.TOURS, arms.PROCESSES, arms.TCP):
             account = self._accounts[arm.name]
-            while is_wanted(arm) and not self._has_room():
-                self._collect(timeout_s=1.0)
-            if account.is_open and is_wanted(arm):
-                self._start(account, choice)
-            else:
-                unwanted.append((arm, choice))
-        return unwanted
+            for seed, source in enumerate(arm.sources, FIRST_SEED):
+                self._wait_for_room()
+                may_enter = any(arm.can_run(line.path) for line in self.unentered)
+                if account.is_open and may_enter and self._ends_in_time(account):
+                    self._start(account, Choice(source, FIRST_SEED if source in arms.SCENARIOS else seed))
 
-    def unaffected(self, scenarios: Sequence[CostScenario], until: float) -> list[CostScenario]:
-        """Check the first run of each scenario with the probes. Returns those that are the same in both revisions.
-
-        That saves measuring them, so it is done only if the change is out of the way of most runs. Raises Violated.
-        """
+    def record_scenario(self, scenario: CostScenario, answer: Answer) -> None:
+        """Count a scenario's first run, which the caller has made with the probes. Raises Violated."""
         account = self._accounts[arms.SIMULATOR.name]
-        usual_rate = max(map(account.tally.rate, range(len(self._scope.lines))), default=0.0)
-        if not self._scope.is_confined or usual_rate > SELDOM:
-            return []
-        runs = {
-            one.name: _Run(account, Choice(arms.source_of(one), FIRST_SEED), arms.scenario_check(one, FIRST_SEED))
-            for one in scenarios
-        }
-        session = self._session
-        same = []
-        for scenario, (answer, charged_s) in session.each(
-            lambda one: self._ask(runs[one.name]), session.until(until, scenarios), "searching"
-        ):
-            account.started += 1
-            self._record(runs[scenario.name], answer, charged_s)
-            if not answer.executed:
-                same.append(scenario)
-        return same
-
-    def collect_finished(self) -> None:
-        """Raises Violated."""
-        self._collect(timeout_s=0)
+        account.started += 1
+        run = _Run(account, Choice(arms.source_of(scenario), FIRST_SEED), arms.scenario_check(scenario, FIRST_SEED))
+        self._record(run, answer, answer.processor_s)
 
     def finish(self) -> None:
         """Wait for the runs in real time. Raises Violated."""
         while self._running:
             self._collect(timeout_s=1.0)
 
+    def _wait_for_room(self) -> None:
+        while not self._has_room():
+            self._collect(timeout_s=1.0)
+
+    def _ends_in_time(self, account: _Account) -> bool:
+        return account.mean_s * WAITING_RUNS_PER_JOB / account.slots < self._session.until_late_s
+
     def _has_room(self) -> bool:
         return sum(run.account.slots for run in self._running.values()) < self._session.jobs * WAITING_RUNS_PER_JOB
 
     def _next_account(self, accounts: list[_Account], until: float) -> _Account | None:
         """The arm that is furthest behind its share, of those whose next run fits into the time."""
-        accounts = [account for account in accounts if account.is_open]
+        accounts = [account for account in accounts if account.is_open and self._ends_in_time(account)]
         for account in accounts:
             if account.started < self._minimum(account.arm):
                 return account
-        left_s = (until - self._session.spent()) * self._session.budget_s
+        left_s = self._session.left_s(until)
         candidates = [account for account in accounts if account.mean_s < left_s]
         for account in candidates:
             if not account.started:
                 return account
+        if len(candidates) <= 1:
+            return next(iter(candidates), None)
         tallies = {one.arm.name: one.tally for one in self._accounts.values() if one.is_open and one.arm in ARMS}
         shares = shares_of(tallies, self._scope.lines)
 
@@ -177,8 +168,10 @@ class Search:
         return int(arm is arms.PROCESSES or self._scope.is_in_library)
 
     def _start(self, account: _Account, choice: Choice) -> None:
-        run = _Run(account, choice, account.arm.request(choice, str(self._session.scratch)))
-        account.started += 1
+        self._submit(_Run(account, choice, account.arm.request(choice, str(self._session.scratch))))
+
+    def _submit(self, run: _Run) -> None:
+        run.account.started += 1
         self._running[self._session.threads.submit(self._ask, run)] = run
 
     def _ask(self, run: _Run) -> tuple[Answer, float]:
@@ -189,7 +182,8 @@ class Search:
         answer = ask_until_certain(session.probed, run.request) if is_real_time else session.probed.ask(run.request)
         if isinstance(answer.value, Failed) and run.request.store:
             answer = answer._replace(value=blame(answer.value, run.request, session.base))
-        if run.account.arm is arms.TESTS and answer.value.rule and self._scope.is_confined and not answer.executed:
+        has_probed_tests = isinstance(run.request, CheckTests) and not run.request.tree and not self._scope.harness
+        if has_probed_tests and answer.value.rule and self._scope.is_confined and not answer.executed:
             sentence = f"no changed function was entered, but {answer.value.sentence}"
             answer = answer._replace(value=Checked(sentence=sentence, undecided=True))
         if is_real_time:
@@ -214,12 +208,16 @@ class Search:
         what = _describe(run)
         account.aim.record(run.choice, answer.executed)
         account.tally.record(answer.executed)
+        if isinstance(run.request, CheckTests) and isinstance(outcome, Checked) and not outcome.is_cut_short:
+            self.finished_tests.append(run.request)
         if not isinstance(outcome, Failed) and outcome.undecided:
             account.undecided.append(f"a run had no verdict ({what}): {outcome.sentence}")
             return
-        self._session.executed |= answer.executed
         account.runs += runs
-        account.runs_on_change += runs if answer.executed & self._changed else 0
+        by_run = outcome.executed if isinstance(outcome, Checked) else ()
+        for executed in by_run or [answer.executed] * runs:
+            self._session.executed.update(executed)
+            account.runs_on_change += bool(executed & self._changed)
         self._session.count_run(what, run.request, outcome)
 
     def _close(self, account: _Account, why: str) -> None:
@@ -232,17 +230,13 @@ class Search:
     def charged_s(self, only: Collection[Arm] = (*ARMS, arms.TESTS)) -> float:
         return sum(self._accounts[arm.name].charged_s for arm in only)
 
-    def may_enter_more(self, arm: Arm) -> bool:
-        """Whether this arm might enter a changed function that nothing has entered yet."""
-        return any(arm.can_run(line.path) for line in self._unentered)
-
     @property
-    def _unentered(self) -> list[Line]:
+    def unentered(self) -> list[Line]:
         """If only constants or fields have changed, one function that uses them is enough. They are found by name."""
         scope = self._scope
         executed = self._session.executed
         if scope.entries:
-            return [scope.lines[index] for index in sorted(set(scope.entries) - executed)]
+            return [scope.lines[index] for index in sorted(set(scope.entries) - set(executed))]
         return [] if executed else [scope.lines[index] for index in sorted(self._changed)]
 
     @property
@@ -262,16 +256,18 @@ class Search:
         lines = self._scope.lines
         accounts = [account for account in self._accounts.values() if account.runs]
         executed = self._session.executed
+        rarest = min(sorted(self._changed & set(executed)), key=executed.__getitem__, default=None)
         return Reach(
             runs=sum(account.runs for account in accounts),
             runs_on_change=sum(account.runs_on_change for account in accounts),
             real_runs=sum(account.runs for account in accounts if account.arm.is_real_time and account.arm in ARMS),
             lines=len(self._changed),
-            missed=tuple(lines[index] for index in sorted(self._changed - executed)),
+            missed=tuple(lines[index] for index in sorted(self._changed - set(executed))),
             functions=tuple(dict.fromkeys(f"{line.function} in {line.path}" for line in lines)),
             arms=tuple(ArmUse(one.arm.name, one.runs, one.runs_on_change, round(one.charged_s, 1)) for one in accounts),
-            never_ran=tuple(dict.fromkeys(f"{line.function} in {line.path}" for line in self._unentered)),
+            never_ran=tuple(dict.fromkeys(f"{line.function} in {line.path}" for line in self.unentered)),
             must_run=True,
+            least_run=None if rarest is None else LineRuns(lines[rarest], executed[rarest]),
         )
 
 

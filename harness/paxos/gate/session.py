@@ -1,11 +1,13 @@
 """What the stages of one gate share: the revisions, the workers, the clock, and the violations found."""
 
 import time
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
+from statistics import median
 from typing import NamedTuple, Self, TypeVar
 
 from harness.api.listener import Listener, Work
@@ -19,6 +21,14 @@ Result = TypeVar("Result")
 
 WAITING_RUNS_PER_JOB = 3
 """Runs in real time mostly wait, so a job makes several at once. Each is charged that part of its duration at least."""
+LIMIT_S = 280.0
+"""The real time after which the gate ends, whatever it is doing. That leaves time for the reports within five minutes."""
+LIMIT_IN_BUDGETS = 1.6
+"""A long budget has a later limit."""
+LAST_RUNS_S = 45.0
+"""So long before the limit, the gate stops beginning runs that it can do without."""
+BUSY_SLOWDOWN = 1.3
+"""The gate's own processes slow each other by less than this."""
 
 
 class Moment(NamedTuple):
@@ -40,6 +50,10 @@ class Violated(Exception):
         self.outcome = outcome
 
 
+class OutOfTime(Exception):
+    """The gate has reached its limit. The message names its activity."""
+
+
 @dataclass
 class Session:
     head: Revision
@@ -59,8 +73,8 @@ class Session:
     notes: list[str] = field(default_factory=list)
     extra_s: float = 0.0
     """What the budget is charged besides the processor time of the revisions: waiting, and other processes."""
-    executed: set[int] = field(default_factory=set)
-    """The indexes of the probed lines that a run with a verdict has executed."""
+    executed: Counter[int] = field(default_factory=Counter)
+    """For the index of each probed line: how many runs with a verdict have executed it."""
     reference: Revision | None = None
     """The second commit to compare with, usually the last release."""
 
@@ -73,7 +87,29 @@ class Session:
         real_s = time.monotonic() - self.began.real_s
         return max(per_job_s, real_s / MAX_STRETCH) / self.budget_s
 
+    @property
+    def limit_s(self) -> float:
+        return max(LIMIT_S, LIMIT_IN_BUDGETS * self.budget_s)
+
+    @property
+    def until_late_s(self) -> float:
+        """Real time, without the part that other programs have taken from the gate's runs."""
+        slowdown = median([*self.probed.slowdowns, *self.head.slowdowns] or [1.0])
+        real_s = time.monotonic() - self.began.real_s
+        return self.limit_s - LAST_RUNS_S - real_s / (slowdown if slowdown > BUSY_SLOWDOWN else 1.0)
+
+    @property
+    def is_late(self) -> bool:
+        return self.until_late_s <= 0
+
+    def left_s(self, until: float) -> float:
+        """The time that each job has until that share of the budget is spent, or it is late."""
+        return min((until - self.spent()) * self.budget_s, self.until_late_s)
+
     def show(self, stage: str) -> None:
+        """Every wait calls this each second. Raises OutOfTime."""
+        if self.until_late_s < -LAST_RUNS_S:
+            raise OutOfTime(stage)
         done = min(100, int(100 * self.spent()))
         self.listener.work_progress(Work("gate", done, 100, "% of the budget", f"{count(self.runs, 'run')}, {stage}"))
 
@@ -99,7 +135,7 @@ class Session:
         """The items, until that share of the budget is spent."""
         waiting = iter(items)
         yield from islice(waiting, at_least)
-        while self.spent() < share and (taken := list(islice(waiting, 1))):
+        while self.left_s(share) > 0 and (taken := list(islice(waiting, 1))):
             yield taken[0]
 
     def count_run(self, what: str, request: AnyCheck, outcome: Checked | Failed) -> Checked:

@@ -15,9 +15,16 @@ SYSTEM = "paxos_impl/"
 """The code that agents and clients run. The search aims at its changed lines."""
 IPC = ("harness/ipc/", "harness/backends/ipc/")
 """The second is the path in version 0.4, whose commits can be judged too."""
-SURROUNDINGS = ("harness/paxos/", *IPC, "nemesis/", "harness/plugins/paxos.toml", "constraints.txt")
-"""What configures, hosts and checks the system."""
-UNUSED = ("paxos_impl/mutants/", "harness/paxos/mutation/")
+PINNED_VERSIONS = "constraints.txt"
+UNUSED = ("paxos_impl/mutants/",)
+ABOVE_RUNS = (
+    "reports/",
+    *(
+        f"harness/{layer}/"
+        for layer in ("commands", "devtools", "documents", "make_torture", "profiling", "regression")
+    ),
+)
+"""What neither configures, hosts nor checks the system. A change there gets only its tests."""
 LIBRARY = (
     "paxos_impl/process/",
     "paxos_impl/library/",
@@ -33,16 +40,19 @@ class Scope(NamedTuple):
     """Where a change can have an effect."""
 
     files: Sequence[str]
-    """Empty if there is no base, and so anything may have changed."""
+    """The changed files that a run of the system may use."""
     lines: Sequence[Line]
     """The statements that get probes."""
     is_confined: bool
     """Whether a run that passes no probe does the same in both revisions."""
     entries: Sequence[int] = ()
     """For each new or edited function, the index of its first statement in ``lines``."""
+    harness: Sequence[str] = ()
+    """The changed files of the packages other than the system."""
 
     def can_affect(self, can_run: Callable[[str], bool]) -> bool:
-        return not self.files or any(map(can_run, self.files))
+        has_no_base = not self.files and not self.harness
+        return has_no_base or any(map(can_run, self.files))
 
     @property
     def is_in_system(self) -> bool:
@@ -69,7 +79,8 @@ def project_root() -> Path:
 def matters(path: str) -> bool:
     """Whether a change to this file can change a result of the gate."""
     is_text = path.endswith((".md", ".rst", ".typed"))
-    return path.startswith((SYSTEM, *SURROUNDINGS)) and not path.startswith(UNUSED) and not is_text
+    is_product = path.partition("/")[0] in (*PACKAGES, PINNED_VERSIONS)
+    return is_product and not path.startswith(UNUSED) and not is_text
 
 
 def changed_code(repository: Repository, change: Change) -> dict[str, str]:
@@ -89,9 +100,11 @@ def scope_of(old: dict[str, str], tree: Path) -> Scope:
     paths = [str(file.relative_to(tree)) for file in (tree / SYSTEM).rglob("*.py")]
     new = {path: (tree / path).read_text(encoding="utf-8", errors="replace") for path in paths if matters(path)}
     lines = affected_lines({path: text for path, text in old.items() if path in new}, new)
-    is_confined = bool(old) and all(path in new and is_confined_to_functions(old[path], new[path]) for path in old)
+    files = [path for path in old if not path.startswith(ABOVE_RUNS)]
+    harness = [path for path in old if not path.startswith((SYSTEM, PINNED_VERSIONS))]
+    is_confined = bool(old) and all(path in new and is_confined_to_functions(old[path], new[path]) for path in files)
     entries = [line for path in old if path in new for line in changed_functions(path, old[path], new[path])]
     by_place = {(line.path, line.number): line for line in (*entries, *lines)}
     lines = sorted(by_place.values())
     indexes = [lines.index(by_place[line.path, line.number]) for line in entries]
-    return Scope(list(old), lines, is_confined, indexes)
+    return Scope(files, lines, is_confined, indexes, harness)

@@ -38,6 +38,8 @@ from nemesis.plan import Plan, encode_plan
 from nemesis.strategies import STRATEGIES, generate
 
 PROCESSOR_LIMIT_S = 60
+ORDERS_LIMIT_S = 15
+"""They usually take half a second, and are the first to meet an endless loop."""
 WAIT_LIMIT_S = 300
 LIBRARY_LIMIT_S = 90
 MEMORY_LIMIT_BYTES = 4 << 30
@@ -109,6 +111,7 @@ def _answer(request: Request) -> object:
         case Check():
             return _check(request)
         case requests.CheckOrders():
+            _lower_limit(resource.RLIMIT_CPU, ORDERS_LIMIT_S)
             return orders.check(request)
         case requests.CheckLibrary():
             return library.check(request)
@@ -120,12 +123,12 @@ def _answer(request: Request) -> object:
             return files_contract.check(request.store, request.seed)
         case requests.CheckServer():
             return server.check(request)
-        case Measure():
+        case requests.FindBug():
+            from harness.paxos.meters import planted_bugs
+
+            return planted_bugs.missing(request)
+        case _:
             return _measure(request)
-        case requests.MeasureLibrary():
-            return library_costs.measure(request)
-        case requests.MeasureServer():
-            return server.measure(request)
 
 
 def _tour(request: requests.CheckTour) -> Checked:
@@ -159,7 +162,11 @@ def _plan_of(request: Check) -> Plan:
     return replace(plan, name="gate", seed=plan.seed + request.salt)
 
 
-def _measure(request: Measure) -> object:
+def _measure(request: Measure | requests.MeasureLibrary | requests.MeasureServer) -> object:
+    if isinstance(request, requests.MeasureLibrary):
+        return library_costs.measure(request)
+    if isinstance(request, requests.MeasureServer):
+        return server.measure(request)
     plan = plan_from(request.plan, as_released=True, real_timeouts=request.real_timeouts)
     if request.store:
         return real.measure(plan, Path(request.store))

@@ -26,4 +26,8 @@ def mapped() -> mmap.mmap:
         return mmap.mmap(file.fileno(), 0)
 
 
+def marked(marks: bytes) -> frozenset[int]:
+    return frozenset(index for index, mark in enumerate(marks) if mark)
+
+
 HITS = mapped() if HITS_VARIABLE in os.environ else _Announcer()

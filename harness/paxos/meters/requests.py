@@ -108,6 +108,22 @@ class CheckTests(msgspec.Struct, frozen=True):
     files: tuple[str, ...]
     marks: str
     store: str
+    allowed_s: float
+    """Once the tests have taken so much of the budget, no further one begins."""
+    tree: str = ""
+    """A folder to run them in, without the probes."""
+    first: str = ""
+    """The id of a test to begin with."""
+
+
+class FindBug(msgspec.Struct, frozen=True):
+    """Run a planted bug until it has failed this rule, or else these checks. The answer is a tuple of those that it has not."""
+
+    bug: str
+    tries: int
+    checks: tuple[str, ...] = ()
+    rule: str = ""
+    store: str = ""
 
 
 class CheckFiles(msgspec.Struct, frozen=True):
@@ -153,6 +169,11 @@ class Checked(msgspec.Struct, frozen=True):
     """0 if the revision is too old for the request."""
     tracer_s: float = 0.0
     """The processor time of a run in virtual time, whose processes are not children of the meter."""
+    executed: tuple[frozenset[int], ...] = ()
+    """If it has made several runs: the indexes of the probed lines that each has executed."""
+    failed_test: str = ""
+    is_cut_short: bool = False
+    """Some tests did not fit into their time."""
 
 
 class Measure(msgspec.Struct, frozen=True):
@@ -204,5 +225,5 @@ class Failed(msgspec.Struct, frozen=True):
     sentence: str
 
 
-AnyCheck = Check | CheckOrders | CheckLibrary | CheckTour | CheckTests | CheckFiles | CheckServer
+AnyCheck = Check | CheckOrders | CheckLibrary | CheckTour | CheckTests | CheckFiles | CheckServer | FindBug
 Request = AnyCheck | Measure | MeasureLibrary | MeasureServer

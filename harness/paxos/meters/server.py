@@ -58,6 +58,7 @@ def measure(request: MeasureServer) -> Sample | Failed:
     if printed.get("verdict") not in ("PASS", "INCONCLUSIVE"):
         return Failed("harness/unmeasured", printed.get("sentence") or printed.get("error", ""))
     directory = Path(printed["run_directory"])
+    _mark_announced_lines(directory)
     zero_ns = json.loads((directory / "results.json").read_text())["started_ns"]
     history = [
         replace(row, time_ns=row.time_ns - zero_ns, intended_ns=(row.intended_ns or row.time_ns) - zero_ns)

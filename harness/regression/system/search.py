@@ -1,6 +1,7 @@
 """Searches a user's system for a violation with the default strategy, which is told to prefer the changed functions."""
 
 import time
+from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
@@ -21,7 +22,7 @@ from harness.regression.builds import BuildWorkers
 from harness.regression.changed_lines import Line
 from harness.regression.driver import MAX_STRETCH
 from harness.regression.provenance import Provenance
-from harness.regression.result import Broken, Reach, functions_never_run
+from harness.regression.result import Broken, LineRuns, Reach, functions_never_run
 from harness.regression.system.changed_functions import Aimed, all_but, executed_lines
 from harness.regression.system.evidence import keep_run
 from harness.runs.scheduling import known_sites
@@ -62,6 +63,7 @@ class Search:
         self._run = partial(_search_run, provenance, asked, unwatched, aimed, known, store)
         self._memory = Memory(preferred=[one.site for one in aimed])
         self._executed = executed_lines(coverage, aimed)
+        self._runs_by_line: Counter[Line] = Counter()
         self._runs_on_change = 0
         self._processor_s = 0.0
         self._real_s = 0.0
@@ -93,6 +95,7 @@ class Search:
         self.opened |= run.opened
         self._memory.add(run.learned)
         self._executed |= run.executed
+        self._runs_by_line.update(run.executed)
         self._runs_on_change += any(line.changed for line in run.executed)
         self._processor_s += run.processor_s
         if run.undecided:
@@ -105,7 +108,18 @@ class Search:
         functions = tuple(dict.fromkeys(line.function for line in sorted(changed)))
         missed = tuple(sorted(changed - self._executed))
         never_ran = functions_never_run(changed, self._executed)
-        return Reach(self.runs, self._runs_on_change, 0, len(changed), missed, functions, never_ran=never_ran)
+        rarest = min(sorted(changed & self._executed), key=self._runs_by_line.__getitem__, default=None)
+        least_run = None if rarest is None else LineRuns(rarest, self._runs_by_line[rarest])
+        return Reach(
+            self.runs,
+            self._runs_on_change,
+            0,
+            len(changed),
+            missed,
+            functions,
+            never_ran=never_ran,
+            least_run=least_run,
+        )
 
 
 def _search_run(

@@ -14,7 +14,7 @@ from harness.regression.changed_lines import Line
 from harness.regression.decision import compare_virtual, compare_wall
 from harness.regression.page import write_gate_page
 from harness.regression.plot import compare_png
-from harness.regression.result import Broken, GateResult, Reach, functions_never_run
+from harness.regression.result import Broken, GateResult, LineRuns, Reach, functions_never_run
 from harness.regression.text import junit_xml, lines, markdown
 from tests.harness.regression.test_decision import plan_figures, runs, with_more
 
@@ -93,3 +93,12 @@ def test_changed_function_that_never_ran_is_named_everywhere(must_run, exit_code
     assert ET.fromstring(junit_xml(result)).get("errors") == errors
     for report in ("\n".join(lines(result)), markdown(result), write_gate_page(tmp_path, result, []).read_text()):
         assert never_ran[1] in report
+
+
+def test_verdict_counts_the_unexecuted_lines_and_reports_name_the_least_run_one():
+    least_run = LineRuns(Line("log.py", 7, "append"), runs=2)
+    reach = Reach(900, 900, 0, 5, (Line("log.py", 4, "append"),), least_run=least_run)
+    result = GateResult("v1", "v2", 900, (), (), reach=reach)
+    assert result.exit_code == 0
+    assert "1 of 5" in result.sentence
+    assert "log.py:7" in "\n".join(lines(result))

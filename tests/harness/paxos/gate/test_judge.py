@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.api.listener import Listener
-from harness.paxos.gate import arms, fixed_runs, scenarios, search, sources
+from harness.paxos.gate import arms, planted_bugs, scenarios, search, session, sources
 from harness.paxos.gate.judge import Options, judge
 from harness.paxos.gate.revision import Revision
 from harness.paxos.meters import files_contract, requests
@@ -79,6 +79,10 @@ def _send_at_once(self, target, message, send=Gate.send):
 
 Gate.send = _send_at_once
 """
+BLINDS_AN_ORACLE = """
+for name in [name for name in vars(Malformed) if name.startswith("on_")]:
+    delattr(Malformed, name)
+"""
 NEW_MODULE = """
 def double(number):
     return 2 * number
@@ -95,6 +99,11 @@ from paxos_impl.process.tcp.numbers import double, halve
 @pytest.mark.slow
 def test_numbers():
     assert {}
+
+
+@pytest.mark.slow
+def test_something_else():
+    assert double is not halve
 """
 
 
@@ -134,11 +143,12 @@ def judged(project, budget_s, **options):
     return judge(Options(store, budget_s, jobs=1, **options), Listener(), project.top)
 
 
-def test_change_to_comments_and_other_packages_runs_nothing(tmp_path):
+def test_change_to_comments_and_other_folders_runs_nothing(tmp_path):
     project = new_repository(tmp_path / "project")
     commit(project, {"paxos_impl/log.py": "SIZE = 1\n"})
     commit(
-        project, {"paxos_impl/log.py": "SIZE = 1  # bytes\n", "reports/page.py": "", "paxos_impl/mutants/a.py": "A = 1"}
+        project,
+        {"paxos_impl/log.py": "SIZE = 1  # bytes\n", "benchmarks/page.py": "", "paxos_impl/mutants/a.py": "A = 1"},
     )
     result = judged(project, 600)
     assert (result.exit_code, result.unaffected, result.schedules) == (0, True, 0)
@@ -180,6 +190,8 @@ def test_every_scenario_is_a_valid_plan():
 def test_meters_import_only_released_modules():
     """Otherwise they could not measure an older base."""
     for file in (PACKAGE_ROOT / "harness/paxos/meters").glob("*.py"):
+        if file.name == "planted_bugs.py":
+            continue  # it is imported on demand, and a base that cannot import it is not compared with
         tree = ast.parse(file.read_text())
         tree.body = [node for node in tree.body if not ast.unparse(node).startswith("if TYPE_CHECKING:")]
         imports = [node.module for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)]
@@ -218,6 +230,55 @@ def test_violation_ends_the_gate_and_is_kept_with_its_explanation(project):
     assert "the base breaks" not in broken.what
     kept = {file.name for file in (project.top / broken.run_directory).iterdir()}
     assert {"plan.json", "report.html", "explanation.json"} <= kept
+
+
+@pytest.mark.slow
+@pytest.mark.sampled
+@pytest.mark.parametrize(
+    ("path", "edit", "missed"),
+    [
+        (
+            "paxos/checkers/agreement.py",
+            "check = lambda case: conclude(NAME, ABOUT, case, (), [], '', {})",
+            "agreement",
+        ),
+        ("checkers/verdict.py", "worst = lambda verdicts: Verdict.PASS", "agreement"),
+        ("checkers/verdict.py", "EXIT_CODES = dict.fromkeys(Verdict, 0)", "agreement"),
+        ("paxos/oracles/malformed.py", BLINDS_AN_ORACLE, "proposal/malformed"),
+    ],
+    ids=["checker", "verdict", "exit code", "oracle"],
+)
+def test_blinded_check_fails_the_gate_without_any_test(path, edit, missed, project, monkeypatch):
+    monkeypatch.setattr(search.Search, "run", lambda *_, **__: None)
+    monkeypatch.setattr("harness.paxos.gate.judge.add_counters", lambda tree: None)
+    monkeypatch.setattr(planted_bugs, "MATRIX", PACKAGE_ROOT / planted_bugs.MATRIX)
+    monkeypatch.setattr(planted_bugs, "TRIES_FOR_CHECKS", 6)
+    monkeypatch.setattr(planted_bugs, "CHECKS", {"T03": ("agreement",)})
+    append(project, f"harness/{path}", edit)
+    (broken,) = judged(project, 0.01).broken
+    assert broken.rule == planted_bugs.RULE
+    assert missed in broken.sentence
+
+
+@pytest.mark.slow
+@pytest.mark.sampled
+@pytest.mark.parametrize(("head", "width", "exit_code"), [(None, 0, 1), ("HEAD", 0, 1), (None, 2, 0)])
+def test_change_to_the_reports_gets_their_tests_and_no_base(head, width, exit_code, project, monkeypatch):
+    monkeypatch.delattr("harness.paxos.gate.judge._why_cannot_run")
+    test = "from reports import margins\n\ndef test_width():\n    assert margins.WIDTH\n"
+    commit(project, {"reports/margins.py": f"WIDTH = {width}", "tests/other/test_pages.py": test})
+    result = judged(project, 600, base="HEAD~", head=head)
+    assert (result.exit_code, result.schedules, result.comparisons) == (exit_code, 1, ())
+
+
+@pytest.mark.slow
+def test_gate_ends_at_its_limit_and_does_not_pass(project, monkeypatch):
+    monkeypatch.setattr(session, "LIMIT_S", 2)
+    test = "import signal\n\ndef test_forever():\n    signal.pause()\n"
+    commit(project, {"reports/margins.py": "WIDTH = 1", "tests/reports/test_margins.py": test})
+    result = judged(project, 1, base="HEAD~")
+    assert result.exit_code == 3
+    assert "--budget" in result.sentence
 
 
 @pytest.mark.nightly
@@ -362,10 +423,11 @@ def test_new_function_needs_a_passing_test_however_short_the_budget_is(claim, ex
     monkeypatch.setattr("harness.paxos.gate.judge.add_counters", lambda tree: None)
     monkeypatch.setattr("harness.paxos.gate.judge._why_cannot_run", lambda revision: "")
     test = NEW_TEST.format(claim)
-    commit(project, {"paxos_impl/process/tcp/numbers.py": NEW_MODULE, f"{fixed_runs.TESTS}/test_numbers.py": test})
+    commit(project, {"paxos_impl/process/tcp/numbers.py": NEW_MODULE, "tests/paxos_impl/test_numbers.py": test})
     result = judged(project, 0.01, base="HEAD~")
     assert result.exit_code == exit_code
     assert named in result.sentence
+    assert (result.reach.runs_on_change, result.reach.least_run.runs) == (1, 1), "each test counts by itself"
 
 
 @pytest.mark.nightly

@@ -1,0 +1,80 @@
+"""Finds the test files for a change, and puts those first that probably cover it."""
+
+import math
+import re
+from collections.abc import Collection, Iterable
+from itertools import chain, zip_longest
+from pathlib import Path, PurePosixPath
+
+from harness.paxos.gate.sources import LIBRARY, SYSTEM
+
+SYSTEM_TESTS = f"tests/{SYSTEM}"
+_AGREEMENT_TESTS = f"{SYSTEM_TESTS}agreement/"
+"""They are generated, and so cover much of the protocol that they do not name."""
+_LEFT_OUT = ("tests/journeys/", f"{SYSTEM_TESTS}mutants/")
+
+
+class NearestTests:
+    def __init__(self, tree: Path) -> None:
+        paths = sorted(file.relative_to(tree).as_posix() for file in (tree / "tests").rglob("test_*.py"))
+        self._texts = {
+            path: (tree / path).read_text(encoding="utf-8", errors="replace")
+            for path in paths
+            if not path.startswith(_LEFT_OUT)
+        }
+
+    def has_slow_tests(self, test: str) -> bool:
+        return bool(re.search(r"mark\.(slow|sampled)", self._texts[test]))
+
+    def of_change(self, files: Iterable[str], functions: Collection[tuple[str, str]]) -> list[str]:
+        """``functions`` has paths and qualified names. The files take turns, so that each gets its nearest test soon."""
+        rankings = [self._of_file(file, [name for path, name in functions if path == file]) for file in files]
+        in_turns = chain.from_iterable(zip_longest(*rankings))
+        return list(dict.fromkeys(filter(None, in_turns)))
+
+    def _of_file(self, file: str, functions: list[str]) -> list[str]:
+        """All tests of the Paxos for one of its files. Otherwise those in the mirrored folder, and those that import it."""
+        source = PurePosixPath(file)
+        folder = self._mirrored_folder(source)
+        if file.startswith(SYSTEM):
+            tests = [test for test in self._texts if test.startswith(SYSTEM_TESTS)]
+        else:
+            tests = [test for test in self._texts if _folder_of(test) == folder or self._imports(test, source)]
+        words = {source.stem, *(word for name in functions for word in name.split("."))}
+        mentions = self._mentions(tests, words)
+
+        def nearness(test: str) -> tuple[bool, bool, bool, int, float]:
+            is_beside = _folder_of(test) == folder
+            is_namesake = is_beside and test.endswith(f"/test_{source.stem}.py")
+            runs_campaigns = "virtual_time" in self._texts[test]  # which takes as long as dozens of other tests
+            guards_it = test.startswith(_AGREEMENT_TESTS) and file.startswith(SYSTEM) and not file.startswith(LIBRARY)
+            links = is_beside + self._imports(test, source)
+            return is_namesake, guards_it, not runs_campaigns, links, mentions[test]
+
+        return sorted(tests, key=nearness, reverse=True)
+
+    def _mirrored_folder(self, source: PurePosixPath) -> str:
+        folders = set(map(_folder_of, self._texts))
+        mirrored = (f"tests/{parent}" for parent in source.parents)
+        return next((folder for folder in mirrored if folder in folders), "")
+
+    def _imports(self, test: str, source: PurePosixPath) -> bool:
+        text = self._texts[test]
+        package = ".".join(source.parent.parts)
+        if package not in text or source.stem not in text:
+            return False
+        between = r"(\.| import (\([^)]*|.*)\b)"
+        return bool(re.search(rf"{re.escape(package)}{between}{re.escape(source.stem)}\b", text))
+
+    def _mentions(self, tests: list[str], words: set[str]) -> dict[str, float]:
+        """A word counts the more, the fewer tests have it."""
+        scores = dict.fromkeys(tests, 0.0)
+        for word in sorted(words):
+            having = [test for test in tests if word in self._texts[test]]
+            for test in having:
+                scores[test] += math.log1p(self._texts[test].count(word)) / len(having)
+        return scores
+
+
+def _folder_of(path: str) -> str:
+    return path.rpartition("/")[0]
