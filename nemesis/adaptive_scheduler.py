@@ -7,6 +7,7 @@ user's plan runs exactly as written (``scheduler.py``), but a generated one may 
 * A link fault that has affected no message is *extended*, up to ``EXTENSION_FACTOR`` times its duration. So is the last
   fault if no operation has succeeded during any fault.
 * A fault that still had no effect is *retried* in a form that is more likely to take effect (``more_effective``).
+  One that an observer has contradicted is not, because a later attempt could hide that the injection is broken.
 * A kind that this machine cannot inject is *replaced* by another kind from the plan.
 * A fault whose trigger has not fired by the planned end starts without it.
 
@@ -21,7 +22,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from nemesis.chained_scheduler import ChainedScheduler
-from nemesis.evidence import BEGUN_AGAIN, took_effect
+from nemesis.evidence import BEGUN_AGAIN, CONTRADICTED, NOT_OBSERVED, took_effect
 from nemesis.faults import KINDS, Fault, fault_params
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.steps import Active
@@ -155,14 +156,14 @@ class AdaptiveScheduler(ChainedScheduler):
         super()._end(index)
         if active is None or not self._adapting or "error" in active.evidence or self._tries[index] >= TRIES:
             return
-        if not took_effect(active.fault.kind, active.names, active.evidence):
+        if CONTRADICTED not in active.evidence and not took_effect(active.fault.kind, active.names, active.evidence):
             self._try_again(active)
 
     def _try_again(self, active: Active) -> None:
         fault = self.plan.faults[active.index]
         why = active.evidence.get("unsupported")
         if why is None:
-            why = active.evidence.get("untouched", "it had no target")
+            why = active.evidence.get(NOT_OBSERVED) or active.evidence.get("untouched", "it had no target")
             fault = more_effective(replace(fault, duration_ns=active.fault.duration_ns), self.plan.timing.heartbeat_ns)
         else:
             self._unsupported_kinds.add(fault.kind)

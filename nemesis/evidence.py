@@ -6,7 +6,13 @@ from typing import Any
 from nemesis.faults import KINDS
 from nemesis.faults.steps import Steps
 
-NOT_LANDED = ("unsupported", "error", "nobody", "not_begun")
+CONTRADICTED = "contradicted"
+"""What an observer saw instead of the fault's effect. The injection is broken, so nothing excuses this."""
+NOT_OBSERVED = "not_observed"
+"""Why an observer had no chance to see the fault's effect."""
+OVERSHADOWED_BY = "overshadowed_by"
+"""The other faults that left this one nothing to affect."""
+NOT_LANDED = ("unsupported", "error", "nobody", "not_begun", CONTRADICTED)
 """Keys in the evidence of a fault that was not injected."""
 LEADER = "leader"
 """In the evidence of a fault that is aimed by roles: the name of the node that was known to lead."""
@@ -22,4 +28,6 @@ def took_effect(kind: str, targets: Sequence[str], evidence: Mapping[str, Any]) 
     ``kind`` may be unknown if it comes from a stored run.
     """
     steps = KINDS[kind].steps if kind in KINDS else Steps()
-    return not any(key in evidence for key in NOT_LANDED) and steps.took_effect(targets, evidence)
+    if NOT_OBSERVED in evidence or any(key in evidence for key in NOT_LANDED):
+        return False
+    return steps.took_effect(targets, evidence)

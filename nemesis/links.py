@@ -93,13 +93,16 @@ class Links:
             fault = self._faults.setdefault(rule.fault, _LinkFault(rule.kind, Tally(), set()))
             link = (rule.source, rule.target)
             key = f"{self.seed}/link/{rule.source}>{rule.target}/{rule.stream}"
-            active = _on_messages(rule.kind)(rule, fault.tally, key)
+            active = self._activate(rule, fault.tally, key)
             fault.links.add(link)
             fault.tally.links = len(fault.links)
             self.by_link[link] = tuple(sorted((*self.by_link.get(link, ()), active), key=lambda other: other.stage))
         if not rules:
             return {"links": 0, "untouched": "it matched no link"}
         return {"links": len({(rule.source, rule.target) for rule in rules})}
+
+    def _activate(self, rule: LinkRule, tally: Tally, key: str) -> OnMessages:
+        return _on_messages(rule.kind)(rule, tally, key)
 
     def remove(self, fault: int) -> Evidence:
         """Remove a fault's rules and return its evidence; {} if it is not active."""

@@ -1,6 +1,6 @@
 """Faults on real processes, using psutil: kill, pause, stutter and hog.
 
-Each one is confirmed from the process's state, and can be undone.
+Each one can be undone. Whether it took effect is decided elsewhere (``observation.py``).
 
 Injected: SIGKILL; SIGSTOP and SIGCONT; repeated short stops; one CPU shared with busy loops. Not injected: anything
 inside the process, memory pressure, priorities.
@@ -93,14 +93,17 @@ class Tree(Victim):
     """
 
     def members(self) -> list[psutil.Process]:
-        processes = _children(self.process)
+        processes = self.children()
         for process in processes:  # the list grows during the iteration
             processes += _children(process)
         return processes
 
+    def children(self) -> list[psutil.Process]:
+        return _children(self.process)
+
     def forked(self) -> list[psutil.Process]:
         """The live processes below the program itself."""
-        top = _children(self.process)
+        top = self.children()
         return [process for process in self.members() if process not in top and _state(process) != GONE]
 
     def state(self) -> str:
@@ -136,7 +139,7 @@ class Tree(Victim):
 
     def signal_children(self, send: Callable[[psutil.Process], None]) -> None:
         """Signal only the direct children of ``pid``: the program itself, and its daemonized processes."""
-        for process in _children(self.process):
+        for process in self.children():
             self._send(process, send)
 
 

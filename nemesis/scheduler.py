@@ -10,7 +10,8 @@ Rules
 * *Targets* are chosen when the fault begins. Random targets are chosen among the nodes that are up.
 * *Evidence*: every begin and every end is recorded with what the backend saw, even if a node was already down or no
   node fits the target. A fault whose evidence has ``{"unsupported": …}`` is healed at once, in case a part of it took
-  effect. One with ``{"error": …}`` is healed at its planned end.
+  effect. One with ``{"error": …}`` is healed at its planned end. A backend in real time also has each fault
+  watched (``observation.py``).
 * *Healing*: ``heal_all`` heals all faults, the newest first. If one cannot be healed, that is recorded and the others
   are still healed. It may be called again. No fault begins afterwards, and triggers that never fired are noted.
 * *Healing a majority*: with ``heal: majority``, faults that disable only a minority (``Steps.disables``) stay active.
@@ -26,6 +27,7 @@ from nemesis.draws import Draw, stream
 from nemesis.evidence import LEADER, MISSED
 from nemesis.faults import KINDS, Fault, Trait, fault_params, has_trait, ignores_target, steps_of
 from nemesis.faults.steps import Active, Nodes
+from nemesis.observation import Observer, ObservingHost
 from nemesis.plan import Plan, fault_key
 from nemesis.port import AgentView, EndsTheRun, Evidence, FaultHost, NotSupported
 from nemesis.request_steps import RequestHost, RequestStep, is_request
@@ -85,6 +87,8 @@ class Scheduler:
         """Index of a fault that has yet to begin -> the node that triggered it."""
         self._request_names: set[str] = set()
         self._active: dict[int, Active] = {}
+        self._observing_host = backend if isinstance(backend, ObservingHost) else None
+        self._observers: dict[int, Observer] = {}
         self._triggers = self._new_triggers(
             {index: fault.trigger for index, fault in self._own_faults() if fault.trigger is not None}
         )
@@ -274,7 +278,11 @@ class Scheduler:
         elif not ignores_target(fault):
             evidence["nobody"] = f"no node matches the target {fault.target!r}"
         try:
+            observer = self._observing_host.observer_for(active) if self._observing_host else Observer()
+            self._observers[index] = observer
             evidence |= steps_of(fault).inject(active, self.nodes)
+            active.evidence = evidence
+            evidence |= observer.after_inject()
         except NotSupported as reason:
             active.evidence = evidence | {"unsupported": str(reason)}
             self._record("begin", index, fault.kind, names, active.evidence)
@@ -302,7 +310,7 @@ class Scheduler:
         if active is None:
             return
         try:
-            evidence = steps_of(active.fault).heal(active, self.nodes)
+            evidence = self._heal(active)
         except EndsTheRun:
             raise
         except Exception as error:
@@ -311,6 +319,14 @@ class Scheduler:
         self.nodes.release(active)
         active.evidence = active.evidence | evidence
         self._record("end", index, active.fault.kind, active.names, evidence)
+
+    def _heal(self, active: Active) -> Evidence:
+        observer = self._observers.pop(active.index, None) or Observer()
+        try:
+            observed = observer.before_heal()
+        finally:
+            evidence = steps_of(active.fault).heal(active, self.nodes)
+        return evidence | observed | observer.after_heal(evidence)
 
     def _add_error(self, what: str, error: Exception) -> str:
         text = f"{what}: {type(error).__name__}: {error}"

@@ -16,7 +16,7 @@ from typing import Any, Generic, TypeVar
 
 import msgspec
 
-from nemesis.links import Links
+from harness.backends.observers.links import ObservedLinks
 from nemesis.port import Evidence, LinkRule
 from paxos_impl.ipc.frames import CONTROL_ADDRESS, HEAD, decode_control, encode_frames
 from paxos_impl.ipc.seq_queue import SeqQueue
@@ -32,11 +32,14 @@ Message = TypeVar("Message")
 class LinkProxy(Generic[Message]):
     """The active link faults, and the messages that they delay.
 
-    ``commands`` maps additional commands to their handlers.
+    ``commands`` maps additional commands to their handlers. A proxy with its own queue of delayed messages passes
+    ``queued``, which returns their number.
     """
 
-    def __init__(self, seed: int, commands: Mapping[str, Callable[..., Evidence | None]]) -> None:
-        self.links = Links(seed)
+    def __init__(
+        self, seed: int, commands: Mapping[str, Callable[..., Evidence | None]], queued: Callable[[], int] | None = None
+    ) -> None:
+        self.links = ObservedLinks(seed, queued or (lambda: len(self.delayed)))
         self.delayed: list[tuple[int, int, Message]] = []
         """A heap of (due time, serial number, message)."""
         self._number = 0

@@ -18,9 +18,12 @@ import psutil
 from harness.backends.contract import BackendError, Note, RunDisturbed, WatchedEvent
 from harness.backends.link_proxy import ProxyConnection
 from harness.backends.mapped_files import files_in_use
+from harness.backends.observers.processes import process_check
+from harness.backends.observers.watch import Check, Counted, Watch
 from harness.errors import HarnessFault
-from nemesis.faults import Parameter, steps_as
-from nemesis.faults.steps import Slowdown
+from nemesis.faults import KINDS, Parameter, steps_as
+from nemesis.faults.disks import AFFECTED_CALLS, DiskCondition
+from nemesis.faults.steps import Active, Slowdown
 from nemesis.plan import MILLISECOND, SECOND
 from nemesis.port import AgentView, Evidence, LinkRule, MemberChange, NotSupported
 from nemesis.processes import ProcessFaults, Tree, Victim
@@ -30,6 +33,7 @@ Step = Callable[[str, Callable[[], Evidence]], None]
 NO_OPERATOR = "membership changes are supported only for the built-in Paxos"
 NO_MEMORY = "the memory of a real process cannot be changed from outside; replay the plan in the simulator"
 STEP_S = 0.05
+OBSERVER_POLL_S = 0.001
 STOPPED_NS = 2 * SECOND
 """A gap this long between two readings of the clock means that the harness was suspended, by Ctrl-Z for instance."""
 PROBE_NS = SECOND
@@ -93,6 +97,7 @@ class RealTimeBackend(Generic[AnyMember]):
         self._nodes = members
         self._watched: frozenset[str] = frozenset()
         self._faults = ProcessFaults()
+        self._watches: list[Watch] = []
         self._links_on: set[int] = set()
         self._proxy: ProxyConnection | None = None
         self._files_in_use: set[str] = set()
@@ -182,6 +187,8 @@ class RealTimeBackend(Generic[AnyMember]):
 
     def step(self, longest_ns: int) -> None:
         self.listen(min(longest_ns / 1e9, STEP_S))
+        for check in self._active_checks():
+            check.poll()
         reading_ns = self._read_clock_and_detect_suspension()
         gap_ns = self._unrecorded_ns
         self._unrecorded_ns = 0
@@ -309,7 +316,9 @@ class RealTimeBackend(Generic[AnyMember]):
         victims = (self._nodes[agent].victim for agent in agents)
         return [victim for victim in victims if victim is not None]
 
-    def _wait(self, done: Callable[[], bool], timeout_s: float, *, for_system: bool = False) -> bool:
+    def _wait(
+        self, done: Callable[[], bool], timeout_s: float, *, for_system: bool = False, poll_s: float = 0.1
+    ) -> bool:
         """Process reports until ``done()`` or the timeout.
 
         Set ``for_system`` when waiting for the system under test; otherwise, once the workload has started, the
@@ -320,10 +329,41 @@ class RealTimeBackend(Generic[AnyMember]):
             left_ns = until_ns - self.now_ns()
             if left_ns <= 0:
                 return False
-            self.listen(min(left_ns / SECOND, 0.1))
+            self.listen(min(left_ns / SECOND, poll_s))
             if for_system or not self._clock_runs:
                 self.heartbeats += 1
         return True
+
+    # -- observers ----------------------------------------------------------------------------------------------------
+
+    def observer_for(self, active: Active) -> Watch:
+        """See ``nemesis.observation.ObservingHost``."""
+        watch = Watch(active, self._watches)
+        watch.checks = self._checks_for(watch)
+        return watch
+
+    def _checks_for(self, watch: Watch) -> list[Check]:
+        fault = watch.active.fault
+        kind = KINDS[fault.kind]
+        if kind.on_messages is not None:
+            return [Counted(watch, "messages")]
+        if isinstance(kind.steps, DiskCondition):
+            return [Counted(watch, AFFECTED_CALLS)]
+        check = process_check(fault.kind)
+        if check is None:
+            return []
+        victims = {}
+        for node in self._select(watch.active.targets):
+            if node.up and (victim := self._victim_of(node, fault.process)):
+                victims[node.id] = victim
+        return [check(watch, victims, partial(self._wait, for_system=True, poll_s=OBSERVER_POLL_S))]
+
+    def _victim_of(self, node: AnyMember, process: str) -> Victim | None:
+        """The node's process of that name if it runs, or the whole node if the name is empty."""
+        return None if process else node.victim
+
+    def _active_checks(self) -> list[Check]:
+        return [check for watch in self._watches for check in watch.checks]
 
     # -- links --------------------------------------------------------------------------------------------------------
 

@@ -55,6 +55,7 @@ class OnChild(Steps):
                 misses[name] = _no_match(process, name, children)
                 continue
             child = candidates[below(active.draw, len(candidates))]
+            active.children[node] = child.pid
             evidence |= self.hit(host, active, node, child.pid)
             hit[name] = {"title": child.title, "alike": _count(child.title, children)}
         if misses and not hit:

@@ -1,5 +1,8 @@
 """The process is stopped for a while."""
 
+from collections.abc import Mapping, Sequence
+from typing import Any
+
 from nemesis.faults.children import PauseChild
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.processes import PauseProcess
@@ -28,6 +31,13 @@ class Pause(Steps):
         gone = {node for node in active.targets if active.index not in nodes.paused.get(node, ())}
         others = {"still_paused": nodes.names(set(active.targets) - set(released) - gone), "gone": nodes.names(gone)}
         return evidence | {key: names for key, names in others.items() if names}
+
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        """Older runs had no observer, but show if a process slept on, which SIGSTOP does not allow."""
+        states = [evidence.get(name, {}) for name in targets]
+        if all(seen.get("confirmed") is False and seen.get("state") == "sleeping" for seen in states):
+            return False
+        return super().took_effect(targets, evidence)
 
     def disables(self, active: Active, nodes: Nodes) -> list[int]:
         return active.targets

@@ -29,6 +29,8 @@ class Active(msgspec.Struct):
     begun_ns: int
     evidence: Evidence
     """The evidence that the backend has reported so far."""
+    children: dict[int, int] = {}
+    """For a fault on a forked process: node -> the pid that was chosen there."""
 
     def seed(self) -> int:
         """The next seed from the fault's own random stream."""

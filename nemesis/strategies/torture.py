@@ -1,7 +1,8 @@
 """The strategy of ``torture run`` for real processes.
 
 First the leader is killed, paused and slowed down, each with no other fault, so that their costs can be told apart. Runs
-of under 20 s have no room for that. The rest of the run is episodes, each with overlapping faults and a pause.
+of under 20 s have no room for that. With separate roles, an acceptor and a learner are then killed in turn, however short
+the run is. The rest of the run is episodes, each with overlapping faults and a pause.
 
 Every kind of process and link fault occurs at least once, partitions in every shape, and every class of target. Faults
 last 0.3 to 3 s; the pause after each episode lets the report measure recovery. The times are real time, and are not
@@ -41,6 +42,8 @@ _LEADER_FAULTS: dict[str, dict[str, Parameter]] = {
 _LEADER_FAULT_NS = 2 * SECOND
 """Over six election timeouts: a cluster that waits for its old leader is clearly worse than one that replaces it."""
 _LEADER_RECOVERY_NS = SECOND
+_ROLE_TURN_NS = SECOND
+"""The time for killing a node of one role: it is down for one half, and catches up in the other."""
 
 _EPISODE_NS = 4_500 * MILLISECOND
 _SHORTEST_NS = 300 * MILLISECOND
@@ -84,6 +87,11 @@ def generate(seed: int, frame: Frame) -> Plan:
         for kind, params in _LEADER_FAULTS.items():
             faults.append(Fault(kind, "leader", at_ns=at_ns, duration_ns=_LEADER_FAULT_NS, params=dict(params)))
             at_ns += _LEADER_FAULT_NS + _LEADER_RECOVERY_NS
+    if plan.cluster.deployment == "classic":
+        turn_ns = min(_ROLE_TURN_NS, plan.duration_ns // 10)
+        for role in ("acceptor", "learner"):
+            faults.append(Fault("kill", f"role:{role}", at_ns=at_ns, duration_ns=turn_ns // 2))
+            at_ns += turn_ns
     faults += _episodes(plan, at_ns)
     return replace(plan, faults=tuple(faults), client_links_faulty=bool(frame.client_links_faulty))
 

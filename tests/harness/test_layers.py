@@ -54,7 +54,7 @@ INNER_LAYERS = {
     "harness.backends": (
         {"boxes", "virtual", "maelstrom"},
         {OWN_MODULES},
-        {"disk_model", "isolation"},
+        {"disk_model", "isolation", "observers"},
         {"lines"},
     ),
     "harness.checkers": ({"histories"}, {OWN_MODULES}),

@@ -1,4 +1,4 @@
-"""The strategy `torture` kills, pauses and delays the leader, whatever the seed."""
+"""The strategy `torture` kills, pauses and delays the leader, and kills each other role, whatever the seed."""
 
 import random
 
@@ -28,3 +28,15 @@ def test_each_leader_fault_is_alone_and_outlasts_an_election(deployment, seeds):
             nearby = [one for one in plan.faults if one.at_ns < until_ns and from_ns < one.at_ns + one.duration_ns]
             assert nearby == [fault], seed
             assert 0 < from_ns < until_ns < plan.duration_ns, seed
+
+
+@pytest.mark.parametrize("seconds", [2, 10, 26, 60])
+@pytest.mark.parametrize("role", ["acceptor", "learner"])
+def test_separate_role_is_killed_while_no_other_fault_stops_the_load(role, seconds):
+    for seed in range(20):
+        plan = generate("torture", seed, Frame(deployment="classic", duration_ns=seconds * SECOND, real_time=True))
+        kill = next(fault for fault in plan.faults if (fault.kind, fault.target) == ("kill", f"role:{role}"))
+        until_ns = kill.at_ns + kill.duration_ns
+        meanwhile = [one for one in plan.faults if one.at_ns <= until_ns and kill.at_ns <= one.at_ns + one.duration_ns]
+        assert meanwhile == [kill], seed
+        assert 0 < kill.at_ns < until_ns < plan.duration_ns, seed

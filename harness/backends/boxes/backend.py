@@ -488,6 +488,9 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         victims = _victims_of(self._nodes_with(process, agents), process)
         return self._faults.pause(victims) if on else self._faults.resume(victims)
 
+    def _victim_of(self, node: BoxedNode, process: str) -> Victim | None:
+        return node.target(process).victim if not process or process in node.processes else None
+
     def _nodes_with(self, process: str, agents: list[int]) -> list[BoxedNode]:
         """Read the pending notices, and return those of the nodes that have this process."""
         self.listen()

@@ -18,7 +18,7 @@ from typing import Any
 from harness.backends.boxes.resets import carries_tcp_data, resets_for
 from harness.backends.isolation.network import CLIENTS_ADDRESS, MTU_BYTES
 from harness.backends.link_proxy import LinkProxy, answer_frames
-from nemesis.faults.messages import CLIENTS
+from nemesis.faults.messages import CLIENTS, Link
 from paxos_impl.ipc.frames import decode_control
 from paxos_impl.ipc.seq_queue import SeqQueue
 
@@ -44,7 +44,9 @@ class Switch:
     ) -> None:
         self.control = control
         self.detour = detour
-        self._proxy: LinkProxy[bytes] = LinkProxy(seed, {"counters": self._counters, "cut_cables": self._cut_cables})
+        self._proxy: LinkProxy[tuple[Link, bytes]] = LinkProxy(
+            seed, {"counters": self._counters, "cut_cables": self._cut_cables}
+        )
         self.links = self._proxy.links
         self.ids = {_number(address): id_ for address, id_ in nodes.items()} | {_number(CLIENTS_ADDRESS): CLIENTS}
         self.take_detour = take_detour
@@ -64,8 +66,8 @@ class Switch:
                         self._forward()
                     else:
                         self._handle(decode_control(self.control.receive()))
-                for packet in self._proxy.due():
-                    self._send(packet)
+                for link, packet in self._proxy.due():
+                    self._deliver(link, packet)
         except EOFError:
             return
         finally:
@@ -108,9 +110,13 @@ class Switch:
             return
         for extra_ns in copies:
             if extra_ns:
-                self._proxy.delay(packet, now_ns + extra_ns)
+                self._proxy.delay((link, packet), now_ns + extra_ns)
             else:
-                self._send(packet)
+                self._deliver(link, packet)
+
+    def _deliver(self, link: Link, packet: bytes) -> None:
+        self._send(packet)
+        self.links.on_departure(link, time.monotonic_ns())
 
     def _send(self, packet: bytes) -> None:
         os.write(self.detour, packet)

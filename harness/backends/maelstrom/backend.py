@@ -25,6 +25,7 @@ from harness.backends.maelstrom import notices
 from harness.backends.maelstrom.host import Setup, init_body
 from harness.backends.maelstrom.program import last_output
 from harness.backends.maelstrom.silence import IdleDetector, why_silent
+from harness.backends.observers.watch import Check, Watch
 from harness.backends.python_command import python
 from harness.backends.real_time import Member, RealTimeBackend
 from harness.backends.restored_files import RESTORATION
@@ -350,6 +351,10 @@ class NestedMaelstromBackend(MaelstromBackend):
     @staticmethod
     def unsupported_kinds() -> dict[str, str]:
         return MaelstromBackend.unsupported_kinds() | dict.fromkeys(kinds_with(Trait.TAKES_PROCESSOR), NO_BUSY_LOOPS)
+
+    def _checks_for(self, watch: Watch) -> list[Check]:
+        """The tracer simulates signals, so the real kernel cannot show their effect."""
+        return []
 
     def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
         if kind == "hog":

@@ -32,6 +32,8 @@ class EventLoop:
         """When the latest poll returned."""
         self.arrived_ns = self.polled_ns
         """The earliest time at which the current input may have arrived. Latencies count from here."""
+        self.now_ns = self.polled_ns
+        """The latest reading of the clock: after the poll, or before the current timer."""
         self._epoll = select.epoll()
         self._handlers: dict[int, Callable[[], None]] = {}
         self._timers: list[_Timer] = []
@@ -49,6 +51,13 @@ class EventLoop:
         self._timer_count += 1
         heapq.heappush(self._timers, _Timer(time_ns, self._timer_count, action, arguments))
 
+    def count_timers(self, action: Callable[..., None]) -> int:
+        return sum(timer.action == action for timer in self._timers)
+
+    def _read_clock(self) -> int:
+        self.now_ns = time.monotonic_ns()
+        return self.now_ns
+
     def run(self) -> None:
         """Run until a handler raises an exception."""
         handlers = self._handlers
@@ -57,12 +66,12 @@ class EventLoop:
             before_ns = time.monotonic_ns()
             timeout_s = max(0.0, (timers[0].due_ns - before_ns) / 1e9) if timers else None
             events = self._epoll.poll(timeout_s, EVENTS_AT_ONCE)
-            now_ns = time.monotonic_ns()
+            now_ns = self._read_clock()
             self.arrived_ns = now_ns if now_ns - before_ns > BLOCKED_NS else self.polled_ns
             self.polled_ns = now_ns
             for fd, _ in events:
                 if fd in handlers:  # an earlier handler may have closed it
                     handlers[fd]()
-            while timers and timers[0].due_ns <= time.monotonic_ns():
+            while timers and timers[0].due_ns <= self._read_clock():
                 timer = heapq.heappop(timers)
                 timer.action(*timer.arguments)

@@ -122,7 +122,9 @@ class Host:
             "began": self._set_log_start,
             "counters": self._counters,
         }
-        self._proxy: LinkProxy[None] = LinkProxy(plan.seed, commands)
+        self._proxy: LinkProxy[None] = LinkProxy(
+            plan.seed, commands, lambda: self._loop.count_timers(self._deliver_observed)
+        )
         self.links = self._proxy.links
         self.latencies = Latencies(self.setting, plan.seed)
         self.own_delay = HostDelay()
@@ -295,16 +297,22 @@ class Host:
         sent_ns = self._loop.arrived_ns
         message = PeerMessage(source, target, kind, line, sent_ns)
         latency_ns = self.latencies.next_ns(self.names[source], self.names[target])
-        fate = self.links.fate(source, target, sent_ns) if source != target else UNTOUCHED
+        has_fault = source != target and (source, target) in self.links.by_link
+        fate = self.links.fate(source, target, sent_ns) if has_fault else UNTOUCHED
+        deliver = self._deliver_observed if has_fault else self._deliver
         if not fate:
             self.counts["lost"] += 1
             self._trace.record(message, sent_ns + latency_ns, "lost")
         for extra_ns in fate:
             due_ns = sent_ns + latency_ns + extra_ns
             if due_ns > self._loop.polled_ns:
-                self._loop.schedule(due_ns, self._deliver, message, due_ns)
+                self._loop.schedule(due_ns, deliver, message, due_ns)
             else:
-                self._deliver(message, due_ns)
+                deliver(message, due_ns)
+
+    def _deliver_observed(self, message: PeerMessage, due_ns: int) -> None:
+        self.links.on_departure((message.source, message.target), self._loop.now_ns)
+        self._deliver(message, due_ns)
 
     def _deliver(self, message: PeerMessage, due_ns: int) -> None:
         """Hand a message to its target node, unless that is down or still starting (see ``FIRST_OUTPUT_NS``)."""

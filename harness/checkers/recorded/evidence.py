@@ -2,7 +2,8 @@
 
 A pass means something only if they did. The run is INCONCLUSIVE if a planned fault did not begin, is unsupported,
 failed or affected nothing, or if no operation succeeded during any fault. A link fault took effect if it touched a
-message; any other fault, if its target was running.
+message; any other fault, if its target was running. In real time, an observer must also have seen the effect
+(``nemesis/observation.py``). Nothing excuses a fault that an observer has contradicted.
 
 A fault without effect is excused in three cases: other faults had already taken down all its targets or dropped all its
 messages; it belongs to a generated scenario, which includes faults that may have no effect; or its trigger can fire
@@ -42,7 +43,7 @@ def _why_no_effect(fault: FaultResult) -> str:
         return "; ".join(f"{change}: {why}" for change, why in facts.given_up.items())
     if not facts.not_injected and fault.kind == "surge":  # the clients report with a delay
         return "the clients had reported none of its operations by its end"
-    return facts.not_injected or "touched nothing"
+    return facts.not_injected or facts.not_observed or "touched nothing"
 
 
 def _client_links_hint(case: Case, fault: FaultResult) -> str:
@@ -132,7 +133,7 @@ def _why_script_is_incomplete(case: Case) -> str:
 def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
     """Empty if the faults have tested something."""
     planned = case.plan.faults
-    if why := _why_missed(case, faults):
+    if why := _why_contradicted(faults) or _why_missed(case, faults):
         return why
     missing = [fault for fault in faults if not fault.landed and facts_of(fault).overshadowed_by is None]
     if any(fault.landed for fault in faults):
@@ -150,6 +151,14 @@ def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
     had_load = not faults or not all(case.plan.faults[fault.index].while_forming for fault in faults)
     if is_cluster and had_load and not case.plan.calls and not any(fault.operations_ok_inside for fault in faults):
         return "no operation succeeded while a fault was active"
+    return ""
+
+
+def _why_contradicted(faults: tuple[FaultResult, ...]) -> str:
+    for fault in faults:
+        if seen := facts_of(fault).contradicted:
+            advice = "the harness failed to inject it, so run `torture doctor`, or report a bug"
+            return f"fault {fault.index} ({fault.kind}) had no effect: {seen}; {advice}"
     return ""
 
 

@@ -51,6 +51,10 @@ class Facts(msgspec.Struct, frozen=True):
     """The node that was known to lead, if the targets depended on that."""
     missed: str | None = None
     """Why it may not have hit the nodes that the plan names. ``fault_results`` adds this key too."""
+    contradicted: str | None = None
+    """What was observed instead of its effect."""
+    not_observed: str | None = None
+    """Why its effect could not be observed."""
 
     @property
     def not_injected(self) -> str:

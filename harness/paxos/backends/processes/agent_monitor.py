@@ -56,6 +56,7 @@ class AgentMonitor(Monitor):
         self._mailbox = mailbox
         self._recorder = recorder
         self._trials = trials
+        self._panel = panel
         self._words = panel.words
         self.now_ns = panel.now_ns  # type: ignore[method-assign]
         self.real_ns = panel.real_ns  # type: ignore[method-assign]
@@ -121,10 +122,19 @@ class AgentMonitor(Monitor):
 
     def on_idle(self) -> None:
         """Write the trace."""
+        if self._words[Word.CLOCK_VERSION]:
+            self._check_clock()
         try:
             self._recorder.flush()
         except OSError as error:
             raise RecordLost(f"the record cannot be written: {error}; free space where the runs are stored") from error
+
+    def _check_clock(self) -> None:
+        """Tell the harness if its clock faults do not reach the agent."""
+        version = self._words[Word.CLOCK_VERSION]
+        agrees = self._panel.now_ns() <= self.now_ns() <= self._panel.now_ns()
+        if not agrees and version == self._words[Word.CLOCK_VERSION]:
+            self._words[Word.USES_OTHER_CLOCK] = 1
 
     def on_exit(self, code: int, error: Exception | None) -> int:
         if isinstance(error, RecordLost):

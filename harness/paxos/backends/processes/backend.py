@@ -6,7 +6,7 @@ in the backend interface, ``agents`` is a list of node numbers.
 
 * A node counts as up, and can be faulted, only after it has sent its first report to the harness.
 * Events that arrive while the backend waits for something else stay in ``events`` until they are handled.
-* Evidence of a fault's effect comes from exit codes, /proc, and counters in the switchboard and the observed disk.
+* Evidence of a fault's effect comes from ``harness.backends.observers``, ``device_checks.py`` and the observed disk.
 * A node that stopped by itself stays down until it is restarted, and its exit is noted in the run's record.
 """
 
@@ -26,10 +26,12 @@ from harness.backends.contract import Backend, BackendError, Note, WatchedEvent
 from harness.backends.entry import beyond_built_in_paxos
 from harness.backends.exits import check_not_killed
 from harness.backends.link_proxy import ProxyConnection
+from harness.backends.observers.watch import Check, Watch
 from harness.backends.real_time import NO_MEMORY, RealTimeBackend, Step
 from harness.ipc.syscalls import memfd_create
 from harness.paxos.backends.processes.agent_monitor import EXIT_MEANINGS, EXIT_RECORD
 from harness.paxos.backends.processes.agent_process import client_log, log_path, panel_of
+from harness.paxos.backends.processes.device_checks import device_checks, durable_files, present_files
 from harness.paxos.backends.processes.launcher import Launcher
 from harness.paxos.backends.processes.messages import Exited, Failed, Setup, Started
 from harness.paxos.backends.processes.node import ClockFault, ProcessNode
@@ -207,6 +209,8 @@ class ProcessesBackend(RealTimeBackend[ProcessNode]):
         node.alive = node.ready = False
         node.victim = None
         node.exit_code = notice.code
+        for check in self._active_checks():
+            check.on_exit(node.id)
         if notice.code == EXIT_RECORD:
             path = log_path(self.plan, self.directory, node.id, node.incarnation)
             raise BackendError(f"{node.name} {_how_it_ended(notice.code, path)}")
@@ -293,6 +297,9 @@ class ProcessesBackend(RealTimeBackend[ProcessNode]):
 
     # -- process faults ------------------------------------------------------------------------------------------------
 
+    def _checks_for(self, watch: Watch) -> list[Check]:
+        return super()._checks_for(watch) + device_checks(watch, self._select(watch.active.targets))
+
     def leader(self) -> int | None:
         """The most recently elected node that is still running and has not stepped down."""
         led_ns = {node.id: node.panel.words[Word.LED_NS] for node in self._nodes if node.up}
@@ -336,7 +343,10 @@ class ProcessesBackend(RealTimeBackend[ProcessNode]):
         evidence: Evidence = {}
         for node in self._select(agents):
             draw = stream(f"{seed}/{node.name}")
+            expected = durable_files(node.ledger) if unsynced == "lost" else None  # the other modes may keep it all
             lost = lose_unsynced(node.ledger, unsynced, draw)
+            if expected is not None and present_files(node.ledger) != expected:
+                raise self._error(f"a power cut did not leave {node.name} with exactly its synced data")
             evidence[node.name] = {**killed.get(node.name, {"state": "gone"}), **lost}
         return evidence
 

@@ -4,7 +4,8 @@ The functions of the module ``os`` that change or sync a file are replaced by wr
 agent knows nothing of this: data is durable only if ``fsync`` or ``fdatasync`` was really called after it was written.
 Unlike a FUSE disk or a tracer, this needs no privileges and costs about a microsecond per commit.
 
-Injects: a full disk (a short write, then ENOSPC), a failing sync (its data is lost), slow syncs.
+Injects: a full disk (a short write, then ENOSPC), a failing sync (its data is lost), slow syncs. The panel
+counts the errors that really reached the agent and the time that really passed, so an injection cannot vouch for itself.
 
 Does not see: a sync made by C code, whose data therefore counts as lost, and synced bytes that a file object
 overwrites, which count as durable at once.
@@ -30,6 +31,7 @@ _CALLS = (
     "open", "close", "write", "pwrite", "truncate", "ftruncate", "fsync", "fdatasync",
     "rename", "replace", "unlink", "remove",
 )  # fmt: skip
+_ERROR_COUNTERS = {errno.ENOSPC: Word.APPENDS_REFUSED, errno.EIO: Word.SYNCS_FAILED}
 _real = SimpleNamespace(**{name: getattr(os, name) for name in _CALLS})
 
 
@@ -78,7 +80,18 @@ class ObservedDisk:
         self._synchronous: set[int] = set()
         """The descriptors that were opened with O_SYNC or O_DSYNC."""
         self._has_written_short = False
-        self._wrappers = {name: getattr(self, f"_{name}") for name in _CALLS}
+        self._wrappers = {name: self._counting_errors(getattr(self, f"_{name}")) for name in _CALLS}
+
+    def _counting_errors(self, call: Callable[..., Any]) -> Callable[..., Any]:
+        def counted(*arguments: Any, **options: Any) -> Any:
+            try:
+                return call(*arguments, **options)
+            except OSError as error:
+                if error.errno in _ERROR_COUNTERS:
+                    self._words[_ERROR_COUNTERS[error.errno]] += 1
+                raise
+
+        return counted
 
     def install(self) -> None:
         _rebind(vars(_real), self._wrappers)
@@ -181,7 +194,6 @@ class ObservedDisk:
         return data[: len(data) // 2]
 
     def _refuse(self) -> NoReturn:
-        self._words[Word.APPENDS_REFUSED] += 1
         raise OSError(errno.ENOSPC, "no space left on device (injected)")
 
     def _truncate(self, path: Any, length: int) -> None:
@@ -241,10 +253,11 @@ class ObservedDisk:
     def _disturb_sync(self, file: _File) -> None:
         words = self._words
         if slow_ns := words[Word.SLOW_SYNC_NS]:
+            began_ns = time.monotonic_ns()
             time.sleep(slow_ns / 1e9)
-            words[Word.SYNCS_SLOWED] += 1
+            if time.monotonic_ns() - began_ns >= slow_ns:
+                words[Word.SYNCS_SLOWED] += 1
         if words[Word.FAIL_SYNCS] > words[Word.SYNCS_FAILED]:
-            words[Word.SYNCS_FAILED] += 1
             with self._unobserved():
                 _, loss = cut_file(self._ledger, file.inode, Path(f"/proc/self/fd/{file.fd}"), "lost", lambda: 0.0)
             file.size = loss.size

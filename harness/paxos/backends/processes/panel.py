@@ -94,6 +94,8 @@ class Word:
     PADDED_INODE = 29
     """The padded file, or 0. ``PADDED_FROM`` is where its padding begins."""
     PADDED_FROM = 30
+    USES_OTHER_CLOCK = 31
+    """1 if the time that the agent gets has differed from this panel's clock."""
 
 
 _WORDS_BYTES = 512

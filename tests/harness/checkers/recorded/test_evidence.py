@@ -228,3 +228,20 @@ def test_link_fault_without_traffic_points_to_the_links_of_clients(builder, mess
     builder.with_faults(DROP)
     begin_and_end(builder, "drop", {}, {"messages": messages, "dropped": 0})
     assert ("client_links_faulty" in weigh(builder.case()).summary) is has_hint
+
+
+@pytest.mark.parametrize(("key", "verdict"), [("not_observed", Verdict.PASS), ("contradicted", Verdict.INCONCLUSIVE)])
+def test_neither_a_scenario_nor_another_fault_excuses_a_contradiction(builder: Any, key: str, verdict: Verdict) -> None:
+    builder.with_faults(KILL, Fault("stutter", target="agent:r1", at_ns=0, duration_ns=1, scenario="generated"))
+    builder.faults.append(FaultEvent(builder.tick(), "begin", 0, "kill", ("r1",), {}))
+    builder.faults.append(FaultEvent(builder.tick(), "begin", 1, "stutter", ("r1",), {key: "why"}))
+    builder.operate(1, "write", "k", "inside")
+    assert [fault.landed for fault in fault_results(builder.case())] == [True, False]
+    assert weigh(builder.case()).verdict is verdict
+
+
+@pytest.mark.parametrize(("state", "verdict"), [("disk-sleep", Verdict.PASS), ("sleeping", Verdict.INCONCLUSIVE)])
+def test_stored_pause_had_no_effect_if_its_target_slept_on(builder: Any, state: str, verdict: Verdict) -> None:
+    builder.with_faults(Fault("pause", target="agent:r1", at_ns=0))
+    begin_and_end(builder, "pause", {"r1": {"state": state, "confirmed": False}}, {})
+    assert weigh(builder.case()).verdict is verdict

@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from harness.paxos.backends.processes.device_checks import durable_files, present_files
 from harness.paxos.backends.processes.ledger import SyncLedger
 from harness.paxos.backends.processes.observed_disk import ObservedDisk
 from harness.paxos.backends.processes.panel import PANEL_BYTES, Panel, Word
@@ -43,7 +44,12 @@ class Disk:
 
     def cut_power(self, mode, seed="x"):
         with self.while_dead() as ledger:
-            return lose_unsynced(ledger, mode, stream(str(seed)))
+            durable = durable_files(ledger)
+            evidence = lose_unsynced(ledger, mode, stream(str(seed)))
+            # The checks of real runs must accept every correct power cut.
+            assert present_files(ledger) == durable_files(ledger)
+            assert mode != "lost" or present_files(ledger) == durable
+            return evidence
 
     def write_durably(self, name, data):
         self.files.create(name)

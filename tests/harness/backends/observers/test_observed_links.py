@@ -1,0 +1,61 @@
+"""The link observer, with proxies and faults that work, and with some that only say so."""
+
+import heapq
+from itertools import combinations
+
+import pytest
+
+from harness.backends.observers.links import ObservedLinks
+from nemesis.evidence import CONTRADICTED
+from nemesis.faults import KINDS, Fault, fault_params
+from nemesis.plan import MILLISECOND
+from nemesis.port import LinkRule
+
+LINK = (0, 1)
+ON_LINKS = [kind.name for kind in KINDS.values() if kind.device == "link"]
+
+
+def contradicted(kinds, carry_out=lambda fate: fate, messages=200, late_ns=0):
+    """Send messages through a proxy with these faults. Returns the kinds that the observer has contradicted."""
+    queue = []
+    links = ObservedLinks(1, lambda: len(queue))
+    links.add([LinkRule(index, kind, *LINK, fault_params(Fault(kind)), kind) for index, kind in enumerate(kinds)])
+    for now_ns in range(0, messages * MILLISECOND, MILLISECOND):
+        fate = links.fate(*LINK, now_ns)
+        if fate and links.resets_connection(*LINK):
+            continue
+        for extra_ns in carry_out(fate):
+            heapq.heappush(queue, now_ns + extra_ns + late_ns)
+        while queue and queue[0] <= now_ns:
+            heapq.heappop(queue)
+            links.on_departure(LINK, now_ns)
+    return [kind for index, kind in enumerate(kinds) if CONTRADICTED in links.remove(index)]
+
+
+@pytest.mark.parametrize("late_ns", [0, 70 * MILLISECOND])
+@pytest.mark.parametrize("messages", [0, 1, 200])
+def test_working_faults_are_never_contradicted(messages, late_ns):
+    for kinds in combinations([*ON_LINKS, "client_reset"], 2):
+        assert contradicted(kinds, messages=messages, late_ns=late_ns) == []
+
+
+@pytest.mark.parametrize("kind", ON_LINKS)
+def test_proxy_that_ignores_a_fault_is_noticed(kind):
+    assert contradicted([kind], carry_out=lambda fate: [0]) == [kind]
+
+
+@pytest.mark.parametrize("kind", ON_LINKS)
+def test_fault_that_only_counts_is_noticed_among_working_ones(kind, monkeypatch):
+    def only_count(rule, copies, now_ns):
+        rule.count_effect()
+        return copies
+
+    monkeypatch.setattr(KINDS[kind].on_messages, "apply", only_count)
+    others = [other for other in ON_LINKS if other not in (kind, "partition")]
+    assert contradicted([kind, *others]) == [kind]
+
+
+def test_fault_may_spare_a_few_messages_by_chance_but_not_many(monkeypatch):
+    monkeypatch.setattr(KINDS["drop"].on_messages, "apply", lambda rule, copies, now_ns: copies)
+    assert contradicted(["drop"], messages=20) == []
+    assert contradicted(["drop"], messages=200) == ["drop"]
