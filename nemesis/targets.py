@@ -25,6 +25,11 @@ def voters(agents: Sequence[AgentView]) -> list[AgentView]:
     return [agent for agent in agents if agent.role in VOTING_ROLES and agent.votes and not agent.trust.is_whole]
 
 
+def leads_without_vote(agent: AgentView) -> bool:
+    """Whether its role may lead, but never counts for a quorum."""
+    return agent.role in LEADING_ROLES - VOTING_ROLES
+
+
 def minority_size(voting: int) -> int:
     """The most voters that can fail while a majority is left: 3 -> 1, 4 -> 1, 5 -> 2."""
     return (voting - 1) // 2

@@ -4,6 +4,7 @@ from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import PROBABILITY, WHICH_MESSAGES, OnLinks, OnMessages
 from nemesis.faults.steps import Active, Nodes
 from nemesis.faults.traits import Trait
+from nemesis.targets import leads_without_vote, voters
 
 
 class Drop(OnMessages):
@@ -23,21 +24,21 @@ class _Steps(OnLinks):
 
         The remaining nodes then still have a quorum. The unavailable end is usually the peer.
 
-        But a proposer can keep leading as long as it reaches acceptors, while a learner
-        that it cannot reach misses the commit index. So if the peer is a proposer, the target counts as unavailable
-        instead, unless the proposer is cut off from all acceptors.
+        But a leader that has no vote keeps leading as long as it reaches voters, while a node that it cannot reach
+        falls behind. So if the peer may be such a leader, the target counts as unavailable instead, unless the peer
+        is cut off from all voters.
         """
         agents = nodes.backend.agents()
         peer = next((view for view in agents if view.name == active.params["peer"]), None)
         loses_all = active.params["probability"] == 1 and not active.params["limit"]
         if peer is None or not loses_all or active.targets == [peer.id]:
             return []
-        roles = {view.id: view.role for view in agents}
+        external_leaders = {view.id for view in agents if leads_without_vote(view)}
         if len(active.targets) == 1:
-            may_lead = peer.role == "proposer" and roles[active.targets[0]] != "proposer"
-            return active.targets if may_lead else [peer.id]
-        acceptors = {node for node, role in roles.items() if role == "acceptor"}
-        return [peer.id] if peer.role == "proposer" and acceptors.issubset(active.targets) else []
+            keeps_leading = peer.id in external_leaders and active.targets[0] not in external_leaders
+            return active.targets if keeps_leading else [peer.id]
+        reaches_no_voter = all(view.id in active.targets for view in voters(agents))
+        return [peer.id] if peer.id in external_leaders and reaches_no_voter else []
 
 
 KIND = Kind(
