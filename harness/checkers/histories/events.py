@@ -32,6 +32,14 @@ class FormatError(ValueError):
         self.line = line
 
 
+class AmbiguousField(FormatError):
+    """The file has a field of unknown meaning that could change the verdict."""
+
+    def __init__(self, path: Path | str, line: int, what: str, field: str) -> None:
+        super().__init__(path, line, what)
+        self.field = field
+
+
 class NeedsGeneralReader(ValueError):
     """A fast path met a record that it cannot interpret.
 

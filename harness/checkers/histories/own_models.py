@@ -11,10 +11,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.checkers.histories.events import LITERAL, FormatError, FunctionNames, is_literal
+from harness.checkers.histories.events import LITERAL, AmbiguousField, FormatError, FunctionNames, is_literal
 from harness.checkers.histories.fields import normalize_name
 from harness.checkers.histories.outcomes import DATA, is_flag, outcome_of
-from harness.checkers.histories.pairing import LOCKS
+from harness.checkers.histories.pairing import LOCKS, NAMED_LOCKS
 from harness.checkers.histories.reader import Stream
 from harness.checkers.histories.status_fields import STATUS_FUNCTIONS
 from harness.checkers.histories.unknown_fields import WRITES
@@ -28,6 +28,7 @@ _NO_ANSWER = frozenset(
 )
 """Results that report on the request, unless the model knows them. Others, such as "failed", may well be data."""
 _OUTDATED = re.compile("^not used:|^an operation that did not succeed|the completion's value is used$")
+"""Notes that do not apply to the literal reading. This selects only what is printed."""
 MAX_CHANGES_NOTED = 8
 
 
@@ -98,7 +99,7 @@ class OwnReading:
         if other.f in LOCKS and other.value != op.value:
             expects_lock_as_key = op.f == other.f and self._usage.uses_keys and not self._is_recorded
             if not expects_lock_as_key:
-                self._notes = [note for note in self._notes if "the lock's name" not in note]
+                self._notes = [note for note in self._notes if note != NAMED_LOCKS]
                 return op
         has_lost_argument = other.value is None and other.key == op.key
         is_used_whole = literal.f in self._usage.needs_whole_argument or self._usage.uses_field(op.value)
@@ -207,8 +208,8 @@ def _read_both(stream: Stream) -> tuple[History, History, FormatError | None]:
             literal = literal_stream.history()
         except FormatError:
             raise refusal from None
-        if any(repr(name) in str(refusal) for name in literal_stream.task.unused_fields):
-            raise
+        if isinstance(refusal, AmbiguousField) and refusal.field in literal_stream.task.unused_fields:
+            raise  # the model would not see that field either
         return literal, literal, refusal
     literal_stream.key_in_value = stream.key_in_value
     literal_stream.general_reader = stream.general_reader

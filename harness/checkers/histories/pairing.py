@@ -22,6 +22,7 @@ from harness.checkers.linearizability.models.fields import is_map
 
 Clock = Literal["place", "time"]
 """Events are ordered by their position in the file (``place``) or their time."""
+NAMED_LOCKS = "the value of an acquire or release is taken as the lock's name; each lock is checked separately"
 LOCKS = frozenset({"acquire", "renew", "release"})
 
 
@@ -269,9 +270,7 @@ class Pairing:
         history = self.history
         history.faults = self.faults.windows()
         if self._named_locks:
-            history.notes.append(
-                "the value of an acquire or release is taken as the lock's name; each lock is checked separately"
-            )
+            history.notes.append(NAMED_LOCKS)
         if history.failed:
             failed = {id(op) for op in history.failed}
             history.ops = [op for op in history.ops if id(op) not in failed]

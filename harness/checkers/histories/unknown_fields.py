@@ -15,7 +15,7 @@ import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from harness.checkers.histories.events import frozen
+from harness.checkers.histories.events import AmbiguousField, frozen
 from harness.checkers.histories.fields import Fields, is_context
 from harness.checkers.histories.outcomes import is_flag, none_if_blank, outcome_of
 from harness.checkers.histories.task import ReadTask
@@ -95,7 +95,7 @@ def reject_ambiguous_fields(
         name, example, roles = suspects[0]
         _, *others = dict.fromkeys(suspect.name for suspect in suspects)
         also = f"\nThe same applies to: {', '.join(others[:8])}" if others else ""
-        raise task.error(example.line, ask_for_role(name, example.get(name), roles) + also)
+        raise AmbiguousField(task.path, example.line, ask_for_role(name, example.get(name), roles) + also, name)
     writes = [op for op in successes if op.f in WRITES and op.f != "add"]  # a counter's add needs no amount
     if writes and all(op.argument is None for op in writes):
         listed = f" The unused fields are: {', '.join(unknown[:8])}." if unknown else ""
