@@ -10,12 +10,12 @@ Callables have their parameters, in which ``=`` marks a default; a name appears 
 
 from __future__ import annotations
 
-import inspect
 import subprocess
 import sys
 from importlib import import_module
 from operator import attrgetter
 from pathlib import Path
+from typing import NamedTuple
 
 import click
 import pytest
@@ -25,9 +25,11 @@ from harness._compat.old_modules import MODULES
 from harness._compat.old_names import NAMES, PLANTED_BUGS
 from harness.documents.rules import document
 from tests.released.list_exports import public_members
+from tests.released.signatures import accepts_old_calls
 
 
 def listed(file: str) -> dict[str, list[str]]:
+    """Read lines of the form ``owner: word word …``."""
     lines = (line.partition(":") for line in Path(__file__).with_name(file).read_text().splitlines())
     return {owner: names.split() for owner, _, names in lines}
 
@@ -47,96 +49,84 @@ INCOMPATIBLE = {
 }
 
 
-def missing_from(path: str) -> list[str]:
-    module = import_module(path)
-    missing = []
-    for name in RELEASED[path]:
-        owner, _, member = name.partition("(")[0].partition(".")
-        found = getattr(module, owner, None)
-        fields = {field for base in getattr(found, "__mro__", ()) for field in getattr(base, "__annotations__", {})}
-        if not hasattr(module, owner) or (member and not hasattr(found, member) and member not in fields):
-            missing.append(name)
-    return missing
+class Entry(NamedTuple):
+    """One listed name, such as ``Log.append(self,record)``."""
+
+    module: str
+    text: str
+    owner: str
+    """The function, class or constant in the module."""
+    member: str
+    """Empty unless the entry is a member of a class."""
+    parameters: str
+    """Empty unless the entry is callable."""
+
+    @classmethod
+    def parse(cls, module: str, text: str) -> Entry:
+        name, bracket, rest = text.partition("(")
+        owner, _, member = name.partition(".")
+        return cls(module, text, owner, member, bracket + rest)
+
+    def __repr__(self) -> str:
+        return f"{self.module}: {self.text}"
+
+    def exists(self, has_member) -> bool:
+        module = import_module(self.module)
+        if not hasattr(module, self.owner):
+            return False
+        return not self.member or has_member(getattr(module, self.owner), self.member)
+
+    def is_compatible(self) -> bool:
+        if not self.parameters:
+            return True
+        owner = getattr(import_module(self.module), self.owner)
+        function = getattr(owner, self.member) if self.member else owner
+        return accepts_old_calls(function, self.parameters)
+
+
+def released_entries() -> list[Entry]:
+    return [Entry.parse(module, text) for module, texts in RELEASED.items() for text in texts]
+
+
+def has_attribute_or_field(owner, name: str) -> bool:
+    """A field without a default exists only as an annotation."""
+    bases = getattr(owner, "__mro__", ())
+    return hasattr(owner, name) or any(name in getattr(base, "__annotations__", {}) for base in bases)
+
+
+def has_public_member(owner, name: str) -> bool:
+    return name in public_members(owner)
 
 
 def test_released_modules_still_have_their_names() -> None:
-    missing = {path: names for path in RELEASED if (names := missing_from(path))}
+    missing = [entry for entry in released_entries() if not entry.exists(has_attribute_or_field)]
     assert not missing, "keep them, or list them in harness/_compat/old_*.py"
 
 
-def accepts_old_calls(function, old: str) -> bool:
-    """Whether every call that fits the parameters ``old`` still works, and gives each argument to the same parameter."""
-    now = inspect.signature(function)
-    words = [word for word in old.strip("()").split(",") if word]
-    kinds = {one.kind for one in now.parameters.values()}
-    if any(word.startswith("**") for word in words) and inspect.Parameter.VAR_KEYWORD not in kinds:
-        return False
-    if any(word[0] == "*" and word[1:2].isalpha() for word in words) and inspect.Parameter.VAR_POSITIONAL not in kinds:
-        return False
-    only_positional = words.index("/") if "/" in words else int(words[:1] == ["self"])
-    words = [word for word in words if word != "/"]
-    positional = next((index for index, word in enumerate(words) if word[0] == "*"), len(words))
-    names = [word.rstrip("=") for word in words]
-    required = {word: word for word in words[only_positional:] if word[0] != "*" and word[-1] != "="}
-    keywords = {name: name for name in names[positional:] if name[0] != "*"}
-    try:
-        now.bind(*[word for word in words[:only_positional] if word[-1] != "="], **required)
-        bound = now.bind(*names[:positional], **keywords).arguments
-    except TypeError:
-        return False
-    passes_on = {inspect.Parameter.VAR_POSITIONAL, inspect.Parameter.VAR_KEYWORD} <= kinds
-    return passes_on or all(bound.get(name) == name for name in names[only_positional:positional])
-
-
-@pytest.mark.parametrize(
-    ("now", "accepted"),
-    [
-        (lambda a, b=0, *, c=0: 0, True),
-        (lambda a, b=0, new=0, c=0: 0, True),
-        (lambda a, new=0, b=0, *, c=0: 0, False),
-        (lambda a, renamed=0, *, c=0: 0, False),
-        (lambda a, b, *, c=0: 0, False),
-        (lambda a, b=0, *, c=0, new: 0, False),
-        (lambda a, b=0: 0, False),
-    ],
-)
-def test_signature_check_rejects_breaking_changes(now, accepted: bool) -> None:
-    assert accepts_old_calls(now, "(a,b=,*,c=)") == accepted
-
-
 def test_released_callables_accept_their_old_arguments() -> None:
-    broken = []
-    for path, names in RELEASED.items():
-        for name, _, parameters in (word.partition("(") for word in names if "(" in word and word not in INCOMPATIBLE):
-            if not accepts_old_calls(attrgetter(name)(import_module(path)), parameters):
-                broken.append(f"{path}: {name}({parameters}")
+    broken = [entry for entry in released_entries() if entry.text not in INCOMPATIBLE and not entry.is_compatible()]
     assert not broken, "add new parameters last and with a default, or put an adapter in harness/_compat"
 
 
 @pytest.mark.parametrize("listing", sorted(Path(__file__).with_name("exports").glob("*.txt")), ids=attrgetter("stem"))
 def test_exported_classes_keep_every_public_member(listing: Path) -> None:
-    broken = []
-    lines = listing.read_text().splitlines()
-    assert lines
-    for line in lines:
-        path, entry = line.split(": ")
-        name, _, parameters = entry.partition("(")
-        owner, _, member = name.partition(".")
-        module = import_module(path)
-        if not hasattr(module, owner) or (member and member not in public_members(getattr(module, owner))):
-            broken.append(f"{line} is gone")
-        elif parameters and not accepts_old_calls(attrgetter(name)(module), parameters):
-            broken.append(f"{line} takes other arguments")
-    assert not broken, "keep them, or list them in harness/_compat/old_*.py"
+    entries = [Entry.parse(*line.split(": ")) for line in listing.read_text().splitlines()]
+    assert entries
+    missing = [entry for entry in entries if not entry.exists(has_public_member)]
+    assert not missing, "keep them, or list them in harness/_compat/old_*.py"
+    broken = [entry for entry in entries if not entry.is_compatible()]
+    assert not broken, "add new parameters last and with a default, or put an adapter in harness/_compat"
 
 
 def test_every_old_name_in_the_table_resolves() -> None:
     for path, names in [*NAMES.items(), *PLANTED_BUGS.items()]:
-        module, imported = import_module(path), {}
+        module = import_module(path)
         assert module.__name__ == path, "the table is keyed by current module names"
-        exec(f"from {path} import *", imported)
         assert all(hasattr(module, name) for name in names)
-        assert "__all__" in vars(module) or set(names) <= set(imported)
+        star_imported = {}
+        exec(f"from {path} import *", star_imported)
+        if "__all__" not in vars(module):
+            assert set(names) <= set(star_imported)
 
 
 @pytest.mark.parametrize(

@@ -1,20 +1,22 @@
 """What a retest tests, and how that differs from the failing run.
 
+Passing runs show a fix only if something has changed: the configuration (arguments, settings, environment variables)
+or the code (the system file, images, the planted bug, opened files).
+
 Today's files are those that the retest's own runs have opened, so they are right whatever PATH or a system file does.
 Files are matched by name and content, because a project may be checked out anywhere.
 """
 
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
 import msgspec
 
 from harness.backends.isolation.network import node_address
-from harness.backends.virtual.fingerprint import file_hashes
-from harness.errors import UserError
 from harness.failures.reproducing.failing_build import RecordedBuild, build_of
+from harness.failures.reproducing.own_build import reject_old_checkout, reject_stale_worker
 from harness.plugins.registry import plugin_for
 from harness.redaction.masking import Mask
 from harness.runs.variables import HIDDEN, is_own_code, names_used_by
@@ -45,7 +47,7 @@ class Tested(msgspec.Struct):
 
 
 class Changes:
-    """Compares ``plan``, which runs today, with the failing run.
+    """Compares ``plan``, which runs today, with the failing run. Call ``add`` after each run to update ``tested``.
 
     ``system`` and ``mutant`` are those of the stored plan. ``declared``: the user's words for a change that cannot be
     seen. ``on_cluster``: the runs happen on other machines.
@@ -65,16 +67,17 @@ class Changes:
         self._plan = plan
         self._failing = failing
         self._on_cluster = on_cluster
-        self._used = used = named_system(plan)
+        used = named_system(plan)
+        self._system_now = used
         self._system_before = system or used
-        self._of_configuration = list(_configuration_changes(self._system_before, used))
-        self._of_code = list(_code_changes(self._system_before, used))
+        self._changed_configuration = list(_configuration_changes(self._system_before, used))
+        self._changed_code = list(_code_changes(self._system_before, used))
         if mutant != plan.mutant:
-            self._of_code.append("the planted bug")
+            self._changed_code.append("the planted bug")
         if declared:
-            self._of_code.append(f"{declared} (as you say)")
+            self._changed_code.append(f"{declared} (as you say)")
         self._files: dict[str, str] = {}
-        self._today = FailingBuild()
+        self._build_now = FailingBuild()
         self._missing_variables: list[str] = []
         self.tested = Tested(used.name, _first_command(plan), list(used.arguments), dict(used.settings))
         self.tested.is_failing_build_known = failing is not None
@@ -82,19 +85,24 @@ class Changes:
     def add(self, files: Mapping[str, str]) -> None:
         """Note the files that a run has opened. Raises UserError if they are not those of the user's build."""
         if self._on_cluster:
-            _must_match_local_files(files)
-        if self._today.files and files.keys() <= self._files.keys():
-            return
-        self._must_be_own_copy(files)
-        self._files |= files
-        self._today = build_of(self._plan, self._files)
-        tested = self.tested
-        tested.variables = self._today.variables
+            reject_stale_worker(files)
+        is_first_run = not self._build_now.files
+        has_new_files = not files.keys() <= self._files.keys()
+        if is_first_run or has_new_files:
+            reject_old_checkout(files, self._system_now, self._directory_of_failure())
+            self._files |= files
+            self._build_now = build_of(self._plan, self._files)
+            self._missing_variables = self._find_missing_variables()
+            self._update_tested()
+
+    def _update_tested(self) -> None:
         programs = [path for path in self._files if is_own_code(path) or "bin/" in path]
-        tested.programs = [*sorted(programs, key=lambda path: not is_own_code(path)), *self._used.images]
-        self._missing_variables = self._find_missing_variables()
-        changes = [*self._of_configuration, *self._variable_changes(), *self._of_code, *self._changed_files()]
-        tested.changes = list(dict.fromkeys(changes))
+        changes = [*self._changed_configuration, *self._variable_changes(), *self._changed_code]
+        if self._failing is not None:
+            changes += _changed_files(self._failing, self._build_now.files)
+        self.tested.variables = self._build_now.variables
+        self.tested.programs = [*_own_code_first(programs), *self._system_now.images]
+        self.tested.changes = list(dict.fromkeys(changes))
 
     @property
     def files(self) -> Mapping[str, str]:
@@ -103,7 +111,7 @@ class Changes:
 
     @property
     def has_other_configuration(self) -> bool:
-        return bool(self._of_configuration or list(self._variable_changes()))
+        return bool(self._changed_configuration or list(self._variable_changes()))
 
     def objection(self) -> str:
         """Why passing runs would not show a fix; empty if they would."""
@@ -126,53 +134,26 @@ class Changes:
             text += " The plan does not record the failing build, so the program may be the same one."
         return text.strip()
 
-    def _changed_files(self) -> Iterator[str]:
-        if self._failing is None:
-            return
-        before, now = self._failing.build.files, self._today.files
-        names_before = {Path(path).name for path in before}
-        names_now = {Path(path).name for path in now}
-        is_one_gone = any(is_own_code(path) and Path(path).name not in names_now for path in before)
-        hashes_before = set(before.values())
-        for path in sorted(now, key=lambda path: not is_own_code(path)):
-            name = Path(path).name
-            if now[path] in hashes_before:
-                continue
-            if name in names_before:
-                yield name
-            elif is_own_code(path) and (is_one_gone or _modified_s(path) > self._failing.recorded_s):
-                yield name  # any other file may have been there, unused or unrecorded
-
     def _variable_changes(self) -> Iterator[str]:
         if self._failing is None or not self._failing.has_variables:
             return
         before = self._failing.build.variables
-        for name, value in self._today.variables.items():
+        for name, value in self._build_now.variables.items():
             if before.get(name) != value:
                 yield f"variable {name}={value} (was {before.get(name, 'not set')})"
         yield from (f"variable {assignment} is not set" for assignment in self._missing_variables)
 
     def _find_missing_variables(self) -> list[str]:
-        """Those of the failing run that are not set, although today's programs may still read them."""
+        """The variables of the failing run that are not set, although today's programs may still read them."""
         before = self._failing.build.variables if self._failing else {}
-        still_read = names_used_by(self._files, frozenset(before.keys() - self._today.variables.keys()))
+        unset = frozenset(before.keys() - self._build_now.variables.keys())
+        still_read = names_used_by(self._files, unset)
         return [name if before[name] == HIDDEN else f"{name}={before[name]}" for name in sorted(still_read)]
 
-    def _must_be_own_copy(self, files: Mapping[str, str]) -> None:
-        """In a second checkout, PATH or an argument may still lead to the first one."""
-        here = Path.cwd()
-        there = Path(self._system_before.directory or (self._failing and self._failing.build.directory) or here)
-        system_file = Path(self._used.name).absolute()
-        if here == there or (self._used.text and not system_file.is_relative_to(here)):
-            return  # the user has chosen that project
-        for path in map(Path, filter(is_own_code, files)):
-            if path.is_relative_to(there) and not (path.is_relative_to(here) and here.is_relative_to(there)):
-                own = str(here / path.relative_to(there))
-                if file_hashes([own]).get(own, files[str(path)]) != files[str(path)]:
-                    raise UserError(
-                        f"the retest ran {path}, from the directory of the failing run, but your {own} differs from it; "
-                        f"make PATH and the system's arguments lead to your copy, or run this in {there}"
-                    )
+    def _directory_of_failure(self) -> Path:
+        """The current directory, if none is recorded."""
+        of_build = self._failing.build.directory if self._failing else ""
+        return Path(self._system_before.directory or of_build or Path.cwd())
 
 
 def listed(items: list[str]) -> str:
@@ -184,23 +165,29 @@ def _configuration_changes(before: SystemUsed, now: SystemUsed) -> Iterator[str]
     if before.arguments != now.arguments:
         yield f"arguments {shlex.join(now.arguments) or 'none'} (were {shlex.join(before.arguments) or 'none'})"
     for name in dict.fromkeys([*now.settings, *before.settings]):
-        value, earlier = (used.settings.get(name, "its default") for used in (now, before))
+        value = now.settings.get(name, "its default")
+        earlier = before.settings.get(name, "its default")
         if value != earlier:
             yield f"setting {name}: {value} (was {earlier})"
 
 
 def _code_changes(before: SystemUsed, now: SystemUsed) -> Iterator[str]:
-    """A pickle differs from session to session, and a handwritten plan has no copy of the file, so these say nothing."""
+    """The changes of the system file and of the images.
+
+    Only names are compared if a plan lacks the file's text: it is handwritten, or has a pickle, which differs each time.
+    """
     name = Path(now.name).name
     if before.text is not None and now.text is not None:
         if before.text != now.text:
-            yield name.partition(":")[0]
+            file_name, _, _class_name = name.partition(":")
+            yield file_name
     elif Path(before.name).name != name:
         yield f"system {name} (was {before.name})"
     yield from (f"image {image}" for image, digest in now.images.items() if digest not in before.images.values())
 
 
 def _first_command(plan: Plan) -> list[str]:
+    """The first node's command line with secrets masked; empty if it is not known."""
     if plugin_for(plan).has_simulator:
         return []
     with suppress(Exception):  # a hook may need what setup() stores, and the run reports any real mistake
@@ -211,10 +198,28 @@ def _first_command(plan: Plan) -> list[str]:
     return []
 
 
-def _must_match_local_files(files: Mapping[str, str]) -> None:
-    for path, digest in file_hashes(filter(is_own_code, files)).items():
-        if files[path] != digest:
-            raise UserError(f"a worker of the cluster has another version of {path} than you; copy your build to it")
+def _changed_files(failing: RecordedBuild, files_now: Mapping[str, str]) -> Iterator[str]:
+    """The names of the files with new content.
+
+    A file with a new name may have been there all along, unused or unrecorded. So it counts only if it is the user's
+    code, and either is newer than the failure or may replace a file that is gone.
+    """
+    files_before = failing.build.files
+    hashes_before = set(files_before.values())
+    names_before = {Path(path).name for path in files_before}
+    names_now = {Path(path).name for path in files_now}
+    own_file_is_gone = any(is_own_code(path) and Path(path).name not in names_now for path in files_before)
+    for path in _own_code_first(files_now):
+        if files_now[path] in hashes_before:
+            continue
+        name = Path(path).name
+        is_new_code = is_own_code(path) and (own_file_is_gone or _modified_s(path) > failing.recorded_s)
+        if name in names_before or is_new_code:
+            yield name
+
+
+def _own_code_first(paths: Iterable[str]) -> list[str]:
+    return sorted(paths, key=lambda path: not is_own_code(path))
 
 
 def _modified_s(path: str) -> float:
