@@ -4,6 +4,7 @@ A part that fails or hangs does not stop the later ones. The results are stored 
 commit runs only the parts that have not passed. Once all have, it begins again.
 
 A call takes at most four hours. The parts that do not fit are postponed, and come first in the next call, on any commit.
+Each call ends by saying which parts are waiting, and since when.
 """
 
 import argparse
@@ -14,6 +15,7 @@ import sys
 import time
 from collections.abc import Sequence
 from contextlib import suppress
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Literal
 
@@ -46,6 +48,39 @@ def read_results(commit: str) -> dict[str, Result]:
     except (FileNotFoundError, msgspec.DecodeError):
         return {}
     return {part: result for part, result in stored.items() if result.commit == commit}
+
+
+def read_postponed() -> dict[str, str]:
+    """Part -> the day on which it was first postponed, the longest waiting first."""
+    if not POSTPONED.exists():
+        return {}
+    written = _day(POSTPONED.stat().st_mtime)  # older files have no dates
+    lines = (line.partition(" ") for line in POSTPONED.read_text().splitlines() if line)
+    return {part: since or written for part, _, since in lines}
+
+
+def _day(time_s: float) -> str:
+    return datetime.fromtimestamp(time_s, UTC).date().isoformat()
+
+
+def _update_postponed(part: str, result: Result) -> None:
+    postponed = read_postponed()
+    if result.outcome == "postponed":
+        postponed.setdefault(part, _day(time.time()))
+    else:
+        postponed.pop(part, None)
+    write_atomically(POSTPONED, "".join(f"{name} {since}\n" for name, since in postponed.items()).encode())
+
+
+def report_postponed(parts: Sequence[str]) -> None:
+    """On GitHub this is a warning on the run's page, because nobody opens the log of a green night."""
+    waiting = {part: since for part, since in read_postponed().items() if part in parts}
+    if not waiting:
+        return
+    prefix = "::warning::" if os.environ.get("GITHUB_ACTIONS") else "warning: "
+    listed = ", ".join(f"{part} (postponed since {since})" for part, since in waiting.items())
+    print(f"{prefix}these parts did not run to their end: {listed}")
+    print(f"to run them now: make nightly PARTS='{' '.join(waiting)}'")
 
 
 def log_of(part: str) -> Path:
@@ -102,7 +137,7 @@ def run_parts(parts: Sequence[str], commit: str) -> bool:
     if results.keys() >= set(parts):
         results = {part: result for part, result in results.items() if part not in parts}
     width = max(map(len, parts))
-    postponed = POSTPONED.read_text().split() if POSTPONED.exists() else []
+    postponed = read_postponed()
     parts = list(dict.fromkeys([*(part for part in postponed if part in parts), *parts]))
     end_s = time.monotonic() + NIGHT_S - CLEAN_UP_S
     for part in parts:
@@ -112,10 +147,8 @@ def run_parts(parts: Sequence[str], commit: str) -> bool:
             continue
         results[part] = run_part(part, commit, end_s - time.monotonic())
         write_atomically(RESULTS, msgspec.json.encode(results))
+        _update_postponed(part, results[part])
         print(describe(part, results[part]), flush=True)
-    postponed = [part for part in postponed if part not in parts]
-    postponed += [part for part in parts if results[part].outcome == "postponed"]
-    write_atomically(POSTPONED, "\n".join(postponed).encode())
     return all(results[part].outcome in ("passed", "postponed") for part in parts)
 
 
@@ -129,10 +162,12 @@ def main(arguments: Sequence[str]) -> int:
         if part not in options.parts:
             parser.error(f"there is no part {part!r}; choose from {', '.join(options.parts)}")
     try:
-        return 0 if run_parts(chosen or options.parts, own_commit()) else 1
+        has_passed = run_parts(chosen or options.parts, own_commit())
     except KeyboardInterrupt:
         print("interrupted; repeat the command to continue")
         return 130
+    report_postponed(options.parts)
+    return 0 if has_passed else 1
 
 
 if __name__ == "__main__":

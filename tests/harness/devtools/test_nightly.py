@@ -1,3 +1,4 @@
+import os
 import re
 import subprocess
 from pathlib import Path
@@ -80,6 +81,22 @@ def test_parts_that_do_not_fit_come_first_in_the_next_night(monkeypatch):
         assert call(parts=["third"]) == (True, [])
     assert call("def") == (True, ["third", "first", "second"])
     assert call("ghi") == (True, PARTS)
+
+
+def test_postponed_part_is_reported_with_its_first_date_until_it_has_run(monkeypatch, capsys):
+    nightly.DIRECTORY.mkdir(parents=True)
+    nightly.POSTPONED.write_text("third 2020-02-03\nsecond\nremoved")
+    os.utime(nightly.POSTPONED, (0, 0))
+    monkeypatch.setenv("GITHUB_ACTIONS", "true")
+    with monkeypatch.context() as patch:
+        patch.setattr(nightly, "NIGHT_S", 0)
+        assert nightly.main(PARTS) == 0
+    (warning,) = re.findall("^::warning::.*", capsys.readouterr().out, re.MULTILINE)
+    since = dict(re.findall(r"(\w+) \(postponed since (\S+)\)", warning))
+    assert since.pop("first") > "2020-02-03"
+    assert since == {"third": "2020-02-03", "second": "1970-01-01"}
+    assert nightly.main(PARTS) == 0
+    assert "warning" not in capsys.readouterr().out
 
 
 def test_unknown_part_is_refused_before_any_runs():
