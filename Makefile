@@ -41,7 +41,7 @@ SIMULATE = $(BIN)/torture simulate --jobs $(JOBS) --seed "$$(date +%s)"
 SOAK ?= 5m
 RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state store/nightly/real-bugs.jsonl
 SOUND_STORES := sqlite sqlite_wal
-NIGHTLY_PARTS := starts oldest newest toolchains tests hunt accidents guides library etcd real-bugs search findings planted-bugs \
+NIGHTLY_PARTS := starts oldest newest toolchains tests hunt accidents guides library etcd real-bugs search findings planted-bugs mutation \
 	paxos paxos-sizes paxos-together paxos-heavy paxos-short tables buggy-releases random-faults newest-releases
 NIGHTLY_TARGETS := $(addprefix nightly-,$(NIGHTLY_PARTS))
 
@@ -180,6 +180,9 @@ nightly-findings: servers
 
 nightly-planted-bugs:
 	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS) --ids "$$($(BIN)/python -m harness.devtools.kill_matrix.turns)"
+
+nightly-mutation:
+	@$(BIN)/python -m benchmarks.mutation run
 
 nightly-paxos:
 	@$(SIMULATE) --runs 5000

@@ -10,6 +10,7 @@ Rules (Paxos Made Simple, sections 2.2 to 3; The Part-Time Parliament, section 3
 * Proposals in flight, inherited ones included, are also bounded **in bytes**, because heartbeats queue behind them.
   With ``Config.adaptive``, ``flight_limit.py`` fits that bound to the links.
 * A slot is **chosen** when a quorum of acceptors, counted by sender, has accepted it in this ballot.
+  With separate roles, phase 1 can also show that a quorum has done so in one earlier ballot.
 * **Retransmission** repeats the same value in the same slot and ballot.
   If values are large, only the first few slots are resent. With ``Config.adaptive``, ``resends.py`` says when.
 """
@@ -106,6 +107,7 @@ class Phases(Component):
 
         Separate acceptors do not know what is chosen. Learners fetch such values in pages, which takes far fewer
         messages than proposing each again. Proposing is quicker for the last few slots, and if a page holds few values.
+        Without this, service on nearly full links returns late after all learners restart (``benchmarks/recovery``).
         """
         if self.config.collapsed or not self.config.adaptive:
             return None

@@ -1,0 +1,66 @@
+"""Which functions are mutated. Whole files are listed with their exceptions, so that a new function is included."""
+
+import tomllib
+from pathlib import Path
+
+from benchmarks.children import ROOT
+from benchmarks.mutation.edits import Mutant, mutants_of
+
+AGREEMENT = {
+    "paxos_impl/acceptor.py": """
+        promise_pages_at_once note_leader is_late_accept note_candidate on_pre_vote may_pre_vote leader_is_missed_ns
+        on_probe on_resign is_caught_up on_clock_set_back trace_recovered""",
+    "paxos_impl/agent.py": "fire_timers",
+    "paxos_impl/config.py": "pages_at_once",
+    "paxos_impl/gate.py": "withdraw_answers",
+    "paxos_impl/members.py": "",
+    "paxos_impl/promises.py": "permit",
+    "paxos_impl/tally.py": "",
+    "paxos_impl/learner.py": """
+        start on_clock_set_back on_heartbeat report_position on_applied answers_clients on_local_read may_read_locally
+        on_snapshot_page on_peers_silent on_state_checksum use_snapshot forget_checksums discard_state on_rebuild_due""",
+    "paxos_impl/learning/chosen.py": "_brief",
+    "paxos_impl/learning/server.py": "keep_for begin_compaction cut_slot",
+    "paxos_impl/proposer.py": """
+        start on_clock_set_back prepare_interval_ns on_leading on_request is_full take flush _flush_as_leader pump
+        on_votes_overdue on_retransmit_due on_heartbeat_due send_timed_heartbeat send_heartbeat begin_beat on_heartbeat
+        on_heartbeat_reply confirm_reads is_catch_up_stalled count_stable_of_reachable on_catch_up resign""",
+    "paxos_impl/proposing/collector.py": "ask_for_more retransmit is_silent on_clock_set_back",
+    "paxos_impl/proposing/leadership.py": "other_leader is_log_long",
+    "paxos_impl/proposing/learner_watch.py": """
+        on_leading on_clock_set_back are_all_gone stable_slot_of_reachable ask_for_positions on_applied is_any_summing
+        note_request was_skipped needs_skipped_slot forget_applied""",
+    "paxos_impl/proposing/phases.py": "has_room limit_flight retransmit slots_to_repeat",
+    "paxos_impl/proposing/quorums.py": "may_campaign could_elect",
+    "paxos_impl/proposing/slots.py": "is_pending on_clock_set_back",
+    "paxos_impl/replica.py": """
+        start on_prepare on_resign on_heartbeat flush note_members on_pre_vote knows_as_removed ask_for_missing_values
+        on_join_due on_clock_set_back outcome_of promised_other_node answers_clients""",
+    "harness/paxos/checkers/agreement.py": "",
+}
+"""File -> its functions that are left out, because they only pace messages, elect, serve clients or compare states."""
+
+TESTS = ("tests/paxos_impl/test_*.py", "tests/paxos_impl/agreement", "tests/harness/paxos/checkers/test_agreement.py")
+_PROTOCOL = ("paxos_impl/[a-z]*.py", "paxos_impl/proposing/*.py", "paxos_impl/learning/*.py")
+
+
+def agreement_mutants() -> list[Mutant]:
+    mutants = []
+    for path, left_out in AGREEMENT.items():
+        mutants += [one for one in _mutants_in(ROOT / path) if one.function.split(".")[-1] not in left_out.split()]
+    return mutants
+
+
+def protocol_mutants() -> list[Mutant]:
+    paths = sorted(path for pattern in _PROTOCOL for path in ROOT.glob(pattern))
+    return [mutant for path in paths for mutant in _mutants_in(path)]
+
+
+def harmless_mutants() -> set[str]:
+    """The names of the mutants for which ``harmless.toml`` gives a reason."""
+    groups = tomllib.loads(Path(__file__).with_name("harmless.toml").read_text())["harmless"]
+    return {name for group in groups for name in group["mutants"]}
+
+
+def _mutants_in(path: Path) -> list[Mutant]:
+    return list(mutants_of(str(path.relative_to(ROOT)), path.read_text()))

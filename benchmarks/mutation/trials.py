@@ -1,0 +1,122 @@
+"""Runs the tests that execute a mutant's line, in a forked process in which the mutant has replaced its function."""
+
+import importlib
+import inspect
+import multiprocessing
+import resource
+import signal
+import sys
+import time
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import dataclass, replace
+from functools import reduce
+from types import CodeType, FrameType
+from typing import Any
+
+import psutil
+import pytest
+
+from benchmarks.children import ROOT
+from benchmarks.mutation.edits import Mutant
+
+SPARE_BYTES = 1 << 30
+"""How much memory an endless loop may take."""
+_SURVIVED = -1
+_NOT_INSTALLED = -2
+
+
+@dataclass(frozen=True, eq=False)
+class Check:
+    name: str
+    passes: Callable[[], bool]
+    lines: set[tuple[str, int]]
+    cost_s: float
+
+    def executes(self, mutant: Mutant) -> bool:
+        return any((mutant.path, line) in self.lines for line in mutant.lines)
+
+
+def observe(name: str, passes: Callable[[], bool], paths: Collection[str]) -> Check:
+    """Run a check on the unchanged code, and note which lines of these files it executes."""
+    watched = {str(ROOT / path): path for path in paths}
+    lines = set()
+
+    def on_line(frame: FrameType, _event: str, _argument: object) -> Any:
+        lines.add((watched[frame.f_code.co_filename], frame.f_lineno))
+        return on_line
+
+    def on_call(frame: FrameType, _event: str, _argument: object) -> Any:
+        return on_line if frame.f_code.co_filename in watched else None
+
+    began_s = time.process_time()
+    sys.settrace(on_call)
+    try:
+        has_passed = passes()
+    finally:
+        sys.settrace(None)
+    if not has_passed:
+        pytest.exit(f"{name} fails without any mutant; repair that first")
+    return Check(name, passes, lines, time.process_time() - began_s)
+
+
+class Trials:
+    def __init__(self, checks: list[Check], budget_s: float) -> None:
+        self._checks = checks
+        self._budget_s = budget_s
+        self._catches: dict[str, Counter[Check]] = defaultdict(Counter)
+        """File -> how many of its mutants each check has caught."""
+
+    def first_failure(self, mutant: Mutant) -> Check | None:
+        """The check that fails or hangs with the mutant. None if none does within the budget."""
+        catches = self._catches[mutant.path]
+        checks = [check for check in self._checks if check.executes(mutant)]
+        checks.sort(key=lambda check: check.cost_s / (1 + 20 * catches[check]))
+        failed = self._try(mutant, checks)
+        if failed is None:
+            return None
+        if not catches[failed] and self._try(replace(mutant, source=mutant.original), [failed]):
+            pytest.exit(f"{failed.name} fails when it is repeated without the mutant; repair that first")
+        catches[failed] += 1
+        return failed
+
+    def _try(self, mutant: Mutant, checks: list[Check]) -> Check | None:
+        fork = multiprocessing.get_context("fork")
+        running = fork.Value("i", _NOT_INSTALLED, lock=False)
+        process = fork.Process(target=self._run, args=(mutant, checks, running))
+        process.start()
+        process.join()
+        if running.value == _NOT_INSTALLED:
+            pytest.exit(f"cannot install the mutant {mutant.name}")
+        return None if running.value == _SURVIVED else checks[int(running.value)]
+
+    def _run(self, mutant: Mutant, checks: list[Check], running: Any) -> None:
+        install(mutant)
+        limit_bytes = psutil.Process().memory_info().vms + SPARE_BYTES
+        resource.setrlimit(resource.RLIMIT_AS, (limit_bytes, limit_bytes))
+        for index, check in enumerate(checks):
+            if time.process_time() > self._budget_s:
+                break
+            running.value = index
+            signal.setitimer(signal.ITIMER_VIRTUAL, 1 + 5 * check.cost_s)  # its signal ends the process
+            if not check.passes():
+                return
+        running.value = _SURVIVED
+
+
+def install(mutant: Mutant) -> None:
+    module = importlib.import_module(mutant.path.removesuffix(".py").replace("/", "."))
+    function: Any = reduce(getattr, mutant.function.split("."), module)
+    if isinstance(function, property):
+        function = function.fget
+    elif inspect.ismethod(function):
+        function = function.__func__
+    codes = _codes_in(compile(mutant.source, str(ROOT / mutant.path), "exec"))
+    function.__code__ = next(code for code in codes if code.co_qualname == mutant.function)
+
+
+def _codes_in(code: CodeType) -> Iterator[CodeType]:
+    yield code
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _codes_in(constant)
