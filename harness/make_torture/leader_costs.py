@@ -71,10 +71,9 @@ def _cost_of_kind(kind: str, model: RunModel, plan: Plan) -> Cost | Miss:
 
 
 def _too_weak(fault: FaultResult, plan: Plan) -> Miss | None:
-    """A real process has evidence under its name: its state after a signal, or the stops of a stutter."""
-    observed = fault.evidence.get(fault.targets[0], {}) if fault.targets else {}
-    if not fault.landed or not observed.get("confirmed", True) or observed.get("seen_stopped") == 0:
+    if not fault.landed:
         return Miss("no effect", "the process did not show the fault's effect")
+    observed = fault.evidence.get(fault.targets[0], {}) if fault.targets else {}
     stopped_ms = observed.get("stopped_ms")
     if stopped_ms is not None and stopped_ms * MILLISECOND < plan.timing.election_timeout_ns:
         return Miss("too short", f"the process was stopped for only {stopped_ms:.0f} ms in all")

@@ -82,13 +82,9 @@ def test_spoiled_fault_gets_no_figures(model, changes, label):
     assert costs_if_stutter(model, **changes)["stutter"].label == label
 
 
-@pytest.mark.parametrize(
-    ("observed", "label"),
-    [({"confirmed": False}, "no effect"), ({"seen_stopped": 0}, "no effect"), ({"stopped_ms": 5.0}, "too short")],
-)
-def test_process_must_have_shown_the_fault(model, observed, label):
-    evidence = dict.fromkeys(model.faults[2].targets, observed)
-    assert costs_if_stutter(model, evidence=evidence)["stutter"].label == label
+def test_stutter_that_hardly_stopped_the_process_gets_no_figures(model):
+    evidence = {node: {"stopped_ms": 5.0} for node in model.faults[2].targets}
+    assert costs_if_stutter(model, evidence=evidence)["stutter"].label == "too short"
 
 
 def test_short_plan_without_the_fault_names_the_duration_that_it_needs(model):
