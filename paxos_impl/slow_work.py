@@ -6,7 +6,7 @@ Every replica executes the same commands, so the leader will be silent for as lo
 REMEMBERED_TIMEOUTS = 200
 """For this many election timeouts, a slow command also delays noticing that the leader is dead."""
 LONGEST_TIMEOUTS = 4
-"""Each report adds at most this many election timeouts, because the process may only have been paused."""
+"""Each report adds at most this many election timeouts, so that one extreme command cannot put off a failover for long."""
 
 
 class SlowWork:

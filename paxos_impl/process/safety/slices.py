@@ -14,6 +14,7 @@ from paxos_impl.library.values import unpack
 from paxos_impl.messages import Value
 from paxos_impl.process.safety.fingerprints import sum_without_order
 from paxos_impl.process.safety.versions import LEVEL, VersionedState
+from paxos_impl.process.safety.watchdog import running_time
 from paxos_impl.sessions import Outcome, StateMachine
 
 _CONTAINERS = frozenset({*range(0x81, 0xA0), *range(0xDC, 0xE0)})
@@ -33,6 +34,7 @@ class SlicingApplier(CallApplier):
         self._slice_ns = self.config.heartbeat_ns // 2
         self._event_ns = -1
         self._pause_at_ns = 0
+        self._running_since_ns = 0
 
     def execute_some(self, slot: int, value: Value, answers_clients: bool, may_pause: bool) -> bool:
         """Execute the slot's next commands. Returns whether it is finished."""
@@ -77,14 +79,16 @@ class SlicingApplier(CallApplier):
         self.outcomes = zlib.crc32(encode(compared), self.outcomes)
 
     def _note_if_slow(self) -> None:
-        """A single command cannot be sliced, so the election timeouts must allow for it."""
-        overrun_ns = monotonic_ns() - self._pause_at_ns
-        if overrun_ns > self._slice_ns:
-            self.context.slow_work.note(self._slice_ns + overrun_ns, self.context.now_ns)
+        """A single command cannot be sliced, so the election timeouts must allow for it, but not for a SIGSTOP."""
+        elapsed_ns = monotonic_ns() - self._pause_at_ns + self._slice_ns
+        worked_ns = min(elapsed_ns, running_time.read_ns() - self._running_since_ns)
+        if worked_ns > 2 * self._slice_ns:
+            self.context.slow_work.note(worked_ns, self.context.now_ns)
 
     def begin_slice(self) -> None:
         self._event_ns = self.context.now_ns
         self._pause_at_ns = monotonic_ns() + self._slice_ns
+        self._running_since_ns = running_time.read_ns()
 
     def load(self, data: bytes) -> None:
         self.is_changing = True
