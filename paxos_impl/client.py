@@ -11,7 +11,9 @@ Rules
 * **Searching** (``ClientConfig.adaptive``): once an attempt has failed, the client waits only briefly for each server,
   so that a dead one does not hide a new leader.
 * **Backoff** (``ClientConfig.adaptive``): retries must not keep a slow leader slow. So the time before a retry follows the
-  latency of the last operations, and doubles with each attempt that a server leaves unanswered.
+  latency of the last operations, and doubles with each attempt that a server leaves unanswered. That latency may have
+  been a pause, so it delays asking the *other* servers only a little.
+* A local read avoids the readers that have left it unanswered (``ClientConfig.adaptive``).
 
 A session is opened by a separate command before the first operation, which costs one slot for each client. After a
 session has expired the next operation opens another one.
@@ -56,6 +58,8 @@ _DOUBLINGS_MAX = 2
 """A silent server may only have been down, so it is not left alone for long."""
 _LONGEST_RETRIES = 16
 """Backoff lengthens the time before a retry by at most this factor."""
+_PATIENT_RETRIES = 2
+"""However slow the leader has been, the search for another one begins after this many times ``retry_ns``."""
 
 OutcomeType = Literal["ok", "fail", "info"]
 
@@ -115,7 +119,7 @@ class ClientSession:
         """A refusal has named the next server, which has not been asked yet."""
         self._is_searching = False
         self._silent_until_ns: dict[int, int] = {}
-        """While searching: each server that has not answered its attempt, and when it may be asked again."""
+        """Each server or reader that has not answered its attempt, and when it may be asked again."""
         self._named = NO_NODE
         """While searching: the leader that the latest refusal named."""
         self._retry_ns = config.retry_ns
@@ -218,6 +222,8 @@ class ClientSession:
             self._repeats.pop(source, None)
             if names_leader and self._is_awaited(reply.leader, now_ns):
                 return  # that attempt may still succeed
+        elif self.config.adaptive:
+            self._silent_until_ns.pop(source, None)
         elif self._unanswered > self._refused:
             return  # another attempt may still succeed, so the retry keeps its time
         if names_leader and self._refused <= QUICK_REDIRECTS:
@@ -349,11 +355,13 @@ class ClientSession:
         self._unanswered += 1
         self._redirected = False
         self.outbox.append((self.server, Request(command)))
-        wait_ns = self._retry_ns
+        wait_ns = min(self._retry_ns, _PATIENT_RETRIES * self.config.retry_ns)
         if self._is_searching:
             self._repeats[self.server] = self._repeats.get(self.server, 0) + 1
             self._silent_until_ns[self.server] = now_ns + self._backoff_ns()
             wait_ns //= _SEARCHES_PER_RETRY
+        elif wait_ns < self._retry_ns:
+            self._silent_until_ns[self.server] = now_ns + self._retry_ns
         self.deadline_ns = min(self._give_up_ns, now_ns + wait_ns)
 
     def bind(self, operation: Command) -> Command:
@@ -367,7 +375,10 @@ class ClientSession:
 
     def _ask_reader(self, operation: Command, now_ns: int) -> None:
         """A local read needs no session or leader. Each attempt goes to a random reader."""
-        reader = self.config.readers[int(self._draw() * len(self.config.readers))]
+        readers = [one for one in self.config.readers if not self._is_awaited(one, now_ns)] or self.config.readers
+        reader = readers[int(self._draw() * len(readers))]
+        if self.config.adaptive:  # each of the others gets its turn first
+            self._silent_until_ns[reader] = now_ns + len(self.config.readers) * self.config.retry_ns
         self._unanswered += 1
         self.outbox.append((reader, LocalRead(self.client, operation.seq, operation.key, self.version)))
         self.deadline_ns = min(self._give_up_ns, now_ns + self.config.retry_ns)

@@ -93,6 +93,7 @@ class Proposer(Agent):
             HeartbeatReply: self.on_heartbeat_reply,
             Truncated: self.on_truncated,
         }
+        self.prepared_ns = 0
         self.heartbeat_due_ns = 0
         self.latest_heartbeat = (NO_BALLOT, 0)
         """The ballot and number of the latest one received. With adaptive timeouts, earlier ones are no sign of life."""
@@ -124,11 +125,13 @@ class Proposer(Agent):
             part.on_clock_set_back(by_ns)
         for timed in (self.round_trips, self.election, self.takeover):
             timed.on_clock_set_back(by_ns)
+        self.prepared_ns -= by_ns
         self.heartbeat_due_ns -= by_ns
 
     # -- becoming leader, and stepping down ---------------------------------------------------------------------------
 
     def begin_phase_1(self) -> None:
+        self.prepared_ns = self.context.now_ns
         self.phases.prepare()
         self.set_timer("retransmit", self.prepare_interval_ns())
         self.election.await_leader()
@@ -166,6 +169,7 @@ class Proposer(Agent):
         self.leases.give_up_leases()
         self.decrees.on_leading()
         self.learners.on_leading()
+        self.round_trips.note_phase_1(self.context.now_ns - self.prepared_ns)
         self.takeover.on_leading()
 
     def on_nack(self, source: int, message: Nack) -> None:
@@ -285,6 +289,8 @@ class Proposer(Agent):
         self.takeover.report(beat, self.slots.commit, has_backlog=self.phases.held_back_slot > self.slots.commit)
         self.send_heartbeat()
         self.round_trips.check_links(self.followers.heard_ns)
+        if self.context.syncs.latest_ns > self.config.heartbeat_ns:
+            self.election.check_disk(self.followers.quorum_heard_ns())
 
     def send_heartbeat(self) -> None:
         self.begin_beat()

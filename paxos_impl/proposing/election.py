@@ -19,6 +19,7 @@ With ``Config.adaptive``
 * Little of the timeout is random, because votes cannot split: of several candidates, the highest ballot wins.
 * A pre-vote disrupts nobody, so a node asks at once when it starts or the leader **resigns**, and then repeats it at the
   rate of heartbeats. After a while without success it halves that rate.
+* The backoff begins with the second lost election. After a pause, all nodes campaign at once, and all but one lose.
 * A node that has promised a candidate's ballot gives that candidate a whole wait to become leader.
 """
 
@@ -103,7 +104,7 @@ class Election(Component):
 
     def backoff_factor(self) -> int:
         """After failed elections, wait longer, for a random but bounded time (Paxos Made Simple, section 2.4)."""
-        if self.failures == 0:
+        if self.failures == 0 or (self.failures == 1 and self.config.adaptive):
             return 1
         largest = min(MAX_BACKOFF, 1 << self.failures)  # doubles with each failure
         return 1 + int(self.context.draw() * largest)
@@ -171,7 +172,7 @@ class Election(Component):
         since_ns = self.waiting_since_ns
         if since_ns is None:
             return 0
-        allowance_ns = self.round_trips.allowance_ns(since_ns)
+        allowance_ns = self.round_trips.allowance_ns(since_ns, for_acceptors=self.leadership.state == PREPARING)
         if self.leadership.state == PREPARING and self.config.reads == BY_LEASE:
             allowance_ns += self.config.election_timeout_ns  # after a takeover, the old leader's leases must end first
         return since_ns + self.wait_ns + allowance_ns - self.context.now_ns
@@ -180,7 +181,15 @@ class Election(Component):
         """Keep measuring during a long allowance, because the cluster may have become fast again."""
         if left_ns > self.config.heartbeat_ns:
             self.round_trips.probe(unless_within_ns=self.config.election_timeout_ns // 2)
+        if self.waiting_since_ns is not None:
+            self.check_disk(self.waiting_since_ns)
         self.set_timer("election", min(left_ns, self.config.heartbeat_ns))
+
+    def check_disk(self, since_ns: int) -> None:
+        """Time another sync, if a slow one is prolonging the wait that began at ``since_ns`` (``sync_times.py``)."""
+        if self.context.syncs.needs_new_sample(since_ns, self.context.now_ns):
+            self.leadership.log_round((self.leadership.round, self.node))
+            self.leadership.rounds_logged += 1
 
     def take_over(self) -> None:
         """Replace a slow leader (``takeover.py``)."""

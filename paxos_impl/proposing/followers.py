@@ -51,6 +51,11 @@ class Followers(Component):
         heard = [node for node, heard_ns in self.heard_ns.items() if node in voters and self.is_recent(heard_ns)]
         return self.quorums.is_quorum(heard, self.quorums.voters_needed())
 
+    def quorum_heard_ns(self) -> int:
+        """The latest time since which a quorum has been heard. Call this only if ``hears_quorum``."""
+        times_ns = sorted([self.heard_ns[node] for node in self.quorums.voters() if node in self.heard_ns])
+        return min(times_ns[-self.quorums.voters_needed() :], default=self.context.now_ns)
+
     def is_recent(self, heard_ns: int) -> bool:
         overdue_ns = self.context.now_ns - heard_ns - self.config.election_timeout_ns
         return overdue_ns <= 0 or (self.config.adaptive and overdue_ns <= self.round_trips.allowance_ns(heard_ns))

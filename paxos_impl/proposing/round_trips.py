@@ -6,6 +6,8 @@ Rules
 * A *round* is complete when a quorum has answered it. One slow or dead node therefore does not count.
 * **Allowance**: every wait for a leader, for promises or for a quorum is an election timeout plus the latest round trip,
   two syncs and a slow command. The first two follow the latest measurement, so they fall when the cluster is fast again.
+* **A pause is no slow link.** A waiting node keeps probing. A leader that has gone deaf cannot, so it counts only the part
+  of a round trip in which it was sending heartbeats.
 * **Pace**: the mean time that recent rounds lost to missing messages and to pauses of this process, plus their shortest
   round trip, plus a sync. A queue that keeps emptying does not count: it comes with the load, which any leader would have.
 * **Detours** are for silence, not for lateness. Late answers may come from full links, and copies would fill them further.
@@ -113,15 +115,23 @@ class RoundTrips(Component):
         """The rounds before this one were lost or overtaken, and end with it."""
         self.completed_ns = now_ns = self.context.now_ns
         round_ = self.open[key]
-        self.latest_ns = now_ns - round_.sent_ns
+        self.latest_ns = round_trip_ns = now_ns - round_.sent_ns
         while key in self.open:
             oldest = self.open.pop(next(iter(self.open)))
             if oldest is round_ or now_ns - oldest.due_ns <= self.config.election_timeout_ns:  # else an earlier outage
-                self.samples.append(_Sample(now_ns, round_.sent_ns - oldest.due_ns, self.latest_ns))
+                self.samples.append(_Sample(now_ns, round_.sent_ns - oldest.due_ns, round_trip_ns))
+        if key > 0:
+            running_ns = (1 + len(self.open)) * self.config.heartbeat_ns  # each heartbeat since then has begun a round
+            self.latest_ns = min(round_trip_ns, running_ns)
         if key < 0:
             self.needs_detours = False  # a probe is never relayed
             self.quorum_sync_ns = round_.sync_ns
             self._drop_old_samples()  # a leader does that with each heartbeat, in ``pace_ns``
+
+    def note_phase_1(self, took_ns: int) -> None:
+        """It took a round trip and a sync of a quorum, so longer measurements of those are outdated."""
+        self.latest_ns = min(self.latest_ns, took_ns)
+        self.quorum_sync_ns = min(self.quorum_sync_ns, took_ns)
 
     def _drop_old_samples(self) -> None:
         """The latest sample stays longer, because a leader that keeps pausing reports rarely."""
@@ -158,12 +168,16 @@ class RoundTrips(Component):
 
     # -- results ------------------------------------------------------------------------------------------------------
 
-    def allowance_ns(self, since_ns: int) -> int:
-        """How much longer than an election timeout a wait may last, if it began at ``since_ns``."""
+    def allowance_ns(self, since_ns: int, for_acceptors: bool = True) -> int:
+        """How much longer than an election timeout a wait may last, if it began at ``since_ns``.
+
+        The disks of separate acceptors delay only their own answers, and not the heartbeats of a leader.
+        """
         is_current = self.completed_ns + self.latest_ns >= since_ns
         round_trip_ns = self.latest_ns if is_current else 0
-        own_syncs_ns = self.context.syncs.allowance_ns(since_ns, self.context.now_ns)
-        syncs_ns = max(own_syncs_ns, self._quorum_syncs_ns(since_ns))
+        syncs_ns = self.context.syncs.allowance_ns(since_ns, self.context.now_ns)
+        if for_acceptors:
+            syncs_ns = max(syncs_ns, self._quorum_syncs_ns(since_ns))
         return round_trip_ns + syncs_ns + self.context.slow_work.allowance_ns(self.context.now_ns)
 
     def _quorum_syncs_ns(self, since_ns: int) -> int:
@@ -180,12 +194,16 @@ class RoundTrips(Component):
     def pace_ns(self) -> int | None:
         """How long this node would take to get a value chosen; None if it has not measured that lately."""
         self._drop_old_samples()
-        sync_ns = self.context.syncs.usual_ns() if self.config.collapsed else 0  # a separate proposer logs no votes
+        sync_ns = self.own_sync_ns()
         if not self.samples:
             return self._longest_open_ns() + sync_ns if self.open else None
         round_ns = sum(map(_wasted_of, self.samples)) // len(self.samples) + min(map(_round_trip_of, self.samples))
         self.best_ns = min(self.best_ns, round_ns + sync_ns)
         return max(round_ns, self._longest_open_ns()) + sync_ns
+
+    def own_sync_ns(self) -> int:
+        """The part of the pace that this node's disk accounts for. A separate proposer logs no votes."""
+        return self.context.syncs.usual_ns() if self.config.collapsed else 0
 
     def sync_wait_ns(self) -> int:
         """How long a message may wait for a sync of an acceptor, in a healthy cluster under load."""

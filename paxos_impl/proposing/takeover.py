@@ -12,6 +12,7 @@ Rules
 * **A takeover that does not help is not repeated soon.** For a while, the new leader reports nothing unless it is twice
   as slow as the old one was. That ends early if it is much faster, which shows that the old one was at fault.
   That proof takes twice as long with each takeover in a row, up to a limit, because overload builds up slowly.
+* **A slow disk is always reported.** The followers sync the same values, so the load cannot explain it.
 * A follower that is not much faster replies with its own pace, which stops the reports (``pace_reports.py``).
 """
 
@@ -95,7 +96,9 @@ class Takeover(Component):
             pace_ns -= BACKLOG_HEARTBEATS * self.config.heartbeat_ns
         if self.takeovers:
             self._check_gain(pace_ns)
-        if is_much_slower(self.config, pace_ns, self.tolerated_ns):
+        if self.tolerated_ns and not is_much_slower(self.config, pace_ns, self.tolerated_ns):
+            pace_ns = min(pace_ns, self.round_trips.own_sync_ns())
+        if is_much_slower(self.config, pace_ns, than_ns=0):
             for follower in self.reports.recipients(pace_ns):
                 self.send(follower, Pace(self.leadership.ballot, beat, commit, pace_ns, self.takeovers))
 

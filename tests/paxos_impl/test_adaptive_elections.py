@@ -119,6 +119,13 @@ def test_second_slow_leader_is_replaced_too():
     assert run.is_normal_after(12)
 
 
+@pytest.mark.parametrize("nodes", [3, 5])
+def test_leader_whose_disk_slows_just_after_its_takeover_is_replaced(nodes):
+    slow_links = fault("delay", "leader", 3, delay_ns=45 * MILLISECOND)
+    slow_disk = fault("slow_sync", "leader", after=3, delay_ns=25 * MILLISECOND)
+    assert Run(slow_links, slow_disk, cluster={"nodes": nodes}).is_normal_after(8)
+
+
 def test_single_pause_of_the_leader_is_no_reason_to_replace_it():
     assert not Run(fault("pause", "leader", 0.75)).events("prepare")
 

@@ -101,6 +101,30 @@ def test_refused_local_read_does_not_change_the_known_leader() -> None:
     assert client.server == before
 
 
+def test_local_read_waits_only_once_for_a_dead_reader() -> None:
+    """0 is dead, and 1 lags at first."""
+    client = ClientSession(CLIENT, ClientConfig((0, 1, 2), readers=(0, 1, 2), adaptive=True), lambda: 0.0)
+    client.invoke(0, "local-read", "k")
+    client.on_time(RETRY_NS)
+    client.on_reply(RETRY_NS, 1, Reply(CLIENT, 1, BUSY, None))
+    assert client.deadline_ns == RETRY_NS + PAUSE_NS
+    client.on_time(RETRY_NS + PAUSE_NS)
+    assert [reader for reader, _ in client.outbox] == [0, 1, 1]
+
+
+def test_pauses_of_the_leader_hardly_delay_the_search_for_the_next() -> None:
+    client = ClientSession(CLIENT, ClientConfig((0, 1, 2), adaptive=True), lambda: 0.0)
+    client.session = 77
+    now_ns = 0
+    for _ in range(2):
+        seq = client.invoke(now_ns, "read", "k")
+        client.on_time(client.deadline_ns)
+        now_ns += 6 * RETRY_NS
+        client.on_reply(now_ns, 0, Reply(CLIENT, seq, OK, None))
+    client.invoke(now_ns, "read", "k")
+    assert client.deadline_ns == now_ns + 2 * RETRY_NS
+
+
 def test_circular_redirects_are_rate_limited() -> None:
     client = session()
     client.invoke(0, "read", "k")

@@ -21,12 +21,14 @@ from paxos_impl.messages import (
     CatchUp,
     Command,
     Detour,
+    Heartbeat,
     PastVote,
     Prepare,
     Promise,
     Relayed,
     Reply,
 )
+from paxos_impl.parts import CORRECT
 from paxos_impl.promises import RepeatedPromises
 from paxos_impl.proposing.flight_limit import SMALLEST_BYTES, FlightLimit
 from paxos_impl.tally import Tally
@@ -166,3 +168,13 @@ def test_new_leader_ends_a_learners_backoff():
     assert context.timers["catch_up"] == context.config.retransmit_ns
     catch_up.on_catch_up_due()
     assert context.sent[-1] == (2, CatchUp(1))
+
+
+def test_separate_learner_asks_the_new_leader_although_its_commit_index_is_no_higher():
+    context = make_context(adaptive=True, role="learner", proposers=(1, 2), learners=(0,))
+    learner = CORRECT.make_agent(context)
+    learner.on_heartbeat(1, Heartbeat((1, 1), beat=9, commit=5, stable=0))
+    learner.on_heartbeat(2, Heartbeat((2, 2), beat=1, commit=5, stable=0))
+    for _ in range(4):
+        learner.catch_up.on_catch_up_due()
+    assert (2, CatchUp(1)) in context.sent

@@ -14,8 +14,8 @@ Rules
 Assumptions about the events
 * Nothing is checked unless sent pre-vote requests and grants are reported (``told_pre_vote``, ``told_grant``).
 * A pre-vote is granted before the candidate can count it. The candidate's own grant is not seen.
-* The candidate's progress is sampled when it sends the request, and the voter's when it receives it. A grant answers
-  the oldest request for its ballot that has none yet. "Far behind" is twice the lag limit.
+* The candidate's progress is sampled when it sends the request, and the voter's when it receives it. A grant or a
+  denial answers the oldest unanswered request for its ballot. "Far behind" is twice the lag limit.
 * The current leader may repeat phase 1 without a pre-vote, if it lacks promises from the next membership or if it needs
   earlier slots than its phase 1 covered.
 * Pre-votes are not logged. So an agent may request pre-votes for the same ballot again after a restart, and late grants
@@ -56,7 +56,7 @@ class Elections(BaseOracle):
         self.position: dict[Ballot, int] = {}
         """For each ballot, the last slot that its candidate had learned when it asked for pre-votes."""
         self.voter_positions: dict[tuple[int, int, Ballot], deque[int | None]] = defaultdict(deque)
-        """(voter, incarnation, ballot) -> the last slot that it had learned at each request without a grant."""
+        """(voter, incarnation, ballot) -> the last slot that it had learned at each unanswered request."""
         self.promises = promises
         self.electorate = promises.electorate
         self.timeout_ns = election_timeout_ns
@@ -136,6 +136,12 @@ class Elections(BaseOracle):
     ) -> None:
         if self.lag_slots:
             self.voter_positions[agent, inc, ballot].append(self.decisions.learned_by(agent, inc))
+
+    def on_told_denial(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
+        if positions := self.voter_positions.get((agent, inc, ballot)):
+            positions.popleft()
 
     def on_told_grant(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: LeaderContact

@@ -150,6 +150,7 @@ class Trace:
         retransmit_ns: int = 0,
         blocked_ns: int = 0,
         adaptive: bool = False,
+        lag_slots: int = 0,
     ) -> None:
         self.oracles = OnlineOracles(
             frozenset(range(voters)),
@@ -160,6 +161,7 @@ class Trace:
             retransmit_ns=retransmit_ns,
             blocked_ns=blocked_ns,
             adaptive=adaptive,
+            lag_slots=lag_slots,
         )
         self.voters = voters
         self.time = 0

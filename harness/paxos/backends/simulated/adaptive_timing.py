@@ -1,22 +1,43 @@
-"""What the timing checks must know about adaptive elections, worked out from the messages alone.
+"""What the timing checks must know about adaptive elections.
 
-An adaptive node waits longer after a slow round trip or sync, and ignores late messages of a leader. The checks do not
-take its word for either: they time the same round trips, and excuse it for as long as those can lengthen a wait.
+An adaptive node waits longer if disks, links or processors are slow. It is excused for the delays that the simulator
+has injected into those, and never for what it has measured: a pause or a clock jump is no reason to wait longer.
 """
 
 from collections import defaultdict
+from heapq import heappop, heappush
 
 from harness.paxos.backends.simulated.loop import EventLoop
 from harness.paxos.backends.simulated.network import Sender
 from harness.paxos.backends.simulated.process import LONG_AGO_NS, SimulatedProcess
 from nemesis.plan import Plan
-from paxos_impl.messages import NO_BALLOT, Accept, Ballot, Heartbeat, HeartbeatReply, Prepare, Probe, ProbeReply, Resign
+from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, Accept, Ballot, Heartbeat, Prepare, ProbeReply, Resign
 from paxos_impl.slow_work import REMEMBERED_TIMEOUTS
 
 EXCUSED_LENGTHS = 3
 """A slow sync or round trip can lengthen a wait until this many times its length after it ended."""
+DELAYS_PER_ROUND_TRIP = 6
 NOTICEABLE_SHARE = 4
 """A delay under an election timeout divided by this fits into the checks' margins."""
+
+
+class _RecentDelay:
+    """The longest delay that was injected in one place, for as long as an answer that it has held up may be on its way."""
+
+    def __init__(self) -> None:
+        self.delays: list[tuple[int, int]] = []
+        """A heap of (negated length, until when it counts)."""
+
+    def note(self, length_ns: int, now_ns: int) -> None:
+        heappush(self.delays, (-length_ns, now_ns + EXCUSED_LENGTHS * length_ns))
+
+    def at(self, now_ns: int) -> int:
+        while self.delays:
+            negated_ns, until_ns = self.delays[0]
+            if now_ns <= until_ns:
+                return -negated_ns
+            heappop(self.delays)
+        return 0
 
 
 class AdaptiveTiming:
@@ -26,8 +47,13 @@ class AdaptiveTiming:
         self.noticeable_ns = self.timeout_ns // NOTICEABLE_SHARE
         self.excused_until_ns: defaultdict[int, int] = defaultdict(lambda: LONG_AGO_NS)
         """Agent -> until when it may wait longer than its timeouts."""
-        self.began_ns: dict[tuple[Sender, str, int], int] = {}
-        """(incarnation, what it waits for, its number) -> when that began."""
+        self.usual_hop_ns = plan.network.latency_ns + plan.network.jitter_ns
+        self.links: defaultdict[tuple[int, int], _RecentDelay] = defaultdict(_RecentDelay)
+        """(source, target) -> what was added to the usual latency."""
+        self.hosts: defaultdict[int, _RecentDelay] = defaultdict(_RecentDelay)
+        """Agent -> for how long its disk or processor has held it up."""
+        self.sync_ns: dict[int, int] = {}
+        """Agent -> the time that its disk needed for the latest finished sync."""
         self.latest: dict[tuple[int, type], tuple[Ballot, int]] = {}
         """(receiver, type of message) -> the highest ballot and heartbeat number or slot that it has received."""
         self.candidates: dict[Sender, Ballot] = {}
@@ -36,50 +62,55 @@ class AdaptiveTiming:
         """Agent -> when it last heard of a new candidate, which gets a whole wait to become leader."""
         self.resigned: set[tuple[int, Ballot]] = set()
         """(receiver, ballot)"""
-        self.set_back_ns: defaultdict[int, int] = defaultdict(int)
-        """Agent -> the sum of its clock's jumps back."""
 
-    def sent_heartbeat(self, process: SimulatedProcess, message: Heartbeat) -> None:
-        self._begin(process, "heartbeat", message.beat)
+    # -- what was injected
 
-    def received_heartbeat_reply(self, process: SimulatedProcess, message: HeartbeatReply) -> None:
-        self._end(process, "heartbeat", message.beat)
+    def delayed_message(self, source: int, target: int, length_ns: int) -> None:
+        if max(source, target) < FIRST_CLIENT_ADDRESS:
+            self._note(self.links[source, target], length_ns)
 
-    def sent_probe(self, process: SimulatedProcess, target: int, message: Probe) -> None:
-        self._begin(process, "probe", message.number)
+    def delayed_host(self, process: SimulatedProcess, length_ns: int) -> None:
+        self._note(self.hosts[process.id], length_ns)
 
-    def received_probe_reply(self, process: SimulatedProcess, sender: Sender, message: ProbeReply) -> None:
-        self._end(process, "probe", message.number)
-        self._excuse(process, message.sync_ns)
-
-    def sync_begun(self, process: SimulatedProcess) -> None:
-        self.began_ns.setdefault((process.sender, "sync", 0), self._clock_ns(process))
+    def _note(self, recent: _RecentDelay, length_ns: int) -> None:
+        if DELAYS_PER_ROUND_TRIP * length_ns > self.noticeable_ns:
+            recent.note(length_ns, self.loop.now_ns)
 
     def sync_ended(self, process: SimulatedProcess) -> None:
-        self._end(process, "sync", 0)
-        self.began_ns.pop((process.sender, "sync", 0), None)
+        self.sync_ns[process.id] = process.sync_latency_ns
+        self._excuse(process, process.sync_latency_ns)
 
     def worked_slowly(self, process: SimulatedProcess) -> None:
         until_ns = self.loop.now_ns + REMEMBERED_TIMEOUTS * self.timeout_ns
         self.excused_until_ns[process.id] = max(self.excused_until_ns[process.id], until_ns)
 
-    def _begin(self, process: SimulatedProcess, what: str, number: int) -> None:
-        self.began_ns[process.sender, what, number] = self._clock_ns(process)
+    # -- whom it excuses
 
-    def _end(self, process: SimulatedProcess, what: str, number: int) -> None:
-        clock_ns = self._clock_ns(process)
-        length_ns = clock_ns - self.began_ns.get((process.sender, what, number), clock_ns)
-        self._excuse(process, length_ns)
+    def received_answer(self, process: SimulatedProcess, source: int) -> None:
+        """The way there and back leads over two links, and may wait for two syncs at each end."""
+        now_ns = self.loop.now_ns
+        links_ns = self.links[process.id, source].at(now_ns) + self.links[source, process.id].at(now_ns)
+        hosts_ns = self.hosts[process.id].at(now_ns) + self.hosts[source].at(now_ns)
+        self._excuse(process, 2 * self.usual_hop_ns + links_ns + 2 * hosts_ns)
+
+    def received_probe_reply(self, process: SimulatedProcess, sender: Sender, message: ProbeReply) -> None:
+        source, _ = sender
+        self.received_answer(process, source)
+        if process.spec.role == "proposer":
+            self._excuse(process, self.sync_ns.get(source, 0))
+
+    def received_relayed(self, process: SimulatedProcess, relay: int, source: int) -> None:
+        """A detour is as slow as its parts."""
+        now_ns = self.loop.now_ns
+        links_ns = self.links[source, relay].at(now_ns) + self.links[relay, process.id].at(now_ns)
+        self.delayed_message(source, process.id, self.usual_hop_ns + links_ns + self.hosts[relay].at(now_ns))
 
     def _excuse(self, process: SimulatedProcess, length_ns: int) -> None:
         if length_ns > self.noticeable_ns:
             until_ns = self.loop.now_ns + EXCUSED_LENGTHS * length_ns
             self.excused_until_ns[process.id] = max(self.excused_until_ns[process.id], until_ns)
 
-    def _clock_ns(self, process: SimulatedProcess) -> int:
-        """The agent measures with its own clock, so a jump ahead counts as a delay. It notices a jump back."""
-        now_ns = self.loop.now_ns
-        return now_ns if process.clock_is_true else process.clock.read_ns(now_ns) + self.set_back_ns[process.id]
+    # -- messages that restart or end a wait
 
     def received_prepare(self, process: SimulatedProcess, sender: Sender, message: Prepare) -> None:
         if message.ballot > self.candidates.get(process.sender, NO_BALLOT):

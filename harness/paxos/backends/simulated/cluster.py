@@ -130,6 +130,8 @@ class SimulatedCluster:
             judges=observer.checks and not observer.as_recorded,
             records=observer.recording is not None,
         )
+        if self.seen_messages.adaptive is not None:
+            self.network.on_delay = self.seen_messages.adaptive.delayed_message
         self._digest_block = observer.block
         # Handlers take (agent, incarnation, time, ballot, slot, value, extra). A sync has only the first three.
         self._on_sync_begun = observer.handler("sync_begun")
@@ -199,8 +201,6 @@ class SimulatedCluster:
             clock_ns = now_ns if process.clock_is_true else process.clock.read_ns(now_ns)
             event(argument, clock_ns)
             if process.node is not node or process.paused:
-                if process.node is node and node.log.wants_sync and self.seen_messages.adaptive is not None:
-                    self.seen_messages.adaptive.sync_begun(process)  # the agent takes the pause for a part of its sync
                 return  # a trigger has killed or paused the agent during the event
             processor = process.processor
             if processor is not None:
@@ -271,7 +271,7 @@ class SimulatedCluster:
             if process.free_ns > now_ns:
                 self.loop.at(process.free_ns, self._deliver, target, sender, message)
                 return
-            process.free_ns = now_ns + max(process.step_costs_ns.values())
+            self._charge_slow_step(process)
         block = self._digest_block
         block.append((now_ns, target, sender, message))
         if len(block) >= DIGEST_BLOCK:
@@ -281,6 +281,13 @@ class SimulatedCluster:
         else:
             self.seen_messages.arrived(process, sender, message)
             self._step(process, node.handle, ((sender, message),))
+
+    def _charge_slow_step(self, process: SimulatedProcess) -> None:
+        now_ns = self.loop.now_ns
+        if process.free_ns < now_ns:
+            process.busy_since_ns = now_ns
+        process.free_ns = now_ns + max(process.step_costs_ns.values())
+        self.note_delay(process, process.free_ns - process.busy_since_ns)
 
     def _deliver_sized(self, target: int, sized: tuple[Sender, int], message: AnyMessage) -> None:
         """Like ``_deliver``, but first charge the receiver's processor for decoding."""
@@ -364,8 +371,8 @@ class SimulatedCluster:
             latency_ns += process.processor.sync(now_ns)
         if latency_ns > self.seen_messages.long_sync_ns:
             process.hold(now_ns + latency_ns)
-        if self.seen_messages.adaptive is not None:
-            self.seen_messages.adaptive.sync_begun(process)
+        process.sync_latency_ns = latency_ns
+        self.note_delay(process, latency_ns)
         self._on_sync_begun(process.id, process.incarnation, now_ns, NO_BALLOT, 0, None, None)
         self.loop.at(now_ns + latency_ns, self._end_sync, process, process.incarnation)
 
@@ -421,6 +428,7 @@ class SimulatedCluster:
         if process.blocked or processor.free_ns <= self.loop.now_ns:
             return
         process.blocked = True
+        self.note_delay(process, processor.free_ns - self.loop.now_ns)
         if processor.free_ns - self.loop.now_ns > self.seen_messages.long_sync_ns:
             process.hold(processor.free_ns)
             self._note_slow_work(process, processor.free_ns - self.loop.now_ns)
@@ -485,6 +493,11 @@ class SimulatedCluster:
             self._fire_timers(node, clock_ns)
 
     # -- observing
+
+    def note_delay(self, process: SimulatedProcess, length_ns: int) -> None:
+        """Tell the timing checks that a slow disk or processor holds the agent up."""
+        if self.seen_messages.adaptive is not None:
+            self.seen_messages.adaptive.delayed_host(process, length_ns)
 
     def make_trace(self, process: SimulatedProcess, incarnation: int) -> Trace:
         """Return one incarnation's trace callback.

@@ -208,19 +208,13 @@ class SimulatedNemesis:
         for agent in agents:
             process = self.processes[agent]
             if "offset_ns" in params:
-                self._jump(process, int(params["offset_ns"]))
+                process.clock.set(self.loop.now_ns, jump_ns=int(params["offset_ns"]))
             else:
                 process.drifts[fault] = float(params["rate"])
                 process.clock.set(self.loop.now_ns, rate=math.prod(process.drifts.values()))
             process.clock_is_true = False
             self.cluster.clock_changed(process)
         return {"agents": len(agents)}
-
-    def _jump(self, process: SimulatedProcess, jump_ns: int) -> None:
-        process.clock.set(self.loop.now_ns, jump_ns=jump_ns)
-        adaptive = self.cluster.seen_messages.adaptive
-        if adaptive is not None and jump_ns < 0:
-            adaptive.set_back_ns[process.id] -= jump_ns
 
     def damage_memory(self, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         evidence: Evidence = {}
@@ -235,7 +229,7 @@ class SimulatedNemesis:
             process = self.processes[agent]
             params = fault_params(self.cluster.plan.faults[fault])
             if "offset_ns" in params:
-                self._jump(process, -int(params["offset_ns"]))
+                process.clock.set(self.loop.now_ns, jump_ns=-int(params["offset_ns"]))
             else:
                 process.drifts.pop(fault, None)
                 process.clock.set(self.loop.now_ns, rate=math.prod(process.drifts.values()))

@@ -40,6 +40,8 @@ class SimulatedNetwork:
 
         A lost message has no times.
         """
+        self.on_delay: Callable[[int, int, int], None] = lambda source, target, length_ns: None
+        """Called for a message that a fault or a full link delays."""
         self._latency_ns = plan.network.latency_ns
         self._jitter_ns = float(plan.network.jitter_ns)  # it is only multiplied by floats
         self._seed = plan.seed
@@ -64,6 +66,7 @@ class SimulatedNetwork:
         if self._rules_of and link in self._rules_of:
             fate = self.links.fate(*link, loop.now_ns)  # the extra delay of each copy; empty if it is lost
             for extra_ns in fate:
+                self.on_delay(source, target, extra_ns)
                 heappush(
                     loop.queue, (arrives_ns + extra_ns, next(loop.sequence), self.deliver, target, sender, message)
                 )

@@ -39,11 +39,12 @@ class SimulatedProcess:
 
     # The slots are only for speed.
     __slots__ = (
-        "__dict__", "__weakref__", "blocked", "clock", "clock_is_true", "commit_source", "commit_source_changes",
+        "__dict__", "__weakref__", "blocked", "busy_since_ns", "clock", "clock_is_true", "commit_source",
+        "commit_source_changes",
         "config", "corrupted", "crashed", "disk", "disk_draw", "disk_faults", "disk_was_damaged", "drifts", "free_ns",
         "heard_ns", "held_until_ns", "id", "in_a_step", "inbox", "incarnation", "last_sent", "led_by", "led_ns",
         "make_trace", "name", "node", "parts", "paused", "processor", "seed", "sender", "spec", "step_costs_ns",
-        "sync_extras_ns", "timer_missed", "up", "waiting", "wake_ns",
+        "sync_extras_ns", "sync_latency_ns", "timer_missed", "up", "waiting", "wake_ns",
     )  # fmt: skip
 
     def __init__(self, spec: AgentSpec, config: Config, parts: Parts, seed: int, make_trace: MakeTrace) -> None:
@@ -95,6 +96,10 @@ class SimulatedProcess:
 
         It is kept so that a broadcast is reported only once.
         """
+        self.sync_latency_ns = 0
+        """The time that the disk needs for the running or the latest sync."""
+        self.busy_since_ns = 0
+        """Since when a slowed agent has been handling messages without a break."""
         self.held_until_ns = 0
         """Messages sent before this time may be stale, because of a pause, a slow disk or a clock change."""
 

@@ -43,7 +43,6 @@ from paxos_impl.messages import (
     Prepare,
     PreVote,
     PreVoteReply,
-    Probe,
     ProbeReply,
     Promise,
     Relayed,
@@ -176,7 +175,6 @@ class SeenMessages:
             self._on_receive[HeartbeatReply] = self._received_heartbeat_reply
 
     def _watch_adaptive_messages(self, adaptive: AdaptiveTiming) -> None:
-        self.on_send[Probe] = adaptive.sent_probe
         self._on_receive |= {
             ProbeReply: adaptive.received_probe_reply,
             Prepare: adaptive.received_prepare,
@@ -238,8 +236,6 @@ class SeenMessages:
         if message is process.last_sent:
             return  # the same heartbeat, to another agent
         process.last_sent = message
-        if self.adaptive is not None:
-            self.adaptive.sent_heartbeat(process, message)
         senders = self._recent_senders(process) if self._is_on_time(process) else None
         self._report("told_heartbeat", process, message.ballot, message.commit, message.beat, [message.stable, senders])
         self._report_accepts_if_wanted()
@@ -276,6 +272,8 @@ class SeenMessages:
         if message.granted:
             led_by = process.led_by if self._is_on_time(process) else None
             self._report("told_grant", process, message.ballot, extra=led_by)
+        else:
+            self._report("told_denial", process, message.ballot)
 
     def _sent_accept(self, process: SimulatedProcess, target: int, message: Accept) -> None:
         delayed = self.loop.now_ns <= process.held_until_ns  # paused in the middle of a step
@@ -358,6 +356,9 @@ class SeenMessages:
 
     def _received_relayed(self, process: SimulatedProcess, sender: Sender, message: Relayed) -> None:
         if message.target == process.id:
+            assert self.adaptive is not None
+            relay, _ = sender
+            self.adaptive.received_relayed(process, relay, message.source)
             self.arrived(process, (message.source, message.incarnation), message.message)
 
     def _received_request(self, process: SimulatedProcess, sender: Sender, message: Request) -> None:
@@ -376,7 +377,7 @@ class SeenMessages:
     def _received_heartbeat_reply(self, process: SimulatedProcess, sender: Sender, message: HeartbeatReply) -> None:
         source, _ = sender
         if self.adaptive is not None:
-            self.adaptive.received_heartbeat_reply(process, message)
+            self.adaptive.received_answer(process, source)
             if "told_accept" in self._wanted and self._is_current_incarnation(sender):
                 self._report("heard_confirmation", process, message.ballot, value=message.beat, extra=source)
         if self._hears_snapshots and source in self._learners and self._is_current_incarnation(sender):

@@ -59,6 +59,7 @@ class SizedNetwork(SimulatedNetwork):
         self._free_ns[link] = gone_ns
         times_ns = arrivals(gone_ns, self.travel_ns(source, target))
         for at_ns in times_ns:
+            self.on_delay(source, target, at_ns - now_ns - self._latency_ns)
             self.loop.at(at_ns, self.deliver, target, (sender, size), message)
         if self.on_message is not None:
             self.on_message(source, target, message, times_ns)

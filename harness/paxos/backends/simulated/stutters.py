@@ -41,6 +41,7 @@ class Stutters:
         for process in stutter.processes:
             if process.up:
                 process.paused = True
+                self._cluster.note_delay(process, stutter.stopped_ns)
         loop = self._cluster.loop
         loop.at(loop.now_ns + stutter.stopped_ns, self._continue, fault)
         loop.at(loop.now_ns + stutter.period_ns, self._stop, fault)

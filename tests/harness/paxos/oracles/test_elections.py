@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.harness.checkers.conftest import Trace
+from tests.harness.checkers.conftest import Trace, X
 
 ALL = (0, 1, 2)
 TIMEOUT = 10
@@ -119,3 +119,19 @@ def test_idle_timer_is_reset_by_a_leader_message_or_a_pause(trace: Trace) -> Non
     trace.time = 60 * TIMEOUT
     poll(trace, (2, 0), heard_ns=None)
     assert trace.rules == []
+
+
+@pytest.mark.parametrize(("is_asked_again", "rules"), [(False, []), (True, ["election/lagging"])])
+def test_voter_is_judged_by_what_it_had_learned_at_the_request_that_it_grants(is_asked_again, rules) -> None:
+    trace = Trace(learners=ALL, lag_slots=1)
+    for agent in ALL:
+        trace(agent, "started", None, 0, None, {"role": "replica", "commit": 0})
+    poll(trace, (2, 0))
+    trace(1, "heard_pre_vote", (2, 0))
+    for slot in (1, 2, 3):
+        trace(1, "chosen", None, slot, X)
+    if is_asked_again:
+        trace(1, "told_denial", (2, 0))
+        trace(1, "heard_pre_vote", (2, 0))
+    grant(trace, 1, (2, 0), led_by=((1, 2), 0))
+    assert [rule for rule in trace.rules if rule.startswith("election/")] == rules
