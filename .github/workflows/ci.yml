@@ -18,37 +18,51 @@ concurrency:
 
 jobs:
   checks:
+    if: github.event_name != 'schedule'
+    name: ${{ matrix.part }}
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [check, test, slow, systems, journeys, planted-bugs, gate]
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 60 }}
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the compatibility tests read earlier releases
-      - uses: actions/setup-python@v6
-        with:
-          python-version: "3.11"
-          cache: pip
-          cache-dependency-path: constraints.txt
-      - name: Allow user namespaces
-        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-      - run: .ci/run
-        if: github.event_name != 'schedule'
+      - uses: ./.github/actions/set-up
+      - run: .ci/run ${{ matrix.part }}
         env:
-          GATE_BASE: ${{ github.event.pull_request.base.sha || (!github.event.created && github.event.before) || '' }}
+          GATE_BASE: ${{ github.event_name == 'push' && !github.event.created && github.event.before || '' }}
+      - name: Keep the runs
+        if: failure()
+        uses: actions/upload-artifact@v6
+        with:
+          name: store-${{ matrix.part }}
+          path: |
+            store/**
+            !store/**/data/**
+            !store/**/running/**
+          if-no-files-found: ignore
+
+  nightly:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the compatibility tests read earlier releases
+      - uses: ./.github/actions/set-up
       # The parts that did not fit into the last night come first.
       - uses: actions/cache/restore@v5
-        if: github.event_name == 'schedule'
         with:
           path: store/nightly/postponed.txt
           key: nightly-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: nightly-
       - run: exec make nightly
-        if: github.event_name == 'schedule'
       - uses: actions/cache/save@v5
-        if: always() && github.event_name == 'schedule'
+        if: always()
         with:
           path: store/nightly/postponed.txt
           key: nightly-${{ github.run_id }}-${{ github.run_attempt }}

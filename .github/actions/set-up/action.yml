@@ -1,0 +1,16 @@
+name: set-up
+description: Install Python and micromamba, and allow user namespaces
+
+runs:
+  using: composite
+  steps:
+    - uses: actions/setup-python@v6
+      with:
+        python-version: "3.11"
+        cache: pip
+        cache-dependency-path: constraints.txt
+    - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      shell: bash
+    - uses: mamba-org/setup-micromamba@v2
+      with:
+        init-shell: none
