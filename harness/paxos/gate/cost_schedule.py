@@ -35,6 +35,9 @@ class CostSchedule:
             self.stages.append(CostStage(session, _library_scenarios(scope), scenarios.LIBRARY_COSTS, real=True))
         self._stage_of = {name: stage for stage in self.stages for name in stage.scenarios}
         self._executed: dict[str, frozenset[int]] = {}
+        self._order: list[str] = []
+        self._weights: dict[CostStage, float] = {}
+        self._share = 0.0
 
     def probe(self, until: float) -> None:
         """Run each scenario once with the probes, until that share of the budget is spent. Raises Violated."""
@@ -51,23 +54,28 @@ class CostSchedule:
             if not isinstance(answer.value, Failed):
                 self._executed[name] = answer.executed
 
-    def measure(self, share: float, accepted: Sequence[str]) -> None:
-        """Use that share of the budget. A regression ends it after its stage. Raises Violated."""
-        session = self._session
+    def divide(self, share: float) -> None:
+        """Plan how to use that share of the budget."""
         claims = claims_of(self._affected(), self._executed, self._scope.lines)
         all_claims = sum(claims.values()) or 1.0
-        weights: dict[CostStage, float] = {}
+        self._share = share
+        self._order = list(claims)
         for name, claim in claims.items():
+            stage = self._stage_of[name]
             weight = FOR_THE_CHANGE * claim / all_claims + (1 - FOR_THE_CHANGE) / len(claims)
-            weights[self._stage_of[name]] = weights.get(self._stage_of[name], 0.0) + weight
-        for stage in list(weights):
+            self._weights[stage] = self._weights.get(stage, 0.0) + weight
+
+    def measure(self, accepted: Sequence[str], *, real: bool) -> None:
+        """A stage leaves its unused time to the others, and a regression ends it after its stage. Raises Violated."""
+        session = self._session
+        for stage in [stage for stage in self._weights if stage.is_real == real]:
             began = session.spent()
-            allowed = share * weights[stage] / sum(weights.values())
-            stage.run([name for name in claims if name in stage.scenarios], began + allowed, accepted)
+            allowed = self._share * self._weights[stage] / sum(self._weights.values())
+            stage.run([name for name in self._order if name in stage.scenarios], began + allowed, accepted)
             if stage.has_regression(accepted):
                 return
-            share -= min(allowed, session.spent() - began)
-            del weights[stage]
+            self._share -= min(allowed, session.spent() - began)
+            del self._weights[stage]
 
     def _affected(self) -> list[str]:
         """Any difference in the other scenarios would be noise."""

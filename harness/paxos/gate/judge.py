@@ -1,7 +1,7 @@
 """Judges a change to the built-in Paxos: safety, liveness and cost, against a base that is measured in the same run.
 
-The cheap stages come first: message orders, the nearest tests, the simulator, the other quick tests, planted bugs, all
-arms of the search, and the slow tests. Only then is the base prepared, for the costs and the recovery from faults. The
+The cheap stages come first: message orders, the nearest tests, the simulator, the other quick tests, planted bugs, the
+slow tests, and all arms of the search. Only then is the base prepared, for the costs and the recovery from faults. The
 search gets the rest of the budget. A stage that the change cannot affect is left out. The first violation ends the gate at
 once, and a regression ends it after its stage.
 """
@@ -20,7 +20,6 @@ from harness.api.listener import Listener
 from harness.errors import UserError
 from harness.paxos.gate import arms, sources
 from harness.paxos.gate.cost_schedule import CostSchedule
-from harness.paxos.gate.costs import CostStage
 from harness.paxos.gate.evidence import keep
 from harness.paxos.gate.planted_bugs import PlantedBugStage
 from harness.paxos.gate.recovery import RecoveryStage
@@ -235,10 +234,9 @@ class _Gate:
         self._changed = changed
         self._search = Search(session, scope)
         self._tests = UnitTestStage(session, scope, self._search, code)
-        self._cost_stages: Sequence[CostStage] = ()
+        self._costs = CostSchedule(session, scope, self._search)
         self._recovery: RecoveryStage | None = None
         self._unmeasured: list[str] = []
-        self._uncharged_s = 0.0
         self._affects_runs = scope.can_affect(lambda _: True)
 
     def run(self, options: Options) -> GateResult:
@@ -249,6 +247,7 @@ class _Gate:
             self._measure_costs,
             self._measure_recovery,
             self._enter_all_functions,
+            self._measure_real_costs,
             self._measure_drift,
         )
         try:
@@ -279,8 +278,7 @@ class _Gate:
         share = max(QUICK_TESTS_SHARE, MIN_QUICK_TESTS_S / (session.jobs * session.budget_s))
         self._tests.run(QUICK, self._after(share if self._affects_runs else max(share, 1.0)))
         search.finish()
-        self._uncharged_s = search.charged_s([arms.TESTS])
-        session.extra_s -= self._uncharged_s
+        session.uncharged_s = search.charged_s([arms.TESTS])
 
     def _find_planted_bugs(self) -> None:
         scope = self._scope
@@ -289,10 +287,10 @@ class _Gate:
             PlantedBugStage(self._session, self._code, "\n".join(texts)).run(self._after(share))
 
     def _run_slow_checks(self) -> None:
-        self._search.run(self._after(ALL_ARMS_SHARE))
         is_in_protocol = any(arms.SIMULATOR.can_run(line.path) for line in self._scope.lines)
         share = SLOW_TESTS_SHARE * (1 if is_in_protocol else FOCUS)
         self._tests.run(SLOW, self._after(share if self._affects_runs else 1.0))
+        self._search.run(self._after(ALL_ARMS_SHARE))
 
     def _enter_all_functions(self) -> None:
         if self._search.unentered:
@@ -304,7 +302,7 @@ class _Gate:
         session = self._session
         search = self._search
         # Deciding a suspect cost may have taken more than its part, which the search does not pay for.
-        searched = (search.charged_s() - self._uncharged_s) / (session.jobs * session.budget_s)
+        searched = (search.charged_s() - session.uncharged_s) / (session.jobs * session.budget_s)
         until = max(1.0, self._after(SEARCH_SHARE - searched))
         self._tests.run(QUICK, until)
         if not self._scope.is_in_system:
@@ -332,10 +330,15 @@ class _Gate:
         if why := trying_base.result():
             session.base = None
             self._result = _against_baseline(self._result, f"the base {self._result.base} cannot be run: {why}")
-        schedule = CostSchedule(session, self._scope, self._search)
-        self._cost_stages = schedule.stages
-        schedule.probe(self._after(PROBING_SHARE))
-        schedule.measure(COSTS_SHARE if is_simulated else COSTS_SHARE + RECOVERY_SHARE, self._result.accepted)
+        # Without the simulator, the time for recovery is free, and the scenarios take longer to probe.
+        self._costs.probe(self._after(PROBING_SHARE if is_simulated else PROBING_SHARE + RECOVERY_SHARE))
+        self._costs.divide(COSTS_SHARE)
+        self._costs.measure(self._result.accepted, real=False)
+
+    def _measure_real_costs(self) -> None:
+        """They come late, because deciding a suspect can take a minute."""
+        if self._session.base is not None:
+            self._costs.measure(self._result.accepted, real=True)
 
     def _measure_recovery(self) -> None:
         if self._can_affect(arms.SIMULATOR, "the metrics under faults"):
@@ -349,7 +352,7 @@ class _Gate:
         if change is None or session.base is None:
             return
         session.notes += without_release(change)
-        measured = [scenario for stage in self._cost_stages for scenario in stage.samples if scenario.base]
+        measured = [scenario for stage in self._costs.stages for scenario in stage.samples if scenario.base]
         plans = self._recovery.rounds.pairs if self._recovery else {}
         if change.reference is None or session.reference is None or not (measured or plans):
             return
@@ -363,7 +366,7 @@ class _Gate:
 
     def _drift_meters(self, reference: Revision) -> Meters:
         session = self._session
-        stages = {scenario.name: stage for stage in self._cost_stages for scenario in stage.samples}
+        stages = {scenario.name: stage for stage in self._costs.stages for scenario in stage.samples}
         activity = "adding up small increases"
         began = session.spent()
 
@@ -388,7 +391,7 @@ class _Gate:
     @property
     def result(self) -> GateResult:
         comparisons: list[Comparison] = []
-        unknown = [sentence for stage in self._cost_stages for sentence in stage.unknown]
+        unknown = [sentence for stage in self._costs.stages for sentence in stage.unknown]
         unknown += self._search.unknown
         notes = [*self._search.notes, *self._session.notes]
         if self._unmeasured:
@@ -398,7 +401,7 @@ class _Gate:
             comparisons += filter(None, [self._recovery.rounds.comparison])
             unknown += self._recovery.unknown
             first_round = self._recovery.rounds.first_round
-        comparisons += cost_comparisons([samples for stage in self._cost_stages for samples in stage.samples])
+        comparisons += cost_comparisons([samples for stage in self._costs.stages for samples in stage.samples])
         return replace(
             self._result,
             schedules=self._session.runs,

@@ -11,7 +11,6 @@ import signal
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Callable, Sequence
 from functools import cache
 from itertools import groupby
@@ -159,8 +158,6 @@ class Revision:
 
     def __init__(self, tree: Path, probes: int = 0, prepare: Callable[[Path], None] | None = None) -> None:
         self.tree = tree
-        self.slowdowns: list[float] = []
-        """For each request that only computes: its real time as a multiple of its processor time."""
         self._prepare = prepare
         self._probes = probes
         self._lock = threading.Lock()
@@ -180,10 +177,7 @@ class Revision:
                 self._servers.append(_Server(self.tree, len(self._servers), self._probes))
                 self._idle.append(self._servers[-1])
             server = self._idle.pop()
-        began_s = time.monotonic()
         answer = server.ask(request)
-        if not request.store and answer.processor_s:
-            self.slowdowns.append((time.monotonic() - began_s) / answer.processor_s)
         with self._lock:
             self._idle.append(server)
         return answer

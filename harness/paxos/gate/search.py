@@ -227,6 +227,11 @@ class Search:
 
     # -- what has run
 
+    @property
+    def pending_s(self) -> float:
+        """About what the runs in progress will take from each job."""
+        return sum(run.account.mean_s for run in self._running.values()) / self._session.jobs
+
     def charged_s(self, only: Collection[Arm] = (*ARMS, arms.TESTS)) -> float:
         return sum(self._accounts[arm.name].charged_s for arm in only)
 

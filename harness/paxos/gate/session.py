@@ -7,8 +7,9 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
-from statistics import median
 from typing import NamedTuple, Self, TypeVar
+
+import psutil
 
 from harness.api.listener import Listener, Work
 from harness.paxos.gate.revision import Revision
@@ -27,17 +28,22 @@ LIMIT_IN_BUDGETS = 1.6
 """A long budget has a later limit."""
 LAST_RUNS_S = 45.0
 """So long before the limit, the gate stops beginning runs that it can do without."""
-BUSY_SLOWDOWN = 1.3
-"""The gate's own processes slow each other by less than this."""
+UNCOUNTED_WORK = 1.1
+"""Allows for git, and for the runs that have not ended."""
+MAX_LIMIT_STRETCH = 8
+"""However busy the machine is, the gate ends after this multiple of its limit."""
 
 
 class Moment(NamedTuple):
     real_s: float
     processor_s: float
+    idle_s: float
+    """Summed over the processors of the machine."""
 
     @classmethod
     def now(cls) -> Self:
-        return cls(time.monotonic(), time.process_time())
+        machine = psutil.cpu_times()
+        return cls(time.monotonic(), time.process_time(), machine.idle + getattr(machine, "iowait", 0.0))
 
 
 class Violated(Exception):
@@ -77,13 +83,17 @@ class Session:
     """For the index of each probed line: how many runs with a verdict have executed it."""
     reference: Revision | None = None
     """The second commit to compare with, usually the last release."""
+    uncharged_s: float = 0.0
+    """The time that comes on top of the budget."""
+
+    def _used_s(self) -> float:
+        revisions = (self.head, self.probed, self.base, self.reference)
+        workers_s = sum(revision.processor_s for revision in revisions if revision)
+        return workers_s + self.extra_s + time.process_time() - self.began.processor_s
 
     def spent(self) -> float:
         """The share of the budget that is used up. It counts processor time, so a busy machine checks no less."""
-        revisions = (self.head, self.probed, self.base, self.reference)
-        workers_s = sum(revision.processor_s for revision in revisions if revision)
-        workers_s += self.extra_s
-        per_job_s = (workers_s + time.process_time() - self.began.processor_s) / self.jobs
+        per_job_s = (self._used_s() - self.uncharged_s) / self.jobs
         real_s = time.monotonic() - self.began.real_s
         return max(per_job_s, real_s / MAX_STRETCH) / self.budget_s
 
@@ -93,10 +103,12 @@ class Session:
 
     @property
     def until_late_s(self) -> float:
-        """Real time, without the part that other programs have taken from the gate's runs."""
-        slowdown = median([*self.probed.slowdowns, *self.head.slowdowns] or [1.0])
-        real_s = time.monotonic() - self.began.real_s
-        return self.limit_s - LAST_RUNS_S - real_s / (slowdown if slowdown > BUSY_SLOWDOWN else 1.0)
+        """In real time, without the time in which other programs had the processors."""
+        now = Moment.now()
+        real_s = now.real_s - self.began.real_s
+        available_s = UNCOUNTED_WORK * self._used_s() + now.idle_s - self.began.idle_s
+        passed_s = min(real_s, max(available_s / self.jobs, real_s / MAX_LIMIT_STRETCH))
+        return self.limit_s - LAST_RUNS_S - passed_s
 
     @property
     def is_late(self) -> bool:

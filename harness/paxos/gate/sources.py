@@ -34,6 +34,8 @@ LIBRARY = (
     "paxos_impl/state_machine.py",
 )
 """What the library's TCP server has besides the protocol."""
+LARGE_CHANGE_FILES = 30
+"""Beyond so many, parsing the files of the harness takes longer than the tests that it might save."""
 
 
 class Scope(NamedTuple):
@@ -85,9 +87,12 @@ def matters(path: str) -> bool:
 
 def changed_code(repository: Repository, change: Change) -> dict[str, str]:
     """The earlier text of each changed file, except those in which only comments, docstrings or layout have changed."""
-    changed = {}
+    changed: dict[str, str] = {}
     for path in change.files:
         old = repository.text(change.base, path)
+        if len(changed) >= LARGE_CHANGE_FILES and not path.startswith(SYSTEM):
+            changed[path] = old
+            continue
         new = repository.text(change.newer, path)
         may_be_missing = not old or not new  # even an empty module can be imported
         if may_be_missing or not path.endswith(".py") or not same_code(old, new):

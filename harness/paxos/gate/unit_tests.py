@@ -66,7 +66,7 @@ class UnitTestStage:
         return [file for file in self._files[marks] if file not in finished]
 
     def _batches(self, marks: str, until: float) -> Iterator[CheckTests]:
-        while self._waiting[marks] and (left_s := self._session.left_s(until)) > 0:
+        while self._waiting[marks] and (left_s := self._session.left_s(until)) > self._search.pending_s:
             yield self._batch(marks, self._waiting[marks], max(MIN_BATCH_S, left_s))
 
     def _batches_for_unentered(self) -> Iterator[CheckTests]:

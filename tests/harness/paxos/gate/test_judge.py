@@ -274,6 +274,7 @@ def test_change_to_the_reports_gets_their_tests_and_no_base(head, width, exit_co
 @pytest.mark.slow
 def test_gate_ends_at_its_limit_and_does_not_pass(project, monkeypatch):
     monkeypatch.setattr(session, "LIMIT_S", 2)
+    monkeypatch.setattr(session, "MAX_LIMIT_STRETCH", 1)
     test = "import signal\n\ndef test_forever():\n    signal.pause()\n"
     commit(project, {"reports/margins.py": "WIDTH = 1", "tests/reports/test_margins.py": test})
     result = judged(project, 1, base="HEAD~")
