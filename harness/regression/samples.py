@@ -89,6 +89,7 @@ class Scenario(msgspec.Struct):
         if not self.base:
             return 0.0
         suspects = [cost for cost in self._measured() if self._is_suspect(self._finding(cost), accepted)]
+        suspects = [cost for cost in suspects if self._decision(cost) == "worse" or not self._may_be_noise(cost)]
         return max(map(self._excess, suspects), default=0.0)
 
     def has_regression(self, accepted: Sequence[str]) -> bool:
@@ -107,7 +108,7 @@ class Scenario(msgspec.Struct):
         ceiling = finding.ceiling(accepted)
         if finding.decision == "worse" and ceiling is not None and finding.head_value is not None:
             return finding.head_value - ceiling <= NOISE_ERRORS * finding.standard_error
-        return finding.decision == "unknown" and not finding.within_noise
+        return finding.decision == "unknown"
 
     def has_grown(self, name: str) -> bool:
         """Whether the cost is worse, or looks worse but is not confirmed."""
@@ -213,7 +214,7 @@ class Scenario(msgspec.Struct):
             decision=decision,
             sentence=f"{change_between(before, after)} ({self._reason(cost, decision)})",
             causes=tuple(self._causes(cost)) if decision in ("worse", "unknown") else (),
-            within_noise=decision == "unknown" and self._may_be_noise(cost),
+            within_noise=decision == "unknown" and (not cost.exact or self._may_be_noise(cost)),
             standard_error=self._standard_error(cost) if decision in ("worse", "unknown") else 0.0,
         )
 

@@ -136,6 +136,9 @@ class CostStage:
             self._samples[scenario.name].details = (base, head)
 
     def _add_pairs(self, samples: Scenario, seeds: Sequence[int]) -> bool:
+        if self.is_real and self._session.is_late:
+            self._session.notes.append(f"no time was left to decide {_named([samples.name])}")
+            return False
         failed = self._measure(_Pair(self.scenarios[samples.name], seed) for seed in seeds)
         return not failed
 

@@ -99,6 +99,14 @@ def test_bursts_of_load_neither_fail_a_change_nor_hide_a_slow_one(slowdown, exit
     assert exit_codes.count(exit_code) >= at_least
 
 
+def test_slow_run_in_real_time_is_a_suspect_but_fails_nothing():
+    scenario = Scenario("real", [replace(SYNCS, exact=False)], base=[{"syncs": {"": 1.0}}], head=[{"syncs": {"": 9.0}}])
+    result = result_of(*scenario.findings())
+    assert scenario.suspicion() > 0
+    assert result.exit_code == 0
+    assert "undecided" in result.sentence
+
+
 def result_of(finding):
     return GateResult("base", "head", 9, (), (Comparison("costs", True, "pair of runs", (finding,)),))
 
