@@ -1,6 +1,7 @@
 """Checks the library's TCP server, or measures how soon it recovers from faults, from outside and in virtual time."""
 
 import json
+import os
 import re
 import subprocess
 import sys
@@ -45,7 +46,9 @@ def _mark_announced_lines(run: Path) -> None:
 
 def _run(store: Path, *options: str) -> dict[str, Any]:
     command = [sys.executable, "-m", "harness", "run", "--system", SYSTEM, "--backend", "virtual", *options]
-    done = subprocess.run([*command, "--store", store, "--json"], capture_output=True, timeout=LIMIT_S, check=False)
+    command += ["--store", str(store), "--json"]
+    environment = os.environ | {"TORTURE_PICTURES": "0"}  # they take seconds, and a run that is kept gets a new report
+    done = subprocess.run(command, env=environment, capture_output=True, timeout=LIMIT_S, check=False)
     printed: dict[str, Any] = json.loads(done.stdout)
     return printed
 
