@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 import gc
-import hashlib
 import importlib
 import math
 import os
 import shutil
 import signal
 import sys
-from collections import defaultdict
 from contextlib import suppress
 
 import pytest
 from hypothesis import HealthCheck, settings
 
 pytest.register_assert_rewrite("tests.journeys.user")
-
-SAMPLE_ONE_IN = 5
 
 settings.register_profile("explore", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 """New examples in every run: for `make nightly`, where something new may be found."""
@@ -36,6 +32,7 @@ os.environ["OPENBLAS_NUM_THREADS"] = "1"  # or each process that imports numpy s
 
 def pytest_configure(config):
     config.pluginmanager.import_plugin("tests.skips")
+    config.pluginmanager.import_plugin("tests.sampling")
     if config.getoption("--hypothesis-profile", None) != "explore":
         _keep_source_constants_out_of_examples()
 
@@ -61,25 +58,6 @@ def _import_share(root, worker, workers):
     for path in sorted(root.glob("tests/**/test_*.py"))[worker::workers]:
         with suppress(Exception, pytest.skip.Exception):  # collection reports it
             importlib.import_module(".".join(path.relative_to(root).with_suffix("").parts))
-
-
-@pytest.hookimpl(tryfirst=True)  # before -m selects the tests
-def pytest_collection_modifyitems(items):
-    """Leave some cases of each ``sampled`` test to `make test`, and the others to `make test-slow`.
-
-    If they are slow already, the others become nightly.
-    A hash of the name ranks the cases. So their order does not matter, and a new case displaces at most one other.
-    """
-    tables = defaultdict(list)
-    for item in items:
-        marks = {mark.name for mark in item.iter_markers()}
-        if "sampled" in marks and "nightly" not in marks:
-            next_tier = "nightly" if "slow" in marks else "slow"
-            tables[item.function, next_tier].append(item)
-    for (_, next_tier), cases in tables.items():
-        cases.sort(key=lambda case: hashlib.sha256(case.name.encode()).digest())
-        for case in cases[math.ceil(len(cases) / SAMPLE_ONE_IN) :]:
-            case.add_marker(next_tier)
 
 
 def pytest_collection_finish():

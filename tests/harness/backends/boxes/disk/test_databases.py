@@ -142,15 +142,16 @@ def acknowledged_and_found(kind: type[Redis | OneEtcd | Postgres], place: Path, 
     return seen
 
 
-def installed(kind: type) -> pytest.param:
+def installed(kind: type, *marks: pytest.MarkDecorator) -> pytest.param:
     missing = pytest.mark.skipif(shutil.which(kind.program) is None, reason=f"{kind.program} is not installed")
-    return pytest.param(kind, marks=missing)
+    return pytest.param(kind, marks=[missing, *marks])
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", [installed(Redis), installed(OneEtcd), installed(Postgres)])
+@pytest.mark.parametrize(
+    "kind", [installed(Redis), installed(OneEtcd, pytest.mark.nightly), installed(Postgres, pytest.mark.nightly)]
+)
 @inside
-@pytest.mark.sampled
 def test_database_keeps_acknowledged_writes_after_power_cut(tmp_path: Path, kind: type) -> None:
     seen = acknowledged_and_found(kind, tmp_path, sync=True)
     assert all(told == found for told, found in seen), seen
