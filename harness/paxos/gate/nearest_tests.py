@@ -10,7 +10,8 @@ from harness.paxos.gate.sources import LIBRARY, SYSTEM
 
 SYSTEM_TESTS = f"tests/{SYSTEM}"
 _AGREEMENT_TESTS = f"{SYSTEM_TESTS}agreement/"
-"""They are generated, and so cover much of the protocol that they do not name."""
+_TESTS_OF_FAULTS = "tests/harness/backends/observers/"
+_APPLIES_FAULTS = ("nemesis/", "harness/backends/", "harness/paxos/backends/processes/")
 _LEFT_OUT = ("tests/journeys/", f"{SYSTEM_TESTS}mutants/")
 
 
@@ -40,6 +41,7 @@ class NearestTests:
             tests = [test for test in self._texts if test.startswith(SYSTEM_TESTS)]
         else:
             tests = [test for test in self._texts if _folder_of(test) == folder or self._imports(test, source)]
+            tests += [test for test in self._texts if _guards(test, file) and test not in tests]
         words = {source.stem, *(word for name in functions for word in name.split("."))}
         mentions = self._mentions(tests, words)
 
@@ -47,9 +49,8 @@ class NearestTests:
             is_beside = _folder_of(test) == folder
             is_namesake = is_beside and test.endswith(f"/test_{source.stem}.py")
             runs_campaigns = "virtual_time" in self._texts[test]  # which takes as long as dozens of other tests
-            guards_it = test.startswith(_AGREEMENT_TESTS) and file.startswith(SYSTEM) and not file.startswith(LIBRARY)
             links = is_beside + self._imports(test, source)
-            return is_namesake, guards_it, not runs_campaigns, links, mentions[test]
+            return is_namesake, _guards(test, file), not runs_campaigns, links, mentions[test]
 
         return sorted(tests, key=nearness, reverse=True)
 
@@ -74,6 +75,13 @@ class NearestTests:
             for test in having:
                 scores[test] += math.log1p(self._texts[test].count(word)) / len(having)
         return scores
+
+
+def _guards(test: str, file: str) -> bool:
+    """These tests cover much code that they do not name."""
+    if file.startswith(SYSTEM):
+        return test.startswith(_AGREEMENT_TESTS) and not file.startswith(LIBRARY)
+    return test.startswith(_TESTS_OF_FAULTS) and file.startswith(_APPLIES_FAULTS)
 
 
 def _folder_of(path: str) -> str:
