@@ -218,6 +218,19 @@ def test_cancelled_task_frees_its_place_and_is_not_sent_from_the_line(leader, mo
     assert leader.state.sessions == {}
 
 
+def test_task_cancelled_as_its_reply_arrives_is_only_cancelled(leader):
+    async def main():
+        async with AsyncClient(leader.open_network, PATIENCE_S) as client:
+            hanging, answered = (asyncio.create_task(client.call(name, 1)) for name in ("hang", "echo"))
+            leader.answers = lambda command: command.key == "echo" and answered.cancel()
+            await asyncio.wait([answered])
+            assert answered.cancelled()
+            assert not hanging.done()
+            hanging.cancel()
+
+    asyncio.run(main())
+
+
 def test_tasks_in_line_time_out_too(leader, monkeypatch):
     monkeypatch.setattr(asynchronous, "AT_ONCE", 2)
     leader.answers = lambda _: False
