@@ -37,6 +37,7 @@ TICK_NS = 20 * MILLISECOND
 class Model:
     """A leader that has been down, paused or cut off for ``failover_ns`` is replaced by the first healthy node."""
 
+    observer_for: Any = None
     steps_seen: Any = None
     """As in real time, there is no table. ``test_storm_table.py`` has a model with steps."""
 
