@@ -53,3 +53,10 @@ def written_ranges(fd: int, until: int, since: int = 0) -> list[tuple[int, int]]
         end = min(until, os.lseek(fd, start, os.SEEK_HOLE))
         ranges.append((start, end))
     return ranges
+
+
+def copy_range(source: int, target: int, start: int, end: int) -> None:
+    """Copy these bytes to the same offsets. One ``sendfile`` may copy only a part, as when a signal arrives."""
+    os.lseek(target, start, os.SEEK_SET)
+    while start < end and (sent := os.sendfile(target, source, start, end - start)):
+        start += sent

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
 from harness.backends.disk_model.inodes import Inode
-from harness.backends.disk_model.ranges import written_ranges
+from harness.backends.disk_model.ranges import copy_range, written_ranges
 from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.disk.mappings import Mappings
 from harness.backends.virtual.kernel.machine import Machine
@@ -201,8 +201,7 @@ class Mirror:
                 with self.volume.path(inode).open("rb") as source, path.open("wb", buffering=0) as copy:
                     copy.truncate(inode.size)
                     for start, end in written_ranges(source.fileno(), inode.size):
-                        copy.seek(start)
-                        os.sendfile(copy.fileno(), source.fileno(), start, end - start)
+                        copy_range(source.fileno(), copy.fileno(), start, end)
 
 
 def _resolved(path: bytes, flags: int = 0) -> Path:
