@@ -11,12 +11,10 @@ from typing import Any
 from harness.clients.black_box import BlackBoxClients
 from harness.clients.caller import close
 from harness.clients.client import Client
-from harness.workloads.register import PADDING, Registers
+from harness.workloads.register import PADDING, Registers, trial_key
 from harness.workloads.workload import Request
 from nemesis.faults.clients import READ_BACK
 
-FIRST_KEY = 900_000
-"""Far above the numbers of the workload's own keys."""
 READS = 3
 RETRY_S = 0.05
 
@@ -38,7 +36,7 @@ class SizeTrials:
         self._count += 1
         with clients.lock:
             value = clients.workload.unique().ljust(size, PADDING)
-        write = Request("write", f"r{FIRST_KEY + self._count}", (value,))
+        write = Request("write", trial_key(self._count), (value,))
         client = clients.stream_client(clients.position_of(node))
         threading.Thread(target=self._try, args=(surge, client, write), name="size trial", daemon=True).start()
 

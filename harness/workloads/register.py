@@ -34,6 +34,13 @@ DELETES_PER_WRITE = 0.08
 """With the extra ``delete``. That removes about a third of the keys; the others still show a lost write at the end."""
 REUSED_SHARE = 0.2
 """How often a deleted key takes the place of a retired one. The other deleted keys still show a lost delete."""
+FIRST_TRIAL_KEY = 900_000
+"""Far above the numbers of the workload's own keys."""
+
+
+def trial_key(number: int) -> str:
+    """The key of a run's trial of a value size (``clients/size_trials.py``). They are numbered from 1."""
+    return f"r{FIRST_TRIAL_KEY + number}"
 
 
 class _Write(NamedTuple):

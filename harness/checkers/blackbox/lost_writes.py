@@ -46,6 +46,7 @@ from harness.record.availability import READS
 from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.resolve import located_name
+from harness.workloads.register import trial_key
 
 NAME = "durability"
 ABOUT = "Every acknowledged write is still there when all nodes are read after the final power loss."
@@ -171,7 +172,8 @@ def _check_values(case: Case, final_ops: list[Call], since_ns: int) -> CheckResu
                 lost.setdefault(change.index, _violation(case, change, read, since_ns, after_power_loss))
     until_ns = final_reads_end_ns(case)
     acknowledged = (call for call in case.calls if call.type == "ok" and call.call_ns < until_ns)
-    changes = [call for call in acknowledged if written_value(call) is not None]
+    trial_keys = _trial_keys(case)
+    changes = [call for call in acknowledged if written_value(call) is not None and call.key not in trial_keys]
     coverage = _coverage(changes, reads, by_key)
     share = "all" if coverage.checked == len(changes) else f"{coverage.checked:,} of"
     summary = f"{len(reads)} final reads reflect {share} {len(changes):,} acknowledged writes"
@@ -183,6 +185,12 @@ def _check_values(case: Case, final_ops: list[Call], since_ns: int) -> CheckResu
     read_keys = {read.key for read in reads}
     followed = sum(call.key in read_keys for call in changes)
     return _with_unread(result, Coverage(followed, len(changes), UNIT, why="their keys got no final read"))
+
+
+def _trial_keys(case: Case) -> set[str]:
+    """The keys on which the search has tried out value sizes. They are no part of the workload."""
+    surges = sum(bool(fault.params.get("trial")) for fault in case.plan.faults)
+    return {trial_key(number + 1) for number in range(surges * case.plan.cluster.nodes)}
 
 
 def _coverage(changes: list[Call], reads: list[Call], by_key: dict[str, list[Call]]) -> Coverage:

@@ -10,20 +10,27 @@ from harness.checkers.blackbox import lost_writes
 from harness.checkers.calls import Call
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import FaultEvent
+from harness.workloads.register import trial_key
+from nemesis.faults import Fault
 from nemesis.plan import Plan
 from tests.harness.checkers.blackbox.recordings import Run
 
 END_NS = 1000
 
 
-def judged(last: Call) -> CheckResult:
+def judged(*later: Call, faults: tuple[Fault, ...] = ()) -> CheckResult:
     """A value was put there from nothing; then all lost their power, and somebody asked."""
     first = Call(0, 1, 0, "cas", "i1", [None, "old"], 10, 10, "ok", 20, applied=True)
     evidence = {"last_reads": {"n1": "answered"}}
     cut = [FaultEvent(END_NS, edge, -1, "power", ("n1",), evidence) for edge in ("begin", "end")]
     names = SimpleNamespace(names=["n1"])
     case: Any = SimpleNamespace(
-        calls=[first, last], faults=cut, healed_ns=900, problems=defaultdict(list), roster=names, plan=Plan()
+        calls=[first, *later],
+        faults=cut,
+        healed_ns=900,
+        problems=defaultdict(list),
+        roster=names,
+        plan=Plan(faults=faults),
     )
     return lost_writes.check(case)
 
@@ -42,6 +49,13 @@ def test_final_cas_reveals_a_lost_write_like_a_read(asked: dict[str, Any], verdi
     f, value = asked.pop("f"), asked.pop("value")
     last = Call(1, 2, 0, f, "i1", value, END_NS + 10, END_NS + 10, "ok", END_NS + 20, **asked)
     assert judged(last).verdict is verdict
+
+
+def test_only_the_write_of_a_size_trial_needs_no_final_read() -> None:
+    write = Call(1, 2, 0, "write", trial_key(1), "large", 30, 30, "ok", 40)
+    read = Call(2, 2, 0, "read", "i1", None, END_NS + 10, END_NS + 10, "ok", END_NS + 20, result="old")
+    assert judged(write, read).excused
+    assert not judged(write, read, faults=(Fault("surge", params={"trial": 1}),)).excused
 
 
 @pytest.mark.parametrize(("total", "verdict"), [(5, Verdict.PASS), (2, Verdict.FAIL)])
