@@ -1,6 +1,6 @@
 """Says which calls the faults of a failure were aimed at, and what happened to them."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
 from harness.checkers.recording import seconds
 from harness.failures.explaining.clues import STRONG
@@ -26,11 +26,16 @@ _OUTCOMES = {
 }
 
 
-def describe_aimed_calls(subject: Subject, suspects: Iterable[Suspect]) -> list[str]:
-    """One sentence for each of the last failed calls on which the failure depends, or else for each such crash."""
+def describe_aimed_calls(
+    subject: Subject, suspects: Iterable[Suspect], passes_without: Callable[[int], bool]
+) -> list[str]:
+    """One sentence for each of the last failed calls without which the run passes, or else for each such crash.
+
+    ``passes_without`` reruns the plan without the fault of that index.
+    """
     blamed = {one.fault.index: one.fault for one in suspects if one.weight >= STRONG}
-    errors = []
-    crashes = []
+    errors: dict[int, str] = {}
+    crashes: dict[int, str] = {}
     for row in RecordedRun(subject.run.directory).faults():
         if CALL not in row.evidence or row.fault not in blamed or row.fault >= len(subject.plan.faults):
             continue
@@ -45,11 +50,15 @@ def describe_aimed_calls(subject: Subject, suspects: Iterable[Suspect]) -> list[
             text = f"{node}'s {call} {_OUTCOMES[cell.way]}"
             if cell.way.endswith("-onward"):
                 text += f" until {seconds(fault.end_ns)}"
-            errors.append(f"At {seconds(fault.start_ns)}, {text}.")
+            errors[row.fault] = f"At {seconds(fault.start_ns)}, {text}."
         else:
             owner = "its" if fault.nodes == (node,) else f"{node}'s"
-            crashes.append(f"At {seconds(fault.start_ns)}, {fault} right {_side(planned)} {owner} {call}.")
-    return (errors or crashes)[-MAX_CALLS:]
+            crashes[row.fault] = f"At {seconds(fault.start_ns)}, {fault} right {_side(planned)} {owner} {call}."
+    for sentences in (errors, crashes):
+        latest = list(sentences)[-MAX_CALLS:]
+        if confirmed := [sentences[index] for index in latest if passes_without(index)]:
+            return confirmed
+    return []
 
 
 def _side(fault: Fault) -> str:

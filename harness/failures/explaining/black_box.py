@@ -3,6 +3,7 @@
 import dataclasses
 import shutil
 from contextlib import suppress
+from functools import partial
 from itertools import chain
 from pathlib import Path
 
@@ -39,8 +40,9 @@ from harness.failures.explaining.stacks import Taken, take_stacks, without_share
 from harness.failures.explaining.stuck import examine_outage
 from harness.failures.explaining.subject import STATES_DIFFER, Subject, subject_of
 from harness.failures.explaining.trail import follow_values
-from harness.failures.explaining.trials import tested
+from harness.failures.explaining.trials import passes_without, tested
 from harness.failures.explaining.undone_changes import add_undone_change
+from harness.failures.explaining.unusual_disk import describe_unusual_disk
 from harness.failures.explaining.waiting import add_waiting
 from harness.failures.explaining.walk import walk
 from harness.failures.reproducing.backend_choice import deterministic_backend
@@ -164,7 +166,9 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
         weighted = tested(subject, weighted, replayer)
     if not roots.has_mechanism and any(one.weight < SHOWN_WEIGHT and not one.is_harmless for one in weighted):
         roots.notes.append("The failure may also need a fault that is left out. `torture shrink` finds out which.")
-    roots.summary[:0] = describe_aimed_calls(subject, weighted)
+    roots.summary[:0] = describe_aimed_calls(subject, weighted, partial(passes_without, subject, replayer))
+    for sentence in describe_unusual_disk(subject, weighted, replayer):
+        roots.summary.insert(MAX_SUMMARY - 1, sentence)
     clues = without_harmless_restarts(clues, weighted) + FaultLines(subject).clues(weighted)
     if subject.is_crash and subject.nodes and len(evidence.starts(subject.nodes[0])) > 1:
         _keep_disk(subject.nodes[0], replay, run, roots)

@@ -98,7 +98,8 @@ class Replayer:
             return None
         if same := attempt.showing(subject.symptom):
             return same.time_ns <= subject.until_ns + slack_ns or None
-        return False if attempt.verdict is Verdict.PASS else None
+        lacks_only_faults = attempt.verdict is Verdict.INCONCLUSIVE and attempt.digest and not attempt.unchecked
+        return False if attempt.verdict is Verdict.PASS or lacks_only_faults else None
 
     def read_stacks(self, watch: Watch, observed: Path) -> tuple[list[Stacks], int]:
         """Replay up to the last of ``watch.stacks``. Also returns how many calls it has in common with ``observed``."""

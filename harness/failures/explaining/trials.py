@@ -88,7 +88,8 @@ class _Trials:
         if not group or not self._left:
             return
         self._left -= 1
-        recurs = self._replayer.fails_again(self._without(self._harmless.union(group)), self._subject, SAME_TIME_NS)
+        plan = plan_without(self._subject, self._harmless.union(group))
+        recurs = self._replayer.fails_again(plan, self._subject, SAME_TIME_NS)
         if recurs:
             self._harmless.update(group)
         elif len(group) > 1:
@@ -97,18 +98,22 @@ class _Trials:
         elif recurs is not None:
             self._needed.update(group)
 
-    def _without(self, indexes: Collection[int]) -> Plan:
-        """The faults that began after the failure go too, since they could only cause another one."""
-        subject = self._subject
-        later = {fault.index for fault in subject.run.faults if fault.start_ns > subject.until_ns}
-        duration_ns = _trial_ns(subject)
-        is_cut = duration_ns < subject.plan.duration_ns
-        kept = [
-            fault
-            for index, fault in enumerate(subject.plan.faults)
-            if fault.kind == VERIFY or (index not in indexes and index not in later)
-        ]
-        if is_cut:
-            kept = [fault for fault in kept if start_ns(fault) <= subject.until_ns]
-        has_final_cut = subject.plan.final_power_cut and UNPLANNED not in {*indexes, *later}
-        return replace(subject.plan, faults=tuple(kept), duration_ns=duration_ns, final_power_cut=has_final_cut)
+
+def plan_without(subject: Subject, indexes: Collection[int]) -> Plan:
+    """The faults that began after the failure go too, since they could only cause another one."""
+    later = {fault.index for fault in subject.run.faults if fault.start_ns > subject.until_ns}
+    duration_ns = _trial_ns(subject)
+    is_cut = duration_ns < subject.plan.duration_ns
+    kept = [
+        fault
+        for index, fault in enumerate(subject.plan.faults)
+        if fault.kind == VERIFY or (index not in indexes and index not in later)
+    ]
+    if is_cut:
+        kept = [fault for fault in kept if start_ns(fault) <= subject.until_ns]
+    has_final_cut = subject.plan.final_power_cut and UNPLANNED not in {*indexes, *later}
+    return replace(subject.plan, faults=tuple(kept), duration_ns=duration_ns, final_power_cut=has_final_cut)
+
+
+def passes_without(subject: Subject, replayer: Replayer, index: int) -> bool:
+    return replayer.fails_again(plan_without(subject, [index]), subject, SAME_TIME_NS) is False

@@ -1,6 +1,6 @@
 """Describes a call on a node's disk before it runs, and says what Linux could do to it.
 
-The rules are those of ext4 and xfs:
+The rules are those of ext4 and xfs, except that after EIO at a buffered change, those fail the later ones too:
 
 * ENOSPC needs a new block or a new directory entry. An overwrite, a write into preallocated space, a rename over an
   existing name, a truncation and a sync need neither.

@@ -33,16 +33,37 @@ FAULTS = [
     {"kind": "kill", "trigger": "3rd role ids file:sync counter", "duration": "10ms"},
     {"kind": "io_error", "trigger": "before file:read counter", "duration": "100ms", "params": {"operations": 1}},
 ]
+RETRYING_SERVER = """
+import _socket, os
+counter, notes = (os.open(name, os.O_RDWR | os.O_CREAT | os.O_SYNC) for name in ("counter", "notes"))
+last = int(os.pread(counter, 20, 0) or 0)
+listener = _socket.socket(type=_socket.SOCK_DGRAM)
+listener.bind(("", 7000))
+while client := listener.recvfrom(1)[1]:
+    last += 1
+    for file in (notes, counter):
+        try:
+            os.pwrite(file, b"%d" % last, 0)
+        except OSError:
+            last -= file == counter
+            os.pwrite(file, b"%d" % last, 0)
+    listener.sendto(b"%d" % last, client)
+"""
+"""It repeats an id if a write to its counter fails and the retry succeeds."""
+TWO_ERRORS = [
+    FAULTS[1] | {"trigger": "3rd before file:write notes", "duration": "1ms"},
+    FAULTS[1] | {"trigger": "4th before file:write counter"},
+]
 
 
-def system_and_plan(folder, on_error):
+def system_and_plan(folder, on_error, server=SERVER, faults=FAULTS):
     if why_no_virtual_time():
         pytest.skip(why_no_virtual_time())
     system = folder / "ids.py"
-    text = SYSTEM.format(server=SERVER.format(on_error=on_error))
+    text = SYSTEM.format(server=server.format(on_error=on_error))
     system.write_text(text.replace("nodes = 1", "roles = {'ids': 1}"))
     plan = folder / "plan.json"
-    plan.write_text(json.dumps({"duration": "1500ms", "workload": {"rate": 20, "clients": 1}, "faults": FAULTS}))
+    plan.write_text(json.dumps({"duration": "1500ms", "workload": {"rate": 20, "clients": 1}, "faults": faults}))
     return str(system), plan
 
 
@@ -58,6 +79,16 @@ def test_explanation_begins_with_the_read_whose_error_was_ignored(tmp_path):
     explanation = harness.explain(record(system, tmp_path / "store", plan=plan).directory)
     assert explanation.exact
     assert "read of 20 bytes from counter at offset 0 failed with EIO" in explanation.summary[0]
+    assert "unusual" not in " ".join(explanation.summary)
+
+
+@pytest.mark.slow
+def test_only_the_error_that_the_failure_needs_is_blamed_and_called_unusual(tmp_path):
+    system, plan = system_and_plan(tmp_path, "raise", RETRYING_SERVER, TWO_ERRORS)
+    summary = harness.explain(record(system, tmp_path / "store", plan=plan).directory).summary
+    (blamed,) = [sentence for sentence in summary if sentence.endswith("failed with EIO.")]
+    assert "to counter" in blamed
+    assert "needs unusual behaviour of the disk" in summary[-1]
 
 
 def test_shrinking_tries_the_cell_alone_and_then_adds_its_context():
