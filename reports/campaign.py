@@ -79,6 +79,7 @@ class Campaign(msgspec.Struct, frozen=True):
     advice: str = ""
     coverage_points: dict[str, str] = {}
     processor_s: float = 0.0
+    findings_processor_s: float = 0.0
     findings: tuple[Finding, ...] = ()
     absent: tuple[str, ...] = ()
     log_warnings: LogWarnings = msgspec.field(default_factory=LogWarnings)

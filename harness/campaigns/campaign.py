@@ -36,6 +36,8 @@ from harness.failures.reproducing.runner import HANG_S, Runner, runner_for
 from harness.findings.finding import Finding
 from harness.findings.known import Known
 from harness.findings.signature import Signature
+from harness.ipc import processor_time
+from harness.record.results import Results
 from harness.temporary import temporary_directories_below
 from harness.workers.deadline import OutOfTime, deadline
 from harness.workers.interrupt import deferred_interrupts
@@ -185,6 +187,10 @@ class _Campaign:
             _explain_first_failure(self._ledger.runner, result, self._observer)
             if self._explainer is not None and self.error is None:
                 self._explainer.explain_rest(result.findings, self._make_executor, self._jobs, self._observer.step)
+        explaining_s = self._explainer.processor_s if self._explainer else 0
+        result.findings_processor_s = round(
+            result.findings_processor_s + self._ledger.triage.processor_s + explaining_s, 3
+        )
         try:
             with deferred_interrupts():
                 _finish(self._ledger, result, has_error=self.error is not None)
@@ -284,7 +290,7 @@ def _explain_first_failure(runner: Runner, result: CampaignResult, observer: Obs
     observer.step("rerunning without each fault, to find the cause")
     results = None
     with suppress(OutOfTime, WorkerDied, HarnessFault, KeyboardInterrupt):
-        results = call_within_deadline(find_causes, runner, Path(cluster.directory))
+        results, result.findings_processor_s = call_within_deadline(_causes_and_cost, runner, Path(cluster.directory))
     if results is None:
         return
     sentence = next(one.sentence for one in results.violations if one.rule == cluster.rule)
@@ -292,6 +298,12 @@ def _explain_first_failure(runner: Runner, result: CampaignResult, observer: Obs
     for finding in result.findings:
         if finding.directory == cluster.directory and finding.rule == cluster.rule:
             finding.sentence = sentence
+
+
+def _causes_and_cost(runner: Runner, run: Path) -> tuple[Results | None, float]:
+    began_s = processor_time.used_s()
+    results = find_causes(runner, run)
+    return results, processor_time.used_s() - began_s
 
 
 def _finish(ledger: Ledger, result: CampaignResult, *, has_error: bool) -> None:

@@ -8,6 +8,7 @@ import msgspec
 from harness.failures.reproducing.pinning.guard import pinned_attempt
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt, Runner
+from harness.ipc import processor_time
 from harness.plugins.registry import plugin_for
 from harness.record.explanation import Explanation
 from harness.temporary import PREFIX, TemporaryDirectory
@@ -28,6 +29,7 @@ class ExplainOutcome(msgspec.Struct, frozen=True):
     explanation: Explanation
     disks: bytes = b""
     """An archive of what a distant worker has added to the run's data/."""
+    processor_s: float = 0.0
 
 
 def run_explain_job(job: ExplainJob, runner: Runner, parent: Path | None = None) -> ExplainOutcome:
@@ -35,11 +37,13 @@ def run_explain_job(job: ExplainJob, runner: Runner, parent: Path | None = None)
     if not runner.in_memory and threading.current_thread() is not threading.main_thread():
         outcome: ExplainOutcome = call_in_own_process(run_explain_job, job, runner)  # backends fork and handle signals
         return outcome
+    began_s = processor_time.used_s()
     with TemporaryDirectory(parent, "torture-explain-" if parent else PREFIX) as scratch:
         run = Path(extracted(job.archive, scratch) if job.archive else job.run)
         explanation = _explain_pinned_build(run, job.symptom, runner, scratch)
         has_disks = bool(job.archive) and (run / "data").is_dir()
-        return ExplainOutcome(explanation, archived(run / "data") if has_disks else b"")
+        disks = archived(run / "data") if has_disks else b""
+        return ExplainOutcome(explanation, disks, processor_time.used_s() - began_s)
 
 
 def _explain_pinned_build(run: Path, symptom: Symptom, runner: Runner, scratch: Path) -> Explanation:

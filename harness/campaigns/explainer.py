@@ -28,6 +28,8 @@ class Explainer:
         self._scratch = scratch
         self._is_local = is_local
         self._considered: set[tuple[str, str]] = set()
+        self.processor_s = 0.0
+        """The cost of the explanations so far."""
         self.work = partial(run_explain_job, runner=runner, parent=scratch if is_local else None)
         """What a worker calls with a job."""
 
@@ -53,6 +55,7 @@ class Explainer:
             return None
 
     def store(self, job: ExplainJob, outcome: ExplainOutcome) -> None:
+        self.processor_s += outcome.processor_s
         with suppress(OSError):
             write_explanation(Path(job.run), outcome.explanation)
             if outcome.disks:

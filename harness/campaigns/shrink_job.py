@@ -20,6 +20,7 @@ from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import BUDGET, Shrinker
 from harness.files import write_atomically
 from harness.findings.signature import Cause, Signature
+from harness.ipc import processor_time
 from harness.temporary import PREFIX, TemporaryDirectory
 from harness.workers.own_process import call_in_own_process
 from harness.workers.transfer import archived
@@ -57,6 +58,7 @@ class Shrunk(msgspec.Struct, frozen=True):
     cause: Cause
     archive: bytes
     """The record of the result's run; empty if there is none."""
+    processor_s: float = 0.0
 
 
 def run_shrink_job(job: ShrinkJob, runner: Runner, parent: Path | None = None) -> Shrunk:
@@ -65,6 +67,7 @@ def run_shrink_job(job: ShrinkJob, runner: Runner, parent: Path | None = None) -
         shrunk: Shrunk = call_in_own_process(run_shrink_job, job, runner)  # backends fork and handle signals
         return shrunk
     began_s = time.monotonic()
+    began_processor_s = processor_time.used_s()
     with TemporaryDirectory(parent, "torture-shrink-" if parent else PREFIX) as scratch:
         plan, start = _starting_point(job, runner, scratch)
         runs = ShrinkRuns(runner, clock=ShrinkClock(job.seconds - (time.monotonic() - began_s)), scratch=scratch)
@@ -84,7 +87,8 @@ def run_shrink_job(job: ShrinkJob, runner: Runner, parent: Path | None = None) -
         last = shrinker.last
         archive = archived(Path(last.directory)) if last.directory else b""
         cause = suspected_cause(result.plan, last)
-        return Shrunk(replace(result, wall_s=time.monotonic() - began_s), cause, archive)
+        processor_s = processor_time.used_s() - began_processor_s
+        return Shrunk(replace(result, wall_s=time.monotonic() - began_s), cause, archive, processor_s)
 
 
 def _starting_point(job: ShrinkJob, runner: Runner, scratch: Path) -> tuple[Plan, Attempt | None]:

@@ -112,6 +112,8 @@ class CampaignResult(msgspec.Struct):
     """The built-in Paxos in the simulator: in how many slots the learners were compared, over all runs."""
     table: TableSummary | None = None
     """How far the table of steps and faults is filled: ``cells``, ``filled``, ``is_complete`` and more. None without one."""
+    findings_processor_s: float = 0.0
+    """The processor time of the shrinks and explanations that came to an end. It is not part of ``processor_s``."""
 
     @property
     def verdict(self) -> Verdict:

@@ -48,6 +48,8 @@ class Triage:
         self, known: Sequence[Known], runner: Runner, store: CampaignStore, memory: CampaignMemory, budget: ShrinkBudget
     ) -> None:
         self.grouping: Grouping[FailedTask] = Grouping(known, budget.jobs)
+        self.processor_s = 0.0
+        """The cost of the shrinks that have ended."""
         self.shrinking: dict[Group[FailedTask], float] = {}
         """The groups that are being shrunk, with their allowances."""
         self._runner = runner
@@ -185,6 +187,8 @@ class Triage:
         """Take the outcome of a job; None if it failed."""
         assert group.first is not None
         allowed_s = self.shrinking.pop(group)
+        if shrunk is not None:
+            self.processor_s += shrunk.processor_s
         before = list(self.grouping.groups)
         spare = list(group.waiting)
         if shrunk is None or shrunk.result.plan.reproducer is None:

@@ -39,7 +39,7 @@ MAX_POINTS_SHOWN = 5
 def campaign_summary(result: CampaignResult) -> dict[str, Any]:
     """The campaign's result as JSON data."""
     totals = ("runs", "events", "commands", "failures", "digest", "wall_s", "interrupted", "trouble", "strategies")
-    details = ("situations", "system", "backend", "mismatches", "untested", "processor_s")
+    details = ("situations", "system", "backend", "mismatches", "untested", "processor_s", "findings_processor_s")
     history = ("build", "earlier_findings", "voided", "abandoned", "changed_files")
     return {
         name: getattr(result, name) for name in ("verdict", "exit_code", "sentence", *totals, *details, *history)
@@ -106,10 +106,13 @@ def _print_details(result: CampaignResult, next_command: str) -> None:
     _print_findings(result, next_command)
     mean_processor_s = result.processor_s / max(1, result.runs + result.reruns)
     repeats_note = ", repeats included" if result.reruns else ""
+    findings_s = result.findings_processor_s
+    findings_note = f"; {findings_s:.1f} s to shrink and explain" if findings_s else ""
+    total_s = result.processor_s + findings_s
     print_note(
         f"{result.system} on backend {result.backend}: {count(result.commands, 'successful operation')} in "
-        f"{result.wall_s:.1f} s, runs: {pace(result.runs, result.wall_s)}, processor time: {result.processor_s:.1f} s"
-        f" ({mean_processor_s:.2f} s a run{repeats_note})"
+        f"{result.wall_s:.1f} s, runs: {pace(result.runs, result.wall_s)}, processor time: {total_s:.1f} s"
+        f" ({mean_processor_s:.2f} s a run{repeats_note}{findings_note})"
     )
     for line in table_lines(result.table) if result.table else ():
         print_note(line)

@@ -41,6 +41,7 @@ from harness.backends.virtual.messages import (
     receive_descriptor,
 )
 from harness.errors import Disturbed
+from harness.ipc import processor_time
 from harness.ipc.syscalls import pidfd_send_signal
 
 if TYPE_CHECKING:
@@ -251,6 +252,8 @@ class Tracer:
             pidfd_send_signal(pidfd, signal.SIGKILL)
 
     def close(self) -> None:
+        if self._pidfd is not None:
+            processor_time.charge(self.pid)
         self.kill()
         self._connection.close()
         self._socket.close()

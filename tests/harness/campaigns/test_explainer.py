@@ -33,6 +33,8 @@ def test_shrunk_run_is_explained_once_and_leads_every_report(tmp_path, capsys):
     assert file.parent.name == "shrunk"
     step = finding.explanation.events[-1].text
     assert step in printed(first, capsys)
+    assert first.findings_processor_s > 0
+    assert f"{first.processor_s + first.findings_processor_s:.1f} s" in printed(first, capsys)
     assert step in Path(first.directory, "summary.md").read_text()
     assert step in Path(finding.directory, "summary.md").read_text()
     assert f"{Path(finding.directory).name}/report.html#cause" in first.report.read_text()
