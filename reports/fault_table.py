@@ -1,12 +1,12 @@
 """The table of steps, contexts and faults (``nemesis/storm/table``), for a campaign's summary and page."""
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from harness.record.search_files import read_sites
-from nemesis.aim import FILE_WAYS, REQUEST_WAYS, WAYS, Way
+from nemesis.aim import WAYS
 from nemesis.storm.table.cells import State, entries
 from nemesis.storm.table.counts import MAX_ROWS
 from nemesis.storm.table.summary import NamedCell, TableSummary, summarize
@@ -75,38 +75,26 @@ def table_lines(table: TableSummary) -> list[str]:
 
 
 def _sentence(table: TableSummary) -> str:
-    progress = f"{table.filled:,} of {count(table.cells, 'cell')}"
     pairs = f", and {count(table.pairs, 'pair')} of cells" if table.pairs else ""
-    if table.is_complete and table.always_recovered and table.passed == table.cells:
-        return f"{progress}{pairs}. {_claim(table)}"
-    parts = [f"{progress} at {count(table.steps, 'step')}{pairs}"]
-    numbers = {state: getattr(table, state) for state in LEGEND if state not in (State.PASSED, State.OPEN)}
-    parts += [f"{number:,} {LEGEND[state][1]}" for state, number in numbers.items() if number]
+    tested = f"{table.filled:,} of {count(table.cells, 'cell')} at {count(table.steps, 'step')}{pairs}"
+    left_out = f" Left out: {'; '.join(table.left_out)}." if table.left_out else ""
+    return f"{'; '.join([tested, *_results(table)])}.{left_out}"
+
+
+def _results(table: TableSummary) -> Iterator[str]:
+    if table.always_recovered and table.strikes:
+        yield f"it recovered from {count(table.strikes + table.pairs, 'fault')}"
+    for state, (_, meaning) in LEGEND.items():
+        if state not in (State.PASSED, State.OPEN) and (number := getattr(table, state)):
+            yield f"{number:,} {meaning}"
     if table.is_truncated:
-        parts.append(f"the table holds only {MAX_ROWS:,} rows, so further steps were left out")
+        yield f"the table holds only {MAX_ROWS:,} rows, so further steps were left out"
     if table.is_complete:
-        parts.append("it is complete")
+        yield "no cell is left to try"
     elif table.open or table.is_truncated:
-        parts.append("--continue goes on with it")
+        yield "--continue goes on with it"
     else:
-        parts.append("none is left to try, but --continue looks for further steps on the disk")
-    return "; ".join(parts) + "."
-
-
-def _claim(table: TableSummary) -> str:
-    steps = "The one step" if table.steps == 1 else f"Each of the {table.steps:,} steps"
-    ways: dict[str, Way] = {}
-    activities = []
-    if table.request_steps:
-        ways |= REQUEST_WAYS
-        activities.append("calls another service")
-    if table.request_steps < table.steps:
-        ways |= FILE_WAYS
-        activities.append("touches the disk")
-    kinds = {way.kind for name, way in ways.items() if name in table.faults}
-    has_all_kinds = kinds == {way.kind for way in ways.values()}
-    faults = "each fault" if has_all_kinds else f"each allowed fault ({', '.join(sorted(kinds))})"
-    return f"{steps} at which it {' or '.join(activities)} was hit by {faults}, and it recovered every time."
+        yield "none is left to try, but --continue looks for further steps on the disk"
 
 
 def _named(cells: Sequence[NamedCell]) -> str:

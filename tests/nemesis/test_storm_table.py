@@ -1,6 +1,7 @@
 """The table of steps, contexts and faults, on models of random programs."""
 
 import random
+import re
 from collections import Counter
 
 import msgspec
@@ -27,7 +28,7 @@ from tests.nemesis.test_storm_loops import INSTALLATION, Installing
 WAYS = ("power-lost", "eio-once", "kill")
 APPEND = "file:write log"
 CLEAN_UP = "file:remove leftover"
-CLAIM = "was hit by each fault, and it recovered every time"
+CLAIM = "it recovered from"
 
 
 class Program(Model):
@@ -145,9 +146,14 @@ def test_every_step_is_hit_by_every_fault_and_checked_and_the_plans_replay(shape
     assert again.rows == model.rows
 
 
-def test_summary_makes_its_claim_only_for_a_full_table(filled):
-    assert CLAIM in sentence_of(filled[0])
-    assert CLAIM not in sentence_of(play(Program(), Memory(), 0)[1])
+def test_summary_counts_the_faults_in_the_record_and_claims_no_more(filled):
+    memory, runs = filled
+    faults = sum(len(list(checked_cells(*run))) for run in runs)
+    sentence = sentence_of(memory)
+    claimed = int(re.search(rf"{CLAIM} (\d+) faults", sentence)[1])
+    assert summarize(memory.table).cells <= claimed <= faults  # some faults only lead to a cell
+    assert "the first start" in sentence.partition("Left out:")[2]
+    assert not re.search(r"\b(each|every|complete)\b", sentence, re.IGNORECASE)
 
 
 def test_step_that_a_fault_uncovers_is_reached_through_that_fault(filled):
@@ -223,7 +229,7 @@ def test_step_that_no_fault_hits_is_reported_as_not_reached():
     summary = summarize(memory.table)
     assert {cell.step for cell in summary.unreached_cells} == {Elusive().at_start[0]}
     assert summary.filled == summary.cells - len(WAYS)
-    assert CLAIM not in sentence_of(memory)
+    assert f"{len(WAYS)} not reached" in sentence_of(memory)
 
 
 def test_rare_step_under_load_is_listed_although_a_start_takes_it_too():
@@ -258,8 +264,9 @@ def test_page_and_progress_show_the_table(filled, tmp_path):
     assert "112 of 160, 0:45 left" in view.frame(80).plain
 
 
-def test_claim_names_the_faults_if_the_user_has_chosen_them():
-    assert "each allowed fault (kill)" in sentence_of(fill(Program, kinds=("kill",))[0])
+def test_summary_names_the_faults_that_no_cell_has():
+    unused = summarize(fill(Program, kinds=("kill",))[0].table).left_out[-1]
+    assert [way for way in WAYS if way not in unused] == ["kill"]
 
 
 @pytest.mark.parametrize(

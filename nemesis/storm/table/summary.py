@@ -1,10 +1,12 @@
 """The state of the table in numbers, as a campaign's result has it."""
 
 from collections import Counter
+from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from nemesis.storm.table.cells import REQUESTS, State, entries
+from nemesis.aim import FILE_WAYS, REQUEST_WAYS
+from nemesis.storm.table.cells import REQUESTS, Entry, State, entries
 from nemesis.storm.table.counts import Table
 
 MAX_NAMED = 100
@@ -28,7 +30,7 @@ class TableSummary(msgspec.Struct, frozen=True):
     unreached: int
     open: int
     is_complete: bool
-    """Whether every route was surveyed, and no cell is open."""
+    """Whether every route was surveyed, and no cell is open. The cells are a sample: see ``left_out``."""
     always_recovered: bool
     """Whether every strike, including those of pairs, was verified in a run that passed."""
     is_truncated: bool
@@ -42,6 +44,8 @@ class TableSummary(msgspec.Struct, frozen=True):
     """Each of these lists has at most ``MAX_NAMED``."""
     request_steps: int = 0
     """How many of the steps are requests to other services."""
+    left_out: list[str] = []
+    """What no cell tests, however long the campaign goes on."""
 
 
 def summarize(table: Table) -> TableSummary | None:
@@ -79,4 +83,22 @@ def summarize(table: Table) -> TableSummary | None:
         unchecked_cells=named(State.UNCHECKED),
         unreached_cells=named(State.UNREACHED),
         request_steps=len({entry.cell.step for entry in listed if entry.context.route == REQUESTS}),
+        left_out=list(_left_out(table, listed)),
     )
+
+
+def _left_out(table: Table, listed: Sequence[Entry]) -> Iterator[str]:
+    yield "the other calls at these steps"
+    yield "steps that the search has not seen"
+    yield "the first start"
+    routes = {entry.context.route for entry in listed}
+    ways: list[str] = []
+    if routes - {REQUESTS}:
+        ways += FILE_WAYS
+    if REQUESTS in routes:
+        ways += REQUEST_WAYS
+        yield "rare requests, and those of a start"
+    used = {entry.cell.way for entry in listed}
+    if unused := [way for way in ways if way not in used]:
+        noun = "fault" if len(unused) == 1 else "faults"
+        yield f"the {noun} {', '.join(unused)}"
