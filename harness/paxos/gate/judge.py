@@ -32,6 +32,8 @@ from harness.paxos.gate.revision import (
     borrow_compiled,
     copy_if_present,
     copy_packages,
+    link_or_copy,
+    share_sources,
 )
 from harness.paxos.gate.search import Search
 from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Moment, OutOfTime, Session, Violated
@@ -155,7 +157,7 @@ def _prepare_trees(trees: Path, code: Path, changed: dict[str, str]) -> Scope:
     copy_packages(code, head)
     scope = sources.scope_of(changed, head)
     add_meters(head)
-    shutil.copytree(head, trees / "probed", ignore_dangling_symlinks=True)
+    shutil.copytree(head, trees / "probed", copy_function=link_or_copy)
     if scope.is_in_system:
         copy_if_present(code, trees / "probed", NEEDED_BY_TESTS)
     add_probes(trees / "probed", scope.lines)
@@ -170,6 +172,7 @@ def _older_revisions(trees: Path, repository: Repository | None, change: Change 
         check_out(repository, commit, tree, sources.PACKAGES)
         borrow_compiled(tree, repository.top)
         add_meters(tree)
+        share_sources(tree, trees / "head")
         add_counters(tree)
 
     commits = {"base": change.base}

@@ -61,17 +61,36 @@ class Answer(NamedTuple):
     processor_s: float
 
 
+def link_or_copy(source: str | Path, target: str | Path) -> None:
+    """For files that are only ever replaced. Some disks take milliseconds to delete a copy, and a tree has thousands."""
+    Path(target).unlink(missing_ok=True)
+    try:
+        os.link(source, target)
+    except OSError:
+        shutil.copy2(source, target)
+
+
+def _copy_folder(source: Path, target: Path) -> None:
+    def copy(file: str, new: str) -> None:
+        if file.endswith(".pyc"):
+            link_or_copy(file, new)
+        else:
+            shutil.copy2(file, new)
+
+    shutil.copytree(source, target, copy_function=copy, ignore_dangling_symlinks=True)
+
+
 def copy_packages(source: Path, tree: Path) -> None:
     for package in PACKAGES:
         if not (source / package).is_dir():
             raise UserError(f"{source} lacks {package}/; check that folder out, or judge a commit with --head")
-        shutil.copytree(source / package, tree / package, ignore_dangling_symlinks=True)
+        _copy_folder(source / package, tree / package)
 
 
 def copy_if_present(source: Path, tree: Path, names: Sequence[str]) -> None:
     for name in names:
         if (source / name).is_dir():
-            shutil.copytree(source / name, tree / name, ignore_dangling_symlinks=True)
+            _copy_folder(source / name, tree / name)
         elif (source / name).is_file():
             shutil.copyfile(source / name, tree / name)
 
@@ -111,7 +130,15 @@ def borrow_compiled(tree: Path, other: Path) -> None:
         if _compiled(twin).is_file() and twin.is_file() and twin.read_bytes() == source.read_bytes():
             shutil.copystat(twin, source)
             _compiled(source).parent.mkdir(exist_ok=True)
-            shutil.copyfile(_compiled(twin), _compiled(source))
+            link_or_copy(_compiled(twin), _compiled(source))
+
+
+def share_sources(tree: Path, other: Path) -> None:
+    """Link the sources that are equal in two finished private trees."""
+    for source in list(tree.rglob("*.py")):
+        twin = other / source.relative_to(tree)
+        if twin.is_file() and twin.read_bytes() == source.read_bytes():
+            link_or_copy(twin, source)
 
 
 @cache
@@ -127,6 +154,7 @@ def _store_compiled(source: Path, code: CodeType) -> None:
     """Python corrects the file name in the code when it loads it."""
     compiled = _compiled(source)
     compiled.parent.mkdir(exist_ok=True)
+    compiled.unlink(missing_ok=True)  # other trees may share it
     compiled.write_bytes(_UNCHECKED_PYC + marshal.dumps(code))
 
 

@@ -22,8 +22,8 @@ Result = TypeVar("Result")
 
 WAITING_RUNS_PER_JOB = 3
 """Runs in real time mostly wait, so a job makes several at once. Each is charged that part of its duration at least."""
-LIMIT_S = 280.0
-"""The real time after which the gate ends, whatever it is doing. That leaves time for the reports within five minutes."""
+LIMIT_S = 272.0
+"""The real time after which the gate ends, whatever it is doing. That leaves time to clean up and report in five minutes."""
 LIMIT_IN_BUDGETS = 1.6
 """A long budget has a later limit."""
 LAST_RUNS_S = 45.0
