@@ -29,7 +29,7 @@ class StateMachine(ABC):  # noqa: B024 (subclasses may have abstract methods)
     """
 
     code_version: ClassVar[int] = 1
-    """Raise it when you change what a command does, or add one."""
+    """Raise it when you change what an existing command does, even if it only fills a new field."""
     former_names: ClassVar[tuple[str, ...]] = ()
     """The earlier names of a class that you have renamed."""
     transient_attributes: ClassVar[tuple[str, ...]] = ()

@@ -8,6 +8,7 @@ import msgspec
 from msgspec import inspect as types
 
 from paxos_impl.errors import SetupError
+from paxos_impl.library.classes import compares_classes
 from paxos_impl.library.factories import with_equal_defaults
 from paxos_impl.library.readers import Builder, ExactStateBuilder, FieldChecker, StateBuilder
 from paxos_impl.library.schema import Catalogue
@@ -46,6 +47,8 @@ class Annotation:
         """Some part has no stated type, so only plain values come back from there."""
         self.has_records = any(hasattr(one, "fields") for one in catalogue.infos.values())
         self.is_native = catalogue.is_native and not self.is_vague
+        self.trusts_equality = not catalogue.has_time and all(map(compares_classes, catalogue.classes.values()))
+        """A decoded value that equals the original has lost nothing."""
         self.exact = hint if hint in _EXACT else None
         """Decoded values of this type need no conversion."""
 

@@ -6,12 +6,16 @@ from types import FunctionType
 from typing import Any
 
 from paxos_impl.errors import CommandFailed, NotExecuted
-from paxos_impl.library.calls import encode, problem_with_call
-from paxos_impl.library.failures import error_of
-from paxos_impl.library.methods import Method, commands_of, mark_objects, method_of, no_such_command, pack_arguments
+from paxos_impl.library.arguments import (
+    pack_described,
+    pack_for_apply,
+)
+from paxos_impl.library.calls import problem_with_call
+from paxos_impl.library.failures import error_of, uncompared_result
+from paxos_impl.library.methods import Method, commands_of, method_of, no_such_command
 from paxos_impl.library.readers import ResultBuilder
 from paxos_impl.library.stores import class_of
-from paxos_impl.library.values import SCALARS, unpack
+from paxos_impl.library.values import unpack
 from paxos_impl.state_machine import StateMachine, has_typed_commands
 
 Operation = str | Callable[..., Any]
@@ -23,6 +27,7 @@ class CallCodec:
         """Without ``machine``, only calls that name a method are typed. Raises SetupError."""
         self._class = StateMachine if machine is None else class_of(machine)
         self._commands = commands_of(self._class) if has_typed_commands(self._class) else {}
+        self._pack_untyped = pack_described if has_typed_commands(self._class) else pack_for_apply
         self._known: dict[Operation, tuple[str, Method]] = {}
 
     def encode(
@@ -31,12 +36,8 @@ class CallCodec:
         """The name of the command, and its arguments. Raises NotExecuted."""
         name: Any = operation
         try:
-            if type(operation) is str and not self._commands and not kwargs:
-                arguments = encode(args)
-                for value in args:
-                    if type(value) not in SCALARS:
-                        arguments = mark_objects(arguments, args)
-                        break
+            if type(operation) is str and not self._commands:
+                arguments = self._pack_untyped(args, kwargs)
             elif type(operation) in (str, FunctionType) and operation in self._known:
                 name, method = self._known[operation]
                 arguments = method.encode_arguments(args, kwargs or {})
@@ -45,18 +46,17 @@ class CallCodec:
             problem = problem_with_call(name, arguments)
             if problem is None:
                 name.encode()  # a lone surrogate would fail only in the network
+                return name, arguments
         except Exception as error:
             problem = str(error) if type(error) is ValueError else f"its arguments cannot be encoded: {error}"
-        if problem is not None:
-            raise NotExecuted(f"the command was not executed: {problem}")
-        return name, arguments
+        raise NotExecuted(f"the command was not executed: {problem}")
 
     def decode(self, operation: Operation, result: list[Any]) -> Any:
         """What the command returned, or its ``CallError``."""
         try:
             method = self._known[operation][1] if operation in self._known else None
             encoded = result[0]
-            if encoded is None:
+            if encoded is None and (encoded := uncompared_result(result)) is None:
                 return error_of(result, self._module_of(method))
             decoded = unpack(encoded)
             if method is None or type(decoded) is method.result.exact:
@@ -73,11 +73,7 @@ class CallCodec:
         if method := self._method(operation):
             self._known[operation] = (name, method)
             return name, method.encode_arguments(args, kwargs)
-        if not kwargs:
-            return name, encode(args)
-        if not has_typed_commands(self._class):
-            raise ValueError(f"{self._class.__name__}.apply takes no arguments by name")
-        return name, pack_arguments(args, kwargs)
+        return name, self._pack_untyped(args, kwargs)
 
     def _method(self, operation: Operation) -> Method | None:
         if isinstance(operation, str):

@@ -9,14 +9,16 @@ result in a session. A result is one of:
 """
 
 import reprlib
+from collections.abc import Iterable
 from functools import cached_property
 from typing import Any
 
 import msgspec
 
 from paxos_impl.learning.applier import Applier
+from paxos_impl.library.arguments import DESCRIBED, split_description
 from paxos_impl.library.values import unpack
-from paxos_impl.messages import OK, Command
+from paxos_impl.messages import OK, Command, Value
 from paxos_impl.proposing.reads import IN_LOG, Reads, WaitingRead
 from paxos_impl.proposing.requests import Requests
 from paxos_impl.sessions import APPLIED, CLOSE, Outcome, StateMachine
@@ -35,6 +37,10 @@ _EXTRA_NESTING = b"\x91" * 100
 
 encode = msgspec.msgpack.Encoder().encode
 decode = msgspec.msgpack.Decoder().decode
+
+
+def has_calls(values: Iterable[Value]) -> bool:
+    return any(command.f == CALL for value in values for command in value)
 
 
 def problem_with_call(operation: Any, arguments: Any) -> str | None:
@@ -57,14 +63,30 @@ class CallRequests(Requests):
     """Accepts calls instead of the key-value store's commands."""
 
     def problem_with(self, command: Command) -> str | None:
+        if command.f != CALL or command.seq < 1 or command.expected is not None:
+            return self.problem_with_other(command)
+        problem = problem_with_call(command.key, command.value)
+        if problem is None and command.value.startswith(DESCRIBED):
+            return self.take_description(command)
+        return problem
+
+    def problem_with_other(self, command: Command) -> str | None:
         if command.f == "open" or command.seq < 1:
             return super().problem_with(command)
-        if command.f != CALL or command.expected is not None:
-            is_bare = not command.key and command.value is None and command.expected is None
-            if command.f == CLOSE and is_bare and self.local.may_close_sessions():
-                return None
-            return f"unknown function {reprlib.repr(command.f)}"
-        return problem_with_call(command.key, command.value)
+        is_bare = not command.key and command.value is None and command.expected is None
+        if command.f == CLOSE and is_bare and self.local.may_close_sessions():
+            return None
+        return f"unknown function {reprlib.repr(command.f)}"
+
+    def take_description(self, command: Command) -> str | None:
+        """Check and remove the description of the arguments. Returns why they would not arrive as they were sent."""
+        replica: Any = self.local
+        try:
+            arguments = replica.learner.machine.store.admit(command.key, *split_description(command.value))
+        except Exception as error:  # a client can send any description
+            return str(error)
+        msgspec.structs.force_setattr(command, "value", arguments)
+        return None
 
 
 class CallReads(Reads):
@@ -95,7 +117,8 @@ class CallSessions(StateMachine):
             return super().execute(slot, place, command)
         result = session.result = self.store.execute(command)
         session.seq = command.seq
-        sessions[client] = sessions.pop(client)  # now the most recently used
+        del sessions[client]
+        sessions[client] = session  # now the most recently used
         return Outcome(APPLIED, OK, result)
 
 

@@ -10,8 +10,10 @@ Rules
 import operator
 from collections.abc import Iterator
 
+from paxos_impl.library.readers import Validator
 from paxos_impl.library.schema import Definition, Schema, Type
 
+STATE = "self"
 _IS_WIDER = dict.fromkeys(("gt", "ge", "min_length"), operator.le)
 _IS_WIDER |= dict.fromkeys(("lt", "le", "max_length"), operator.ge)
 
@@ -29,13 +31,16 @@ class Changes:
         self.in_arguments: list[str] = []
         self.narrowed: set[str] = set()
         """The commands of which the new code cannot execute every old call."""
+        self.added: set[tuple[str, str]] = set()
+        """The new fields of the state, each with its record's name, or with ``STATE``."""
         self._visited: set[tuple[str, str]] = set()
         if old.commands is not None and new.commands is not None:
             for name, command in old.commands.items():
                 self._compare_command(name, command, new.commands.get(name))
+        self.added.clear()
         if old.state is not None and new.state is not None:
             self._begin()
-            self.in_state += self._compare_fields("self", old.state, new.state)
+            self.in_state += self._compare_fields(STATE, old.state, new.state)
         namesakes = {name.rstrip("'") for name in old.definitions | new.definitions if name.endswith("'")}
         for name in sorted(old.definitions.keys() & new.definitions.keys()):  # its place may have been renamed
             if name.rstrip("'") not in namesakes:
@@ -83,6 +88,8 @@ class Changes:
         """The reasons why some old value would not be read as it was."""
         if old.kind == "any":
             self.is_refined |= new.kind != "any"
+        elif old.kind == "literal" and all(_keeps(value, new) for value in old.values):
+            return
         elif old.kind == "union":
             for member in old.parts:
                 yield from self._compare(place, member, new)
@@ -123,6 +130,8 @@ class Changes:
                 yield f"{owner}.{name} is passed in another way"
             if before:
                 yield from self._compare(f"{owner}.{name}", before.type, field.type)
+            else:
+                self.added.add((owner, name))
 
 
 def _moved(owner: str, old: Definition, new: Definition) -> Iterator[str]:
@@ -131,6 +140,14 @@ def _moved(owner: str, old: Definition, new: Definition) -> Iterator[str]:
     for name, code in old.codes.items():
         if new.codes.get(name, code) != code:
             yield f"{name} in {owner} has changed from {code} to {new.codes[name]}"
+
+
+def _keeps(value: object, kind: Type) -> bool:
+    """Whether this type reads a literal's value as it is."""
+    try:
+        return type(Validator({}).read(value, kind)) is type(value)
+    except (ValueError, KeyError):  # KeyError: it names a record
+        return any(_keeps(value, member) for member in kind.parts if kind.kind == "union")
 
 
 def _allows_all(old: Type, new: Type) -> bool:

@@ -5,10 +5,11 @@ The caller looks the names up among the classes that it has already loaded. It i
 
 import opcode
 import signal
+import sys
 import traceback
 from contextlib import suppress
-from functools import cache
-from types import FrameType
+from functools import cache, lru_cache
+from types import FrameType, FunctionType, ModuleType
 from typing import Any
 
 import msgspec
@@ -39,6 +40,10 @@ class _Details(msgspec.Struct, omit_defaults=True):
     """
     args: list[_Value] = []
     attributes: dict[str, _Value] = {}
+    namesakes: list[tuple[str, str]] = []
+    """Other classes of the node that have one of these names, and so cannot be the same class in a former module."""
+    result: bytes | None = None
+    """The command has not failed, but returned this."""
 
 
 def failure(text: str, details: _Details | None = None) -> list[Any]:
@@ -52,19 +57,33 @@ def refusal(problem: str) -> list[Any]:
     return failure(f"the command was not executed: {problem}", _Details(refused=True))
 
 
+def uncompared(command: str, encoded: bytes) -> list[Any]:
+    """A result that replicas and earlier clients take for a failure."""
+    return failure(f"{command} returned a result that needs a newer library in the client", _Details(result=encoded))
+
+
+def uncompared_result(result: list[Any]) -> bytes | None:
+    return _details_of(result).result
+
+
+def _details_of(result: list[Any]) -> _Details:
+    return msgspec.msgpack.decode(result[2], type=_Details) if len(result) > 2 else _Details()
+
+
 def raised(command: str, error: BaseException, module: str) -> list[Any]:
     """The result of a command that has raised ``error``, in a method from ``module``."""
     *_, (frame, line) = traceback.walk_tb(error.__traceback__)
     is_ours = frame.f_globals.get("__package__") == __package__
     where = "" if is_ours else f" at {frame.f_code.co_filename.rpartition('/')[2]}:{line}"
     text = f"{command} raised {type(error).__name__}{where}: {text_of(error)}"
-    classes = [_name_of(kind, module) for kind in type(error).__mro__[:-1]]
+    kind: Any = type(error)
+    classes, namesakes = _names_of(kind, module)
     try:
         args = [_pack_value(value) for value in error.args[:_VALUES_MAX]]
         attributes = {name: _pack_value(value) for name, value in list(vars(error).items())[:_VALUES_MAX]}
-        return failure(text, _Details(False, classes, args, attributes))
+        return failure(text, _Details(False, classes, args, attributes, namesakes))
     except Exception:
-        return failure(text, _Details(False, classes))
+        return failure(text, _Details(False, classes, namesakes=namesakes))
 
 
 def text_of(error: BaseException) -> str:
@@ -109,6 +128,41 @@ def _name_of(kind: type, module: str) -> tuple[str, str]:
     return "" if kind.__module__ == module else kind.__module__, kind.__qualname__
 
 
+@lru_cache(maxsize=256)
+def _names_of(kind: Any, module: str) -> tuple[list[tuple[str, str]], list[tuple[str, str]]]:
+    """The ``classes`` and ``namesakes`` of the details. A class that the module imports also counts as its own."""
+    classes = []
+    namesakes = []
+    for base in kind.__mro__[:-1]:
+        home, name = _name_of(base, module)
+        classes.append((home, name))
+        namesakes += sorted(_name_of(other, module) for other in _visible(name, module) - {base})
+        if home and _globals_of(module).get(name) is base:
+            classes.append(("", name))
+    return classes, namesakes
+
+
+def _globals_of(module: str) -> dict[str, Any]:
+    return getattr(sys.modules.get(module), "__dict__", {})
+
+
+def _is_standard(module: str) -> bool:
+    return module.partition(".")[0] in sys.stdlib_module_names
+
+
+def _visible(name: str, module: str) -> set[type[Exception]]:
+    """The exceptions of this name in the module, and in those from which it imports, except the standard library."""
+    modules = {module}
+    for value in list(_globals_of(module).values()):
+        if isinstance(value, ModuleType):
+            modules.add(value.__name__)
+        elif isinstance(value, type | FunctionType):
+            modules.add(value.__module__)
+    values = [_globals_of(one).get(name) for one in modules]
+    errors = [value for value in values if isinstance(value, type) and issubclass(value, Exception)]
+    return {kind for kind in errors if not _is_standard(kind.__module__)}
+
+
 def _pack_value(value: Any) -> _Value:
     with suppress(Exception):
         packed = encode_typed(value)
@@ -119,8 +173,8 @@ def _pack_value(value: Any) -> _Value:
 
 def error_of(result: list[Any], module: str | None) -> CallError:
     """The exception for a failure. Given the method's ``module``, it is also an instance of the class that was raised."""
-    _, text, *rest = result
-    details = msgspec.msgpack.decode(rest[0], type=_Details) if rest else _Details()
+    text = result[1]
+    details = _details_of(result)
     if details.refused:
         return NotExecuted(text)
     error = CommandFailed(text)
@@ -134,7 +188,7 @@ def error_of(result: list[Any], module: str | None) -> CallError:
 
 
 def _rebuild(result: list[Any], details: _Details, module: str) -> CommandFailed | None:
-    kind: Any = _closest_class(details.classes, module)
+    kind: Any = _closest_class(_with_moved(details, module), module)
     if kind is Exception or issubclass(kind, _NEVER_REBUILT):
         return None
     built_in: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
@@ -146,6 +200,21 @@ def _rebuild(result: list[Any], details: _Details, module: str) -> CommandFailed
     vars(error).update({name: _unpack_value(value, hints.get(name)) for name, value in details.attributes.items()})
     vars(error)["_paxos_failure"] = (result, module)
     return error
+
+
+def _with_moved(details: _Details, module: str) -> list[tuple[str, str]]:
+    """The names under which this process knows the classes. The node may have one in another module."""
+    names = []
+    for home, name in details.classes:
+        there = _globals_of(home or module).get(name)
+        if isinstance(there, type) and issubclass(there, Exception):
+            candidates = {_name_of(there, module)}
+        elif _is_standard(home):
+            candidates = set()
+        else:
+            candidates = {_name_of(kind, module) for kind in _visible(name, module)} - set(details.namesakes)
+        names.append(candidates.pop() if len(candidates) == 1 else (home, name))
+    return names
 
 
 def _closest_class(names: list[tuple[str, str]], module: str) -> type[Exception]:

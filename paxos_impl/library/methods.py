@@ -1,12 +1,7 @@
-"""Method: an annotated method of a state machine, as a command.
-
-Its arguments are encoded as a list, or as ``{"args": [...], "kwargs": {...}}`` if some are passed by name.
-If they hold an object whose ``__post_init__`` has run, that list or map has MessagePack's widest header. Earlier
-releases, and a hand-written ``apply``, read it like any other.
-"""
+"""Method: an annotated method of a state machine, as a command."""
 
 import inspect
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from itertools import repeat
 from types import GenericAlias
@@ -16,9 +11,16 @@ import msgspec
 
 from paxos_impl.errors import SetupError
 from paxos_impl.library.annotations import Annotation, hints_of
+from paxos_impl.library.arguments import (
+    WIDEST,
+    Description,
+    describe_arguments,
+    pack_arguments,
+    unpack_arguments,
+)
+from paxos_impl.library.classes import describe_loss, name_of_class
 from paxos_impl.library.readers import Builder
 from paxos_impl.library.schema import Catalogue, Definition, Field, positions
-from paxos_impl.library.values import SCALARS, children, pack, post_init_of, unpack
 from paxos_impl.msgpack_headers import array_header
 
 READ_ONLY_MARK = "_paxos_read_only"
@@ -27,31 +29,6 @@ _INVARIANT_MARK = "_torture_invariant"
 _NOT_COMMANDS = ("apply", "snapshot", "restore")
 _HELPER_ADVICE = "if it is not a command, begin its name with an underscore"
 _encode = msgspec.msgpack.Encoder().encode
-_WIDEST_ARRAY, _WIDEST_MAP = b"\xdd", b"\xdf"
-
-
-def pack_arguments(args: Sequence[Any], kwargs: Mapping[str, Any] | None) -> bytes:
-    content = {"args": args, "kwargs": kwargs} if kwargs else args
-    return mark_objects(pack(content), content)
-
-
-def mark_objects(encoded: bytes, content: Collection[Any]) -> bytes:
-    if not _has_initialised_object(content):
-        return encoded
-    header = _WIDEST_MAP if isinstance(content, dict) else _WIDEST_ARRAY
-    return header + len(content).to_bytes(4) + encoded[len(array_header(len(content))) :]
-
-
-def _has_initialised_object(container: Any) -> bool:
-    for value in children(container):
-        if type(value) not in SCALARS and (post_init_of(value.__class__) or _has_initialised_object(value)):
-            return True
-    return False
-
-
-def unpack_arguments(encoded: bytes) -> tuple[Sequence[Any], dict[str, Any]]:
-    content = unpack(encoded)
-    return (content["args"], content["kwargs"]) if type(content) is dict else (content, {})
 
 
 class Method:
@@ -68,6 +45,7 @@ class Method:
         self._signature = inspect.Signature(parameters)
         self._annotations = {one.name: self._annotation_of(one, hints) for one in parameters}
         self._is_positional = all(one.kind <= one.POSITIONAL_OR_KEYWORD for one in parameters)
+        self._positional_names = [one.name for one in parameters if one.kind <= one.VAR_POSITIONAL]
         self._counts = range(sum(one.default is one.empty for one in parameters), len(parameters) + 1)
         self._decoders: dict[int, Callable[[bytes], Any]] = {}
         """The first byte of positional arguments -> msgspec's decoder, which is trusted if it has changed nothing."""
@@ -78,23 +56,44 @@ class Method:
                 self._decoders[array_header(count)[0]] = msgspec.msgpack.Decoder(hint).decode
         self._takes_scalars = all(one.exact for one in self._annotations.values())
         self._vague = [name for name, annotation in self._annotations.items() if annotation.is_vague]
+        self._trusts_equality = all(one.trusts_equality for one in self._annotations.values())
+        self.usual_description = self._describe_annotations()
+        """That of arguments which have exactly their annotated class, and hold only plain values."""
         self.result = Annotation(hints.get("return", Any), f"the result of {self.name}")
 
     def encode_arguments(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bytes:
         """Raises ValueError or TypeError if the method would not receive these arguments."""
         try:
             encoded = _encode(args)
-            if not kwargs and self._decoders[encoded[0]](encoded) == args:
+            decoded = None if kwargs else self._decoders[encoded[0]](encoded)
+            if decoded == args and (self._trusts_equality or repr(decoded) == repr(args)):
                 return encoded
         except Exception:
             pass  # the general way succeeds, or says what is wrong
         encoded = pack_arguments(args, kwargs)
-        self.decode_arguments(encoded)
+        received, named = self.decode_arguments(encoded)
         if self._vague:
             for name, value in self._bind(args, kwargs).arguments.items():
                 if name in self._vague:
                     self._annotations[name].check_round_trip(value)
+        if not self._trusts_equality or [*received, *named.values()] != [*args, *kwargs.values()]:
+            self.check_classes(describe_arguments(args, kwargs), received, named, lambda name: False)
         return encoded
+
+    def check_classes(
+        self, sent: Description, args: Sequence[Any], kwargs: dict[str, Any], may_be_former_name: Callable[[str], bool]
+    ) -> None:
+        """Raises ValueError if the decoded arguments lack a class that was sent."""
+        names = self._positional_names
+        for place, counts in sent.items():
+            if isinstance(place, int):
+                name = names[min(place, len(names) - 1)]
+                value = args[place]
+            else:
+                name = place
+                value = kwargs[name] if name in kwargs else args[names.index(name)]
+            if loss := describe_loss(counts, value, may_be_former_name):
+                raise ValueError(f"the argument {name!r} of {self.name} {loss}. Convert it, or annotate its exact type")
 
     def decode_arguments(self, encoded: bytes, keeps_objects: bool = True) -> tuple[Sequence[Any], dict[str, Any]]:
         try:
@@ -104,7 +103,7 @@ class Method:
         except Exception:
             pass
         args, kwargs = unpack_arguments(encoded)
-        builder = Builder if keeps_objects and encoded[:1] in (_WIDEST_ARRAY, _WIDEST_MAP) else None
+        builder = Builder if encoded.startswith(WIDEST) and keeps_objects else None
         if not kwargs and self._is_positional and len(args) in self._counts:
             return list(map(Annotation.convert, self._annotations.values(), args, repeat(builder))), kwargs
         bound = self._bind(args, kwargs)
@@ -119,6 +118,14 @@ class Method:
             fields[name] = Field(catalogue.describe(self._annotations[name].info), is_required, one.kind.name)
         positional = [name for name, field in fields.items() if "POSITIONAL" in field.passing]
         return Definition(fields, positions(positional), result=catalogue.describe(self.result.info))
+
+    def _describe_annotations(self) -> Description:
+        description: Description = {}
+        for place, (name, annotation) in enumerate(self._annotations.items() if self._is_positional else ()):
+            is_class = isinstance(annotation.hint, type) and not annotation.is_vague
+            if is_class and (kind := name_of_class(annotation.hint)):
+                description[place] = description[name] = [(kind, 1)]
+        return description
 
     def _bind(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> inspect.BoundArguments:
         try:

@@ -15,6 +15,7 @@ from paxos_impl.library.values import LEAVES, pack, post_init_of
 
 COLLECTIONS = {"list": list, "vartuple": tuple, "set": set, "frozenset": frozenset}
 RECORDS = ("record", "typeddict")
+OMITTED = "omitted default"
 _LIMITS = ("gt", "ge", "lt", "le", "multiple_of", "pattern", "min_length", "max_length", "tz")
 
 
@@ -67,6 +68,7 @@ class Catalogue:
         """What ``msgspec.inspect`` knows about each definition."""
         self.classes: dict[str, Any] = {}
         self.is_vague = False
+        self.has_time = False
         self.is_native = True
         """msgspec alone encodes these types as ``pack`` does, and decodes them without running the user's code."""
 
@@ -87,6 +89,7 @@ class Catalogue:
             inner = tuple(map(self.describe, getattr(info, "item_types", parts)))
             if kind in ("set", "frozenset", "datetime") or (kind == "dict" and inner[0].kind not in LEAVES):
                 self.is_native = False
+            self.has_time |= kind == "time"
             return Type(kind, inner, limits=limits)
         if kind == "custom" and info.cls is not object:
             raise TypeError(getattr(info.cls, "__name__", info.cls))
@@ -117,8 +120,14 @@ class Catalogue:
             definition.form = "array"
             definition.codes = positions(definition.fields)
         elif issubclass(kind, msgspec.Struct) and kind.__struct_config__.omit_defaults:
-            omitted = [one for one in info.fields if one.default is not msgspec.NODEFAULT]
-            definition.codes = {one.encode_name: f"omitted default {pack(one.default).hex()}" for one in omitted}
+            for one in info.fields:
+                if one.default is not msgspec.NODEFAULT or one.default_factory in (list, dict, set):
+                    definition.codes[one.encode_name] = code_of_default(one)
+
+
+def code_of_default(field: types.Field) -> str:
+    default = default_of(field)
+    return f"{OMITTED} {'unset' if default is msgspec.UNSET else pack(default).hex()}"
 
 
 def _define_enum(definition: Definition, kind: Any) -> None:

@@ -1,6 +1,7 @@
 """The stores that execute calls on a user's state machine. Whatever a command does, it ends with a result."""
 
 import copy
+import sys
 from collections.abc import Callable, Collection, MutableMapping
 from contextlib import suppress
 from typing import Any
@@ -10,21 +11,23 @@ import msgspec
 from paxos_impl.agent import ProtocolViolation
 from paxos_impl.errors import PaxosError, SetupError
 from paxos_impl.kv import KeyValueStore
+from paxos_impl.library.arguments import Description, arguments_for_apply
 from paxos_impl.library.attributes import attributes_of, state_builder
 from paxos_impl.library.calls import AWAITS_UPGRADE, RESULT_BYTES_MAX, UNENCODABLE, decode, encode
-from paxos_impl.library.failures import failure, is_from_signal, raised, refusal, text_of
+from paxos_impl.library.failures import failure, is_from_signal, raised, refusal, text_of, uncompared
 from paxos_impl.library.key_value import ADAPTED, apply_adapted
 from paxos_impl.library.methods import commands_of, no_such_command
 from paxos_impl.library.readers import ExactStateBuilder, StateBuilder
 from paxos_impl.library.results import encode_plain, encode_typed
 from paxos_impl.library.transition import Transition, describe, transition_from
-from paxos_impl.library.values import SCALARS, find_tuples, pack, unpack, with_tuples
+from paxos_impl.library.values import SCALARS, LosslessEncoder, UnsetField, find_tuples, pack, unpack, with_tuples
 from paxos_impl.messages import Command
 from paxos_impl.state_machine import StateMachine, check_declarations, has_typed_commands, has_typed_state
 
 STATE_KEY, SCHEMA_KEY, _TUPLES_KEY = "state", "schema", "tuples"
 """The entries of a snapshot. Earlier releases write and read only the first."""
 _PLAIN_RESULTS = frozenset({str, bytes, bool, float})
+_pack_result = LosslessEncoder(refuses_unset=True).pack
 _NONE = encode(None)
 _decode_arguments = msgspec.msgpack.Decoder(list).decode
 
@@ -80,6 +83,10 @@ class CallStore:
         """Whether this node and one with the cluster's schema disagree on whether the call is valid."""
         return False
 
+    def admit(self, operation: str, arguments: bytes, description: Description) -> bytes:
+        """The arguments for the log. Raises ValueError if they would not arrive as a client has described them."""
+        return arguments_for_apply(arguments, description)
+
     def execute(self, command: Command) -> list[Any]:
         machine: Any = self.machine
         try:
@@ -105,11 +112,14 @@ class CallStore:
         except BaseException as error:
             if is_from_signal(error):
                 raise
-            return failure(f"{self._describe(command)} returned a result that cannot be encoded: {text_of(error)}")
+            return self._unencodable(command, value, error)
         size = len(encoded)
         if size > RESULT_BYTES_MAX:
             return failure(f"{self._describe(command)} returned {size:,} bytes, and the limit is {RESULT_BYTES_MAX:,}")
         return [encoded]
+
+    def _unencodable(self, command: Command, value: Any, error: BaseException) -> list[Any]:
+        return failure(f"{self._describe(command)} returned a result that cannot be encoded: {text_of(error)}")
 
     def _encode_result(self, command: Command, value: Any) -> bytes:
         return encode(value) if type(value) in SCALARS else encode_plain(value, self.as_first_release)
@@ -128,7 +138,7 @@ class CallStore:
             raise StateMachineError(f"{self._name}.snapshot raised {type(error).__name__}: {error}") from error
         try:
             if self.transition and self.transition.keeps_layout and self._encode_state is pack:
-                entries = {STATE_KEY: self.transition.pack_state(state, type(self.machine)), SCHEMA_KEY: self.schema}
+                entries = {STATE_KEY: self.transition.pack_state(state), SCHEMA_KEY: self.schema}
             else:
                 entries = {STATE_KEY: self._encode_state(state), SCHEMA_KEY: self.own_schema}
             if self.keeps_tuples and (tuples := find_tuples(state)):
@@ -188,6 +198,24 @@ class TypedStore(CallStore):
             return is_allowed and command.key in self.transition.changes.narrowed
         return not is_allowed
 
+    def admit(self, operation: str, arguments: bytes, description: Description) -> bytes:
+        try:
+            method = self._commands[operation]
+            if description.items() <= method.usual_description.items():
+                return arguments
+            args, kwargs = method.decode_arguments(arguments)
+        except BaseException as error:
+            if is_from_signal(error):
+                raise
+            return arguments  # every replica refuses them
+        method.check_classes(description, args, kwargs, self._is_unknown_class)
+        return arguments
+
+    def _is_unknown_class(self, name: str) -> bool:
+        _, catalogue = describe(self.machine.__class__)
+        namesake = getattr(sys.modules.get(type(self.machine).__module__), name, None)
+        return name not in catalogue.classes and getattr(namesake, "__name__", None) != name
+
     def execute(self, command: Command, is_logged: bool = True) -> list[Any]:
         if self.transition is not None and is_logged and self.awaits_upgrade(command):
             if self.transition.allows(command.key, command.value) and not self.may_change_history:
@@ -224,11 +252,21 @@ class TypedStore(CallStore):
         return result
 
     def _encode_result(self, command: Command, value: Any) -> bytes:
-        encoded = encode_typed(value, self.transition.pack if self.transition else pack)
-        annotation = self._commands[command.key].result
-        if annotation.is_vague:
-            annotation.check_round_trip(value)
+        method = self._commands[command.key]
+        packer = self.transition.result_packer(method.is_read_only) if self.transition else _pack_result
+        encoded = encode_typed(value, packer)
+        if method.result.is_vague:
+            method.result.check_round_trip(value)
         return encoded
+
+    def _unencodable(self, command: Command, value: Any, error: BaseException) -> list[Any]:
+        """Earlier releases have recorded a result with UNSET as a failure, so replicas must go on counting it as one."""
+        if isinstance(error, UnsetField):
+            with suppress(*UNENCODABLE):
+                self._commands[command.key].result.check_round_trip(value)
+                if len(encoded := pack(value)) <= RESULT_BYTES_MAX:
+                    return uncompared(self._describe(command), encoded)
+        return super()._unencodable(command, value, error)
 
     def _describe(self, command: Command) -> str:
         return f"{self._name}.{command.key}"

@@ -143,7 +143,15 @@ class SortingEncoder:
         return self._scalars.issuperset(map(type, values))
 
 
+class UnsetField(TypeError):
+    """A dataclass holds ``msgspec.UNSET``, which releases up to 0.6.0 cannot encode."""
+
+
 class LosslessEncoder(SortingEncoder):
+    def __init__(self, refuses_unset: bool = False) -> None:
+        super().__init__()
+        self.refuses_unset = refuses_unset
+
     def pack(self, value: Any) -> bytes:
         """Encode a value so that ``unpack`` and its annotation bring it back."""
         try:
@@ -162,7 +170,12 @@ class LosslessEncoder(SortingEncoder):
         fields = {}
         for name in names:
             value = getattr(record, name)
-            fields[name] = value if type(value) in self._scalars else self.prepare(value)
+            if type(value) in self._scalars:
+                fields[name] = value
+            elif value is not msgspec.UNSET:
+                fields[name] = self.prepare(value)
+            elif self.refuses_unset:
+                raise UnsetField(f"{type(record).__name__}.{name} is UNSET")
         return fields
 
     def prepare_other(self, value: Any) -> Any:

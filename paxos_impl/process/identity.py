@@ -46,6 +46,8 @@ class Identity(msgspec.Struct):
     first_disks: dict[str, str] = {}
     refusal: str = ""
     """Why the peers have refused this directory for good."""
+    aliases: list[str] | None = None
+    """The addresses through which the node joined that are not in the roster, such as a proxy's. None if unknown."""
 
     def founding_disks(self) -> dict[str, str]:
         """The directories with which the cluster was created, as far as known. They tell clusters of one name apart."""

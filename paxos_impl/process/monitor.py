@@ -15,6 +15,8 @@ LOG_LINES = {
     "state_trusted": "the state matches the other replicas again, up to slot {slot}",
     "results_differ": "got other results than {extra}",
     "states_differ": "{extra}",
+    "fields_filled": "{extra}",
+    "fields_added": "has added {extra} in slot {slot}. Commands from before the upgrade are not reflected there",
     "command_hangs": "is still executing {extra}. If that never ends, make the command raise an exception for "
     "these arguments, and restart the nodes",
     "snapshot_unfaithful": "keeps its log, because a snapshot would lose data: {extra}. "

@@ -26,7 +26,8 @@ from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Request
 from paxos_impl import CommandFailed, SetupError, StateMachine
 from paxos_impl.library.annotations import Annotation, hints_of
-from paxos_impl.library.methods import Method, command_functions, method_of, pack_arguments
+from paxos_impl.library.arguments import pack_arguments
+from paxos_impl.library.methods import Method, command_functions, method_of
 from paxos_impl.library.readers import StateBuilder
 from paxos_impl.library.results import encode_typed
 from paxos_impl.library.values import unpack

@@ -5,7 +5,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from paxos_impl.client import QUICK_REDIRECTS, ClientSession, Finished
-from paxos_impl.messages import BUSY, EXPIRED, NO_NODE, Command, Reply, Request
+from paxos_impl.library.arguments import DESCRIBED
+from paxos_impl.messages import BUSY, EXPIRED, MALFORMED, NO_NODE, Command, Reply, Request
 from paxos_impl.sessions import CLOSE
 
 
@@ -54,6 +55,9 @@ class CallSession(ClientSession):
             self.postponed = (reply.seq, str(reply.result))
         has_expired = reply.status == EXPIRED and reply.result is None and reply.seq == command.seq
         is_only_attempt = self._unanswered - self._refused == 1
+        is_invalid = reply.status == MALFORMED and reply.seq == command.seq
+        if is_invalid and self._unanswered - self._refused > 1 and command.value.startswith(DESCRIBED):
+            return self._finish("info", None, source, reply.result)  # a leader with other code may have taken it
         if not (has_expired and is_only_attempt):
             return self.on_reply(now_ns, source, reply)
         self.session = 0

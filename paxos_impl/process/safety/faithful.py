@@ -29,6 +29,8 @@ class Findings(msgspec.Struct, frozen=True):
     """The size of the snapshot, if one could be made."""
     keeps_tuples: bool = False
     """The ``CallStore.keeps_tuples`` with which it was made."""
+    filled: tuple[str, ...] = ()
+    """The fields that the cluster's schema lacks, and whose values ``restore`` cannot derive from the others."""
 
 
 class Examiner:
@@ -61,6 +63,7 @@ class Examiner:
     def _examine(self) -> Findings:
         fingerprint = None
         size_bytes = None
+        filled: tuple[str, ...] = ()
         try:
             snapshot, fault = self._try_snapshot()
             outer = self._outer_state()
@@ -73,13 +76,23 @@ class Examiner:
                     copy, fault, unsaved = self._try_restore(snapshot, outer)
                 except StateMachineError as error:
                     fault = f"{error}{self._name_unencodable()}"
+                filled = self._filled_fields(copy) if fault else ()
+                fingerprint = msgspec.structs.replace(fingerprint, is_filled=bool(filled))
             unsaved &= fingerprint.attributes.keys()
             fingerprint = _with_unsaved(fingerprint, unsaved - _saved(copy or self._make_store(), unsaved))
         except Exception as error:  # from a user's __eq__ or __repr__, for example
             fault = f"it cannot be checked: {type(error).__name__}: {error}"
         return Findings(
-            fault.encode(errors="backslashreplace").decode(), fingerprint, size_bytes, self.store.keeps_tuples
+            fault.encode(errors="backslashreplace").decode(), fingerprint, size_bytes, self.store.keeps_tuples, filled
         )
+
+    def _filled_fields(self, copy: CallStore | None) -> tuple[str, ...]:
+        transition = self.store.transition
+        if transition is None or not transition.added:
+            return ()
+        live = transition.sum_new_values(self.store.machine)
+        restored = transition.sum_new_values(copy.machine) if copy else {}
+        return tuple(sorted({name for name, _ in live.items() ^ restored.items()}))
 
     def fingerprint(self) -> Fingerprint:
         return self._fingerprint(_snapshot_or_none(self.store), self._outer_state())

@@ -28,6 +28,8 @@ class Fingerprint(msgspec.Struct, frozen=True, array_like=True):
     """The checksum of the snapshot; None if none could be made."""
     unsaved: frozenset[str] = frozenset()
     """The paths that ``restore`` left alone. Those of which both states say so, such as a start time, do not count."""
+    is_filled: bool = False
+    """New fields hold values that the snapshot leaves out (``rollout.py``)."""
 
     def changed_path(self, later: "Fingerprint") -> str | None:
         """Where the later state differs. Attributes and fields that only the later one has do not count."""
@@ -55,7 +57,7 @@ class Fingerprint(msgspec.Struct, frozen=True, array_like=True):
         """Only the shortest paths, so that it fits in a message."""
         paths = sorted(self.attributes, key=lambda path: (len(path), path))[:_PATHS_SENT]
         attributes = {path: self.attributes[path] for path in paths}
-        return Fingerprint(attributes, self.snapshot, self.unsaved.intersection(paths))
+        return Fingerprint(attributes, self.snapshot, self.unsaved.intersection(paths), self.is_filled)
 
     def _has_snapshot_of(self, other: "Fingerprint") -> bool:
         return self.snapshot is not None and self.snapshot == other.snapshot

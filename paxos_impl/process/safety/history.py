@@ -4,7 +4,7 @@
 they survive SIGKILL, but a power cut can lose the latest. That weakens the check of a replay, and loses no data.
 
 ``parting-snapshot`` holds the state at the last clean stop. Code with a higher version starts from it, so that it need
-not execute old commands. Other code ignores it.
+not execute old commands. Other code ignores it, unless the node stopped before the snapshot of an upgrade was durable.
 """
 
 import struct
@@ -21,6 +21,8 @@ from paxos_impl.process.safety.fingerprints import Fingerprint
 
 FILE_NAME = "history"
 PARTING_NAME = "parting-snapshot"
+ANY_VERSION = 0
+"""The version of a parting snapshot from which any code starts."""
 COMPACT_BYTES = 1 << 18
 _PARTING_HEAD = struct.Struct("<QQ")
 """The slot, and the version of the code that wrote it."""

@@ -11,22 +11,34 @@ from contextlib import suppress
 
 from paxos_impl.context import Context
 from paxos_impl.library.attributes import attributes_of
-from paxos_impl.library.calls import CALL
+from paxos_impl.library.calls import has_calls
 from paxos_impl.library.comparing import ComparingLearner, ResultsDiffer, name_operations
 from paxos_impl.library.stores import HistoryDiffers, StateMachineError
 from paxos_impl.log import AnyRecord, Checkpoint, StorageFault
 from paxos_impl.messages import Reply, Value
 from paxos_impl.process.safety.code import program_of
 from paxos_impl.process.safety.fingerprints import Fingerprint
-from paxos_impl.process.safety.history import Forecast, History, Owner, Results, State, identify
+from paxos_impl.process.safety.history import ANY_VERSION, Forecast, History, Owner, Results, State, identify
 from paxos_impl.process.safety.peer_states import PeerStates
+from paxos_impl.process.safety.rollout import Rollout
 from paxos_impl.process.safety.slices import SlicingApplier
 from paxos_impl.process.safety.snapshots import CheckedSnapshots
-from paxos_impl.process.safety.versions import COMPARE_STATES, NEW_CHECKSUM, PLEASE_COMPARE_STATES, VersionedState
+from paxos_impl.process.safety.versions import (
+    COMPARE_STATES,
+    EXAMINE,
+    NEW_CHECKSUM,
+    PLEASE_COMPARE_STATES,
+    UPGRADE,
+    VersionedState,
+)
 from paxos_impl.sessions import StateMachine
 from paxos_impl.state_machine import has_typed_commands, has_typed_state
 from paxos_impl.tally import QuorumTest, Tally
 
+OTHER_CODE_ADVICE = (
+    "It runs other code: start it with the code of the others. To change behaviour, raise code_version, and keep the "
+    "old behaviour while self.cluster_version is lower"
+)
 COMPARISON_TIMEOUTS = 10
 """How many election timeouts an outvoted node waits for a comparison of states."""
 
@@ -80,8 +92,6 @@ class LibraryLearner(ComparingLearner):
     def problems(self) -> list[str]:
         """What an operator should know about this node."""
         found = [f"got other results than {self.name_of(peer)} {where}" for peer, where in self.differences.items()]
-        if fault := self.snapshot_fault():
-            found.append(f"keeps its log, because a snapshot would lose data: {fault}")
         if self.awaited_leader is not None:
             found.append(f"runs changed code, and waits for {self.name_of(self.awaited_leader)} to check it")
         return found
@@ -104,6 +114,9 @@ class CheckingLearner(LibraryLearner):
         super().__init__(context, machine, make_tally)
         self.snapshots.on_fingerprint = self.record_state
         self.peers = PeerStates(context, self.learners, self.on_other_state)
+        self.rollout = Rollout(context, self.machine, self.snapshots, self.peers)
+        self.snapshots.may_replace_log = self.rollout.may_replace_log
+        self._upgrade_slot = 0
         self.handlers[Reply] = self.on_state_report
         self._reads: set[str] = set()
         self._expected_state: State | None = None
@@ -120,7 +133,11 @@ class CheckingLearner(LibraryLearner):
         return self.snapshots.fault
 
     def problems(self) -> list[str]:
-        return super().problems() + [self.describe_other_state(peer) for peer in self.peers.differing_members()]
+        found = super().problems()
+        if self.snapshots.fault and not self.snapshots.filled:
+            found.append(f"keeps its log, because a snapshot would lose data: {self.snapshots.fault}")
+        found += map(self.describe_other_state, self.peers.differing_members())
+        return found + self.rollout.problems()
 
     def is_confirmed(self, slot: int) -> bool:
         return self.machine.level == 0 or self.peers.is_confirmed(slot)  # the first release reports no states
@@ -150,11 +167,11 @@ class CheckingLearner(LibraryLearner):
             return False
         has_decrees = bool(self.machine.decrees)
         if has_decrees:
+            needs_snapshot = self.machine.decrees != {EXAMINE}
+            self.note_upgrade(slot)
             self.take_decrees()
         history = self.history
-        if slot in history.results and history.results[slot].commands != identify(value):
-            self.forget_history_after(slot - 1)  # it came with a backup, and goes further than the backup's log
-        if slot in history.results:
+        if slot in history.results and self.is_replayed(slot, value):
             self.check_results(history.results[slot], value)
             if self._expected_state is not None and self._expected_state.slot == slot:
                 self.check_state(self._expected_state)
@@ -166,15 +183,32 @@ class CheckingLearner(LibraryLearner):
         self.on_applied(slot)
         if has_decrees:
             self.record_owner()
-            self.snapshots.take_snapshot()  # so that later code need not execute the commands before it
+            if needs_snapshot:
+                self.snapshots.take_snapshot_now()  # so that later code need not execute the commands before it
+            else:
+                self.snapshots.examine_now()
         if not self.chosen.recovering and self.snapshots.is_due_after(slot):
             self.examine()
         return True
+
+    def is_replayed(self, slot: int, value: Value) -> bool:
+        """Whether the slot's recorded results are those of this value. A backup's history may go further than its log."""
+        if self.history.results[slot].commands == identify(value):
+            return True
+        self.forget_history_after(slot - 1)
+        return False
 
     def execute_silently(self, value: Value) -> None:
         """Execute a value as the next slot, in a learner that will never serve again."""
         self.applier.execute_some(self.applier.applied + 1, value, answers_clients=False, may_pause=False)
         self.take_decrees()
+
+    def note_upgrade(self, slot: int) -> None:
+        if UPGRADE not in self.machine.decrees:
+            return
+        self._upgrade_slot = slot
+        if self.machine.added_fields:
+            self.trace("fields_added", None, slot, None, " and ".join(self.machine.added_fields))
 
     def take_decrees(self) -> None:
         if NEW_CHECKSUM in self.machine.decrees:
@@ -189,6 +223,7 @@ class CheckingLearner(LibraryLearner):
     def restore(self, data: bytes) -> None:
         super().restore(data)
         self.snapshots.restored_bytes = len(data)
+        self.rollout.checked_slot = self.applier.applied
 
     # -- recording ----------------------------------------------------------------------------------------------------
 
@@ -224,6 +259,7 @@ class CheckingLearner(LibraryLearner):
             self._newly_recorded.add(slot)
         self.history.add_state(State(slot, self.code.version, fingerprint, not self.snapshots.fault))
         self.peers.add_own(slot, fingerprint)
+        self.rollout.on_examined()
 
     def on_comparison_due(self) -> None:
         self.history.flush()
@@ -255,8 +291,11 @@ class CheckingLearner(LibraryLearner):
     def write_parting_snapshot(self) -> None:
         slot = self.applier.applied
         self.snapshots.note_findings(slot, self.snapshots.examiner.examine())
-        is_earlier_one_needed = self.snapshots.durable_slot < self.snapshots.installed_slot
-        if not self.snapshots.fault and not is_earlier_one_needed:
+        if self.snapshots.fault:
+            return
+        if self.snapshots.durable_slot < self._upgrade_slot:  # it stands in for the upgrade's snapshot
+            self.history.write_parting(slot, ANY_VERSION, self.applier.snapshot_content())
+        elif self.snapshots.durable_slot >= self.snapshots.installed_slot:  # otherwise the earlier one is needed
             self.history.write_parting(slot, self.code.version, self.applier.snapshot_content())
 
     def write_forecast(self) -> None:
@@ -281,6 +320,7 @@ class CheckingLearner(LibraryLearner):
         if history.states:
             latest = history.states[max(history.states)]
             self._expected_state = latest if latest.version == self.code.version else None
+        self.rollout.is_new_code = self.is_new_code()
         parting = history.read_parting(checkpoint.slot, self.code.version)
         if parting is None:
             super().replay(checkpoint, records)
@@ -288,22 +328,27 @@ class CheckingLearner(LibraryLearner):
             self.install(parting)
             self.replay_log(checkpoint, records)
         self._recovered_slot = self.applier.applied
+        if self.rollout.is_new_code and not self.program.may_change_history:
+            self.rollout.checked_slot = self.applier.applied  # by the trial replay
         self._may_compare_states = self.applier.applied > 0
         self.set_timer("states", 0)
         self.awaited_leader = self.leader_of_unchecked_votes()
         if self.awaited_leader is not None:
             self.trace("awaits_leader", None, 0, None, (self.name_of(self.awaited_leader), self.code.digest))
 
+    def is_new_code(self) -> bool:
+        return self.history.owner is not None and self.history.owner.digest != self.code.digest
+
     def leader_of_unchecked_votes(self) -> int | None:
         """If the code has changed: the node that may have acknowledged commands whose results are not recorded here."""
         history = self.history
-        if history.owner is None or history.owner.digest == self.code.digest or self.program.may_change_history:
+        if not self.is_new_code() or self.program.may_change_history:
             return None
         forecast = history.forecast.results if history.forecast else []
         checked_slot = max([self.snapshots.slot, *history.results, *(entry.slot for entry in forecast)])
         votes = self.chosen.votes
         unchecked = [value for slot, (_, value) in votes.items() if slot > checked_slot]
-        if not any(command.f == CALL for value in unchecked for command in value):
+        if not has_calls(unchecked):
             return None
         _, leader = max(ballot for ballot, _ in votes.values())
         return None if leader == self.node else leader
@@ -330,12 +375,22 @@ class CheckingLearner(LibraryLearner):
             now, attributes_of(type(store.machine)).annotations
         )
 
+    def lacks_faithful_snapshot(self) -> bool:
+        """Releases without a schema did not record that."""
+        states = self.history.states
+        return bool(states and self.machine.store.schema) and not states[max(states)].is_faithful
+
     def refusal(self, what: str) -> HistoryDiffers:
         owner = self.history.owner
         if owner is not None and owner.digest == self.code.digest:
             advice = (
                 "Its source is unchanged, so a command depends on the time, random numbers or the order of a set, "
                 "or on a module or setting that has changed, or a read_only method changes the state. Correct that first"
+            )
+        elif self.lacks_faithful_snapshot():
+            advice = (
+                "The earlier code could not make a faithful snapshot, so this code must execute the old commands. "
+                "First run a release that only corrects restore, until status reports no problem, and stop it cleanly"
             )
         else:
             advice = (
@@ -362,9 +417,21 @@ class CheckingLearner(LibraryLearner):
         self.forget_disputed()
         return True
 
+    def describe_differences(self) -> str:
+        if self.machine.store.transition:
+            self.snapshots.filled = self.snapshots.examiner.examine().filled
+        if filling := self.rollout.filling():
+            return f"{self.name_of(self.node)} got other results than its peers, and {filling}"
+        advice = f". {OTHER_CODE_ADVICE}" if self.peers.has_other_code() else ""
+        return super().describe_differences() + advice
+
     def on_state_report(self, source: int, message: Reply) -> None:
         self.peers.on_report(source, message)
         self.snapshots.set_upgrading(self.peers.has_other_code())
+        self.snapshots.adopt_held()
+        if self.rollout.must_stop():
+            self.forget_disputed()
+            raise ResultsDiffer(f"{self.name_of(self.node)} {self.rollout.filling()}")
         if self.peers.differences:
             self.check_state_soon()
 
@@ -384,8 +451,12 @@ class CheckingLearner(LibraryLearner):
         return f"has another value in {self.code.name}.{path} than {self.name_of(peer)}, which arose {slots}"
 
     def is_state_outvoted(self) -> bool:
-        """The first release ran an ``apply`` that stores the time, so such a class never stops a whole cluster."""
-        if has_typed_commands(type(self.machine.store.machine)):
+        """An upgrade that can still be undone never stops a whole cluster.
+
+        Nor does a hand-written ``apply``, because the first release ran one that stores the time.
+        """
+        store = self.machine.store
+        if has_typed_commands(type(store.machine)) and store.transition is None:
             return self.peers.cannot_be_in_majority()
         return self.peers.has_majority_against()
 
@@ -394,7 +465,7 @@ class CheckingLearner(LibraryLearner):
             return
         self.forget_disputed()
         if self.peers.has_other_code():
-            advice = "It runs other code: start it with the code of the others, or change behaviour by cluster_version"
+            advice = OTHER_CODE_ADVICE
         else:
             advice = (
                 "Make sure that no command uses the time, random numbers or the order of a set, and that no "
@@ -408,9 +479,10 @@ class CheckingLearner(LibraryLearner):
     def forget_disputed(self) -> None:
         agreed_slots = [self.agreed_slot.get(peer, 0) for peer in self.differences]
         agreed_slots += [self.peers.agreed_slot.get(peer, 0) for peer in self.peers.differences]
-        last_slot = max(min(agreed_slots), self._recovered_slot or 0)
+        agreed_slot = min(agreed_slots, default=0)
+        last_slot = max(agreed_slot, self._recovered_slot or 0)
         for slot in self._newly_recorded:
-            if slot > min(agreed_slots):
+            if slot > agreed_slot:
                 self.history.states.pop(slot, None)
         self.forget_history_after(last_slot)
 

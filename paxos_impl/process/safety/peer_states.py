@@ -1,7 +1,7 @@
 """PeerStates: replicas compare the fingerprints of their states, because many commands return nothing.
 
 Rules
-* Only attributes that **both nodes have** are compared, so an upgrade can add some.
+* Only attributes that **both nodes have** are compared, so an upgrade can add some. ``rollout.py`` checks those.
 * A node that does not vote yet only listens, so newcomers with other code cannot outvote the members.
 * A report travels as a ``Reply``, which nodes of the first release ignore.
 """
@@ -44,7 +44,9 @@ class PeerStates(Component):
         self.own: dict[int, Fingerprint] = {}
         self._theirs: dict[int, dict[int, Fingerprint]] = {}
         self._last_report: dict[int, _Report] = {}
+        self._heard_ns: dict[int, int] = {}
         self._compared_slot: dict[int, int] = {}
+        self._compared: dict[int, tuple[Fingerprint, Fingerprint]] = {}
         self.on_timer("states", self.ask_peers)
 
     def add_own(self, slot: int, fingerprint: Fingerprint) -> None:
@@ -62,6 +64,10 @@ class PeerStates(Component):
                 self._report(peer, slot, asks=True)
                 self.set_timer("states", self.config.election_timeout_ns)
 
+    def ask_all(self) -> None:
+        for peer in self._peers():
+            self._report(peer, max(self.own, default=0), asks=True)
+
     def on_report(self, source: int, message: Reply) -> None:
         if message.status != STATE_REPORT or source not in self._peers():
             return
@@ -72,6 +78,7 @@ class PeerStates(Component):
         if not report.votes or self._last_report.get(source, report).digest != report.digest:
             self._forget(source)
         self._last_report[source] = report
+        self._heard_ns[source] = self.context.now_ns
         if report.votes and report.fingerprint is not None:
             _remember(self._theirs.setdefault(source, {}), report.slot, report.fingerprint)
             self._compare(source, report.slot)
@@ -80,6 +87,29 @@ class PeerStates(Component):
 
     def has_other_code(self) -> bool:
         return any(report.digest != self._digest for report in self._last_reports())
+
+    def has_reports(self) -> bool:
+        return bool(self._last_reports())
+
+    def all_run_other_code(self, since_ns: int) -> bool:
+        """Whether the peers are a majority, and have all reported one other code since that time."""
+        peers = self._peers()
+        if len(peers) < 2 or any(self._heard_ns.get(peer, -1) < since_ns for peer in peers):
+            return False
+        reports = self._last_reports()
+        digests = {report.digest for report in reports}
+        return len(digests) == 1 and self._digest not in digests and all(report.votes for report in reports)
+
+    def have_all_been_compared(self, since_slot: int) -> bool:
+        return all(self._compared_slot.get(peer, 0) >= since_slot for peer in self._peers())
+
+    def last_compared(self) -> list[tuple[Fingerprint, Fingerprint]]:
+        """This node's state and each peer's, at the last slot at which both were known."""
+        return [self._compared[peer] for peer in self._peers() if peer in self._compared_slot]
+
+    def has_majority_for(self, since_slot: int) -> bool:
+        agreeing = [peer for peer in self._peers() if self.agreed_slot.get(peer, 0) >= since_slot]
+        return 1 + len(agreeing) > len(self._members()) // 2
 
     def is_confirmed(self, slot: int) -> bool:
         """Whether the voting members run the same code, or one has had the same state since this slot."""
@@ -128,6 +158,7 @@ class PeerStates(Component):
         if theirs is None or slot not in self.own or slot < self._compared_slot.get(peer, 0):
             return
         self._compared_slot[peer] = slot
+        self._compared[peer] = (self.own[slot], theirs)
         path = self.own[slot].differing_path(theirs)
         if path is None:
             self.agreed_slot[peer] = slot

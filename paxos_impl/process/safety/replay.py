@@ -1,7 +1,7 @@
 """A trial replay before a node starts, which refuses code that would change history. It writes nothing."""
 
 import random
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import closing, suppress
 from itertools import count, takewhile
 from pathlib import Path
@@ -13,7 +13,7 @@ from paxos_impl.config import Config
 from paxos_impl.errors import SetupError
 from paxos_impl.files import Files
 from paxos_impl.library.attributes import restored_values
-from paxos_impl.library.calls import CALL
+from paxos_impl.library.calls import CALL, has_calls
 from paxos_impl.library.comparing import name_operations
 from paxos_impl.library.stores import HistoryDiffers, StateMachineError
 from paxos_impl.log import Checkpoint, Log, StorageFault
@@ -22,9 +22,13 @@ from paxos_impl.parts import Parts
 from paxos_impl.process.monitor import Monitor
 from paxos_impl.process.safety.code import Program
 from paxos_impl.process.safety.conversion import lost_attributes, lost_fields
+from paxos_impl.process.safety.faithful import Examiner
+from paxos_impl.process.safety.fingerprints import sum_attributes
 from paxos_impl.process.safety.forked import Forked
 from paxos_impl.process.safety.history import State, identify
 from paxos_impl.process.safety.learners import CheckingLearner, LibraryLearner
+from paxos_impl.process.safety.rollout import describe_filling
+from paxos_impl.process.safety.shapes import attributes_of
 from paxos_impl.process.safety.versions import UPGRADE
 from paxos_impl.process.safety.watchdog import watching_commands
 from paxos_impl.sessions import APPLIED, StateImage
@@ -137,19 +141,25 @@ def _compare_with_history(
         (slot for slot in history.states if first_slot <= slot <= first_slot + len(values)), default=first_slot
     )
     before, after = values[: state_slot - first_slot], values[state_slot - first_slot :]
+    state = history.states.get(state_slot)
+    new_attributes = _sum_new_attributes(learner, state) if state else {}
     _execute(learner, before)
-    if state := history.states.get(state_slot):
-        is_restored = bool(image) and not _has_calls(before)
+    if state:
+        is_restored = bool(image) and not has_calls(before)
         has_restore = type(learner.machine.store.machine).restore is not StateMachine.restore
         may_convert = has_restore and state.version < learner.code.version
-        if not may_convert or _has_calls(before):
+        if not may_convert or has_calls(before):
             learner.check_state(state)
         elif is_restored:
             _check_conversion(learner, state, image, given)
         given.clear()  # it is as large as the state
+        if has_calls(before):
+            _check_new_paths(learner, state, new_attributes)
         if state.is_faithful or is_restored:
             _check_own_snapshot(learner)
     _execute(learner, after)
+    if has_calls(values):
+        _check_new_fields(learner)
     return state_slot
 
 
@@ -157,11 +167,52 @@ def _execute(learner: CheckingLearner, values: list[Value]) -> None:
     for value in values:
         learner.execute_silently(value)
         if recorded := learner.history.results.get(learner.applier.applied):
+            if recorded.checksum != learner.applier.outcomes:
+                _check_new_fields(learner)  # a field names the cause more exactly
             learner.check_results(recorded, value)
 
 
-def _has_calls(values: list[Value]) -> bool:
-    return any(command.f == CALL for value in values for command in value)
+def _check_new_fields(learner: CheckingLearner) -> None:
+    """A node that has served with this code starts again, because the others may need it (``rollout.py``)."""
+    transition = learner.machine.store.transition
+    if transition and transition.added and learner.is_new_code():
+        _refuse_filled(learner, learner.snapshots.examiner.examine().filled)
+
+
+def _sum_new_attributes(learner: CheckingLearner, recorded: State) -> dict[str, int]:
+    machine = learner.machine.store.machine
+    new = {name: value for name, value in attributes_of(machine).items() if name not in recorded.fingerprint.attributes}
+    return sum_attributes(new, machine)
+
+
+def _check_new_paths(learner: CheckingLearner, recorded: State, expected: dict[str, int]) -> None:
+    """Without a schema of the state, only the recorded paths say what is new.
+
+    A new path must hold what it would after restoring the parting snapshot. Without one, only the attributes in
+    ``expected`` are checked, which the replay must not have changed.
+    """
+    store = learner.machine.store
+    if not learner.is_new_code() or (store.schema and has_typed_state(type(store.machine))):
+        return
+    now = learner.snapshots.examiner.examine().fingerprint
+    if now is None or now.snapshot == recorded.fingerprint.snapshot or recorded.fingerprint.snapshot is None:
+        return
+    parting = learner.history.read_parting(recorded.slot - 1, learner.code.version + 1)
+    if parting and (image := msgspec.msgpack.decode(parting, type=StateImage)).slot == recorded.slot:
+        with suppress(StateMachineError):
+            copy = learner.program()
+            copy.load(image.data)
+            if Examiner(copy, learner.program).checksum() == learner.snapshots.examiner.checksum():
+                return
+            expected = dict.fromkeys(now.attributes, 0) | sum_attributes(attributes_of(copy.machine), copy.machine)
+    new = (now.without_classes().keys() & expected.keys()) - recorded.fingerprint.attributes.keys() - now.unsaved
+    _refuse_filled(learner, [f"{learner.code.name}.{path}" for path in new if now.attributes[path] != expected[path]])
+
+
+def _refuse_filled(learner: CheckingLearner, fields: Collection[str]) -> None:
+    if fields:
+        code = learner.code
+        raise HistoryDiffers(f"{code.name} {describe_filling(fields, code, learner.machine.version)}")
 
 
 def _load(learner: CheckingLearner, image: bytes) -> dict[str, Any]:
@@ -213,7 +264,7 @@ def _check_clean_stop(learner: LibraryLearner, version: int, verified_slot: int,
     if code.version <= max([version, *(state.version for state in history.states.values())]):
         return
     unverified = [values[slot] for slot in takewhile(values.__contains__, count(verified_slot + 1))]
-    if _has_calls(unverified):
+    if has_calls(unverified):
         raise EffectUnknown(
             f"the state after the last commands ({name_operations(unverified)}) was not saved, and code_version "
             f"{code.version} may give them another effect. Start the earlier class once, and stop it cleanly. "

@@ -42,6 +42,7 @@ class _Running:
     began_ns: int
     image: bytes | None
     """The snapshot that waits for the findings."""
+    is_awaited: bool
 
 
 class CheckedSnapshots(Snapshots):
@@ -52,6 +53,11 @@ class CheckedSnapshots(Snapshots):
         self.on_fingerprint: Callable[[int, Fingerprint], None] = lambda slot, fingerprint: None
         self.fault = ""
         """Why a snapshot would lose data, according to the latest examination."""
+        self.filled: tuple[str, ...] = ()
+        """The new fields that are to blame for it (``rollout.py``)."""
+        self.may_replace_log: Callable[[int], bool] = lambda slot: True
+        self._held: list[tuple[int, bytes]] = []
+        """The oldest and the newest faithful snapshot that may not yet, with their slots."""
         self.examined_slot = 0
         self.rested_ns = -BURST_NS
         """When the budget allows the next examination."""
@@ -73,6 +79,10 @@ class CheckedSnapshots(Snapshots):
         self.logged_before = self.logged_bytes()
         if self.fault and not self.is_quick and self.context.now_ns < self.rested_ns:
             return
+        self.take_snapshot_now()
+
+    def take_snapshot_now(self) -> None:
+        self.logged_before = self.logged_bytes()
         self.cancel()
         try:
             image = self.applier.snapshot_content()
@@ -80,8 +90,15 @@ class CheckedSnapshots(Snapshots):
             image = None  # the examination says why
         self.examine(image)
 
+    def examine_now(self) -> None:
+        """Unlike a snapshot, this does not block the node. No regular snapshot interrupts it."""
+        self.cancel()
+        self.examine()
+        if self._running is not None:
+            self._running.is_awaited = True
+
     def is_encoding(self) -> bool:
-        return self._running is not None and self._running.image is not None
+        return self._running is not None and self._running.is_awaited
 
     def digest_if_small(self) -> None:
         """Only the harness reads this digest, and computing it would call the user's ``snapshot``."""
@@ -126,7 +143,7 @@ class CheckedSnapshots(Snapshots):
         except OSError as error:
             self._give_up(slot, str(error))
             return
-        self._running = _Running(process, slot, self.context.now_ns, image)
+        self._running = _Running(process, slot, self.context.now_ns, image, is_awaited=image is not None)
         self.set_timer("examination", self.config.heartbeat_ns)
 
     def cancel(self) -> None:
@@ -175,14 +192,26 @@ class CheckedSnapshots(Snapshots):
         self.is_quick = took_ns <= QUICK_NS
         is_image_examined = findings.keeps_tuples == self.examiner.store.keeps_tuples
         self.note_findings(slot, findings)
-        if image is not None and is_image_examined and not findings.fault and slot >= self.slot:
-            self.adopt(slot, image, None)
+        if image is not None and is_image_examined and not findings.fault:
+            self._held[1:] = [(slot, image)]
+        self.adopt_held()
+
+    def adopt_held(self) -> None:
+        held, self._held = self._held, []
+        for slot, image in held:
+            if slot < self.slot:
+                continue
+            if slot == self.extra_slot or self.may_replace_log(slot):
+                self.adopt(slot, image, None)
+            else:
+                self._held.append((slot, image))
 
     def note_findings(self, slot: int, findings: Findings) -> None:
         self.fault = findings.fault
+        self.filled = findings.filled
         self.examiner.store.keeps_tuples = findings.keeps_tuples
         is_repeat = self._reported_ns is not None and self.context.now_ns - self._reported_ns < PATIENCE_NS
-        if findings.fault and not is_repeat:
+        if findings.fault and not findings.filled and not is_repeat:
             self._reported_ns = self.context.now_ns
             self.trace("snapshot_unfaithful", None, slot, None, findings.fault)
         if findings.fingerprint is not None:

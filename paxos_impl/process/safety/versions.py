@@ -5,6 +5,7 @@ release, which knows none of this, 1 as long as one may know no schemas, and 2 a
 
 Rules
 * They rise by a decree, which a leader proposes once **every member** has announced that it runs such code.
+  If one has already executed commands with it, the members compare their states first (``rollout.py``).
 * A new cluster has no history to protect, so its first slot sets all but the level without waiting.
 * Nodes of the first release must ignore all this. So the decrees are checksum decrees with a key, the notices are
   checksums of slots below 1, and a snapshot has the values in a further field.
@@ -20,7 +21,7 @@ import msgspec
 from paxos_impl.context import Context
 from paxos_impl.decrees import CHECKSUM, CHECKSUMS
 from paxos_impl.library.calls import AWAITS_UPGRADE, CallSessions
-from paxos_impl.messages import BUSY, Command, StateChecksum
+from paxos_impl.messages import BUSY, Ballot, Command, StateChecksum
 from paxos_impl.process.safety.code import Code, program_of
 from paxos_impl.promises import PromiseBook
 from paxos_impl.proposer import Proposer
@@ -34,6 +35,8 @@ UPGRADE = "upgrade"
 """The decree that sets the class, the version and the level."""
 COMPARE_STATES = "compare-states"
 """The decree that restarts the checksum of results from a checksum of the state (``comparing.py``)."""
+EXAMINE = "examine"
+"""The decree after which every member examines its state, so that all can be compared at one slot."""
 PLEASE_COMPARE_STATES = StateChecksum(slot=0, checksum=0, asks=True)
 
 
@@ -55,6 +58,10 @@ class VersionedState(CallSessions):
         super().__init__(store, max_sessions)
         self.decrees: set[str] = set()
         """The decrees that have taken effect in the current slot. The learner takes them."""
+        self.examine_slot = 0
+        """The slot of the last ``EXAMINE``."""
+        self.added_fields: list[str] = []
+        """Those that the last upgrade has added to the state."""
         self._set("", 1, 0, "")
 
     def _set(self, name: str, version: int, level: int, schema: str) -> None:
@@ -83,11 +90,16 @@ class VersionedState(CallSessions):
             is_new_code = version > self.version or self.name not in ("", name) or schema != self.store.schema
             if is_new_code and slot > 1:
                 self.decrees.add(UPGRADE)
+                transition = self.store.transition
+                self.added_fields = transition.added_fields() if transition and schema == self.store.own_schema else []
             if self.level < LEVEL <= level and slot > 1:
                 self.decrees.add(NEW_CHECKSUM)
             self._set(name, max(version, self.version), max(level, self.level), schema)
         elif decree.key == COMPARE_STATES and self.level:
             self.decrees.add(COMPARE_STATES)
+        elif decree.key == EXAMINE and self.store.transition:
+            self.decrees.add(EXAMINE)
+            self.examine_slot = slot
         return super().apply_decree(slot, decree)
 
     def optional_fields(self) -> list[Any]:
@@ -117,7 +129,10 @@ class UpgradingProposer(Proposer):
         self.replicated: VersionedState | None = None
         """None with separate roles. Only a ``Cluster`` has those, and all of its agents run the same code."""
         self._schema = program_of(context).schema
-        self._announcement = (-self.code.version, zlib.crc32((self.code.name + self._schema).encode(), 1))
+        checksum = zlib.crc32((self.code.name + self._schema).encode(), 1)
+        self._announcement = (-self.code.version, checksum)
+        self._announcement_after_calls = (-self.code.version, checksum ^ 1)
+        self._has_executed_calls: dict[int, bool] = {}
         self._same_code: dict[int, tuple[int, int]] = {}
         """Peer -> (its incarnation, the time) when it last announced this node's code."""
         self.handlers[StateChecksum] = self.on_notice
@@ -131,19 +146,26 @@ class UpgradingProposer(Proposer):
         if self.replicated is None or self.replicated.is_current():
             return
         for peer in self.replicated.members.latest.keys() - {self.node}:
-            self.send(peer, StateChecksum(*self._announcement, asks=True))
+            self.send(peer, StateChecksum(*self.announcement(), asks=True))
         if self.is_unanimous():
-            self.propose_upgrade(LEVEL)
+            self.on_unanimous()
         self.set_timer("announce", self.config.heartbeat_ns)
+
+    def announcement(self) -> tuple[int, int]:
+        return self._announcement
+
+    def on_unanimous(self) -> None:
+        self.propose_upgrade(LEVEL)
 
     def on_notice(self, source: int, notice: StateChecksum) -> None:
         if notice == PLEASE_COMPARE_STATES:
             if self.replicated is None or self.replicated.is_current():
                 self.propose_decree(COMPARE_STATES)
-        elif (notice.slot, notice.checksum) == self._announcement:
+        elif (notice.slot, notice.checksum) in (self._announcement, self._announcement_after_calls):
+            self._has_executed_calls[source] = (notice.slot, notice.checksum) != self._announcement
             self._same_code[source] = (self.local.incarnation_of(source), self.context.now_ns)
             if notice.asks:
-                self.send(source, StateChecksum(*self._announcement))
+                self.send(source, StateChecksum(*self.announcement()))
 
     def is_unanimous(self) -> bool:
         if self.replicated is None:
@@ -162,7 +184,7 @@ class UpgradingProposer(Proposer):
         if self.replicated is not None and self.replicated.is_current():
             return
         if self.is_unanimous():
-            self.propose_upgrade(LEVEL)
+            self.on_unanimous()
         elif self.slots.next_slot == 1:
             self.propose_upgrade(level=0)
 
@@ -170,13 +192,56 @@ class UpgradingProposer(Proposer):
         extension = [level, self._schema] if self._schema else None
         self.propose_decree(UPGRADE, [self.code.name, self.code.version, min(level, 1)], extension)
 
+    def may_propose_decree(self) -> bool:
+        return self.leadership.state == LEADING and CHECKSUMS not in self.requests.in_progress
+
     def propose_decree(self, key: str, value: Any = None, extension: Any = None) -> None:
-        if self.leadership.state == LEADING and CHECKSUMS not in self.requests.in_progress:
+        if self.may_propose_decree():
             self.requests.enqueue(Command(CHECKSUMS, self.slots.next_slot, 0, CHECKSUM, key, value, extension))
+
+
+class _Examination(msgspec.Struct, frozen=True):
+    """An ``EXAMINE`` that this node has proposed. It says nothing about a peer that has restarted since."""
+
+    incarnations: dict[int, int]
+    ballot: Ballot
+    slot: int
 
 
 class SchemaProposer(UpgradingProposer):
     """The proposer for a user's class. A call on which old and new members disagree waits at its client."""
+
+    _examination: _Examination | None = None
+
+    @property
+    def rollout(self) -> Any:
+        replica: Any = self.local
+        return replica.learner.rollout
+
+    def announcement(self) -> tuple[int, int]:
+        return self._announcement_after_calls if self.rollout.has_executed_calls() else self._announcement
+
+    def on_unanimous(self) -> None:
+        if self.replicated is None or program_of(self.context).runs_everywhere:
+            self.propose_upgrade(LEVEL)
+            return
+        peers = self.replicated.members.latest.keys() - {self.node}
+        incarnations = {peer: self.local.incarnation_of(peer) for peer in peers}
+        may_differ = any(self._has_executed_calls[peer] or self.rollout.has_executed_calls() for peer in peers)
+        asked = self._examination
+        if not may_differ:
+            self.propose_upgrade(LEVEL)
+        elif asked is None or asked.incarnations != incarnations:
+            self.propose_examination(incarnations)
+        elif self.rollout.have_equal_states(asked.slot):
+            self.propose_upgrade(LEVEL)
+        elif self.replicated.examine_slot < asked.slot and asked.ballot != self.leadership.ballot:
+            self.propose_examination(incarnations)  # an election may have lost it
+
+    def propose_examination(self, incarnations: dict[int, int]) -> None:
+        if self.may_propose_decree():
+            self._examination = _Examination(incarnations, self.leadership.ballot, self.slots.next_slot)
+            self.propose_decree(EXAMINE)
 
     def is_unanimous(self) -> bool:
         return program_of(self.context).runs_everywhere or super().is_unanimous()

@@ -39,6 +39,16 @@ def position_of(own: str, addresses: list[str]) -> int:
     return addresses.index(own)
 
 
+def roster_of_joined(identity: Identity, given: list[str]) -> Roster:
+    """A node may have joined through any addresses in any order, so only a whole list with a new one moves the nodes."""
+    stored = identity.addresses
+    founders = len(identity.agents)
+    kept = [address for address in given if address in stored]
+    is_whole = founders <= len(given) <= len(stored) and all(given.index(one) == stored.index(one) for one in kept)
+    has_new = bool(kept) if identity.aliases is None else not set(given) <= {*stored, *identity.aliases}
+    return roster_at_restart(identity, given) if is_whole and has_new else Roster(founders, stored)
+
+
 def roster_at_restart(identity: Identity, given: list[str]) -> Roster:
     """Combine the stored roster with the addresses that the operator gives now.
 

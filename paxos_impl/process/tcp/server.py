@@ -35,7 +35,7 @@ from paxos_impl.process.tcp.admin import Admin, Newcomer
 from paxos_impl.process.tcp.admission import Admission, ClockBehind
 from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
 from paxos_impl.process.tcp.node_network import CONNECTIONS_MAX, NodeNetwork
-from paxos_impl.process.tcp.roster import Roster, position_of, roster_at_restart
+from paxos_impl.process.tcp.roster import Roster, position_of, roster_at_restart, roster_of_joined
 from paxos_impl.process.tcp.wiring import Wiring, extend_config
 from paxos_impl.settings import Settings, make_configs
 from paxos_impl.state_machine import StateMachine
@@ -85,7 +85,8 @@ def serve(
     code = cast("Program", parts.store).code
     path = Path(directory).absolute()
     newcomer = Newcomer(map(str, everyone), cluster=cluster, ssl=peer_ssl) if join else None
-    roster = _find_roster(str(own), [str(one) for one in everyone], path, newcomer)
+    given = [str(one) for one in everyone]
+    roster = _find_roster(str(own), given, path, newcomer)
     everyone = [parse_address(one) for one in roster.addresses]
     node = position_of(str(own), roster.addresses)
     config = replace(make_configs(roster.founders, False, settings or Settings())[0], node=node)
@@ -100,7 +101,9 @@ def serve(
             cleanup.enter_context(closing(DirectoryLock(path)))
             identity = open_identity(path, cluster, name, founders, rejoin or roster.has_served)
             check_directory(parts, config, path, (), partial(_is_majority_running, roster, cluster, peer_ssl))
-        identity.addresses = identity.addresses or roster.addresses
+        if not identity.addresses:
+            identity.addresses = roster.addresses
+            identity.aliases = [one for one in given if one not in roster.addresses]
         if identity.origin is None and not identity.starts:
             # In milliseconds, the starts of a replaced directory cannot catch up with those of this one.
             identity.incarnation = time.time_ns() // 1_000_000
@@ -137,9 +140,10 @@ def _find_roster(own: str, given: list[str], directory: Path, newcomer: Newcomer
     if newcomer is None:
         return roster_at_restart(identity, given) if identity else Roster(len(given), given)
     if identity and identity.addresses:
-        if own not in identity.addresses:
+        roster = roster_of_joined(identity, given)
+        if own not in roster.addresses:
             raise SetupError(f"{directory} belongs to {identity.agent}, at another address; join with an empty one")
-        return Roster(len(identity.agents), identity.addresses)
+        return roster
     return newcomer.enrol(own)
 
 

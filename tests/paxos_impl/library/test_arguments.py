@@ -13,7 +13,8 @@ from types import SimpleNamespace
 import pytest
 
 from paxos_impl import NotExecuted
-from paxos_impl.library.methods import Method, pack_arguments
+from paxos_impl.library.arguments import pack_arguments
+from paxos_impl.library.methods import Method
 from tests.paxos_impl.library.one_store import OneStore
 from tests.paxos_impl.library.test_typed_machines import Colour, Point, Row, Seat, Tree, holder_of
 

@@ -6,6 +6,7 @@ import sys
 import types
 import zlib
 from dataclasses import dataclass, replace
+from datetime import datetime
 
 from hypothesis import strategies as st
 
@@ -16,6 +17,7 @@ VALUES = {
     "bytes": ["b''", "b'1'"],
     "Decimal": ["Decimal(0)", "Decimal('2.50')"],
     "date": ["date.min", "date(2024, 2, 29)"],
+    "datetime": ["datetime.min", "datetime(2026, 1, 1, 9, tzinfo=ZoneInfo('Australia/Sydney'))"],
     "tuple[int, ...]": ["()", "(2, 1, 2)"],
     "frozenset[int]": ["frozenset()", "frozenset({1, 2})"],
     "Status": ["Status.OPEN", "Status.DONE"],
@@ -38,10 +40,11 @@ CONTAINERS = {
 """Declaration -> how to add an item, and how to list them."""
 SOURCE = """
 from dataclasses import dataclass
-from datetime import date
+from datetime import date, datetime
 from decimal import Decimal
 from enum import Enum
 from typing import NamedTuple
+from zoneinfo import ZoneInfo
 from msgspec import Struct, structs
 from paxos_impl import StateMachine, read_only
 
@@ -54,6 +57,11 @@ Status = Enum("Status", {design.members})
 
 Item = {design.record}
 
+@dataclass
+class Till:
+    number: int
+    {till_fields}
+
 class Shop(StateMachine):
     code_version = {design.version}
     transient_attributes = ("_listed",)
@@ -61,6 +69,7 @@ class Shop(StateMachine):
     {design.attribute}: {design.container}
     total: int = 0
     padding: bytes = b""
+    tills: list[Till] = [Till(1)]
     {extras}
 
     def put(self, item: Item) -> Item:
@@ -70,6 +79,7 @@ class Shop(StateMachine):
 
     def pay(self, {parameters}) -> None:
         self.total += plus - minus - {design.fee}
+        {counting}
 
     def pad(self, size: int) -> None:
         self.padding = bytes(size)
@@ -91,6 +101,9 @@ class Design:
     record: str = "Thing"
     attribute: str = "items"
     extras: tuple[str, ...] = ()
+    till_fields: tuple[str, ...] = ()
+    counters: tuple[tuple[str, int], ...] = ()
+    """The places in which ``pay`` counts its calls, each with the ``cluster_version`` from which it does."""
     fee: int = 0
     version: int = 1
     conversion: str = ""
@@ -110,6 +123,8 @@ class Design:
             fields="; ".join(f"{name}: {kind} = {values_of(kind)[0]}" for name, kind in self.fields),
             post_init=post_init if self.style.startswith("initialised") else "",
             extras="; ".join(self.extras),
+            till_fields="; ".join(self.till_fields),
+            counting="; ".join(f"{place} += self.cluster_version >= {version}" for place, version in self.counters),
             parameters=", ".join(self.parameters),
             add=add,
             items=items,
@@ -137,7 +152,13 @@ def module_of(design):
 def meaning_of(item, design):
     """The item's fields, in a form that does not depend on the design's classes."""
     fields = {name: getattr(item, name) for name in ("serial", *dict(design.fields))}
-    return {name: value.name if isinstance(value, enum.Enum) else value for name, value in fields.items()}
+    return {name: _meaning_of_value(value) for name, value in fields.items()}
+
+
+def _meaning_of_value(value):
+    if isinstance(value, datetime):
+        return repr(value)  # equality ignores the zone
+    return value.name if isinstance(value, enum.Enum) else value
 
 
 KINDS = st.sampled_from(list(VALUES))
@@ -163,6 +184,16 @@ def safe_edits(design, name, kind):
     if not design.is_positional:
         edits["reorder fields"] = replace(design, fields=design.fields[::-1])
     return edits
+
+
+def counting_edits(design, name, from_version):
+    """The edits that let an old command fill something new."""
+    declaration = f"{name}: int = 0"
+    declared = {
+        f"self.{name}": replace(design, extras=(*design.extras, declaration)),
+        f"self.tills[0].{name}": replace(design, till_fields=(*design.till_fields, declaration)),
+    }
+    return [replace(new, counters=(*design.counters, (place, from_version))) for place, new in declared.items()]
 
 
 def unsafe_edits(design, name, kind):

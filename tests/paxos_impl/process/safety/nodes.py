@@ -2,13 +2,15 @@
 
 import copy
 import time
+from contextlib import contextmanager
 from types import SimpleNamespace
 
 import msgspec
 
 from paxos_impl import NotExecuted, Settings, StateMachine
+from paxos_impl.agent import ProtocolViolation
 from paxos_impl.library.call_codec import CallCodec
-from paxos_impl.messages import BUSY, FIRST_CLIENT_ADDRESS, OK, Command
+from paxos_impl.messages import FIRST_CLIENT_ADDRESS, OK, Command
 from paxos_impl.process.safety.parts import make_parts
 from paxos_impl.process.safety.replay import EffectUnknown, try_replay
 from paxos_impl.process.safety.snapshots import CheckedSnapshots
@@ -111,7 +113,7 @@ class Nodes(HandCluster):
         self.seq += 1
         command = Command(CLIENT, self.seq, self.session, "call", *codec.encode(operation, args))
         reply = self.execute(self.leader(), command)
-        return NotExecuted(reply.result) if reply.status == BUSY else codec.decode(operation, reply.result)
+        return codec.decode(operation, reply.result) if reply.status == OK else NotExecuted(reply.result)
 
     def settle(self):
         """Let the followers learn the last command, and wait for forked examinations."""
@@ -128,3 +130,37 @@ class Nodes(HandCluster):
 
     def events(self, wanted):
         return [extra for _, kind, _, _, _, extra in self.trace if kind == wanted]
+
+
+class MortalNodes(Nodes):
+    """A node that must stop does so, and the others go on."""
+
+    def __init__(self, machine, snapshot_every=5000):
+        self.last_words = {}
+        super().__init__(machine, snapshot_every)
+
+    @contextmanager
+    def _stopping(self, node):
+        try:
+            yield
+        except ProtocolViolation as error:
+            self.last_words[node] = str(error)
+            self.kill(node)
+
+    def inject(self, packet, *, sync=True):
+        with self._stopping(packet.target):
+            super().inject(packet, sync=sync)
+
+    def wake(self, agent):
+        with self._stopping(agent):
+            super().wake(agent)
+
+    def take_snapshots(self):
+        self.settle()
+        for node in filter(None, self.nodes):
+            node.agent.learner.snapshots.take_snapshot()
+        self.settle()
+
+    def examine_rarely(self, node):
+        """As with a large state."""
+        self.learner(node).examine = lambda: None

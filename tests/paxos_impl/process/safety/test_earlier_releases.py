@@ -18,7 +18,7 @@ from tests.paxos_impl.process.safety.designs import Design, module_of
 
 pytestmark = pytest.mark.slow
 
-FIRST, TYPED = "59b63bc1", "836d97cc"
+FIRST, TYPED, WITH_SCHEMA = "59b63bc1", "836d97cc", "e597d581"
 ROOT = Path(__file__).parents[4]
 PATIENCE_S = 60
 FILL = """
@@ -52,11 +52,15 @@ def release(request, tmp_path_factory):
     return directory
 
 
+def at_night(*commits):
+    return [pytest.param(commit, marks=pytest.mark.nightly) for commit in commits]
+
+
 def start_python(source, *words):
     return subprocess.Popen([sys.executable, *words], cwd=source, env={**os.environ, "PYTHONPATH": str(source)})
 
 
-@pytest.mark.parametrize("release", [FIRST, pytest.param(TYPED, marks=pytest.mark.nightly)], indirect=True)
+@pytest.mark.parametrize("release", [FIRST, *at_night(TYPED, WITH_SCHEMA)], indirect=True)
 @pytest.mark.parametrize("snapshot_every", ["10", "5000"])
 def test_old_directory_opens_only_with_its_class(release, tmp_path, tmp_path_factory, snapshot_every):
     assert start_python(release, "-c", FILL, machines.__file__, tmp_path, snapshot_every).wait(PATIENCE_S) == 0
@@ -70,13 +74,13 @@ def test_old_directory_opens_only_with_its_class(release, tmp_path, tmp_path_fac
             assert cluster.client(PATIENCE_S).call("values") == list(range(25))
 
 
-@pytest.mark.parametrize("release", [TYPED], indirect=True)
-def test_typed_directory_and_backup_without_a_schema_keep_their_meaning(release, tmp_path):
+@pytest.mark.parametrize("release", [TYPED, *at_night(WITH_SCHEMA)], indirect=True)
+def test_typed_directory_and_backup_keep_their_meaning(release, tmp_path):
     design = Design("dataclass", "dict[int, Item] = {}", (("status", "Status"),))
     assert start_python(release, "-c", design.source() + FILL_TYPED, tmp_path).wait(PATIENCE_S) == 0
     restore(tmp_path / "backup", tmp_path / "restored")
     for version in (1, 2):
-        with pytest.raises(SetupError, match="status"):
+        with pytest.raises(SetupError, match=r"[sS]tatus"):
             Cluster(module_of(replace(design, members=("DONE", "OPEN"), version=version)).Shop, 3, tmp_path / "data")
     for name in ("data", "restored"):
         for code in (design, replace(design, fields=(*design.fields, ("note", "str")))):
@@ -87,7 +91,7 @@ def test_typed_directory_and_backup_without_a_schema_keep_their_meaning(release,
                 assert client.call("content") == ([shop.Item(serial, shop.Status.DONE) for serial in range(9)], 0)
 
 
-@pytest.mark.parametrize("release", [pytest.param(FIRST, marks=pytest.mark.nightly), TYPED], indirect=True)
+@pytest.mark.parametrize("release", [*at_night(FIRST, TYPED), WITH_SCHEMA], indirect=True)
 def test_rolling_upgrade_under_load_keeps_every_command(release, tmp_path):
     with contextlib.ExitStack() as listeners:
         ports = [listeners.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(3)]

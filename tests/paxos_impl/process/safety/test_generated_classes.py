@@ -2,7 +2,9 @@
 
 import itertools
 from collections import Counter
+from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
+from unittest.mock import patch
 
 import pytest
 from hypothesis import HealthCheck, Phase, seed, settings
@@ -11,17 +13,19 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 
 from paxos_impl import NotExecuted
 from paxos_impl.library.stores import HistoryDiffers, StateMachineError
+from paxos_impl.process.safety.snapshots import CheckedSnapshots
 from tests.paxos_impl.process.safety.designs import (
     CONTAINERS,
     DESIGNS,
     KINDS,
+    counting_edits,
     meaning_of,
     module_of,
     safe_edits,
     unsafe_edits,
     values_of,
 )
-from tests.paxos_impl.process.safety.nodes import Nodes, examine_in_a_millisecond
+from tests.paxos_impl.process.safety.nodes import SECOND_NS, MortalNodes, examine_in_a_millisecond
 
 ALL = (0, 1, 2)
 ENDS = st.sampled_from(["stop", "kill"])
@@ -48,7 +52,7 @@ class EditingUser(RuleBasedStateMachine):
         self.design = design
         self.clients = [design]
         self.running = dict.fromkeys(ALL, design)
-        self.nodes = Nodes(module_of(design).Shop, snapshot_every)
+        self.nodes = MortalNodes(module_of(design).Shop, snapshot_every)
         self.nodes.call("pad", draw.choice(self.sizes))
         self.write()
 
@@ -71,19 +75,27 @@ class EditingUser(RuleBasedStateMachine):
         module = module_of(design)
         fields = {name: eval(self.draw.choice(values_of(kind)), vars(module)) for name, kind in design.fields}
         item = module.Item(len(self.expected.items), **fields)
-        answer = self.nodes.call_as(module.Shop, "put", item)
+        known_class = self.draw.choice([module.Shop, None])
+        answer = self.nodes.call_as(known_class, "put", item)
         if not (client and isinstance(answer, NotExecuted)):
-            assert answer == item
+            assert not isinstance(answer, Exception)
+            assert answer == item or known_class is None
             self.expected.items.append(meaning_of(item, design))
         amounts = [50 if parameter.startswith("plus") else 8 for parameter in design.parameters]
-        answer = self.nodes.call_as(module.Shop, "pay", *amounts)
+        answer = self.nodes.call_as(known_class, "pay", *amounts)
         if not (client and isinstance(answer, NotExecuted)):
             assert answer is None
             self.expected.total += 42 - self.design.fee
 
+    def counts(self, node):
+        machine = self.nodes.learner(node).machine.store.machine
+        return [eval(place, {"self": machine}) for place, _ in self.design.counters]
+
     @invariant()
     def every_replica_equals_the_plain_object(self):
         self.nodes.settle()
+        assert not self.nodes.last_words
+        assert self.counts(0) == self.counts(1) == self.counts(2)
         for node, design in self.running.items():
             learner = self.nodes.learner(node)
             items, total = learner.machine.store.machine.content()
@@ -119,6 +131,86 @@ class EditingUser(RuleBasedStateMachine):
             self.start(self.design, node)
         self.seen["rolled back"] += 1
 
+    @rule(knows_class=st.booleans())
+    def send_subclass(self, knows_class):
+        module = module_of(self.draw.choice(self.clients))
+        special = type(module.Item)("Special", (module.Item,), {})
+        try:
+            answer = self.nodes.call_as(module.Shop if knows_class else None, "put", special(0))
+        except NotExecuted as error:
+            answer = error
+        assert isinstance(answer, NotExecuted)
+
+    @rule(how=ENDS, order=st.permutations(ALL))
+    def roll_out_counter(self, how, order):
+        forgotten = self.draw.choice(["version", "version", "condition", None])
+        name = next(self.names)
+        version = self.design.version + (forgotten != "version")
+        edits = counting_edits(replace(self.design, version=version), name, 1 if forgotten else version)
+        design = self.draw.choice(edits)
+        refusals = self.roll_out_until_trouble(design, how, order)
+        stops = self.nodes.last_words
+        assert stops.keys() <= {order[0]}, stops
+        assert len(refusals | stops) <= bool(forgotten)
+        if not (refusals or stops) and self.nodes.learner(0).machine.is_current():
+            assert name in self.nodes.events("fields_added")[-1]
+            self.adopt(design, "counted")
+            return
+        assert forgotten
+        words = str(refusals | stops or [self.nodes.learner(node).problems() for node in ALL])
+        assert name in words
+        assert "code_version" in words
+        self.seen.update({"stopped": len(stops), "not started": len(refusals), "held": not (refusals or stops)})
+        self.go_back(how)
+
+    def roll_out_until_trouble(self, design, how, order):
+        """Returns the node that was refused, with the reason."""
+        is_examined_rarely = self.draw.random() < 0.5
+        for node in order:
+            if self.draw.random() < 0.7:
+                self.write()
+            self.nodes.settle()
+            if self.nodes.last_words:
+                break
+            if self.draw.random() < 0.8:
+                self.nodes.learner(node).snapshots.take_snapshot()
+            self.end(how, node)
+            try:
+                self.start(design, node)
+            except REFUSALS as refusal:
+                return {node: str(refusal)}
+            if is_examined_rarely and self.nodes.nodes[node]:
+                self.nodes.examine_rarely(node)
+        self.nodes.take_snapshots()
+        self.nodes.pass_time(SECOND_NS)
+        return {}
+
+    def go_back(self, how):
+        while outdated := [node for node in ALL if self.running[node] != self.design or not self.nodes.nodes[node]]:
+            assert self.nodes.nodes.count(None) <= 1
+            node = min(outdated, key=lambda node: self.nodes.nodes[node] is not None)
+            if self.nodes.nodes[node]:
+                getattr(self.nodes, how)(node)
+            self.nodes.last_words.pop(node, None)
+            self.start(self.design, node)
+            assert node not in self.nodes.last_words
+
+    @rule(is_check_slow=st.booleans())
+    def stop_right_after_conversion(self, is_check_slow):
+        design = self.with_renamed_attribute(replace(self.design, version=self.design.version + 1))
+        self.end("stop", *ALL)
+        with patch.object(CheckedSnapshots, "examine") if is_check_slow else nullcontext():
+            self.start(design, *ALL)
+            self.nodes.stop(*ALL)
+        design = replace(design, conversion="")
+        self.start(design, *ALL)
+        self.adopt(design, "dropped conversion")
+
+    def with_renamed_attribute(self, design):
+        name = next(self.names)
+        conversion = f"if {design.attribute!r} in snapshot: snapshot[{name!r}] = snapshot.pop({design.attribute!r})"
+        return replace(design, attribute=name, conversion=conversion)
+
     @rule(kind=KINDS, how=ENDS, raises=st.booleans())
     def try_unsafe_edit(self, kind, how, raises):
         step, design = self.draw.choice(list(unsafe_edits(self.design, next(self.names), kind).items()))
@@ -137,10 +229,9 @@ class EditingUser(RuleBasedStateMachine):
     def upgrade_with_a_stop(self, how, renames):
         old = self.design
         design = replace(old, fee=old.fee + 1, version=old.version + 1)
+        design = self.draw.choice([design, *counting_edits(design, next(self.names), 1)])
         if renames:
-            name = next(self.names)
-            conversion = f"if {old.attribute!r} in snapshot: snapshot[{name!r}] = snapshot.pop({old.attribute!r})"
-            design = replace(design, attribute=name, conversion=conversion)
+            design = self.with_renamed_attribute(design)
         self.write()
         self.end(how, *ALL)
         try:
@@ -193,13 +284,13 @@ def explore(examples, sizes, first_seed=1):
         suppress_health_check=list(HealthCheck),
     )
     run_state_machine_as_test(seed(first_seed)(lambda: EditingUser(seen, sizes)), settings=limits)
-    return set(seen)
+    return set(+seen)
 
 
 @pytest.mark.slow
 def test_values_keep_their_meaning_through_edits(monkeypatch):
     examine_in_a_millisecond(monkeypatch)
-    assert explore(10, sizes=[0]) >= {"installed", "refused"}
+    assert explore(10, sizes=[0]) >= {"installed", "refused", "not started"}
 
 
 @pytest.mark.nightly
@@ -209,4 +300,9 @@ def test_values_keep_their_meaning_through_many_edits_at_any_size():
         "rolled back",
         "followed advice",
         "converted",
+        "dropped conversion",
+        "counted",
+        "stopped",
+        "not started",
+        "held",
     }

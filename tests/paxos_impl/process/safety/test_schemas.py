@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, make_dataclass
 from decimal import Decimal
 from typing import Annotated, Any, Literal, TypedDict
 
+import msgspec
 import pytest
 from msgspec import Meta, defstruct
 
@@ -18,6 +19,7 @@ from paxos_impl.library.transition import Transition
 from paxos_impl.library.values import pack
 from paxos_impl.messages import Command
 from tests.paxos_impl.library.one_store import OneStore
+from tests.paxos_impl.library.test_typed_machines import holder_of
 from tests.paxos_impl.process.safety.nodes import SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
 
 ALL = (0, 1, 2)
@@ -38,6 +40,10 @@ def refusal(old, new):
     return Transition(make_store(old).own_schema, new).refusal
 
 
+def omitting(**default):
+    return defstruct("Row", [("a", list[int] | None, msgspec.field(**default))], omit_defaults=True)
+
+
 def converting(hint):
     return holder(hint, code_version=2, restore=lambda self, snapshot: StateMachine.restore(self, snapshot))
 
@@ -48,6 +54,8 @@ def converting(hint):
         (int, int | None, 1, None),
         (defstruct("Job", [("a", int, 0)]), defstruct("Job", [("a", int | None, 0)]), {}, {"a": None}),
         (Literal["a"], Literal["b", "a"], "a", "b"),
+        (Literal["a"], str, "a", "b"),
+        (Literal["a", 1], int | Annotated[str, Meta(max_length=1)] | None, 1, 2),
         (Annotated[int, Meta(le=5)], Annotated[int, Meta(le=9)], 5, 6),
         (Annotated[list[int], Meta(max_length=1)], list[int], [1], [1, 2]),
         (enum.Enum("Old", "A"), enum.Enum("New", "A B"), 1, 2),
@@ -75,7 +83,16 @@ def test_type_may_widen_but_new_values_wait_for_the_cluster(old, new, old_value,
 
 @pytest.mark.parametrize(
     ("old", "new"),
-    [(str, Decimal), (int, float), (list[int], set[int]), (Decimal, Any), (enum.Enum("E", "A"), enum.Enum("E", "B"))],
+    [
+        (Literal["1"], Decimal),
+        (Literal[1], float),
+        (Literal["a"], enum.StrEnum("E", "a")),
+        (str, Decimal),
+        (int, float),
+        (list[int], set[int]),
+        (Decimal, Any),
+        (enum.Enum("E", "A"), enum.Enum("E", "B")),
+    ],
 )
 def test_other_type_needs_a_version_and_a_conversion(old, new):
     assert "restore" in refusal(holder(old), holder(new, code_version=2))
@@ -90,12 +107,33 @@ def test_other_type_needs_a_version_and_a_conversion(old, new):
         [enum.Enum(name, names) for name, names in (("Old", "A B"), ("New", "B A"))],
         [defstruct("Row", [(name, int) for name in names], array_like=True) for names in ("ab", "ba")],
         [defstruct("Row", [("a", int, default)], omit_defaults=True) for default in (0, 1)],
+        [omitting(default_factory=list), omitting(default_factory=lambda: [1])],
+        [omitting(default=None), omitting(default_factory=lambda: [1])],
+        [omitting(default=None), defstruct("Row", [("a", list[int] | None, [])])],
         [defstruct("Row", [], tag=tag) for tag in (1, 2)],
     ],
 )
 def test_name_keeps_its_value_in_every_version(versions):
     old, new = versions
     assert "has changed from" in refusal(holder(old), converting(new))
+
+
+def test_omitted_default_may_be_spelled_differently():
+    assert not refusal(holder(omitting(default_factory=list)), holder(omitting(default_factory=[].copy)))
+
+
+@pytest.mark.parametrize("is_upgrading", [False, True])
+def test_unset_field_is_sent_saved_and_returned(is_upgrading):
+    note = ("note", str | msgspec.UnsetType, msgspec.UNSET)
+    old, new = (make_dataclass("Patch", fields) for fields in ([note], [note, ("size", int, 0)]))
+    first = OneStore(holder_of(new), knows_class=False)
+    first.call("put", new())
+    first.call("put", new())
+    if is_upgrading:
+        first.store.use_schema(make_store(holder_of(old)).own_schema)
+    compared, *_ = first.store.execute(Command(0, 1, 0, CALL, "take", pack([])))
+    assert compared is None  # as in the histories of earlier releases
+    assert first.restarted_as(holder_of(new)).call("take") == new()
 
 
 def test_enums_of_one_name_are_not_confused():
