@@ -16,7 +16,8 @@ LOG_LINES = {
     "results_differ": "got other results than {extra}",
     "states_differ": "{extra}",
     "fields_filled": "{extra}",
-    "fields_added": "has added {extra} in slot {slot}. Commands from before the upgrade are not reflected there",
+    "fields_added": "has added {extra} in slot {slot}. Earlier commands are reflected there only if restore derives "
+    "it. If they should be, recompute it with a new command",
     "command_hangs": "is still executing {extra}. If that never ends, make the command raise an exception for "
     "these arguments, and restart the nodes",
     "snapshot_unfaithful": "keeps its log, because a snapshot would lose data: {extra}. "

@@ -29,7 +29,7 @@ def describe_filling(fields: Collection[str], code: Code, cluster_version: int) 
     return (
         f"fills the new {' and '.join(sorted(fields))} from only a part of the history. Start the earlier code. Then "
         f"set code_version = {version}, and either fill it only if self.cluster_version >= {version}, or upgrade with "
-        "a clean stop of the idle cluster"
+        "a clean stop of the idle cluster. If restore derives it, commands must instead always keep it up to date"
     )
 
 
