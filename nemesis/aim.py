@@ -6,10 +6,12 @@ that can go wrong there. A step and a way make a *cell*, which is an ordinary fa
 The backend reports which ways fit each call, so a caller need not know what kind of step it has.
 """
 
+from collections.abc import Mapping
 from typing import Any, NamedTuple, Protocol, runtime_checkable
 
 from msgspec.structs import replace
 
+from nemesis.call_marks import Mark
 from nemesis.disk_risks import risk_of
 from nemesis.faults import Fault, fault_params
 from nemesis.phases import split_anchor
@@ -70,6 +72,7 @@ class StepSighting(NamedTuple):
     times: int
     ways: dict[str, int]
     """Way -> how many of these calls it could have hit."""
+    marks: Mapping[str, Mark] = {}
 
 
 @runtime_checkable
@@ -79,6 +82,9 @@ class StepHost(Protocol):
 
     def call_at(self, node: int, event: str) -> Evidence:
         """Describe the call that has just caused this event. Empty if there is none."""
+
+    def previous_step(self, node: int) -> str:
+        """The step on the node's disk before its latest one."""
 
 
 def aimed(step: str, way: str, who: str = "", nth: int = 1, **fields: Any) -> Fault:

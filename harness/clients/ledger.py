@@ -3,6 +3,7 @@
 The caller (``black_box.py``, which explains the clients' roles) holds the clients' lock while it records.
 """
 
+from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -20,6 +21,7 @@ from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.specified.calls import recorded_name
 from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Request, Workload
+from nemesis.faults.clients import MAX_RECENT
 
 OBSERVING = frozenset({"read", "poll", "vread", "watch", "final-watch"})
 """Functions that change nothing."""
@@ -68,6 +70,8 @@ class Ledger:
         """Kind of operation -> the method of the client."""
         self.last_invoked: dict[str, int] = {}
         """For each kind of operation, the value of ``counts["invoke"]`` at its latest invocation."""
+        self.changed_keys: deque[Any] = deque(maxlen=MAX_RECENT)
+        """The keys of the latest changes, whatever their outcome."""
 
     def new_process(self) -> int:
         """An unused process number for the history."""
@@ -94,6 +98,8 @@ class Ledger:
             self.methods[kind] = request.f
             self.last_invoked[kind] = self.counts["invoke"]
             self.counts["invoke"] += 1
+            if not observes(self._workload, request):
+                self.changed_keys.append(request.key)
         if isinstance(self._workload, SpecifiedWorkload) and client.index != NOT_IN_LOAD:
             self._workload.sent(request)
         if client.is_recorded:

@@ -21,6 +21,7 @@ from harness.clients.final_reads import FinalReads
 from harness.clients.finale import FINALE_IS_OVER, Finale
 from harness.clients.operator_hooks import Actions, Restarts
 from harness.clients.pollers import POLL_S, LeaderPoller, ReadinessPoller, SetupCall
+from harness.clients.recent_reads import RecentReads
 from harness.clients.rewrites import Rewrites
 from harness.clients.script import Script
 from harness.clients.side_loads import start_side_loads
@@ -78,6 +79,7 @@ class _Load:
         self._restarts = Restarts(system, cluster)
         self._finale = Finale(self._clients)
         self._size_trials = SizeTrials(self._clients)
+        self._recent_reads = RecentReads(self._clients)
         self._duels = Duels(self._clients)
         self._final_reads: FinalReads | None = None
         self._rewrites: Rewrites | None = None
@@ -144,7 +146,10 @@ class _Load:
                 self._duels.begin_solo(key, int(node), operation, float(rate))
             case ["rival", key, idle_ns, operation]:
                 self._duels.begin_rival(key, operation, int(idle_ns) / 1e9)
+            case ["read_recent", key, node, changes]:
+                self._recent_reads.begin(key, int(node), int(changes))
             case ["end_surge", key]:
+                self._recent_reads.end(key)
                 self._duels.end(key)
                 self._clients.end_surge(key)
             case ["act", key, action, node]:

@@ -21,6 +21,7 @@ Any other outcome is the error that it raised; its effect is then unknown, as af
 CODE_ERRORS = ("NameError", "ImportError", "ModuleNotFoundError")
 """Errors that show a mistake in the action's own code."""
 MAX_VALUE_BYTES = 1 << 22
+MAX_RECENT = 100
 READ_BACK = "value_read_back"
 """In the evidence of a surge with ``trial``: whether a value of its size was written and read back."""
 EVERY_OPERATION = "*"
@@ -110,7 +111,7 @@ class Surge(Steps):
         evidence = {"operations": report.get("surges", {}).get(str(active.index), 0)}
         if active.params["trial"]:
             evidence[READ_BACK] = str(active.index) in report.get(READ_BACK, ())
-        if active.params["solo"] or active.params["rival"]:
+        if active.params["solo"] or active.params["rival"] or active.params["recent"]:
             evidence[PAUSED_LOAD] = True
         return evidence
 
@@ -121,6 +122,8 @@ class Surge(Steps):
 def _surge_command(key: int, node: int, params: Mapping[str, Parameter]) -> str:
     if params["trial"]:
         return f"try_size {key} {node} {params['value_bytes']}"
+    if params["recent"]:
+        return f"read_recent {key} {node} {params['recent']}"
     if params["solo"]:
         return f"solo {key} {node} {params['per_second']} {params['solo']}"
     if params["rival"]:
@@ -189,6 +192,7 @@ SURGE = Kind(
         ),
         "rival": ParameterSpec("", about="pause the load, and call this operation on the key of the last solo call"),
         "idle_ns": ParameterSpec(0, 0, 1 << 62, about="how long the rival waits before its first call, ns"),
+        "recent": ParameterSpec(0, 0, MAX_RECENT, about="pause the load, and read the keys of so many latest changes"),
     },
     steps=Surge(),
     traits=Trait.ADDS_REQUESTS | Trait.ONLY_TIMING | Trait.MILD | Trait.BACKGROUND,

@@ -20,6 +20,7 @@ from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, Plan
 from nemesis.port import Evidence, FaultHost
 from nemesis.scheduler import BEGIN, END, Record
+from nemesis.triggers import ordinal, parse_trigger
 
 SOON_NS = 1000
 """A change takes effect this long after it is made, so that a replay applies it at the same point among events."""
@@ -126,6 +127,18 @@ class LivePlan(ChainedScheduler):
         faults[index] = fault
         self.plan = replace(self.plan, faults=tuple(faults))
 
+    def is_awaited(self, index: int, node: int, event: str) -> bool:
+        """Whether the fault's trigger counts this event."""
+        trigger = parse_trigger(str(self._fault(index).trigger))
+        return trigger.kind == event and trigger.agent in ("", self.names[node])
+
+    def skip_event(self, index: int) -> None:
+        """The trigger is about to fire. Let it wait for one more event, as it then does in a replay."""
+        fault = self.plan.faults[index]
+        trigger = str(fault.trigger)
+        self.rewrite(index, replace(fault, trigger=_with_count(trigger, parse_trigger(trigger).nth + 1)))
+        self._triggers.add(index, _with_count(str(self._fault(index).trigger), 2))
+
     def waiting(self) -> set[int]:
         """The faults whose triggers are armed but have not fired."""
         return set(self._triggers.waiting())
@@ -151,3 +164,8 @@ class LivePlan(ChainedScheduler):
         """Alias -> node name at ``from_ns``. For a future time, this assumes that the leader does not change."""
         draw = stream(f"{self.plan.seed}/aliases/{from_ns}")
         return self._aliases_at.get(from_ns) or aliases.assign(self.backend.agents(), self.backend.leader(), draw)
+
+
+def _with_count(trigger: str, nth: int) -> str:
+    rest = trigger.removeprefix(f"{ordinal(parse_trigger(trigger).nth)} ")
+    return f"{ordinal(nth)} {rest}"

@@ -26,6 +26,7 @@ class ScheduledFaults:
         """When the episode starts, and aliases such as ``@leader`` are bound to nodes."""
         self.indexes: list[int] = []
         """The positions of the faults in the plan."""
+        self.before_verification: Callable[[], Steps] = lambda: iter(())
 
     def add_at(self, start_ns: int, faults: Sequence[Fault]) -> int:
         """Schedule faults, and return their time zero. That is after ``start_ns`` if some have negative times."""
@@ -67,6 +68,8 @@ class ScheduledFaults:
         live.cut_off(index for index in self.indexes if live.plan.faults[index].name not in spared)
         yield lambda: all(live.plan.faults[index].name in spared for index in live.waiting()) and self._drain()
         if self._needs_verification:
+            yield from self.before_verification()
+            yield self._drain
             self._needs_verification = False
             self.add_now([Fault(VERIFY, "all", at_ns=0)])
             yield self._drain

@@ -78,6 +78,7 @@ from nemesis.storm.survey import Survey
 from nemesis.storm.table.cells import REQUESTS
 from nemesis.storm.table.counts import Table
 from nemesis.storm.table.filler import TABLE, Filler, Move, allowed_ways
+from nemesis.storm.table.read_back import read_back, reads_back
 from nemesis.storm.table.requests import RequestFiller
 from nemesis.storm.table.routes import SURVIVES_POWER_CUT
 from nemesis.storm.table.tracker import Tracker, Visit
@@ -210,10 +211,17 @@ class StormScheduler(LivePlan):
     def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
         if kind in self._leader_hints:
             self.presumed_leader = None if self._offer.trust.get(self.names[agent], Trust()).is_whole else agent
+        self._skip_unmarked_call(agent, kind)
         armed = self._player.armed_strikes() if self._player else {}
         super().observe(agent, role, kind, slot, now_ns)
         if self._player and armed:
             self._player.disarm_alternatives(armed)
+
+    def _skip_unmarked_call(self, node: int, event: str) -> None:
+        if self._tracker and self._tracker.awaits_marked_call and self._player:
+            for index, fault in self._player.faults.armed().items():
+                if self.is_awaited(index, node, event) and not self._tracker.accepts_call(fault, node):
+                    self.skip_event(index)
 
     def _begin(self, index: int, now_ns: int, trigger_node: int | None) -> None:
         fault = self.plan.faults[index]
@@ -445,6 +453,10 @@ class StormScheduler(LivePlan):
             # Cells take little virtual time, so without a pause a run of a given length would cost many restarts.
             next_ns = min(self.now_ns + tuning.TABLE_EPISODE_NS, self._planned_ns - 2 * GRID_NS)
             yield from self._play_move(scene, move)
+            if move.sequel and self._verified:
+                scene = self._scene()
+                if sequel := Filler(self, with_system_traits(scene), ()).sequel(*move.sequel):
+                    yield from self._play_move(scene, sequel)
             yield lambda: self.now_ns >= next_ns or Trait.SURVEYS in move.episode.traits
             return
         excused = {self.names[node]: action for node, action in self.verification.removed.current().items()}
@@ -471,7 +483,8 @@ class StormScheduler(LivePlan):
             self._tracker = Tracker(
                 self.backend, self._knowledge, self.names, can_restart=can_restart, shares_restart=shares_restart
             )
-            self._knowledge.add(Memory(table=Table(ways=self._ways, surveys={STEADY: 0})))
+            table = Table(ways=self._ways, surveys={STEADY: 0}, reads_back=reads_back(self._scene()))
+            self._knowledge.add(Memory(table=table))
             if self._offer.trust and isinstance(self.backend, RequestHost):
                 self._requests = RequestFiller(self.backend, self.names)
 
@@ -730,6 +743,11 @@ class StormScheduler(LivePlan):
             yield from self._await_slow_actions()
 
     def _play_tracked(self, tracker: Tracker, player: Player, episode: Episode) -> Steps:
+        def read_back_if_due() -> Steps:
+            if tracker.awaits_verification() and reads_back(scene := self._scene()):
+                yield from read_back(self, player.faults, scene)
+
+        player.faults.before_verification = read_back_if_due
         yield from player.play(tracker.on_armed)
         if tracker.awaits_verification() or self._is_dead():  # a node has exited late, and this restarts it
             yield from player.verify()

@@ -32,6 +32,16 @@ def smallest_refused_value(knowledge: Knowledge) -> int:
     return min((size for size in _sizes(knowledge, _REFUSED) if size > largest), default=0)
 
 
+def spans_pages(scene: Scene) -> bool:
+    """Whether the system is known to accept values that are larger than a page."""
+    return largest_value(scene.knowledge) >= tuning.PAGE_SPANNING_BYTES
+
+
+def may_span_pages(scene: Scene) -> bool:
+    is_refused = 0 < smallest_refused_value(scene.knowledge) <= tuning.PAGE_SPANNING_BYTES
+    return scene.offer.max_value_bytes >= tuning.PAGE_SPANNING_BYTES and not is_refused
+
+
 def sizes_to_try(scene: Scene) -> list[int]:
     """At first a wide range. Later trials close in on the system's limit."""
     limit = scene.offer.max_value_bytes

@@ -41,6 +41,7 @@ class Program(Model):
         self.in_action = [f"file:create {name}" for name in draw.sample("abcde", draw.randint(1, 2))]
         self.work = {node: [] for node in range(nodes)}
         self.leftovers = set()
+        self.read_back = {}
         self.seen = Counter()
 
     def steps_seen(self):
@@ -50,6 +51,12 @@ class Program(Model):
     def call_at(self, node, event):
         return {}
 
+    def previous_step(self, node):
+        return ""
+
+    def client_report(self):
+        return super().client_report() | {"surges": self.read_back}
+
     def restart(self, agents):
         for node in agents:
             self.work[node] = [*self.at_start, CLEAN_UP] if node in self.leftovers else [*self.at_start]
@@ -57,6 +64,8 @@ class Program(Model):
 
     def send_to_clients(self, word):
         super().send_to_clients(word)
+        if word.startswith("read_recent "):
+            self.read_back[word.split()[1]] = 1
         if word.startswith("act "):
             self.work[int(word.split()[-1])] += self.in_action
 
@@ -77,11 +86,11 @@ class Program(Model):
             self.leftovers.discard(node)
 
 
-def play(model, memory, seed, lane=(0, 1), kinds=(), final_power_cut=True):
+def play(model, memory, seed, lane=(0, 1), kinds=(), final_power_cut=True, **offered):
     """One run of a campaign. Returns its plan, and what it has learned."""
     known = msgspec.json.decode(msgspec.json.encode(memory), type=Memory)
     known.table.lane = lane
-    offer = Offer(OFFERED, actions=("flush",), names_leader=model.names_leader, failover_ns=SECOND)
+    offer = Offer(OFFERED, actions=("flush",), names_leader=model.names_leader, failover_ns=SECOND, **offered)
     learned = []
     plan = plan_of(model.nodes, seconds=1, seed=seed, storm=Storm(kinds, scenarios=10), durable_first_boot=True)
     plan = msgspec.structs.replace(plan, final_power_cut=final_power_cut)
@@ -330,6 +339,7 @@ class Receiving(Installing):
         self.seen = Counter()
 
     call_at = Program.call_at
+    previous_step = Program.previous_step
 
     def steps_seen(self):
         seen, self.seen = self.seen, Counter()

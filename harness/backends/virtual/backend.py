@@ -149,6 +149,7 @@ class VirtualBackend:
         self.sites_seen = simulation.sites_seen
         self.steps_seen = simulation.steps_seen
         self.requests_seen = simulation.requests_seen
+        self.previous_step = simulation.previous_step
         self.call_at = simulation.call_at
         self.node_calls = simulation.node_calls
         self.sync_disks = simulation.sync_disks

@@ -7,5 +7,6 @@
 * ``routes``: how to bring a node into each context;
 * ``order``: which cells come next;
 * ``filler``: plays them, and ``tracker`` records what the nodes do meanwhile;
+* ``read_back``: the reads that begin the checks of a cell;
 * ``requests``: plays the cells of an application's requests.
 """

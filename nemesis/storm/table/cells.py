@@ -4,23 +4,29 @@ A step is listed in each context that usually reaches it. Periodic work also fal
 a step that none usually reaches is listed only once, where the chance is best.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from enum import StrEnum
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from nemesis.aim import WAYS, Cell
+from nemesis.call_marks import LAST
 from nemesis.storm.kinds import ACTION
 from nemesis.storm.memory import ELECTION, ELSEWHERE, JOIN, QUIET, STEADY, SURGE, TRANSFER, WITHOUT_FAULTS
-from nemesis.storm.table.counts import Context, Counts, Row, Section, Table
+from nemesis.storm.table.counts import NEXT_TIME, THEN_POWER_CUT, Context, Counts, Row, Section, Table
 from nemesis.storm.tuning import TRIES
 
 START = "start"
 FIRST_REQUESTS = "first requests"
 SHUTDOWN = "shutdown"
+LARGE_VALUES = "large values"
 REQUESTS = "requests"
 """The route of an application's requests to other services."""
 MAX_STRIKES = 2
 """A cell whose strike has had no clear result gets this many."""
+ANY_CALL = "eio-once"
+"""The way that fits every call, and fails no other. It hits a step's first call, and then the marked ones."""
 
 
 class State(StrEnum):
@@ -86,10 +92,39 @@ def needs_growth(way: str) -> bool:
 
 
 def entries(table: Table) -> list[Entry]:
+    plain = _plain_entries(table)
+    steady = {entry.cell.step for entry in plain if entry.context.route == STEADY and entry.is_usual}
+    survived = (entry for entry in plain if entry.counts.passed or entry.counts.suspect)
+    return [*plain, *(variant for entry in survived for variant in _variants(table, entry, steady))]
+
+
+def _variants(table: Table, entry: Entry, steady_steps: Collection[str]) -> Iterator[Entry]:
+    """The cells that repeat one which has passed: at a later call of its step, or with an earlier power cut."""
+    step, way = entry.cell
+    is_wanted: dict[str, bool] = {}
+    if way == ANY_CALL:
+        is_wanted = {name: entry.counts.seen < 2 * mark.seen for name, mark in entry.row.marks.items()}
+        if step in steady_steps or entry.context.route in (*WITHOUT_FAULTS, LARGE_VALUES):
+            is_wanted[LAST] = False  # the load has no last call
+    if way in (ANY_CALL, "kill") and entry.context.route == STEADY:
+        is_wanted[THEN_POWER_CUT] = table.reads_back and "power-lost" in table.ways
+    for name, wanted in is_wanted.items():
+        context = entry.context._replace(variant=name)
+        stored = table.sections.get(context.name, Section(context)).rows.get(step, Row())
+        counts = replace(stored.ways.get(way, Counts()), seen=entry.counts.seen, calls=entry.counts.calls)
+        if counts.strikes or (wanted and entry.is_usual):
+            row = replace(entry.row, ways={way: counts}, failed_seeds=stored.failed_seeds)
+            yield Entry(Section(context, entry.section.visits, {step: row}), entry.cell, counts)
+
+
+def _plain_entries(table: Table) -> list[Entry]:
     known = list(_sighted(table))
     usual = {(entry.context.route, entry.cell) for entry in known if entry.is_usual}
+    steady_steps = {cell.step for route, cell in usual if route == STEADY}
 
     def belongs(entry: Entry) -> bool:
+        if entry.context.route == LARGE_VALUES:  # its few writes cause periodic work only by chance
+            return entry.is_usual and entry.cell.step in steady_steps
         return entry.is_usual and not any((route, entry.cell) in usual for route in _included_routes(entry.context))
 
     listed = [entry for entry in known if entry.counts.strikes or belongs(entry)]
@@ -133,7 +168,9 @@ def _included_routes(context: Context) -> tuple[str, ...]:
 
 
 def _is_under_load(entry: Entry) -> bool:
-    return entry.context.route in WITHOUT_FAULTS and not entry.context.causes
+    """Whether the node is serving, and not recovering from a fault."""
+    context = entry.context
+    return context.variant == NEXT_TIME or (context.route in WITHOUT_FAULTS and not context.causes)
 
 
 def _promise(entry: Entry) -> tuple[bool, bool, float]:

@@ -7,9 +7,13 @@ from typing import NamedTuple
 import msgspec
 
 from nemesis.aim import Cell
+from nemesis.call_marks import Mark
 
 MAX_ROWS = 1000
 """The limit on pairs of a context and a step, for programs whose file names cannot be masked."""
+THEN_POWER_CUT = "then reads and a power cut"
+NEXT_TIME = "next time"
+"""The route is played twice. The causes strike the first time, and leave something behind, such as a temporary file."""
 
 
 class Context(NamedTuple):
@@ -22,12 +26,15 @@ class Context(NamedTuple):
     """``leader`` or ``follower``; empty if that is unknown, or makes no difference."""
     causes: tuple[Cell, ...] = ()
     """The faults that must strike on the route first."""
+    variant: str = ""
+    """The name of a later call of the step (``call_marks.py``), ``THEN_POWER_CUT`` or ``NEXT_TIME``."""
 
     @property
     def name(self) -> str:
         who = f"{self.role} {self.leadership}".strip()
         place = f"{self.route} ({who})" if who else self.route
-        return ", ".join([place, *(f"after {cause.way} at {cause.step}" for cause in self.causes)])
+        causes = (f"after {cause.way} at {cause.step}" for cause in self.causes)
+        return ", ".join(filter(None, [place, self.variant, *causes]))
 
 
 class Counts(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -63,6 +70,7 @@ class Row(msgspec.Struct, omit_defaults=True):
     """The nodes that were seen to take the step."""
     failed_seeds: dict[str, int] = {}
     """For each way that has failed, the seed of the first such run."""
+    marks: dict[str, Mark] = {}
 
 
 class Section(msgspec.Struct, omit_defaults=True):
@@ -97,6 +105,8 @@ class Table(msgspec.Struct, omit_defaults=True):
     """Those that the system and the options allow."""
     pairs: Counts = Counts()
     is_truncated: bool = False
+    reads_back: bool = False
+    """Whether the checks of a cell begin with reads (``read_back.py``)."""
 
     # ``add`` does not merge these. A run reports the first, and its campaign sets the second.
     trials: list[Trial] = []
@@ -116,6 +126,7 @@ class Table(msgspec.Struct, omit_defaults=True):
         if other.pairs.strikes:
             self.pairs = self.pairs.plus(other.pairs)
         self.is_truncated |= other.is_truncated
+        self.reads_back |= other.reads_back
 
     def _add_section(self, added: Section) -> None:
         room = MAX_ROWS - sum(len(section.rows) for section in self.sections.values())
@@ -130,6 +141,8 @@ class Table(msgspec.Struct, omit_defaults=True):
             row = section.rows.setdefault(step, Row())
             row.nodes = sorted({*row.nodes, *added_row.nodes})
             row.failed_seeds = added_row.failed_seeds | row.failed_seeds
+            for name, mark in added_row.marks.items():
+                row.marks[name] = row.marks[name].updated(mark) if name in row.marks else mark
             for way, counts in added_row.ways.items():
                 row.ways[way] = counts.plus(row.ways.get(way, Counts()))
         if section.rows or section.visits:

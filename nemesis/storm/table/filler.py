@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from nemesis.aim import FILE_WAYS, WAYS, Cell, aimed
 from nemesis.aliases import LEADER
+from nemesis.call_marks import Mark
 from nemesis.damage import may_reorder
 from nemesis.disk_risks import RENAME_UNSYNCED, risk_of
 from nemesis.draws import between
@@ -23,9 +24,10 @@ from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script, group
 from nemesis.storm.selection import episode_of, scenarios_for
 from nemesis.storm.table import routes
-from nemesis.storm.table.cells import FIRST_REQUESTS, START, Entry, State, entries, needs_growth
-from nemesis.storm.table.counts import Context, Table
+from nemesis.storm.table.cells import ANY_CALL, FIRST_REQUESTS, START, Entry, State, entries, needs_growth
+from nemesis.storm.table.counts import NEXT_TIME, THEN_POWER_CUT, Context, Counts, Row, Section, Table
 from nemesis.storm.table.order import Order, reorders, tests_barrier
+from nemesis.storm.table.read_back import read_and_cut, reads_back
 from nemesis.storm.table.tracker import Visit
 from nemesis.triggers import FAULT
 
@@ -35,7 +37,7 @@ PAIRS = "pairs"
 SURVEY = "survey"
 CELLS_PER_TRANSFER = 4
 FIRST_CALLS = 3
-"""A single fault hits one of the first calls of its step, because later ones may not come. A pair hits any."""
+"""A single fault hits one of the first calls of its step, or a marked one. A pair hits any."""
 FURTHER_CUTS = (5, 7, 9, 11)
 """Most orders of a commit's writes are harmless, so these calls get a power cut too."""
 _BEGIN_WITH_RESTART = (START, FIRST_REQUESTS)
@@ -47,6 +49,8 @@ _CUT_AFTER = "cut after: "
 class Move(NamedTuple):
     episode: Episode
     visit: Visit
+    sequel: tuple[int | None, Entry] | None = None
+    """The cell for which this move prepares, and its node unless the route chooses that."""
 
 
 def allowed_ways(offer: Offer, kinds: Collection[str]) -> list[str]:
@@ -88,7 +92,7 @@ class Filler:
         due = order.sorted([entry for entry in due if self._has_kinds(entry)] or due)
         full_disks = [entry for entry in due if entry.misses and needs_growth(entry.cell.way)]
         if full_disks and not tried:  # a store that reuses its space may grow only while it is new
-            return self._strike(self._batch(full_disks))
+            return self._fill(self._batch(full_disks))
         due = [entry for entry in due if entry not in full_disks or entry.misses < tuning.TRIES - 1]
         survey_ranks = self._survey_ranks()
         route = min(survey_ranks, key=survey_ranks.__getitem__, default="")
@@ -98,15 +102,15 @@ class Filler:
             return None
         batch = self._batch(due)
         if self._restarts_pending_nodes(batch):
-            return self._strike(batch)
+            return self._fill(batch)
         restarting = [entry for entry in due if entry.context.route in _BEGIN_WITH_RESTART]
-        return self._strike(self._batch(restarting)) if restarting else self.restart()
+        return self._fill(self._batch(restarting)) if restarting else self.restart()
 
     def next_pair(self) -> Move | None:
         """A second fault hits the recovery from a crash, or the work that goes on after an error."""
         dice = self._scene.dice
         passed = [one for one in entries(self._table) if one.state == State.PASSED and self._is_playable(one)]
-        passed = [one for one in passed if not one.context.causes and self._has_kinds(one)]
+        passed = [one for one in passed if not (one.context.causes or one.context.variant) and self._has_kinds(one)]
         firsts = [one for one in passed if not self._routes[one.context.route].chooses_nodes]
         if not firsts:
             return None
@@ -118,10 +122,17 @@ class Filler:
         else:
             seconds = [one for one in passed if one.context.route in (route, STEADY)]
         second = dice.pick([one for one in seconds if node in self._candidates(one)] or [first])
-        episode, visit = self._strike([(node, first)], PAIRS)
+        episode, visit, _ = self._strike([(node, first)], PAIRS)
         visit.aims.append(second)
         later = self._fault(second.cell, node, self._occurrence(second, PAIRS), wait_ns=0)
         return Move(replace(episode, after_first_cell=(later,)), visit)
+
+    def sequel(self, node: int | None, entry: Entry) -> Move | None:
+        """None if the route is no longer possible."""
+        if entry.context.route not in self._routes:
+            return None
+        alias = next((alias for alias, number in self._nodes.items() if number == node), _ANY_NODE)
+        return self._strike([(alias, entry)])
 
     def restart(self) -> Move:
         script = Script(self._scene, FOLLOW_UP)
@@ -203,16 +214,20 @@ class Filler:
         return not all(section and section.visits for section in sections)
 
     def _is_playable(self, entry: Entry) -> bool:
+        if entry.context.variant == THEN_POWER_CUT and not reads_back(self._scene):
+            return False
         has_causes = all(cause.way in self._table.ways for cause in entry.context.causes)
         return has_causes and entry.context.route in self._routes and bool(self._candidates(entry))
 
     def _has_kinds(self, entry: Entry) -> bool:
+        if entry.context.variant == THEN_POWER_CUT and not self._scene.has("power"):
+            return False
         return all(WAYS[cell.way].kind in self._scene.kinds for cell in (*entry.context.causes, entry.cell))
 
     def _candidates(self, entry: Entry) -> list[str]:
         """The nodes at which the cell may strike."""
         if entry.context not in self._in_context:
-            wanted = entry.context._replace(causes=())
+            wanted = entry.context._replace(causes=(), variant="")
             self._in_context[entry.context] = [
                 one for one in self._members if self._context(wanted.route, one) == wanted
             ]
@@ -238,6 +253,8 @@ class Filler:
         if self._routes[route].chooses_nodes:
             return [(_ANY_NODE, first)]
         batch = {self._candidates(first)[0]: first}
+        if first.context.variant in (NEXT_TIME, THEN_POWER_CUT):
+            return list(batch.items())
         for node in self._members:
             fitting = (one for one in others if one not in batch.values() and node in self._candidates(one))
             if node != LEADER and node not in batch and (companion := next(fitting, None)):
@@ -289,6 +306,16 @@ class Filler:
             episode = replace(episode, opening=opening, stimulus=route, context=route, scenario=route)
         return Move(episode, Visit(self._contexts(route), [self._nodes[node] for node in nodes]))
 
+    def _fill(self, batch: Sequence[tuple[str, Entry]]) -> Move:
+        """Strike the cells, or first repeat the episode that has led to their step."""
+        node, entry = batch[0]
+        if entry.context.variant != NEXT_TIME:
+            return self._strike(batch)
+        (cause,) = entry.context.causes
+        section = Section(entry.context._replace(causes=(), variant=""), rows={cause.step: Row()})
+        episode, _, _ = self._strike([(node, Entry(section, cause, Counts(seen=1)))])
+        return Move(episode, Visit({}), sequel=(self._nodes.get(node), entry))
+
     def _strike(self, batch: Sequence[tuple[str, Entry]], scenario: str = TABLE) -> Move:
         context = batch[0][1].context
         nodes = [node for node, _ in batch]
@@ -300,27 +327,35 @@ class Filler:
             nodes = [episode.opening.subject] * len(batch)
         wait_ns = episode.opening.strike_ns
         script = Script(self._scene.having(Trait.UNDISTURBED), AIMED)
+        causes = () if context.variant == NEXT_TIME else context.causes
         for node, (_, entry) in zip(nodes, batch, strict=True):
-            script.faults += [self._fault(cause, node, 1, wait_ns) for cause in context.causes]
+            script.faults += [self._fault(cause, node, 1, wait_ns) for cause in causes]
             script.faults.append(self._fault(entry.cell, node, self._occurrence(entry, scenario), wait_ns))
             if tests_barrier(entry) and scenario == TABLE:
                 script.faults += [self._fault(entry.cell, node, nth, wait_ns) for nth in FURTHER_CUTS]
                 script.light_writes(LEADER, SECOND)
-        if any(fault.kind not in CRASHES for fault in script.faults):
+        if context.variant == THEN_POWER_CUT:
+            episode = replace(episode, after_first_cell=read_and_cut(self._scene, script.faults[-1]))
+        elif any(fault.kind not in CRASHES for fault in script.faults):
             script.light_writes(LEADER, script.dice.moment_ns, on=FAULT + AIMED, at_ns=wait_ns)
-        parts = (scenario, context._replace(causes=()).name)
+        parts = (scenario, context._replace(causes=(), variant="").name)
         faults = (*script.faults, *episode.faults)
         episode = replace(episode, parts=parts, faults=faults, scenario=scenario, traits=(Trait.FILLS_TABLE,))
         surveyed = [self._nodes[node] for node in nodes if node and not needs_surge]
         if context.route in routes.SURVEYED_STIMULI and not surveyed:
             surveyed = [self._nodes[node] for node in self._members]
         aims = [entry for _, entry in batch]
-        return Move(episode, Visit(self._contexts(context.route), surveyed, aims, is_pair=scenario == PAIRS))
+        marks = {entry.cell: mark for entry in aims if (mark := _recognizable_mark(entry))}
+        visit = Visit(self._contexts(context.route), surveyed, aims, is_pair=scenario == PAIRS, marks=marks)
+        return Move(episode, visit)
 
     def _occurrence(self, entry: Entry, scenario: str) -> int:
         calls = entry.counts.calls // entry.counts.seen
         if scenario == PAIRS:
             return between(self._scene.dice.draw, 1, min(calls, tuning.LATEST_OCCURRENCE))
+        if entry.cell.way == ANY_CALL:
+            mark = entry.row.marks.get(entry.context.variant)
+            return mark.position if mark and not _recognizable_mark(entry) else 1
         if entry.misses or not entry.is_usual or entry.context.route in _BEGIN_WITH_RESTART:
             return 1
         if entry.context.route in routes.SURVEYED_STIMULI and calls <= 2 * FIRST_CALLS:  # each may cost many writes
@@ -331,3 +366,11 @@ class Filler:
         length_ns = tuning.DOWN_NS if WAYS[cell.way].kind in CRASHES else 2 * self._scene.dice.moment_ns
         who = f"agent {node}" if node else ""
         return aimed(cell.step, cell.way, who, nth, name=AIMED, wait_ns=wait_ns, duration_ns=length_ns)
+
+
+def _recognizable_mark(entry: Entry) -> Mark | None:
+    """The mark of the cell's call, unless only its position can identify that."""
+    mark = entry.row.marks.get(entry.context.variant)
+    if mark and (mark.previous or (mark.size and not entry.misses)):
+        return mark
+    return None

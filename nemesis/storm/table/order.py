@@ -11,7 +11,7 @@ from nemesis.sites import RENAMED_TO
 from nemesis.storage import REORDERING_MODES
 from nemesis.storm.memory import STEADY, SURGE
 from nemesis.storm.scene import Scene
-from nemesis.storm.table.cells import START, Entry
+from nemesis.storm.table.cells import LARGE_VALUES, START, Entry
 from nemesis.storm.tuning import FAR_MORE, MAJOR, MINOR, MORE
 
 _WAY_RANKS = {way: 1 + position / 3 for position, way in enumerate(WAYS)}
@@ -49,8 +49,9 @@ class Order:
         """The strikes that have ended a run: by object, and by fault kind."""
         for entry in (entry for entry in table if entry.counts.strikes):
             kind = WAYS[entry.cell.way].kind
-            self._strikes[entry.cell] += entry.counts.strikes
-            for key in (entry.context.route, kind, entry.cell.step, _kind_on_route(entry)):
+            cell = _distinct_cell(entry)
+            self._strikes[cell] += entry.counts.strikes
+            for key in (entry.context.route, kind, cell.step, _kind_on_route(entry)):
                 self._strikes[key] += entry.counts.strikes
             for key in (_object(entry), kind):
                 self._setbacks[key] += entry.counts.failed + entry.counts.unchecked
@@ -66,9 +67,10 @@ class Order:
         cost = self._costs[context.route] * (1 + len(context.causes))
         # Routes, fault kinds and steps take turns, so that a short campaign gets to all of them.
         similar = self._strikes[context.route] + self._strikes[WAYS[entry.cell.way].kind]
-        closer = self._strikes[entry.cell.step] + self._strikes[_kind_on_route(entry)]
+        cell = _distinct_cell(entry)
+        closer = self._strikes[cell.step] + self._strikes[_kind_on_route(entry)]
         turns = math.sqrt(1 + similar / MORE + closer)
-        repetition = 1 + FAR_MORE * (entry.misses + counts.strikes) + counts.earlier + self._strikes[entry.cell] / 2
+        repetition = 1 + FAR_MORE * (entry.misses + counts.strikes) + counts.earlier + self._strikes[cell] / 2
         doubt = 1 if entry.is_usual else MORE
         return cost * turns * repetition * doubt * self._way_rank(entry) * self._step_rank(entry)
 
@@ -85,7 +87,7 @@ class Order:
         name = _object(entry)
         signs = (name in self._used_by_load) + (name in self._synced)
         rank = (2 * MORE, 1.5, 1)[signs] * (1 + self._setbacks[name])
-        if self._has_minority and entry.context.route in (STEADY, START):
+        if self._has_minority and entry.context.route in (STEADY, LARGE_VALUES, START):
             return rank * MAJOR  # peers repair a lost append, and the scenarios crash nodes there anyway
         return rank * MINOR if _operation(entry) == "rename" and signs > 1 else rank
 
@@ -98,6 +100,13 @@ def _files_of_load(table: Sequence[Entry]) -> set[str]:
         if new in files:
             files |= {old, rename}
     return files
+
+
+def _distinct_cell(entry: Entry) -> Cell:
+    """A strike at another call, or at a large value, does not repeat the earlier strikes at its step."""
+    context = entry.context
+    size = LARGE_VALUES if context.route == LARGE_VALUES else ""
+    return entry.cell._replace(step=f"{entry.cell.step} {context.variant} {size}")
 
 
 def _kind_on_route(entry: Entry) -> str:

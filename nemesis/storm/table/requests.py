@@ -86,7 +86,7 @@ class RequestFiller:
         # The first fault changes what precedes the second request.
         anywhere = RequestStep.parse(second.cell.step)._replace(previous="*")
         second = second._replace(cell=Cell(anywhere.site, second.cell.way))
-        episode, _ = self._strike(scene, second, scene.dice.pick(_rivals(scene, second)), (first.cell,))
+        episode = self._strike(scene, second, scene.dice.pick(_rivals(scene, second)), (first.cell,)).episode
         cause, fault, *load = episode.faults
         episode = replace(
             episode,

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from nemesis.aliases import LEADER
 from nemesis.removed_nodes import REMOVES_NODE
-from nemesis.storm import tuning
+from nemesis.storm import sizes, tuning
 from nemesis.storm.catalogue import stimuli_for
 from nemesis.storm.composer import alone
 from nemesis.storm.effects import success_rate
@@ -19,7 +19,7 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import Stimulus
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script, group
-from nemesis.storm.table.cells import FIRST_REQUESTS, SHUTDOWN, START
+from nemesis.storm.table.cells import FIRST_REQUESTS, LARGE_VALUES, SHUTDOWN, START
 from nemesis.triggers import FAULT, ordinal
 
 SURVIVES_POWER_CUT = "a start after a power cut"
@@ -59,6 +59,8 @@ def routes_for(scene: Scene) -> dict[str, Route]:
         routes[SHUTDOWN] = Route(partial(_written, _shutdown), cost=2, surveys=1)
     if scene.has("surge") and Trait.APPLICATION not in scene.traits:
         routes[SURGE] = Route(partial(_written, _surge), cost=1.5, surveys=1)
+        if sizes.may_span_pages(scene):
+            routes[LARGE_VALUES] = Route(partial(_written, _large_values), cost=1.5)
     for name, stimulus in stimuli_for(scene).items():
         if name not in routes and stimulus.untested(scene) and not is_spared(scene, name):
             cost = 1 if name == QUIET and SURGE not in routes else _COSTS.get(name, 2)
@@ -77,7 +79,7 @@ def is_action(route: str) -> bool:
 
 
 def depends_on_leadership(route: str) -> bool:
-    return route in (STEADY, SURGE) or is_action(route)
+    return route in (STEADY, SURGE, LARGE_VALUES) or is_action(route)
 
 
 def restart(script: Script, nodes: Sequence[str]) -> None:
@@ -106,6 +108,18 @@ def _all_struck(nodes: Sequence[str]) -> str:
 def _steady_load(script: Script, nodes: Sequence[str]) -> Opening:
     script.light_writes(LEADER, script.dice.short_ns, until=_all_struck(nodes))
     return script.opening(grace_ns=script.dice.short_ns)
+
+
+def _large_values(script: Script, nodes: Sequence[str]) -> Opening:
+    """The next append repairs a page whose sync has failed, unless the value has filled that page."""
+    size = tuning.PAGE_SPANNING_BYTES
+    if sizes.spans_pages(script.scene):
+        load = {**tuning.ONE_WRITER, "value_bytes": size}  # so fast that a fault rarely meets a small value instead
+        script.surge(LEADER, tuning.IN_FLIGHT_NS, params=load, until=_all_struck(nodes))
+    else:
+        for tried in (tuning.TRIAL_BYTES[0], size):
+            script.surge("all", script.dice.failover_ns, params={"value_bytes": tried, "trial": 1})
+    return script.opening()
 
 
 def _surge(script: Script, nodes: Sequence[str]) -> Opening:

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from nemesis.aim import FILE_WAYS, REQUEST_WAYS
-from nemesis.storm.table.cells import REQUESTS, Entry, State, entries
+from nemesis.storm.table.cells import LARGE_VALUES, REQUESTS, Entry, State, entries
 from nemesis.storm.table.counts import Table
 
 MAX_NAMED = 100
@@ -45,7 +45,7 @@ class TableSummary(msgspec.Struct, frozen=True):
     request_steps: int = 0
     """How many of the steps are requests to other services."""
     left_out: list[str] = []
-    """What no cell tests, however long the campaign goes on."""
+    """What none of the cells tests."""
 
 
 def summarize(table: Table) -> TableSummary | None:
@@ -95,6 +95,8 @@ def _left_out(table: Table, listed: Sequence[Entry]) -> Iterator[str]:
     ways: list[str] = []
     if routes - {REQUESTS}:
         ways += FILE_WAYS
+        if LARGE_VALUES not in routes:
+            yield "large values"
     if REQUESTS in routes:
         ways += REQUEST_WAYS
         yield "rare requests, and those of a start"

@@ -9,14 +9,16 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 
 from nemesis.aim import WAYS, Cell, StepHost, StepSighting, cell_of
+from nemesis.call_marks import Mark
 from nemesis.faults import Fault
 from nemesis.request_steps import is_request
+from nemesis.sites import RENAMED_TO
 from nemesis.storm.episode import AIMED
 from nemesis.storm.kinds import CRASHES
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import ELSEWHERE, Memory
 from nemesis.storm.table.cells import Entry
-from nemesis.storm.table.counts import Context, Counts, Row, Section, Table, Trial
+from nemesis.storm.table.counts import NEXT_TIME, Context, Counts, Row, Section, Table, Trial
 from nemesis.triggers import event_of
 
 MAX_CAUSES = 2
@@ -49,6 +51,8 @@ class Visit:
     is_pair: bool = False
     struck: dict[int, list[Cell]] = field(default_factory=dict)
     """By node."""
+    marks: dict[Cell, Mark] = field(default_factory=dict)
+    """The calls for which some of the cells are still waiting."""
 
 
 class Tracker:
@@ -68,6 +72,8 @@ class Tracker:
         self._first_check = _Due.VERIFICATION if can_restart else _Due.LAST_VERIFICATION
         self._visit = Visit({})
         self._pending: list[_Checks] = []
+        self._interrupted: dict[tuple[int, str], Context] = {}
+        """A node and a file that it has not used since an earlier episode's strike -> how to repeat that."""
         host.steps_seen()
 
     @property
@@ -78,9 +84,26 @@ class Tracker:
     def begin(self, visit: Visit) -> None:
         self._visit = visit
 
+    @property
+    def awaits_marked_call(self) -> bool:
+        return bool(self._visit.marks)
+
+    def accepts_call(self, fault: Fault, node: int) -> bool:
+        """Count a call at which the fault would begin. Returns False if its cell is meant for a later one."""
+        marks = self._visit.marks
+        cell = cell_of(fault)
+        if cell is None or cell not in marks:
+            return True
+        mark = marks[cell]
+        size = self._host.call_at(node, event_of(fault.trigger)).get("bytes", 0)
+        if not mark.fits(self._host.previous_step(node), size):
+            return False
+        marks[cell] = mark._replace(nth=mark.nth - 1)
+        return mark.nth == 1
+
     def on_armed(self) -> None:
         """No cell can wait for the steps so far, which have only prepared the context."""
-        self._note_new_steps(self._host.steps_seen(), is_repeatable=False)
+        self._note_new_steps(self._steps_seen(), is_repeatable=False)
 
     def on_begin(self, fault: Fault, targets: Sequence[int], now_ns: int) -> None:
         if fault.kind in CRASHES and not fault.process:
@@ -88,7 +111,7 @@ class Tracker:
                 if checks.node in targets and checks.due == _Due.RESTART:
                     checks.due = _Due.LAST_VERIFICATION
         if fault.name == AIMED and self._visit.aims and targets and (cell := cell_of(fault)):
-            self._note_new_steps(self._host.steps_seen())
+            self._note_new_steps(self._steps_seen())
             call = self._host.call_at(targets[0], event_of(fault.trigger)) if is_request(cell.step) else {}
             self._note_strike(cell, targets[0], fault.scenario, now_ns, call.get("key", ""))
 
@@ -135,7 +158,7 @@ class Tracker:
     def end(self, *, is_typical: bool) -> None:
         """``is_typical``: the route has done what it is meant to do, and the system has recovered."""
         visit = self._visit
-        sightings = self._host.steps_seen()
+        sightings = self._steps_seen()
         surveyed = visit.surveyed if is_typical and not visit.struck else ()
         for context in dict.fromkeys(visit.contexts[node] for node in surveyed):
             own = [one for one in sightings if one.node in surveyed and visit.contexts[one.node] == context]
@@ -146,7 +169,26 @@ class Tracker:
         if visit.aims and not visit.is_pair and struck.isdisjoint(entry.cell for entry in visit.aims):
             entry = visit.aims[0]
             self._knowledge.add(Memory(table=Table.of_cell(entry.context, entry.cell, Counts(missed=1))))
+        self._note_interruptions()
         self._visit = Visit({})
+
+    def _note_interruptions(self) -> None:
+        visit = self._visit
+        for node, cells in visit.struck.items():
+            is_plain = not any(entry.context.variant for entry in visit.aims)
+            if len(cells) == 1 and is_plain and node in visit.contexts:
+                context = visit.contexts[node]._replace(causes=tuple(cells), variant=NEXT_TIME)
+                self._interrupted |= dict.fromkeys(_files_of(node, cells[0].step), context)
+
+    def _steps_seen(self) -> list[StepSighting]:
+        """A node's first step on a file after a strike there may be due to that strike."""
+        sightings = self._host.steps_seen()
+        for sighting in sightings:
+            for file in _files_of(sighting.node, sighting.step):
+                context = self._interrupted.pop(file, None)
+                if context and context.causes[0].step != sighting.step and self._is_new(sighting.step, context):
+                    self._remember(context, [sighting], visits=0)
+        return sightings
 
     def _note_new_steps(self, sightings: Sequence[StepSighting], *, is_repeatable: bool = True) -> None:
         for sighting in sightings:
@@ -158,10 +200,11 @@ class Tracker:
         """Whether it is worth remembering that this context has led to the step."""
         contexts = set()
         for section in self._knowledge.known.table.sections.values():
+            is_alike = section.context.variant == context.variant
             for way, counts in section.rows.get(step, Row()).ways.items():
-                if counts.strikes or Entry(section, Cell(step, way), counts).is_usual:
+                if (is_alike and counts.strikes) or Entry(section, Cell(step, way), counts).is_usual:
                     return False
-                if counts.seen:
+                if is_alike and counts.seen:
                     contexts.add(section.context)
         return context not in contexts and len(contexts) < MAX_CONTEXTS
 
@@ -178,5 +221,12 @@ class Tracker:
         for sighting in sightings:
             row = section.rows.setdefault(sighting.step, Row())
             row.nodes.append(self._names[sighting.node])
+            if visits:
+                row.marks |= sighting.marks
             row.ways |= {way: Counts(seen=1, calls=calls) for way, calls in sighting.ways.items()}
         self._knowledge.add(Memory(table=Table({context.name: section})))
+
+
+def _files_of(node: int, step: str) -> list[tuple[int, str]]:
+    _, _, paths = step.partition(" ")
+    return [(node, path) for path in paths.split(RENAMED_TO)]

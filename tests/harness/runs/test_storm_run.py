@@ -77,3 +77,17 @@ def test_size_trial_notices_a_client_that_cuts_values_short_and_does_not_fail_th
     assert [fault.evidence.get(READ_BACK) for fault in done.results.faults[:3]] == [True, False, None]
     values = [row.value for row in RecordedRun(done.directory).history() if row.f == "write" and row.type == "ok"]
     assert sum(len(value) == 400 for value in values) > 5
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
+def test_recent_changes_are_read_back_while_the_load_rests(tmp_path: Path) -> None:
+    reads = Fault("surge", "all", at_ns=SECOND // 2, duration_ns=SECOND // 3, params={"recent": 3})
+    plan = plan_for(PlanOptions(my_store.__file__, seed=1, nodes=1, rate=30, duration_ns=SECOND, kinds=()))
+    done = execute(replace(plan, faults=(reads,)), tmp_path, backend="virtual", report=False)
+    begin_ns = done.results.started_ns + SECOND // 2
+    invoked = [row for row in RecordedRun(done.directory).history() if row.type == "invoke"]
+    changed = [row.key for row in invoked if row.time_ns < begin_ns and row.f != "read"]
+    during = {(row.f, row.key) for row in invoked if begin_ns <= row.time_ns < begin_ns + reads.duration_ns}
+    assert changed
+    assert during == {("read", key) for key in changed[-3:]}

@@ -13,6 +13,7 @@ from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.disk.file_calls import FileCall
 from nemesis.aim import StepSighting
+from nemesis.call_marks import Marks
 from nemesis.faults.disk_full import SHORT_WRITE
 from nemesis.file_names import FileNames
 from nemesis.sites import FILE, RENAMED_TO, SIGHTINGS_MAX, SiteWatcher
@@ -21,6 +22,7 @@ from nemesis.sites import FILE, RENAMED_TO, SIGHTINGS_MAX, SiteWatcher
 @dataclass
 class _Tally:
     first: FileCall
+    marks: Marks
     times: int = 0
     ways: Counter[str] = field(default_factory=Counter)
 
@@ -44,6 +46,9 @@ class FileSteps:
         self.names = FileNames()
         self._is_counting = False
         self._tallies: dict[str, _Tally] = {}
+        self._latest = ""
+        self.previous = ""
+        """The step before the latest one."""
         self.causes: dict[str, FileCall] = {}
         """Watched event -> the call that caused it last."""
         self.shortage = ""
@@ -62,12 +67,15 @@ class FileSteps:
         """The steps are named anew, since later calls may have shown which files belong together."""
         merged: dict[str, _Tally] = {}
         for tally in self._tallies.values():
-            total = merged.setdefault(self._step(tally.first), _Tally(tally.first))
+            total = merged.setdefault(self._step(tally.first), _Tally(tally.first, tally.marks))
             total.times += tally.times
             total.ways += tally.ways
         self._is_counting = True
         self._tallies.clear()
-        return [StepSighting(self._node, step, total.times, dict(total.ways)) for step, total in merged.items()]
+        return [
+            StepSighting(self._node, step, total.times, dict(total.ways), total.marks.by_name())
+            for step, total in merged.items()
+        ]
 
     def _step(self, call: FileCall) -> str:
         return f"{FILE}{call.operation} {RENAMED_TO.join(map(self.names.name, call.paths))}"
@@ -87,13 +95,15 @@ class FileSteps:
 
     def _count(self, call: FileCall) -> None:
         step = self._step(call)
+        self.previous, self._latest = self._latest, step
         if step not in self._tallies:
             if len(self._tallies) >= SIGHTINGS_MAX:
                 return
-            self._tallies[step] = _Tally(call)
+            self._tallies[step] = _Tally(call, Marks(step))
         inode = call.inode
         is_dirty = inode is not None and (inode in self._mapped or self._volume.risks.has_unsynced_data(inode))
         self._tallies[step].times += 1
+        self._tallies[step].marks.add(self.previous, call.length)
         self._tallies[step].ways.update(call.ways(has_unsynced_data=is_dirty))
 
     def release(self, call: FileCall) -> int:

@@ -540,6 +540,9 @@ class Simulation:
     def requests_seen(self) -> list[RequestSighting]:
         return self._requests.tally.take()
 
+    def previous_step(self, node: int) -> str:
+        return self.disk(node).steps.previous
+
     def call_at(self, node: int, event: str) -> Evidence:
         call = self.disk(node).steps.causes.get(event)
         return call.evidence() if call else self._requests.call_at(node, event)

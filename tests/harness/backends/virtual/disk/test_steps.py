@@ -99,3 +99,9 @@ def test_counting_and_holding_calls_does_not_change_the_run(new_cluster):
     watched.advance(1, watched=events)
     assert [event for _, event in watched.events] == events
     assert len({one.simulation.finish(str(one.directory / "data"))["digest"] for one in (plain, watched)}) == 1
+
+
+def test_held_call_knows_the_step_before_it(cluster):
+    first, second, *_ = survey(cluster)
+    cluster.advance(1, lambda: cluster.events, [f"before file:{second}"])
+    assert cluster.simulation.previous_step(0) == f"file:{first}"

@@ -1,0 +1,44 @@
+"""Reads the latest changes back after a strike or a restart. A verification writes, and so may hide a loss."""
+
+from typing import cast
+
+from nemesis.damage import minority_of
+from nemesis.faults import Fault
+from nemesis.faults.clients import ClientHost
+from nemesis.storm import tuning
+from nemesis.storm.episode import FOLLOW_UP, LOAD
+from nemesis.storm.live_plan import LivePlan
+from nemesis.storm.scene import Scene
+from nemesis.storm.scheduled_faults import ScheduledFaults, Steps
+
+CHANGES = 12
+"""About as many as an episode of the table and its verification make."""
+
+
+def reads_back(scene: Scene) -> bool:
+    """In a larger cluster, the peers would answer for the struck node."""
+    has_plain_reads = not scene.offer.is_specified and not scene.offer.trust
+    return scene.has("surge") and has_plain_reads and not minority_of(len(scene.cluster.nodes))
+
+
+def read_back(live: LivePlan, faults: ScheduledFaults, scene: Scene) -> Steps:
+    """Wait until the reads are answered. If they are not, the verification will judge that."""
+    if not any(view.up for view in live.backend.agents()):
+        return
+    faults.add_now([_reads(scene.dice.patience_ns + scene.knowledge.recovery_ns)])
+    index = faults.indexes[-1]
+    host = cast(ClientHost, live.backend)
+    yield lambda: index not in live.busy() or str(index) in host.client_report().get("surges", ())
+    if index in live.active():
+        live.end_now(index)
+
+
+def read_and_cut(scene: Scene, strike: Fault) -> tuple[Fault, ...]:
+    """After the strike, only reads come before a power cut. The next write's sync would store what they have seen."""
+    cut_ns = strike.duration_ns + scene.dice.short_ns + scene.knowledge.recovery_ns
+    cut = Fault("power", "all", at_ns=cut_ns, duration_ns=tuning.DOWN_NS, params={"unsynced": "lost"}, name=FOLLOW_UP)
+    return _reads(cut_ns + tuning.DOWN_NS), cut
+
+
+def _reads(length_ns: int) -> Fault:
+    return Fault("surge", "all", at_ns=0, duration_ns=length_ns, params={"recent": CHANGES}, name=LOAD)

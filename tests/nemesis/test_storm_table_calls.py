@@ -1,0 +1,120 @@
+"""The table reaches later calls of a step, large values and rare steps, and reads before it writes again."""
+
+import pytest
+
+from nemesis.aim import cell_of
+from nemesis.call_marks import Marks
+from nemesis.chained_scheduler import ChainedScheduler
+from nemesis.faults.clients import READ_BACK
+from nemesis.storm.table.cells import LARGE_VALUES, State, entries
+from nemesis.storm.table.summary import summarize
+from tests.nemesis.test_storm_table import APPEND, Program, fill
+
+pytestmark = pytest.mark.slow
+CREATE = "file:create snapshot"
+TRUNCATE = "file:truncate snapshot"
+WRITE = "file:write snapshot"
+HEADER_BYTES = 16
+PAGE_BYTES = 4096
+FOOTER_BYTES = 4
+
+
+class Snapshotting(Program):
+    """Each snapshot has one more page. After a crash in one, the next truncates its file."""
+
+    def __init__(self):
+        super().__init__()
+        self.at_start = []
+        self.in_action = [CREATE]
+        self.pages = 4
+        self.is_stale = False
+        self.calls = [("", 0)]
+        self.marks = {}
+        self.failed_calls = set()
+        self.trials = []
+
+    def take(self, scheduler, node, step):
+        if step == APPEND:
+            self.call(scheduler, APPEND)
+        elif step == CREATE:
+            self.pages += 1
+            self.call(scheduler, TRUNCATE if self.is_stale else CREATE)
+            for size in [HEADER_BYTES, *[PAGE_BYTES] * self.pages, FOOTER_BYTES]:
+                self.call(scheduler, WRITE, size)
+            self.is_stale = bool(self.down)
+
+    def call(self, scheduler, step, size=0):
+        if not self.down:
+            self.calls.append((step, size))
+            self.marks.setdefault(step, Marks(step)).add(self.previous_step(0), size)
+            super().take(scheduler, 0, step)
+
+    def steps_seen(self):
+        marks, self.marks = self.marks, {}
+        return [seen._replace(marks=marks[seen.step].by_name()) for seen in super().steps_seen()]
+
+    def previous_step(self, node):
+        return self.calls[-2][0]
+
+    def call_at(self, node, event):
+        return {"bytes": self.calls[-1][1]}
+
+    def record(self, edge, index, kind, *rest):
+        super().record(edge, index, kind, *rest)
+        if (edge, kind) == ("begin", "io_error") and "pairs" not in self.scheduler.plan.faults[index].scenario:
+            self.failed_calls.add(self.calls[-1])
+
+    def run(self, scheduler):
+        self.scheduler = scheduler
+        return super().run(scheduler)
+
+    def send_to_clients(self, word):
+        super().send_to_clients(word)
+        if word.startswith("try_size "):
+            self.trials.append(word.split()[1])
+
+    def client_report(self):
+        return super().client_report() | {READ_BACK: self.trials}
+
+
+@pytest.fixture(scope="module")
+def filled():
+    return fill(Snapshotting, max_value_bytes=10_000)
+
+
+def test_header_body_and_footer_of_a_growing_snapshot_fail_and_the_plan_replays(filled):
+    _, runs = filled
+    failed = {size for model, _ in runs for step, size in model.failed_calls if step == WRITE}
+    assert failed == {HEADER_BYTES, PAGE_BYTES, FOOTER_BYTES}
+    model, plan = next(run for run in runs if (WRITE, FOOTER_BYTES) in run[0].failed_calls)
+    again = Snapshotting()
+    again.run(ChainedScheduler(plan, again, again.record))
+    assert again.rows == model.rows
+
+
+def test_step_that_needs_an_earlier_episode_is_reached(filled):
+    memory, _ = filled
+    assert {entry.state for entry in entries(memory.table) if entry.cell.step == TRUNCATE} == {State.PASSED}
+
+
+def test_faults_meet_values_that_span_pages(filled):
+    memory, runs = filled
+    faults = [fault for _, plan in runs for fault in plan.faults]
+    large = {fault.scenario for fault in faults if fault.params.get("value_bytes", 0) > PAGE_BYTES}
+    assert (APPEND, "eio-once") in {cell_of(fault) for fault in faults if fault.scenario in large}
+    assert LARGE_VALUES not in summarize(memory.table).left_out
+
+
+def test_reads_follow_each_strike_and_some_are_followed_by_a_power_cut(filled):
+    events = []
+    for model, plan in filled[1]:
+        for _, edge, index, kind, _, evidence in model.rows:
+            if evidence.get("outcome") == "passed":
+                events.append("verify")
+            elif edge == "begin" and plan.faults[index].params.get("recent"):
+                events.append("read")
+            elif edge == "begin" and kind != "surge":
+                cell = cell_of(plan.faults[index])
+                events.append("strike" if plan.faults[index].name == "aimed" and cell.step == APPEND else kind)
+    assert "strike verify" not in " ".join(events)
+    assert "strike read power read verify" in " ".join(events)
