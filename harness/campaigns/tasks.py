@@ -160,8 +160,7 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
 
 
 def _learned(attempt: Attempt) -> bytes:
-    times_ns = [violation.time_ns for violation in attempt.violations if violation.time_ns]
-    failed_ns = min(times_ns, default=attempt.healed_ns) if attempt.rule else None
+    failed_ns = (attempt.wrong_answer_ns or attempt.time_ns or attempt.healed_ns) if attempt.rule else None
     failed_key = next((violation.key for violation in attempt.violations if violation.key), "")
     return learned_in(
         Path(attempt.directory), has_passed=attempt.verdict is Verdict.PASS, failed_ns=failed_ns, failed_key=failed_key

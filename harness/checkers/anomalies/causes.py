@@ -76,6 +76,8 @@ def describe(
     needed = [fault for fault in started if reruns and fault.index in reruns.needed]
     harmless = [fault for fault in started if reruns and fault.index in reruns.not_needed]
     others = distinct([fault for fault in started if fault not in needed and fault not in harmless])
+    read_backs = {index for index, fault in enumerate(planned) if fault.params.get("recent")}
+    others = [fault for fault in others if fault.index not in read_backs]
     active = [fault for fault in others if fault.end_ns >= since_ns]
     earlier = [fault for fault in others if fault.end_ns < since_ns]
     recent = [fault for fault in earlier if fault.end_ns >= verified_ns] or earlier[-MAX_DESCRIBED:]

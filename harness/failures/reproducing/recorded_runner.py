@@ -155,6 +155,7 @@ class RecordedRunner:
             programs=opened_in(results.environment),
             lines=msgspec.convert(results.environment.get("source_lines", ()), tuple[SourceLine, ...]),
             specification=_specification(rows),
+            wrong_answer_ns=min(filter(None, map(_wrong_answer_ns, found)), default=0),
         )
 
     def symptoms(self, violations: Sequence[Violation], directory: Path, started_ns: int) -> tuple[Failure, ...]:
@@ -218,6 +219,13 @@ def _begun(results: Results, rows: Sequence[FaultEvent], trail: Trail | None) ->
 def _specification(rows: Sequence[FaultEvent]) -> str:
     workloads = (row.evidence for row in rows if row.kind == "workload")
     return next((one["name"] for one in workloads if str(one.get("model")).endswith(SPECIFICATION_ATTRIBUTE)), "")
+
+
+def _wrong_answer_ns(violation: Violation) -> int:
+    if kinds_of_rules([violation.rule]) != {DATA}:
+        return 0
+    answers_ns = [event["time_ns"] for event in violation.events if event["kind"] == "operation"]
+    return max([violation.time_ns, *answers_ns]) if answers_ns else 0
 
 
 def _unchecked(results: Results) -> str:

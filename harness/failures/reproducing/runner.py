@@ -110,6 +110,8 @@ class Attempt(msgspec.Struct, frozen=True):
     """In how many slots of a replicated log the nodes were compared; 0 if that is unknown."""
     specification: str = ""
     """The name of the workload, if the run has failed and that is a specification."""
+    wrong_answer_ns: int = 0
+    """When a client first saw lost or wrong data, or 0. A checker's proof may use a much later read."""
 
     @property
     def failures(self) -> tuple[Failure, ...]:
