@@ -1,4 +1,4 @@
-"""``python -m benchmarks.search``: compare two searches by their triggers, or time real findings."""
+"""``python -m benchmarks.search``: compare two searches by their triggers or on real bugs, or time real findings."""
 
 import os
 import sys
@@ -15,6 +15,7 @@ from benchmarks.search.ablations import ABLATIONS, copy_without
 from benchmarks.search.campaigns import read_runs, run_campaign, tree_of
 from benchmarks.search.findings import planted, row_and_control, time_to_finding
 from benchmarks.search.rates import mean_ratio
+from benchmarks.search.releases import releases
 from harness.devtools.revisions import run_python
 
 CAMPAIGN_S = 300
@@ -26,6 +27,9 @@ MECHANISM = click.Choice(list(ABLATIONS))
 @click.group(help=__doc__)
 def main() -> None:
     pass
+
+
+main.add_command(releases)
 
 
 @main.command()

@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 
 from harness.devtools.known_bugs.matrix import Progress
-from harness.devtools.known_bugs.releases.catalogue import Bug, Release, read_releases
+from harness.devtools.known_bugs.releases.catalogue import Bug, Release, may_have, read_releases
 from harness.devtools.known_bugs.releases.recorder import failed_run, used_s
 from harness.devtools.known_bugs.releases.scoring import FailedRun, score
 from harness.devtools.known_bugs.releases.side import Side
@@ -54,7 +54,7 @@ class Benchmark:
     def run(self, releases: Sequence[Release]) -> Outcome:
         outcome = Outcome()
         for release in releases:
-            bugs = [bug for bug in self.bugs if bug.buggy == release.id]
+            bugs = [bug for bug in self.bugs if may_have(release, bug)]
             try:
                 outcome.scores.append(self._recorded(release, bugs) or self._measure(release, bugs))
             except UserError as error:

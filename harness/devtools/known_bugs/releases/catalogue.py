@@ -33,6 +33,8 @@ class Bug(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     """The id of the release whose campaign should find it."""
     fixed: str
     """The id of a release with the fix."""
+    since: str = ""
+    """The version that introduced it, if that is known."""
     source: str = ""
     link: str = ""
     defect: str = ""
@@ -77,6 +79,18 @@ class _File(msgspec.Struct, forbid_unknown_fields=True):
 
 def read_releases() -> dict[str, Release]:
     return {release.id: release for release in _read("releases.toml").release}
+
+
+def may_have(release: Release, bug: Bug) -> bool:
+    """Whether a run of this release that shows the bug is credited with it."""
+    if release.id == bug.buggy:
+        return True
+    system, _, fixed = bug.fixed.rpartition("-")
+    return release.system == system and _numbers(bug.since or "0") <= _numbers(release.version) < _numbers(fixed)
+
+
+def _numbers(version: str) -> list[int]:
+    return [int(part) for part in version.split(".")]
 
 
 def bugs_in_view() -> tuple[Bug, ...]:

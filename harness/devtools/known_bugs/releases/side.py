@@ -41,6 +41,8 @@ class Side:
 
     It is empty if the results are not recorded."""
     strategy: str
+    trial: int = 1
+    """Each trial has its own seeds and campaigns."""
 
     @classmethod
     def of(cls, revision: str | None, strategy: str) -> Self:
@@ -56,7 +58,8 @@ class Side:
         return cls(tree, commit.short, code_hash(tree), strategy)
 
     def directory(self, release: Release) -> Path:
-        return STORE.resolve() / f"{self.strategy}-{self.code}" / ",".join([release.id, *release.settings])
+        trial = f"-{self.trial}" if self.trial > 1 else ""
+        return STORE.resolve() / f"{self.strategy}-{self.code}{trial}" / ",".join([release.id, *release.settings])
 
     def search(self, release: Release, budget_s: float, deadline: float, jobs: int) -> list[recorder.EndedRun]:
         """Start or continue the release's campaign, until the budget or the deadline. Raises UserError."""
@@ -67,7 +70,8 @@ class Side:
             if journal:
                 options += ["--continue", directory / "campaign/latest"]
             else:
-                options += ["--system", release.system, "--strategy", self.strategy, "--seed", SEEDS_PER_TRIAL]
+                options += ["--system", release.system, "--strategy", self.strategy]
+                options += ["--seed", self.trial * SEEDS_PER_TRIAL]
                 options += [f"--set={setting}" for setting in release.settings]
             output = directory / "campaign.log"
             self._python(release, [recorder.__file__, directory, budget_s, deadline, "simulate", *options], output)

@@ -1,6 +1,6 @@
 """Shows the scores, on the page ``docs/reference/real-bugs.md`` and in the terminal."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from harness.devtools.known_bugs.releases.catalogue import Bug, bugs_in_view, bugs_set_aside, read_releases
 from harness.devtools.known_bugs.state import NOT_MEASURED, Score
@@ -28,7 +28,9 @@ A bug is *found* if a failed run has its symptom, and a retest of that run on th
 The time is the campaign's processor time at the end of that run.
 Bugs that break the same rule are told apart by their *signs*: traces in the run, such as a member that is behind after
 an interrupted compaction.
-A bug counts only in the release under which it is listed, although others may have it too.
+A bug counts once, in any release before the fixed one, unless it is known to be younger than that release.
+Scores up to `e597d581` looked for it only in the release under which it is listed.
+To rank two searches, [compare them side by side](../internals/search.md#measuring-a-change).
 
 The retest is only two runs of a plan that is not shrunk, and the fixed release has many other fixes too.
 So a find is *unconfirmed* if another bug could have the same symptom and no sign tells them apart, or
@@ -75,7 +77,7 @@ def summary(bugs: Sequence[Bug], scores: Sequence[Score]) -> Iterator[str]:
     for score in scores:
         yield f"{score.row}: {_runs(score)}"
         for bug in bugs:
-            if bug.id in score.bugs:
+            if _best_score(bug, [score]):
                 seed = score.bugs[bug.id].seed
                 which_run = "" if seed is None else f" (seed {seed})"
                 yield f"  {bug.id}: {_result(bug, score)}{which_run}"
@@ -83,13 +85,26 @@ def summary(bugs: Sequence[Bug], scores: Sequence[Score]) -> Iterator[str]:
             yield f"  no listed bug: {other.title} ({count(other.runs, 'run')}, first seed {other.seed})"
 
 
-def totals(bugs: Sequence[Bug], scores: Iterable[Score]) -> str:
-    measured = [(bug, score) for score in scores for bug in bugs if bug.id in score.bugs]
+def totals(bugs: Sequence[Bug], scores: Collection[Score]) -> str:
+    measured = [(bug, score) for bug in bugs if (score := _best_score(bug, scores))]
     certain = [score.bugs[bug.id] for bug, score in measured if not _is_unconfirmed(bug, score)]
     times_s = [result.found_s for result in certain if result.found_s is not None]
     unconfirmed = len(measured) - len(certain)
     soon = sum(time_s <= SOON_S for time_s in times_s)
     return f"found {len(times_s)} of {len(measured)} measured, {soon} within {SOON_S} s; {unconfirmed} more unconfirmed"
+
+
+def is_found(bug: Bug, score: Score) -> bool:
+    return bug.id in score.bugs and score.bugs[bug.id].found_s is not None and not _is_unconfirmed(bug, score)
+
+
+def _best_score(bug: Bug, scores: Iterable[Score]) -> Score | None:
+    """The one with the earliest find. A miss counts only in the release that is known to have the bug."""
+    scored = [score for score in scores if bug.id in score.bugs]
+    finds = [score for score in scored if score.bugs[bug.id].found_s is not None]
+    if finds:
+        return min(finds, key=lambda score: (_is_unconfirmed(bug, score), score.bugs[bug.id].found_s))
+    return next((score for score in scored if score.row == bug.buggy), None)
 
 
 def _by_side(scores: Iterable[Score]) -> ScoresBySide:
@@ -114,7 +129,7 @@ def _bug_blocks(bugs: Sequence[Bug], all_sides: ScoresBySide) -> list[str]:
     rows = []
     for bug in bugs:
         versions = f"{releases[bug.buggy].version}, {releases[bug.fixed].version}"
-        results = (_result(bug, side.get(bug.buggy)) for side in sides.values())
+        results = (_result(bug, _best_score(bug, side.values())) for side in sides.values())
         rows.append((f"[{bug.id}]({bug.link})", versions, bug.defect, bug.triggered, *results))
     lines = [f"* {name}: {totals(bugs, side.values())}." for name, side in sides.items()]
     table = markdown_table(("bug", "buggy, fixed", "defect", "written plan", *sides), rows)
@@ -129,7 +144,8 @@ def _result(bug: Bug, score: Score | None) -> str:
         remark = "; the fixed release has the symptom too" if result.refuted else ""
         return f"not in {score.budget_s} s{remark}"
     remark = ", unconfirmed" if _is_unconfirmed(bug, score) else ""
-    return f"{result.found_s:.0f} s{remark}"
+    where = "" if score.row == bug.buggy else f" in {score.row}"
+    return f"{result.found_s:.0f} s{where}{remark}"
 
 
 def _is_unconfirmed(bug: Bug, score: Score) -> bool:
