@@ -17,7 +17,7 @@ from nemesis.storm.episode import AIMED
 from nemesis.storm.kinds import CRASHES
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import ELSEWHERE, Memory
-from nemesis.storm.table.cells import Entry
+from nemesis.storm.table.cells import FIRST_REQUESTS, START, Entry
 from nemesis.storm.table.counts import NEXT_TIME, Context, Counts, Row, Section, Table, Trial
 from nemesis.triggers import event_of
 
@@ -186,7 +186,9 @@ class Tracker:
         for sighting in sightings:
             for file in _files_of(sighting.node, sighting.step):
                 context = self._interrupted.pop(file, None)
-                if context and context.causes[0].step != sighting.step and self._is_new(sighting.step, context):
+                if context is None or self._context_of(sighting.node).route in (START, FIRST_REQUESTS):
+                    continue  # a repeat of the strike's route would not reach a step of the recovery
+                if context.causes[0].step != sighting.step and self._is_new(sighting.step, context):
                     self._remember(context, [sighting], visits=0)
         return sightings
 
