@@ -32,6 +32,7 @@ CHOOSE_FAULTS = (
 OTHER_LISTS = {
     "harness/_compat/retired.py": "a released constant",
     "harness/backends/boxes/disk/server.py": "disk operations",
+    "harness/backends/observers/links.py": "its own expectation of these kinds, whatever they declare",
     "harness/backends/virtual/device_faults.py": "disk operations",
     "harness/checkers/histories/faults.py": "Jepsen's names",
     "harness/failures/explaining/trail.py": "disk operations",

@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable
 
 from nemesis.evidence import CONTRADICTED
+from nemesis.faults import Trait, has_trait
 from nemesis.faults.messages import Link, OnMessages, Tally
 from nemesis.links import Links
 from nemesis.port import Evidence, LinkRule
@@ -23,7 +24,7 @@ _BY_PROBABILITY = ("partition", "drop", "duplicate", "delay", "reorder")
 
 def _is_as_promised(rule: LinkRule, before: list[int], after: list[int]) -> bool:
     """The lists hold the extra delay of each copy of one message."""
-    if rule.kind in ("partition", "drop"):
+    if has_trait(rule.kind, Trait.LOSES_PACKETS):
         return not after
     if rule.kind == "duplicate":
         return len(after) > len(before)
