@@ -10,6 +10,7 @@ from harness.paxos.gate.sources import LIBRARY, SYSTEM
 
 SYSTEM_TESTS = f"tests/{SYSTEM}"
 _AGREEMENT_TESTS = f"{SYSTEM_TESTS}agreement/"
+_RULE_TESTS = f"{SYSTEM_TESTS}rules/"
 _TESTS_OF_FAULTS = "tests/harness/backends/observers/"
 _APPLIES_FAULTS = ("nemesis/", "harness/backends/", "harness/paxos/backends/processes/")
 _LEFT_OUT = ("tests/journeys/", f"{SYSTEM_TESTS}mutants/")
@@ -47,7 +48,7 @@ class NearestTests:
 
         def nearness(test: str) -> tuple[bool, bool, bool, int, float]:
             is_beside = _folder_of(test) == folder
-            is_namesake = is_beside and test.endswith(f"/test_{source.stem}.py")
+            is_namesake = test in (f"{folder}/test_{source.stem}.py", f"{_RULE_TESTS}test_{source.stem}.py")
             runs_campaigns = "virtual_time" in self._texts[test]  # which takes as long as dozens of other tests
             links = is_beside + self._imports(test, source)
             return is_namesake, _guards(test, file), not runs_campaigns, links, mentions[test]
@@ -80,7 +81,7 @@ class NearestTests:
 def _guards(test: str, file: str) -> bool:
     """These tests cover much code that they do not name."""
     if file.startswith(SYSTEM):
-        return test.startswith(_AGREEMENT_TESTS) and not file.startswith(LIBRARY)
+        return test.startswith((_AGREEMENT_TESTS, _RULE_TESTS)) and not file.startswith(LIBRARY)
     return test.startswith(_TESTS_OF_FAULTS) and file.startswith(_APPLIES_FAULTS)
 
 

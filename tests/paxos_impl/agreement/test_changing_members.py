@@ -127,6 +127,12 @@ def test_only_votes_of_members_count(source, incarnation, counts):
     assert (3 in leader.traced["chosen"]) == counts
 
 
+def test_votes_of_a_quorum_of_the_founders_choose_nothing_among_more_members():
+    leader = replica_after(change(add=3), NO_OP, adaptive=True)
+    assert proposed_slots(leader.lead(old_votes(3, 9))) == [3, 4]
+    assert 3 not in leader.traced["chosen"]
+
+
 def test_candidate_loses_a_quorum_of_the_old_members_if_one_restarts():
     candidate = replica_after(change(add=3, remove=0))
     candidate.campaign()
