@@ -1,0 +1,94 @@
+"""Which answers keep a leader in office, and what they prove."""
+
+import pytest
+
+from paxos_impl.messages import (
+    NO_BEAT,
+    NO_OP,
+    Accepted,
+    HeartbeatReply,
+)
+from paxos_impl.proposing.followers import Followers
+from paxos_impl.proposing.leadership import LEADING
+from tests.paxos_impl.rules.clocked_node import (
+    MS,
+    TIMEOUT,
+    after_change,
+    leading,
+)
+
+
+def followers_of(node) -> Followers:
+    return node.proposer.followers
+
+
+@pytest.mark.parametrize(
+    ("source", "rounds_later", "beat", "counts"),
+    [(3, 0, 1, True), (6, 0, 1, False), (3, -1, 1, False), (3, 1, 1, False), (3, 0, NO_BEAT, False)],
+)
+def test_only_acceptors_that_follow_this_ballot_keep_the_leader(source, rounds_later, beat, counts):
+    node = leading(reads="index")
+    reply = HeartbeatReply((node.ballot[0] + rounds_later, 2), beat, 0, 0)
+    node.wait(2 * TIMEOUT)
+    node.ask(source, reply)
+    assert bool(followers_of(node).answered_after(0)) == counts
+    node.answer_heartbeat(4)
+    node.fire("heartbeat")
+    assert (node.state == LEADING) == counts
+    node.proposer.election.step_down("test")
+    assert not followers_of(node).is_sign_of_life(source, reply)
+
+
+@pytest.mark.parametrize(("adaptive", "limit_ns"), [(False, TIMEOUT), (True, TIMEOUT + 2 * MS)])
+def test_quorum_is_missed_after_a_timeout_and_the_allowance(adaptive, limit_ns):
+    node = leading(adaptive=adaptive)
+    node.note_syncs(MS)
+    node.set_clock_back()
+    node.wait(limit_ns)
+    assert followers_of(node).hears_quorum()
+    node.wait(1)
+    followers_of(node).hear(3)
+    followers_of(node).hear(6)
+    assert not followers_of(node).hears_quorum()
+
+
+def test_quorum_was_heard_when_the_earliest_of_its_latest_answers_came():
+    node = leading()
+    assert followers_of(node).quorum_heard_ns() == node.now_ns
+    for source in (5, 4, 3):
+        node.wait(1)
+        node.answer_heartbeat(source)
+    assert followers_of(node).quorum_heard_ns() == node.now_ns - 1
+
+
+def test_highest_answer_and_vote_count_until_the_next_leadership():
+    node = leading()
+    followers = followers_of(node)
+    for number in (5, 2):
+        followers.note_answer(3, number)
+        followers.note_vote(4, Accepted(node.ballot, number))
+    assert (followers.answered_after(4), followers.voted_from(5)) == ({3}, {4})
+    assert not followers.answered_after(5) | followers.voted_from(6)
+    node.lead()
+    assert not followers.answered_after(0) | followers.voted_from(0)
+
+
+@pytest.mark.parametrize(
+    ("applied", "slot", "nodes", "is_quorum"),
+    [(1, 2, {0, 2}, True), (1, 3, {0, 2}, False), (1, 3, {1, 2}, True), (2, 1, {0, 2}, False)],
+)
+def test_proof_needs_the_members_of_an_unapplied_slot(applied, slot, nodes, is_quorum):
+    node = after_change(*[NO_OP] * (applied - 1), remove=0)
+    node.lead()
+    followers = followers_of(node)
+    followers.note_answer(0, 1)
+    followers.note_vote(1, Accepted(node.ballot, 1))
+    assert followers.is_quorum_of(slot, nodes) == is_quorum
+    node.campaign()
+    assert not followers.is_quorum_of(slot, nodes)
+
+
+def test_proof_with_fixed_members_needs_a_majority():
+    followers = followers_of(leading())
+    assert followers.is_quorum_of(1, {3, 4})
+    assert not followers.is_quorum_of(1, {3})
