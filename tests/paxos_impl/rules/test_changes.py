@@ -135,7 +135,8 @@ def test_last_member_can_be_replaced_but_not_removed(leader):
 
 
 def test_only_the_latest_requests_are_remembered(leader):
-    leader.changes.beat_at_request = {(CLIENT, seq): 0 for seq in range(REQUESTS_KEPT)}
+    leader.changes.beat_at_request = {(CLIENT, seq): 0 for seq in range(REQUESTS_KEPT - 1)}
+    ask(leader, seq=REQUESTS_KEPT - 1)
     ask(leader, seq=REQUESTS_KEPT)
     assert [seq for _, seq in leader.changes.beat_at_request] == list(range(1, REQUESTS_KEPT + 1))
 

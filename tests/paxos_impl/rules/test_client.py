@@ -151,7 +151,8 @@ def test_finished_client_is_idle():
 
 
 @pytest.mark.parametrize(
-    "fields", [{"client": CLIENT + 1}, {"seq": 1}, {"seq": 3}, {"seq": EPOCH_QUERY_SEQ}, {"status": "?"}]
+    "fields",
+    [{"client": CLIENT - 1}, {"client": CLIENT + 1}, {"seq": 1}, {"seq": 3}, {"seq": EPOCH_QUERY_SEQ}, {"status": "?"}],
 )
 def test_unrelated_reply_changes_nothing(fields):
     client = Client().complete(0).invoke()
@@ -288,9 +289,11 @@ def test_redirects_to_an_awaited_leader_do_not_hasten_the_retry():
 @pytest.mark.parametrize(
     ("named_at", "asked_at"), [(3 * RETRY + SEARCH, 4 * RETRY + SEARCH), (2 * RETRY + 2 * SEARCH, 3 * RETRY)]
 )
-def test_newly_named_leader_is_asked_within_one_retry(named_at, asked_at):
+@pytest.mark.parametrize("earlier", [NO_NODE, 2])
+def test_newly_named_leader_is_asked_within_one_retry(named_at, asked_at, earlier):
     client = Client(adaptive=True).invoke()
     client.wait_until(named_at)
+    client.reply(2, NOT_LEADER, leader=earlier)
     client.reply(2, NOT_LEADER, leader=1)
     client.wait_until(asked_at)
     assert client.asked[-1] == (asked_at, 1)
@@ -409,3 +412,9 @@ def test_refused_local_read_is_repeated_and_starts_no_search(adaptive):
     client.give_up()
     client.invoke()
     assert (client.target, client.deadline) == (0, RETRY)
+
+
+def test_guarded_operation_without_an_epoch_is_sent_at_once():
+    client = Client().invoke("multi", [["is", "key", None]])
+    assert client.last.f == "multi"
+    assert client.reply(0).type == "ok"

@@ -42,6 +42,9 @@ def multi(guard=(), then=(), otherwise=()):
         (multi([TEST], [READ] * (MAX_PARTS - 1)), multi([TEST], [READ] * (MAX_PARTS - 1), [READ])),
         (multi([TEST]), multi([READ])),
         (multi([TEST]), multi([3])),
+        (multi([TEST]), multi([[*TEST, None]])),
+        (multi(), command("multi", value=[[], [], []], expected=[])),
+        (command(expected=[]), command(expected={})),
         (multi([TEST]), multi([TEST[:2]])),
         (multi([TEST]), multi([["is", 1, None]])),
         (multi(otherwise=[READ]), multi(otherwise=[TEST])),
@@ -63,6 +66,7 @@ def test_limits_of_a_valid_command(valid, invalid):
     "call",
     [
         ("write", "key"),
+        ("write", "key", "a", "b"),
         ("write", b"key", "a"),
         ("write", "key", ["a"]),
         ("write", WIDEST + "x", "a"),

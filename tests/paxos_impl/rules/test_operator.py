@@ -35,7 +35,7 @@ def test_operator_without_changes_is_idle(operator):
     assert len(operator.outbox) == 1
 
 
-@pytest.mark.parametrize(("client", "seq"), [(CLIENT + 1, 1), (CLIENT, 0), (CLIENT, 2)])
+@pytest.mark.parametrize(("client", "seq"), [(CLIENT - 1, 1), (CLIENT + 1, 1), (CLIENT, 0), (CLIENT, 2)])
 def test_unrelated_reply_ends_nothing(operator, client, seq):
     operator.on_reply(4, MembersReply(client, seq, OK), NOW)
     assert operator.pending
@@ -57,9 +57,18 @@ def test_busy_leader_is_asked_at_once_only_with_a_new_membership(operator):
     assert operator.pending[0].why == "why"
 
 
-@pytest.mark.parametrize(("source", "leader", "target"), [(4, 6, 6), (4, 4, 5), (4, NO_NODE, 5), (6, NO_NODE, 4)])
+@pytest.mark.parametrize(
+    ("source", "leader", "target"), [(4, 6, 6), (6, 5, 5), (4, 4, 5), (4, NO_NODE, 5), (6, NO_NODE, 4)]
+)
 def test_refusal_selects_the_next_server(operator, source, leader, target):
     operator.on_reply(source, MembersReply(CLIENT, 1, NOT_LEADER, leader=leader), NOW)
     assert operator.deadline_ns == NOW + PAUSE
     operator.on_time(NOW + PAUSE)
     assert [server for server, _ in operator.outbox] == [4, target]
+
+
+def test_duplicate_refusal_skips_no_server(operator):
+    for _ in range(2):
+        operator.on_reply(4, MembersReply(CLIENT, 1, NOT_LEADER), NOW)
+    operator.on_time(NOW + PAUSE)
+    assert [server for server, _ in operator.outbox] == [4, 5]

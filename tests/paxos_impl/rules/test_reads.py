@@ -116,7 +116,9 @@ def test_lease_saves_the_round_trip():
 def test_members_of_the_next_slot_confirm_a_read(mode, first_slot, expected):
     leader = Leader(reads=mode, by_decree=True)
     leader.local.membership.terms = [(first_slot, {2: 0, 3: 0, 4: 0})]
+    leader.answered_by(0, 1)
     leader.request(READ)
-    leader.heartbeat_round(0, 1)
+    if mode == BY_INDEX:
+        leader.heartbeat_round(0, 1)
     assert answers(leader) == expected
     assert proofs(leader) == [mode] * len(expected)

@@ -104,3 +104,10 @@ def test_deposed_leader_refuses_only_client_commands_that_it_never_proposed():
     assert leader.replies() == [Reply(CLIENT, 1, NOT_LEADER)]
     assert leader.request(command()) == [Reply(CLIENT, 1, NOT_LEADER, None, 1)]
     assert not (requests.queue or requests.in_progress or requests.unapplied)
+
+
+def test_inherited_command_can_finish_without_having_been_queued():
+    requests = Leader().requests
+    requests.enqueue(command())
+    requests.on_chosen(1, (command(1), command()))
+    assert not requests.in_progress

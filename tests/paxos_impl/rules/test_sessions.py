@@ -152,7 +152,8 @@ def test_binding_fills_only_the_epoch_test():
 
 
 @pytest.mark.parametrize(
-    ("f", "guard"), [("cas", [["epoch", "", 4]]), ("multi", 4), ("multi", [4, ["epoch", 4], ["is", "", 4]])]
+    ("f", "guard"),
+    [("cas", [["epoch", "", 4]]), ("multi", 4), ("multi", [4, ["epoch", 4], ["epoch", "", 4, 4], ["is", "", 4]])],
 )
 def test_other_guards_bind_to_no_epoch(f, guard):
     assert epoch_of(command(1, f, None, guard)) is None
@@ -198,3 +199,17 @@ def test_checksums_cover_entries_but_not_their_order(machine):
 
     assert checksums(a="1", b="2") == checksums(b="2", a="1")
     assert checksums(a="1", b="2").isdisjoint(checksums(a="1", b="3"))
+
+
+def test_guard_without_an_epoch_holds_in_every_epoch(machine):
+    unbound = command(1, "multi", READ_KEY, [["is", "key", None]])
+    machine.begin_epoch(4)
+    assert not needs_epoch(unbound)
+    assert run(machine, unbound).how == APPLIED
+
+
+def test_command_of_a_later_session_is_not_a_retry(machine):
+    run(machine, command(1))
+    later = replace(command(1), session=9 * PLACES_IN_VALUE)
+    assert machine.cached(later) is None
+    assert run(machine, later) == NO_SESSION
