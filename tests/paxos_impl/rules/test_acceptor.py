@@ -152,3 +152,10 @@ def test_long_promise_is_repeated_less_and_less_often(size, sent_at):
     pages = [Promise(OLD, 1, last=True, floor=0, votes=old_votes(1, size=size))]
     assert [now_ns for now_ns in range(12) if repeats.permit(0, PREPARE, pages, now_ns)] == sent_at
     assert repeats.permit(0, Prepare(OLD, 2), pages, 11)
+
+
+def test_denial_with_a_fast_disk_costs_no_sync():
+    node = ClockedNode("acceptor")
+    node.ask(0, HEARTBEAT)
+    assert node.receive(1, PreVote((9, 1)))
+    assert not node.node.wants_sync

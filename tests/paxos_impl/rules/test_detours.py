@@ -157,3 +157,15 @@ def test_copy_keeps_its_sender_and_incarnation():
     accept = Accept(OLD, 1, value(1), 0)
     assert relayed(node, accept, incarnation=2) == [(0, VOTE)]
     assert not relayed(node, accept, incarnation=1)
+
+
+def test_expired_detour_does_not_tie_tests_to_its_relay():
+    node = replica()
+    node.ask(0, Detour(3))
+    assert targets(Relayed, ask(node, TIMEOUT + 1, heard=(1,))) == [1]
+
+
+def test_relay_that_delivered_a_test_comes_before_the_random_ones():
+    node = replica()
+    node.context.draw = iter((0.9, 0.5, 0.1)).__next__
+    assert targets(Relayed, relayed(node, Detour(), through=1)) == [1, 3]

@@ -371,3 +371,37 @@ def test_unsound_node_steps_down_once(state, is_sound, left_ns):
     node.wait(MS)
     node.proposer.election.step_down_if_unsound()
     assert node.left_ns("election") == left_ns
+
+
+def test_leader_follows_a_successor_with_a_higher_id():
+    node = leading()
+    node.ask(3, Heartbeat((50, 3), 1, 0, 0))
+    assert node.state == FOLLOWING
+
+
+def test_phase_1_is_given_up_after_its_timeout():
+    node = in_state(PREPARING)
+    assert not node.expire("election")
+    assert (node.state, node.left_ns("retransmit")) == (FOLLOWING, None)
+
+
+def test_resignation_is_not_repeated_after_another_leader():
+    node = leading()
+    node.proposer.election.abdicate("test")
+    node.ask(1, Heartbeat(HIGH, 1, 0, 0))
+    assert not of_type(Resign, node.expire("election"))
+
+
+def test_resignation_is_not_repeated_after_another_campaign():
+    node = leading()
+    node.proposer.election.abdicate("test")
+    node.campaign()
+    lose(node)
+    assert not of_type(Resign, node.expire("election"))
+
+
+def test_resignation_of_a_successor_is_not_passed_on():
+    node = leading()
+    node.ask(1, Heartbeat(HIGH, 1, 0, 0))
+    node.ask(1, Resign(HIGH))
+    assert not of_type(Resign, node.expire("election"))

@@ -10,6 +10,7 @@ from paxos_impl.messages import (
     NO_NODE,
     NO_OP,
     OK,
+    Accept,
     Accepted,
     Applied,
     CatchUp,
@@ -17,6 +18,7 @@ from paxos_impl.messages import (
     Detour,
     Heartbeat,
     Pace,
+    PastVote,
     Prepare,
     Probe,
     Promise,
@@ -324,3 +326,9 @@ def test_election_needs_a_quorum_of_each_open_membership(later_values, nodes, el
     quorums = after_change(*later_values, add=3, remove=0).proposer.quorums
     assert quorums.may_campaign()
     assert quorums.could_elect(nodes) == elects
+
+
+def test_idle_leader_fills_the_slots_up_to_a_change_that_it_has_just_learned():
+    node = ClockedNode("replica", by_decree=True, window=2)
+    node.lead([PastVote(1, OLD, after_change(remove=1).traced["chosen"][1], chosen=False)])
+    assert of_type(Accept, node.ask(0, Accepted(node.ballot, 1)), to=0) == [Accept(node.ballot, 2, NO_OP, 1)]

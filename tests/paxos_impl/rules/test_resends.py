@@ -133,3 +133,13 @@ def test_fixed_timeouts_repeat_a_bounded_amount_after_each_interval(size, slots)
     assert not node.answer_heartbeat(3)
     assert repeated(node, 0) == slots
     assert node.left_ns("retransmit") == RETRANSMIT
+
+
+@pytest.mark.parametrize(("adaptive", "after_ns"), [(True, OVERDUE - 1), (False, RETRANSMIT - 1)])
+def test_young_accept_is_not_suspected(adaptive, after_ns):
+    node = proposing(adaptive=adaptive)
+    node.proposer.phases.resends.note_answer(3, 2)
+    assert not repeated(node, after_ns)
+    assert not node.proposer.phases.resends.suspects
+    repeated(node, 1)
+    assert node.left_ns("overdue") == (GRACE if adaptive else None)

@@ -204,3 +204,36 @@ def test_late_answers_cause_no_detours():
     node.wait(HOUR)
     complete(trips, 1)
     assert not check_links(node)
+
+
+def test_answered_heartbeat_keeps_the_sync_time_of_the_acceptors():
+    node, trips = measuring()
+    node.measure(0, sync_ns=MS)
+    trips.begin(1, node.now_ns)
+    complete(trips, 1)
+    assert trips.sync_wait_ns() == MS
+
+
+def test_silent_minority_causes_no_detours():
+    node, trips = measuring()
+    trips.begin(1, node.now_ns)
+    node.wait(TIMEOUT)
+    assert not check_links(node, dict.fromkeys((3, 4), node.now_ns))
+
+
+def test_link_that_answers_a_later_probe_is_not_tested_again():
+    node, trips = measuring()
+    trips.probe()
+    node.wait(TIMEOUT)
+    check_links(node)
+    node.ask(5, ProbeReply(trips.probes))
+    node.wait(TIMEOUT)
+    assert targets(Detour, check_links(node)) == [3, 4]
+
+
+def test_replica_tests_no_link_to_itself():
+    node, trips = measuring("replica")
+    trips.begin(1, node.now_ns)
+    node.wait(TIMEOUT)
+    trips.check_links({})
+    assert list(node.context.gate.loopback) == [Probe(1)]

@@ -193,3 +193,12 @@ def test_tolerated_leader_reports_its_slow_disk():
     node.note_syncs(BEAT)
     assert report(node, SLOW) == [(BEAT, 1)]
     assert report(node, BEAT // 2) == [(BEAT // 2, 1)]
+
+
+def test_comparison_begins_again_when_the_measurement_has_expired():
+    node = follower()
+    node.measure(0)
+    for beat in (1, 2):
+        node.wait(TIMEOUT)
+        node.ask(0, Pace(OLD, beat, 0, SLOW, 0))
+    assert not compare(node)
