@@ -2,6 +2,8 @@
 
 from collections import ChainMap
 
+from msgspec.structs import replace
+
 from paxos_impl.decrees import CHECKSUM, CHECKSUMS
 from paxos_impl.image import PIECE_BYTES
 from paxos_impl.learning.snapshots import LARGE_BYTES
@@ -12,8 +14,11 @@ DECREE = (Command(CHECKSUMS, 1, 0, CHECKSUM, ""),)
 
 
 class LearningNode(OneNode):
-    def __init__(self, role="learner", **settings):
+    def __init__(self, role="learner", node_id=None, **settings):
         super().__init__(role, **settings)
+        if node_id is not None:
+            self.config = replace(self.config, node=node_id)
+            self.start()
         self.wait(10**10)  # so that a timestamp that was never set looks old
 
     @property

@@ -143,3 +143,7 @@ def test_pages_out_of_order_count_once_each(lost):
     for slot in [*range(2, node.config.pages_at_once + 1 - lost)] * 2:
         assert node.ask(7, Learn(slot, (NO_OP,), 99)) == []
     assert len(node.ask(7, Learn(1, (NO_OP,), 99))) == 1 - lost
+
+
+def test_peers_with_higher_ids_are_asked_too():
+    assert peers_asked(lagging(node_id=7), 3) == [0, 6, 8]

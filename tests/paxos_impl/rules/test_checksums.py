@@ -34,8 +34,8 @@ def published(sent):
 
 
 def test_checksum_of_a_decree_slot_goes_to_the_other_learners():
-    node, checksums = after()
-    assert node.learn(NO_OP, DECREE, NO_OP) == [(peer, StateChecksum(2, node.own_checksum(2))) for peer in (6, 7)]
+    node, checksums = after(node_id=7)
+    assert node.learn(NO_OP, DECREE, NO_OP) == [(peer, StateChecksum(2, node.own_checksum(2))) for peer in (6, 8)]
     assert node.delay_ns("compare") == RETRANSMIT_NS
     assert "checksum" in node.traced_kinds
     assert not node.is_frozen
@@ -256,6 +256,7 @@ def test_compacted_slots_of_a_damaged_state_are_fetched(fetched):
     assert "state_trusted" not in node.traced_kinds
     node.learner.learn(3, None, DECREE)
     node.learner.chosen.cut(3)
+    begin_to_doubt(node, 3)
     node.hear_checksum(3, 6, 7, off_by=1)
     node.fire("rebuild")
     assert node.delay_ns("catch_up") == 0

@@ -59,7 +59,7 @@ def test_pages_of_a_large_snapshot_get_more_time(more, wait_ns):
 
 
 @pytest.mark.parametrize("set_back_ns", [0, 10**9])
-@pytest.mark.parametrize(("peer", "slot"), [(7, 5), (7, 6), (6, 4)])
+@pytest.mark.parametrize(("peer", "slot"), [(7, 5), (7, 6), (0, 6), (6, 4)])
 def test_other_snapshot_is_ignored_until_the_transfer_stalls(peer, slot, set_back_ns):
     node = fetching()
     node.set_clock_back(set_back_ns)

@@ -53,6 +53,7 @@ def test_sum_in_pieces_covers_the_state_at_its_start():
     machine.store.data["e"] = "later"
     assert [summing.step() for _ in range(3)] == [False, False, True]
     assert summing.total == expected
+    assert summing.piece_bytes < PIECE_BYTES
 
 
 @pytest.mark.parametrize("scan", [ImageInPieces, StateSum])

@@ -48,7 +48,7 @@ def test_stable_slot_is_that_of_a_majority_of_the_reachable_learners(silent_ns, 
     node, watch = watching()
     assert watch.stable_slot_of_reachable() == 2
     watch.note_stable(5)
-    for learner, durable, ago_ns in zip((6, 7, 8), (9, 5, 0), silent_ns, strict=True):
+    for learner, durable, ago_ns in zip((7, 6, 8), (9, 5, 0), silent_ns, strict=True):
         node.context.now_ns = node.now_ns - ago_ns
         watch.note_durable(learner, durable)
     node.context.now_ns = node.now_ns

@@ -240,7 +240,9 @@ def test_damage_to_durable_data_is_corruption(files):
         [record(2)[:HEAD_BYTES]],
         [record(2)[:-1] + b"\2"],
         [b"?" + record(2)[1:]],
+        [record(1)],
         [record(3)],
+        [record(2)[:8] + bytes(4) + record(2)[12:]],  # another checksum
         [frame("no record", 2 * SIZE, 0)],
         [GARBAGE + record(0, durable=9)],
         [GARBAGE + record(3, durable=3)[:-1]],
@@ -259,6 +261,7 @@ def test_log_continues_after_its_last_good_record(tail):
     log.append(RECORD)
     log.flush()
     assert log.files.names() == [FIRST, SECOND]
+    assert log.files.read(FIRST) == record(0)
     assert log.files.read(SECOND) == record(1, durable=1) + record(2, durable=2)
 
 

@@ -92,8 +92,9 @@ def test_node_that_abstains_reports_its_progress_only_to_be_added(wiped, by_decr
     assert [reply.beat for reply in of_type(HeartbeatReply, node.ask(0, HEARTBEAT))] == beats
 
 
-def test_change_is_traced_once_and_logged_at_a_heartbeat():
-    node = replica_after(change(remove=1), NO_OP)
+@pytest.mark.parametrize("decree", [change(remove=1), change(add=3)])
+def test_change_is_traced_once_and_logged_at_a_heartbeat(decree):
+    node = replica_after(decree, NO_OP)
     node.ask(0, HEARTBEAT)
     assert node.traced_kinds.count("members") == 1
     node.cut_power_and_restart()
@@ -187,3 +188,11 @@ def test_promise_to_another_node_is_recent_for_an_election_timeout(candidate):
     assert node.agent.promised_other_node() == (candidate == 0)
     node.wait(1)
     assert not node.agent.promised_other_node()
+
+
+def test_candidate_with_a_higher_id_is_another_node_too():
+    node = LearningNode("replica", node_id=1, adaptive=True)
+    give_way = spy(node.proposer.election, "give_way")
+    node.ask(2, Prepare((1, 2), 1))
+    assert give_way.called
+    assert node.agent.promised_other_node()

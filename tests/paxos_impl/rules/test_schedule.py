@@ -102,3 +102,8 @@ def test_extra_snapshot_waits_until_the_previous_one_is_durable():
         step()
     node.learner.schedule.take_extra_snapshot()
     assert node.traced_kinds.count("snapshot") == 2
+
+
+@pytest.mark.parametrize(("node_id", "due"), [(6, [3]), (7, [1, 4])])
+def test_other_learners_have_other_turns(node_id, due):
+    assert due_slots(large(SIZE, node_id=node_id, snapshot_every=1), 4) == due
