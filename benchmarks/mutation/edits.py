@@ -129,8 +129,7 @@ def _variants(node: ast.expr) -> Iterator[ast.expr]:
         case ast.Constant(bool(value)):
             yield ast.Constant(not value)
         case ast.Call(ast.Name("min" | "max"), [first, second]):
-            yield first
-            yield second
+            yield from (kept for kept in (first, second) if not isinstance(kept, ast.Starred))
         case ast.Call(ast.Name(name), arguments, keywords) if name in _OPPOSITE_CALLS:
             yield ast.Call(ast.Name(_OPPOSITE_CALLS[name]), arguments, [] if name == "sorted" else keywords)
 

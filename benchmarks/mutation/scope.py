@@ -40,7 +40,12 @@ AGREEMENT = {
 }
 """File -> its functions that are left out, because they only pace messages, elect, serve clients or compare states."""
 
-TESTS = ("tests/paxos_impl/test_*.py", "tests/paxos_impl/agreement", "tests/harness/paxos/checkers/test_agreement.py")
+TESTS = (
+    "tests/paxos_impl/test_*.py",
+    "tests/paxos_impl/agreement",
+    "tests/paxos_impl/rules",
+    "tests/harness/paxos/checkers/test_agreement.py",
+)
 _PROTOCOL = ("paxos_impl/[a-z]*.py", "paxos_impl/proposing/*.py", "paxos_impl/learning/*.py")
 
 

@@ -11,7 +11,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, replace
 from functools import reduce
-from types import CodeType, FrameType
+from types import CodeType, FrameType, FunctionType
 from typing import Any
 
 import psutil
@@ -106,13 +106,19 @@ class Trials:
 
 def install(mutant: Mutant) -> None:
     module = importlib.import_module(mutant.path.removesuffix(".py").replace("/", "."))
-    function: Any = reduce(getattr, mutant.function.split("."), module)
+    *classes, name = mutant.function.split(".")
+    owner = reduce(getattr, classes, module)
+    function: Any = getattr(owner, name)
     if isinstance(function, property):
         function = function.fget
     elif inspect.ismethod(function):
         function = function.__func__
     codes = _codes_in(compile(mutant.source, str(ROOT / mutant.path), "exec"))
-    function.__code__ = next(code for code in codes if code.co_qualname == mutant.function)
+    code = next(code for code in codes if code.co_qualname == mutant.function)
+    if code.co_freevars == function.__code__.co_freevars:
+        function.__code__ = code
+    else:  # it no longer calls super(), so it has no closure
+        setattr(owner, name, FunctionType(code, vars(module), name, function.__defaults__))
 
 
 def _codes_in(code: CodeType) -> Iterator[CodeType]:
