@@ -69,6 +69,10 @@ def test_earlier_pages_are_reused_only_up_to_their_first_gap():
     assert earlier.at((7, 2)) == [page(2, 2, ballot=(7, 2)), page(1, 1, ballot=(7, 2))]
 
 
+def test_page_within_a_longer_one_is_no_reason_to_ask_again():
+    assert first_unreported([page(1, 1, 2, 3), page(2, 2)], 1) == 4
+
+
 def candidate_with_an_earlier_page(**settings):
     candidate = OneNode("replica", **settings)
     candidate.campaign()
