@@ -120,11 +120,14 @@ class HandCluster:
         """End as many syncs as the agent wants."""
         node = self.node(agent)
         node.finish()
-        while node.wants_sync:
+        for _ in range(10_000):
+            if not node.wants_sync:
+                self._collect(agent)
+                return
             node.begin_sync()
             self.disks[agent].end_sync()
             node.end_sync(self.now_ns)
-        self._collect(agent)
+        raise AssertionError("the agent never stops syncing")
 
     # -- messages -------------------------------------------------------------------------------------------------------
 

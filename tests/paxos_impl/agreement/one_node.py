@@ -86,11 +86,13 @@ class OneNode:
 
     def sync(self):
         self.node.finish()
-        while self.node.wants_sync:
+        for _ in range(10_000):
+            if not self.node.wants_sync:
+                return list(self.node.take_outbox())
             self.node.begin_sync()
             self.disk.end_sync()
             self.node.end_sync(self.now_ns)
-        return list(self.node.take_outbox())
+        raise AssertionError("the node never stops syncing")
 
     def ask(self, source, message, incarnation=1):
         return self.receive(source, message, incarnation) + self.sync()
