@@ -21,6 +21,8 @@ OUTSIDERS = {"harness", "nemesis", "reports"}
 TOOLING = {"mutants/registry.py": {"pathlib"}}
 """Modules no agent imports, and what they may use to find and load files."""
 PASSIVE = {
+    "library/arguments.py": {"datetime"},
+    "library/classes.py": {"datetime"},
     "library/values.py": {"datetime", "uuid"},
     "library/failures.py": {"signal"},
     "library/factories.py": {"datetime", "os", "random", "time", "uuid"},
