@@ -137,6 +137,7 @@ def test_bundle_reproduces_its_failure(torture):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @needs_virtual_time
 def test_campaign_continues_and_recognises_the_known_finding(torture):
     options = ("--runs", "1", "--jobs", "1", "--known", "known.toml", "--store", "own")
