@@ -74,6 +74,8 @@ QUICK_TESTS_SHARE = 0.25
 """This comes on top of the budget."""
 MIN_QUICK_TESTS_S = 30.0
 """For all jobs together."""
+MIN_DRIFT_S = 25.0
+"""Preparing another revision and making its first runs takes about this long, whatever the budget."""
 TREES = "lib/python"
 """Virtual time lets a program read compiled modules, which hold the probes, only below a folder of this name."""
 
@@ -247,9 +249,9 @@ class _Gate:
             self._run_quick_checks,
             self._find_planted_bugs,
             self._run_slow_checks,
+            self._enter_all_functions,
             self._measure_costs,
             self._measure_recovery,
-            self._enter_all_functions,
             self._measure_real_costs,
             self._measure_drift,
         )
@@ -360,10 +362,13 @@ class _Gate:
         if change.reference is None or session.reference is None or not (measured or plans):
             return
         meters = self._drift_meters(session.reference)
-        has_time = session.until_late_s > DRIFT_SHARE * session.budget_s
+        has_time = session.until_late_s > max(MIN_DRIFT_S, DRIFT_SHARE * session.budget_s)
         why = _why_cannot_run(session.reference) if has_time else "no time was left"
         if not why:
-            self._result = replace(self._result, drift=Drift(self._result, meters).compare(measured, plans))
+            try:
+                self._result = replace(self._result, drift=Drift(self._result, meters).compare(measured, plans))
+            except OutOfTime:
+                why = "no time was left"
         if not self._result.drift:
             session.notes.append(not_compared(change.reference, why or "all of its runs failed"))
 
