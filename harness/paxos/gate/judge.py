@@ -74,6 +74,8 @@ QUICK_TESTS_SHARE = 0.25
 """This comes on top of the budget."""
 MIN_QUICK_TESTS_S = 30.0
 """For all jobs together."""
+MIN_COSTS_S = 45.0
+"""Ranking the scenarios must leave this much real time for measuring them."""
 MIN_DRIFT_S = 25.0
 """Preparing another revision and making its first runs takes about this long, whatever the budget."""
 TREES = "lib/python"
@@ -299,6 +301,7 @@ class _Gate:
 
     def _enter_all_functions(self) -> None:
         if self._search.unentered:
+            self._search.finish()  # or the tests that are still running would start again
             self._tests.run_for_unentered()
             self._search.run_for_unentered()
             self._search.finish()
@@ -336,7 +339,9 @@ class _Gate:
             session.base = None
             self._result = _against_baseline(self._result, f"the base {self._result.base} cannot be run: {why}")
         # Without the simulator, the time for recovery is free, and the scenarios take longer to probe.
-        self._costs.probe(self._after(PROBING_SHARE if is_simulated else PROBING_SHARE + RECOVERY_SHARE))
+        share = PROBING_SHARE if is_simulated else PROBING_SHARE + RECOVERY_SHARE
+        spare_share = (session.until_late_s - MIN_COSTS_S) / session.budget_s
+        self._costs.probe(self._after(min(share, spare_share)))
         self._costs.divide(COSTS_SHARE)
         self._costs.measure(self._result.accepted, real=False)
 
