@@ -34,6 +34,7 @@ _OMITTED_IF_UNUSED = (
     "workload.extras",
     "workload.examples",
     "workload.audit",
+    "workload.patient",
     "timing.adaptive",
     "steps",
     "exact_slowdowns",

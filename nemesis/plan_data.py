@@ -218,6 +218,11 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     It is set for you, except in plans that an older release has stored.
     """
+    patient: bool = False
+    """With `system`: restart a process that exits while its dependency is faulty, and wait while a backlog shrinks.
+
+    It is set for you, as `audit` is.
+    """
 
 
 class Network(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

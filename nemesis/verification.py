@@ -212,9 +212,11 @@ class Verification:
         """Return the evidence once the verification is over, and None before that."""
         report = self._report()
         if report.stage == "done":
+            if self._nodes.returning:
+                return None
             self.removed.note_verified(self._nodes.backend.now_ns())
             return self._finish(PASSED, report)
-        down = self._in_service(up=False)
+        down = [node for node in self._in_service(up=False) if node not in self._nodes.returning]
         if not set(down).isdisjoint(self._order.nodes):
             self._send(self._order.nodes)  # start again without the nodes that have exited meanwhile
             return None

@@ -46,6 +46,7 @@ _GENERATED_FIELDS = (
     "workload.extras",
     "workload.examples",
     "workload.audit",
+    "workload.patient",
     "faults.scenario",
     "costs.*",
     "virtual.*",

@@ -48,6 +48,10 @@ RULES = {
         "an exit or a panic",
         "a fault that has [killed a child of this process](your-system.md#forked-processes) is still active",
     ),
+    "exit/dependency": Rule(
+        "an exit or a panic, after which the harness restarts the process",
+        "a fault has [hit a dependency or the connections to it](applications.md#restarts) within `recovery_s`",
+    ),
     "exit/clean": Rule(
         "an exit with code 0, SIGTERM or SIGKILL before the final heal",
         "a fault is active or ended within `recovery_s`, and no verification has passed since. For an operator action "
@@ -111,7 +115,7 @@ RULES = {
     ),
     "outage/late": Rule(
         "lagging reads that are [still wrong](#eventually) when the time for recovery ends",
-        "their results keep changing, and become right without a restart within five times that time",
+        "their results keep advancing, and become right without a restart",
         is_warning=True,
     ),
     "outage/damaged-node": Rule(

@@ -45,6 +45,8 @@ class Audit:
             self.needs_complete_last_round |= bool(workload.description.history_invariants)
 
     def before_power_cut(self, convergence_s: float) -> None:
+        if self._run.supervisor and not self._reads.asks_model:
+            self._run.supervisor.await_stable_processes()
         if self._can_rewrite() and self._host.client_report().get(rewrites.HAS_SUSPECTS):
             self._rewrite("rewrite_suspects")
         if self._reads.asks_model and self._is_healthy():
@@ -58,7 +60,9 @@ class Audit:
     def _is_healthy(self) -> bool:
         """Otherwise another check reports why not, or a fault is still active."""
         scheduler = self._run.scheduler
-        if scheduler.active() or scheduler.verification.failed or scheduler.verification.exited():
+        if scheduler.active() or scheduler.verification.failed:
+            return False
+        if not scheduler.nodes.returning.issuperset(scheduler.verification.exited()):
             return False
         is_any_up = any(view.up for view in self._backend.agents())
         return is_any_up and not scheduler.verification.has_hit(self._backend.system.read_only_after)
@@ -73,6 +77,8 @@ class Audit:
         run = self._run
         self._backend.send_to_clients("audit hold")
         run.wait_until(run.nothing_in_flight, run.plan.timing.operation_timeout_ns + SECOND)
+        if run.supervisor:  # without load, the wait costs little
+            run.supervisor.await_stable_processes()
         self._reads.read(convergence_s, note=EARLY_ROUND)
         if self._reads.are_wrong or run.plan.calls:
             # This ends the reads. Without further changes, the next ones show what the restart alone does.

@@ -28,10 +28,11 @@ from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack, successful_oper
 from harness.runs.run import Run
 from harness.runs.scheduling import check_targets, unavailable_kinds
 from harness.runs.start_order import ServiceHost, StartOrder
+from harness.runs.supervisor import Supervisor
 from harness.systems import declared
 from harness.systems.container import image_digests
 from harness.systems.extras import with_extras
-from harness.systems.hooks import has_hook, images_of, specifications_of, trusted_names, undoing_actions
+from harness.systems.hooks import has_hook, images_of, services_of, specifications_of, trusted_names, undoing_actions
 from harness.systems.requirements import check_server_version, check_workload_settings
 from harness.systems.resolve import is_bundled, system_of, system_used
 from harness.systems.trusted import trust_in, trusted_programs
@@ -139,6 +140,8 @@ class BlackBoxProcedure:
         if self._run.phase == "start" and kind in ("exit", "background"):
             if self._start_order and self._start_order.take_exit(names[0], evidence):
                 return False
+            if kind == "exit" and self._run.supervisor and self._run.supervisor.retries_first_boot(names[0], evidence):
+                return True
             self._set_up.record_exit(kind, names[0], evidence)
         return kind != "background" or self._run.phase != "stop"  # at shutdown, a node's processes exit in any order
 
@@ -151,6 +154,8 @@ class BlackBoxProcedure:
             self._run.note(declared.QUORUM_NOTE, (), {"quorums": quorums})
         if trusted := trusted_programs(self._system, self._backend.cluster):
             self._run.note(declared.TRUSTED_NOTE, (), dict(trusted))
+        if plan.workload.patient and (trusted or any(service.restart for service in services_of(self._system))):
+            self._run.supervisor = Supervisor(self._run, self._backend)
         if missing := unavailable_kinds(plan, self._system, self._backend.unsupported_kinds()):
             self._run.note(NOT_TESTED, (), missing)
         self._start_nodes()
@@ -184,6 +189,8 @@ class BlackBoxProcedure:
             self._run.note(not_formed.NOTE, tuple(unready), {"states": unready, "limit_ns": limit_ns})
             self._run.abandoned = True
             return
+        if self._run.supervisor:
+            self._run.supervisor.await_first_boot()
         self._set_up.must_be_ready()
         if self._start_order:
             self._start_order.await_health()
@@ -407,6 +414,8 @@ class BlackBoxProcedure:
             if run.plan.heal == "majority":  # some nodes were still broken at the first verification
                 self.verify()
             self._audit.after_final_reads()
+        if run.supervisor:
+            run.supervisor.await_stable_processes()
 
     def _restart_and_read(self) -> None:
         """End the final fault, read what has survived it, and verify that the system works again."""

@@ -11,14 +11,18 @@ from harness.checkers.blackbox import read_series
 from harness.checkers.case import Case
 from harness.clients.black_box import CHECK_S
 from harness.record.rows import RecordedRun
+from harness.runs.backlog import Backlog
 from harness.runs.run import Run
 from harness.systems.system import System
 from harness.workloads.answers import comparable
 from nemesis.deadline import Deadline
 from nemesis.plan import SECOND
+from nemesis.storm.scheduler import StormScheduler
 
 MAX_PERIODS = 5
 """While the results keep changing, the time for recovery is granted up to this often."""
+MAX_BACKLOG_PERIODS = 500
+"""With ``workload.patient``, a shrinking backlog gets that time twice for each change of the run, up to this often."""
 MIN_PAUSE_NS = SECOND
 FLUSH_NS = int(2 * CHECK_S * SECOND)
 """The clients may report the end of a round just before they write its last answer to the record."""
@@ -41,6 +45,9 @@ class CatchingUp:
         self._answers: dict[object, object] = {}
         self._changed_ns: int | None = None
         """When a round last differed from the one before it."""
+        self._backlog = Backlog() if run.plan.workload.patient else None
+        self._advanced_ns: int | None = None
+        """When a round last showed that the backlog had shrunk."""
         self.outcome: read_series.Outcome = "unknown"
 
     def pause(self) -> None:
@@ -65,7 +72,13 @@ class CatchingUp:
         )
         starvation = self._deadline.starvation() if self.outcome == "wrong" else {}
         self._run.note(read_series.NOTE, (), msgspec.to_builtins(series) | starvation)
+        if series.is_extended and series.outcome == "right" and self._backlog:
+            self._fit_later_runs(self._backlog.changes)
         return True
+
+    def _fit_later_runs(self, changes: int) -> None:
+        if isinstance(scheduler := self._run.scheduler, StormScheduler):
+            scheduler.note_backlog(changes * SECOND / self._run.backend.now_ns())
 
     def _examine_round(self, *, asks_model: bool) -> None:
         run = self._run
@@ -78,6 +91,8 @@ class CatchingUp:
             answers = {(read.node, read.f, read.key, repr(read.value)): comparable(read.result) for read in reads}
             if any(self._answers.get(read, answer) != answer for read, answer in answers.items()):
                 self._changed_ns = now_ns
+            if self._backlog and self._backlog.has_advanced(part):
+                self._advanced_ns = now_ns
             is_same = answers == self._answers
             self._answers.update(answers.items())
             if is_same and previous in ("wrong", "doubtful"):
@@ -93,8 +108,20 @@ class CatchingUp:
             return False
         if not self._is_overdue:
             return True
-        if self._periods == MAX_PERIODS or not self._is_changing():
+        extension_ns = self._extension_ns()
+        if extension_ns <= 0:
             return False
         self._periods += 1
-        self._deadline = Deadline(self._run.backend, self._limit_ns)
+        self._deadline = Deadline(self._run.backend, extension_ns)
         return True
+
+    def _extension_ns(self) -> int:
+        """A backlog may stand still for the time for recovery. A long one gets more, which keeps the rounds few."""
+        if self._backlog is None:
+            return self._limit_ns if self._periods < MAX_PERIODS and self._is_changing() else 0
+        now_ns = self._run.backend.record_ns()
+        periods = max(MAX_PERIODS, min(2 * self._backlog.changes, MAX_BACKLOG_PERIODS))
+        if self._advanced_ns is None or now_ns - self._began_ns >= periods * self._limit_ns:
+            return 0
+        patience_ns = max(self._limit_ns, (self._advanced_ns - self._began_ns) // 2)
+        return self._advanced_ns + patience_ns - now_ns

@@ -140,6 +140,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
             base["virtual"].pop(newer_field, None)
         base.pop("leader_from_logs", None)
         base["workload"].pop("audit", None)
+        base["workload"].pop("patient", None)
     elif _has_stall(written.get("faults")):  # on one processor, Go and tokio run nothing else during a stall
         base["virtual"]["processors"] = max(processor_counts(load(used)))
     if used.name == "maelstrom":

@@ -74,7 +74,7 @@ class ReadBack:
         return starvation
 
     def _no_answer_is_due(self) -> bool:
-        if not self._run.ends_early:
+        if not self._run.ends_early or self._run.scheduler.nodes.returning:
             return self._all_answered()
         # Nothing restarts a node that has exited by now, so waiting for its answer would not change the verdict.
         exited = [view.name for view in self._backend.agents() if not view.up]

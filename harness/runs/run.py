@@ -43,6 +43,7 @@ from harness.runs.progress import Progress, ServedDuringFaults, Status
 from harness.runs.run_secrets import secrets_of_run
 from harness.runs.scheduling import check_supported, scheduler_for
 from harness.runs.stall_detector import StallDetector
+from harness.runs.supervisor import Supervisor
 from harness.runs.variables import with_variables
 from harness.runs.watchdog import Aborted, Watchdog
 from harness.systems.secret_values import collecting_given_secrets, secrets_of
@@ -237,6 +238,8 @@ class Run:
         self.phase = "start"
         self.abandoned = False
         """Set by the procedure if the load, or waiting for the system to settle, would be pointless."""
+        self.supervisor: Supervisor | None = None
+        """Set by the procedure."""
         self.errors: list[str] = []
         self.refusal: UserError | None = None
         """Why the system did not come up, or why the backend cannot run it."""
@@ -494,7 +497,7 @@ class Run:
 
     def step(self, longest_ns: int) -> None:
         """Let time pass until the next event, for at most ``longest_ns``."""
-        self.backend.step(max(0, longest_ns))
+        (self.supervisor or self.backend).step(max(0, longest_ns))
         self.watchdog.beat()
         if self.interrupted and not self._interrupt_seen:
             raise _Interrupted
@@ -542,7 +545,8 @@ class Run:
 
         ``fault`` is the fault's index in the plan, or ``UNPLANNED`` for an event of the harness itself.
         """
-        self._fault_rows.write([FaultEvent(self.backend.record_ns(), edge, fault, kind, targets, evidence)])
+        row = FaultEvent(self.backend.record_ns(), edge, fault, kind, targets, evidence)
+        self._fault_rows.write([self.supervisor.observe(row) if self.supervisor else row])
         if edge != "note":
             self.watchdog.beat()
         if edge == "begin" and isinstance(self.backend, MeasuresCoverage):

@@ -98,7 +98,7 @@ def base_plan(asked: PlanOptions) -> Plan:
     used = replace(used, workload=_workload_spec(asked, used, system) or used.workload)
     set_planned_load(system, PlannedLoad(used.workload))  # the faults that it excludes may depend on the workload
     rate = min(RATE, system.max_rate) if asked.rate is None else asked.rate
-    workload = Workload(clients=asked.clients or Workload().clients, rate=rate, audit=True)
+    workload = Workload(clients=asked.clients or Workload().clients, rate=rate, audit=True, patient=True)
     nodes = asked.nodes or default_nodes(system)
     node_roles(system, nodes)  # raises if the system's roles do not fit that many nodes
     return Plan(

@@ -133,8 +133,8 @@ class Compose:
             with self._project.about(translation.name):
                 if once and translation.replicas > 1:
                     self._project.note("replicas: a service that runs once has only one")
-                if restarts and not once:
-                    self._project.note("restart: the harness decides when a node restarts")
+                if not once:
+                    translation.service = replace(translation.service, restart=translation.restart_policy())
 
     def _adapt_dependencies(self) -> None:
         """Drop the dependencies on services that were left out, and weaken the conditions that cannot be awaited."""

@@ -12,6 +12,7 @@ import msgspec
 from harness.systems.image import HOSTNAME, Image
 
 Condition = Literal["started", "healthy", "completed"]
+RestartPolicy = Literal["", "no", "on-failure", "always"]
 REPLACED_FIELDS = ("entrypoint", "cmd", "healthcheck", "more_volumes", "writable_mounts")
 EXTENDED_FIELDS = ("env", "mounts", "files", "shared")
 
@@ -51,6 +52,8 @@ class Service(msgspec.Struct, frozen=True):
     files: dict[str, str] = {}
     writable_mounts: Sequence[str] | None = None
     shared: dict[str, str] = {}
+    restart: RestartPolicy = ""
+    """Compose's policy for a node that exits: ``no``, ``on-failure`` or ``always``."""
 
 
 def role_of(service: Service) -> str:

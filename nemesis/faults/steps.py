@@ -64,6 +64,8 @@ class Nodes:
         """Nodes whose disk was corrupted or wiped. They may never return, or return without their data."""
         self.reordered: set[int] = set()
         """Nodes on which a power cut has left writes out of order. They may refuse such a file."""
+        self.returning: set[int] = set()
+        """Nodes on which a process has exited, and is about to be restarted by its supervisor."""
         self._restarting = restarting
 
     def names(self, nodes: Iterable[int]) -> list[str]:

@@ -208,6 +208,11 @@ class StormScheduler(LivePlan):
             self._on_end(self._knowledge.learned)
         super().heal_all(broken)
 
+    def note_backlog(self, changes_per_second: float) -> None:
+        """After the faults: the workers have fallen behind, and have managed this rate. Later runs then send less."""
+        self._knowledge.add(Memory(capacities=[max(1, round(changes_per_second))]))
+        self._on_end(self._knowledge.learned)
+
     def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
         if kind in self._leader_hints:
             self.presumed_leader = None if self._offer.trust.get(self.names[agent], Trust()).is_whole else agent

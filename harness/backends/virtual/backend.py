@@ -148,6 +148,7 @@ class VirtualBackend:
         self.network = simulation.traffic
         self.sites_seen = simulation.sites_seen
         self.steps_seen = simulation.steps_seen
+        self.services_used_by = simulation.services_used_by
         self.requests_seen = simulation.requests_seen
         self.previous_step = simulation.previous_step
         self.call_at = simulation.call_at

@@ -29,6 +29,7 @@ from harness.checkers.blackbox.excused_exits import (
     CRASH_CODES,
     Stop,
     fatal_signal,
+    forbidding_policy,
     is_expected,
     rule_for_exit,
     rule_for_stop,
@@ -126,6 +127,8 @@ def _check_exits(
         rule = rule_for_exit(case, _stop(case, ended))
         if not rule:
             text = f"{ended.node} {_describe_exit(case, ended)} at {seconds(ended.time_ns)}"
+            if policy := forbidding_policy(case, _stop(case, ended)):
+                text = f"the restart policy {policy!r} leaves a process down after a fault of its dependency: {text}"
             crash = run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash")
             return _with_reason(crash, case, ended), excuses
         if rule == "exit/failed-start" and was_cured_by_fault(case, _stop(case, ended)):

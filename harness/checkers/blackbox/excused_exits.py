@@ -11,7 +11,9 @@ from typing import NamedTuple
 
 from harness.checkers.blackbox import damaged_disks, disk_faults, refused_disks, runtime_errors
 from harness.checkers.blackbox.facts import (
+    EXIT_CAUSE,
     IO_ERRORS,
+    KEPT_DOWN_BY,
     SIGNAL_NOTE,
     Downtime,
     declared,
@@ -29,6 +31,7 @@ from harness.record.periods import merged
 from harness.record.rows import FaultEvent
 from harness.systems.declared import NOTE
 from nemesis.faults import KINDS
+from nemesis.port import Evidence
 from nemesis.verification import PASSED
 
 START_NS = 10_000_000_000
@@ -63,7 +66,7 @@ class Stop(NamedTuple):
 
 
 def rule_for_stop(case: Case, stop: Stop) -> str:
-    """The rule that lets the process stop and stay down, or "" if there is none."""
+    """The rule that lets the process stop whether or not it starts again, or "" if there is none."""
     if is_expected(case, stop):
         return "exit/expected"
     if _is_accident(case, stop):
@@ -77,12 +80,27 @@ def rule_for_stop(case: Case, stop: Stop) -> str:
         return "exit/io-error"
     if lacks_child(case, stop.process, stop.time_ns):
         return "exit/child-killed"
+    if EXIT_CAUSE in _exit_evidence(case, stop):
+        return "exit/dependency"
     return ""
+
+
+def _exit_evidence(case: Case, stop: Stop) -> Evidence:
+    """The evidence of this exit, or of the one that follows this panic. Empty if there is none."""
+    for row in notes(case, "exit"):
+        if row.targets[0] == stop.process and 0 <= row.time_ns - stop.time_ns < _SHUTDOWN_NS:
+            return row.evidence
+    return {}
+
+
+def forbidding_policy(case: Case, stop: Stop) -> str:
+    """The restart policy under which a deployment would have lost this process for good, or ""."""
+    return str(_exit_evidence(case, stop).get(KEPT_DOWN_BY, ""))
 
 
 def rule_for_exit(case: Case, stop: Stop) -> str:
     """The rule that lets the process exit provided that it starts again, or "" if there is none."""
-    if fatal_signal(case, stop):
+    if fatal_signal(case, stop) or forbidding_policy(case, stop):
         return ""
     if stop.code in CLEAN_CODES and _is_provoked(case, stop):
         return "exit/clean"

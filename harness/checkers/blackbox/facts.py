@@ -35,6 +35,12 @@ SIGNAL_NOTE = "fatal_signal"
 
 The evidence has the ``signal``, and what the program last ``said``.
 """
+EXIT_CAUSE = "cause"
+"""In the evidence of an exit: the kind of fault that had hit a dependency. The supervisor restarts such a process."""
+FIRST_BOOT = "first boot"
+"""The cause before the load, while the dependencies are starting."""
+KEPT_DOWN_BY = "kept_down_by"
+"""In its place, if the service's restart policy forbids that: the policy."""
 
 
 class FinalFault(NamedTuple):
@@ -187,7 +193,7 @@ def restarts(case: Case, name: str) -> list[Downtime]:
             exited_ns = None
         elif takes_down and row.edge == "end" and row.fault in down_since_ns:
             periods.append(Downtime(down_since_ns.pop(row.fault), row.time_ns))
-        elif row.kind == "exit":
+        elif row.kind == "exit" and row.evidence.get(EXIT_CAUSE) != FIRST_BOOT:
             exited_ns = row.time_ns
         elif exited_ns is not None and _restarts_exited_nodes(row):
             periods.append(Downtime(exited_ns + 1, row.time_ns))  # the exit itself belongs to the time before

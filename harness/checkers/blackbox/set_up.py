@@ -8,7 +8,7 @@ change the verdict.
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
-from harness.checkers.blackbox.facts import declared, note, notes
+from harness.checkers.blackbox.facts import EXIT_CAUSE, declared, note, notes
 from harness.checkers.blackbox.refused_disks import refusals
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
@@ -90,7 +90,8 @@ def _remarks(case: Case) -> Iterable[str]:
     background = {name for row in notes(case, "background") for name in row.targets}
     if background:
         yield f"{', '.join(sorted(background))} went into the background; start the program in the foreground"
-    ended = {row.targets[0] for row in notes(case, "exit") if row.time_ns <= (case.healed_ns or 0)}
+    exits = (row for row in notes(case, "exit") if EXIT_CAUSE not in row.evidence)
+    ended = {row.targets[0] for row in exits if case.started_ns <= row.time_ns <= (case.healed_ns or 0)}
     if ended:
         yield f"{', '.join(sorted(ended))} exited while faults were active; see logs/"
     for refusal in refusals(case):

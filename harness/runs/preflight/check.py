@@ -92,7 +92,8 @@ def _check_record(description: Description, case: Case, queries: frozenset[str],
     for remark in unmarked_methods(description, offered):
         tell(remark)
     # A crash is a finding, and so is what it causes.
-    first_exit_ns = min((row.time_ns for row in notes(case, "exit")), default=case.ended_ns)
+    exits_ns = (row.time_ns for row in notes(case, "exit") if row.time_ns >= case.started_ns)
+    first_exit_ns = min(exits_ns, default=case.ended_ns)
     calls = [call for call in case.calls if call.call_ns <= first_exit_ns]
     places = client_places(system_of(case.plan), offered)
     try:

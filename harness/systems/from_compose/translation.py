@@ -13,7 +13,7 @@ from harness.systems.containers.images.cache import FILE_NAME, local_image
 from harness.systems.from_compose.deferred import DeferredEnvironment, deferred_text, deferred_words
 from harness.systems.from_compose.storage import Storage
 from harness.systems.image import HOSTNAME, Image
-from harness.systems.service import Condition, Service
+from harness.systems.service import Condition, RestartPolicy, Service
 
 WITHOUT_EFFECT = ("labels", "annotations", "logging", "expose", "pull_policy", "init", "tty", "stdin_open", "develop")
 REASONS = {
@@ -28,6 +28,17 @@ CONDITIONS: dict[str, Condition] = {
     "service_healthy": "healthy",
     "service_completed_successfully": "completed",
 }
+RESTART_POLICIES: dict[str, RestartPolicy] = {
+    "": "",
+    "no": "no",
+    "false": "no",
+    "none": "no",
+    "on-failure": "on-failure",
+    "always": "always",
+    "any": "always",
+    "unless-stopped": "always",
+}
+"""The values of ``restart`` and of ``deploy.restart_policy.condition``."""
 SECONDS = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 
 
@@ -73,6 +84,18 @@ class Translation:
     def is_job(self) -> bool:
         """Whether it runs once and exits, instead of being a node."""
         return self.service.once
+
+    def restart_policy(self) -> RestartPolicy:
+        deployed = self.definition.deploy.get("restart_policy") or {}
+        if not isinstance(deployed, dict):
+            raise TypeError("deploy.restart_policy must be a mapping, such as {condition: on-failure}")
+        written = deployed.get("condition", "any") if deployed else self.definition.restart
+        name, _, attempts = self._project.expand(written).lower().partition(":")
+        if attempts or deployed.keys() - {"condition"}:
+            self._project.note("restart: the harness chooses the number of attempts and their delays")
+        if name not in RESTART_POLICIES:
+            self._project.note(f"restart: {name} is not a known policy")
+        return RESTART_POLICIES.get(name, "")
 
     def health_timeout_s(self) -> float:
         """How long Compose waits for the service to become healthy."""
@@ -191,7 +214,13 @@ class Translation:
                 raise ValueError(f"it depends on {name!r}, which is not defined or needs a --profile")
 
     def _note_other_keys(self) -> None:
-        known = (*Definition.__struct_fields__, *WITHOUT_EFFECT, "deploy.replicas", "deploy.labels")
+        known = (
+            *Definition.__struct_fields__,
+            *WITHOUT_EFFECT,
+            "deploy.replicas",
+            "deploy.labels",
+            "deploy.restart_policy",
+        )
         deploy_keys = [f"deploy.{key}" for key in self.definition.deploy]
         for key in [*self._project.written["services"][self.name], *deploy_keys]:
             if key not in known and not key.startswith("x-"):

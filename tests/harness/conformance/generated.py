@@ -134,6 +134,8 @@ class Service:
     recovery_s = 8
     seed = 0
     lag_s = 0
+    job_s = 0
+    """One worker needs this long for each change."""
     leader = None
     """If set, the other nodes refuse everything."""
     lost_connections = 0
@@ -166,7 +168,8 @@ class Service:
         return self.spelled(self.apply(f, arguments)) if f in QUERIES else None
 
     def accept(self, job):
-        self.waiting.append(job)
+        free_s = self.waiting[-1].due_s if self.waiting else 0
+        self.waiting.append(job._replace(due_s=max(free_s, job.due_s) + self.job_s))
 
     def work(self):
         while self.waiting and self.waiting[0].due_s <= self.clock():

@@ -28,12 +28,6 @@ IDLE_INVARIANT = """
 """
 
 
-class SlowWorker(Service):
-    def accept(self, job):
-        free_s = self.waiting[-1].due_s if self.waiting else job.due_s
-        super().accept(job._replace(due_s=free_s + 0.08))
-
-
 class DropsOneJob(Service):
     has_dropped = False
 
@@ -66,7 +60,7 @@ class FreezesOldKeys(Service):
 
 
 def test_backlog_that_keeps_shrinking_is_late(tmp_path, monkeypatch):
-    results = results_of(specified(tmp_path, LAGGING), SlowWorker, tmp_path, monkeypatch, recovery_s=1)
+    results = results_of(specified(tmp_path, LAGGING), Service, tmp_path, monkeypatch, recovery_s=1, job_s=0.08)
     assert results.verdict == "PASS", results.sentence
     assert excused(results, "outage/late")
 

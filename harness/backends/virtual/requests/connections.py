@@ -5,7 +5,7 @@ The harness begins its fault while nothing runs, so the fault meets exactly that
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterator
 from functools import lru_cache
 from typing import NamedTuple
@@ -46,6 +46,8 @@ class Requests:
         self.works = Works()
         self.subjects = Subjects(network.mask)
         self.tally = Tally()
+        self.services: dict[str, set[str]] = defaultdict(set)
+        """Node -> the nodes to which it has sent a request."""
         self.causes: dict[tuple[int, str], Request] = {}
         """A node and a watched event -> the request that caused it last."""
 
@@ -63,6 +65,7 @@ class Requests:
         if work.operation is None:  # nothing marks the end of a job
             work.is_disturbed = False
         self._count += 1
+        self.services[sock.machine.name].add(sock.target.name)
         if sock.machine.observer is not None:
             caller = (work.operation.process, work.operation.seq) if work.operation else None
             observation = ServiceRequest(self._count, step.name, sock.target.name, thread.tid, caller)

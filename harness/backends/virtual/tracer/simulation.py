@@ -537,6 +537,9 @@ class Simulation:
         tested = (machine.number for machine in self.nodes if not machine.trust.trusted)
         return [sighting for node in tested for sighting in self.disk(node).steps.seen()]
 
+    def services_used_by(self, node: str) -> set[str]:
+        return self._requests.services[node]
+
     def requests_seen(self) -> list[RequestSighting]:
         return self._requests.tally.take()
 

@@ -507,6 +507,7 @@ def test_every_excuse_is_tested():
     tested.add("exit/reordered-writes")  # in test_refused_disks.py
     tested.add("outage/stays-degraded")  # in test_degraded_service.py
     tested |= {"outage/lasting", "outage/unusual-refusal"}  # in test_outage_warnings.py
+    tested |= {"exit/dependency"}  # in test_supervisor.py
     tested |= {"outage/broken-dependency"}  # in test_dependencies.py
     tested |= {"outage/late", "outage/refused-key", "outage/damaged-key"}  # in conformance/test_audit.py, like the next
     tested |= {"error/without-fault", "unchecked/changes", "unchecked/invariant"}
