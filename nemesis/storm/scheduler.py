@@ -8,7 +8,6 @@ An *episode* is one fault scenario (``episode.py``). ``_generate`` lists the run
 predicate whenever it must wait, and ``advance`` resumes it once that holds.
 """
 
-from collections import Counter
 from collections.abc import Callable
 from itertools import count
 from typing import cast
@@ -75,9 +74,10 @@ from nemesis.storm.selection import next_episode, with_system_traits
 from nemesis.storm.sizes import note_trial
 from nemesis.storm.stimuli import action_stimulus
 from nemesis.storm.survey import Survey
-from nemesis.storm.table.cells import REQUESTS
+from nemesis.storm.table.cells import REQUESTS, is_live
 from nemesis.storm.table.counts import Table
-from nemesis.storm.table.filler import TABLE, Filler, Move, allowed_ways
+from nemesis.storm.table.filler import PAIRS, Filler, Move, allowed_ways, close_cells_with_causes
+from nemesis.storm.table.order import SCENARIOS, charge, spent
 from nemesis.storm.table.read_back import read_back, reads_back
 from nemesis.storm.table.requests import RequestFiller
 from nemesis.storm.table.routes import SURVIVES_POWER_CUT
@@ -88,7 +88,6 @@ from nemesis.trust import Trust
 from nemesis.verification import PASSED, TIMED_OUT
 
 MEASURED = "failover measured"
-SCENARIOS = "scenarios"
 
 
 class StormScheduler(LivePlan):
@@ -136,7 +135,8 @@ class StormScheduler(LivePlan):
         """The fault and the node of each action that has outlasted its fault."""
         self._took_effect: set[str] = set()
         self._player: Player | None = None
-        self._costs: Counter[str] = Counter()
+        self._table_episodes = 0.0
+        """The table's part of ``_counted_episodes``."""
         self._numbers = count(1)
         self._counted_episodes = 0.0
         """Those that count towards ``storm.scenarios``."""
@@ -370,7 +370,7 @@ class StormScheduler(LivePlan):
 
     def _search_application(self) -> Steps:
         is_plain = self._offer.is_plain_application
-        share = 1 if is_plain else tuning.TABLE_SHARE
+        share = 1 if is_plain else EVENLY
 
         def play(scene: Scene, move: Move) -> Outcome:
             yield from self._play(scene, move.episode, counts=False, visit=move.visit)
@@ -393,7 +393,6 @@ class StormScheduler(LivePlan):
         has_just_booted = not self.plan.durable_first_boot
         while self._kinds and not self._has_lost_member and not self._is_dead():
             if self._extending and self._counted_episodes >= self._least_episodes():
-                yield from self._complete_checks()
                 self._extending = False
             scene = self._scene()
             if not self._extending and self.now_ns + 2 * scene.dice.failover_ns > self._planned_ns:
@@ -403,7 +402,6 @@ class StormScheduler(LivePlan):
             if self._has_too_many_unanswered():
                 self._knowledge.note(SHORTENED)
                 break
-        yield from self._complete_checks()
 
     def _is_dead(self) -> bool:
         """Whether every node has exited again after the verification restarted it."""
@@ -454,15 +452,10 @@ class StormScheduler(LivePlan):
 
     def _search(self, scene: Scene) -> Steps:
         """One episode of the search, unless an operator action is due. That mostly runs without any fault."""
-        if move := self._table_move(scene):
-            # Cells take little virtual time, so without a pause a run of a given length would cost many restarts.
-            next_ns = min(self.now_ns + tuning.TABLE_EPISODE_NS, self._planned_ns - 2 * GRID_NS)
-            yield from self._play_move(scene, move)
-            if move.sequel and self._verified:
-                scene = self._scene()
-                if sequel := Filler(self, with_system_traits(scene), ()).sequel(*move.sequel):
-                    yield from self._play_move(scene, sequel)
-            yield lambda: self.now_ns >= next_ns or Trait.SURVEYS in move.episode.traits
+        if turn := self._table_move(scene):
+            account, move = turn
+            yield from self._play_move(scene, move, account)
+            yield from self._complete_checks(account)
             return
         excused = {self.names[node]: action for node, action in self.verification.removed.current().items()}
         if scene.has(ACTION) and (repair := self._operator.next_repair(excused)):
@@ -484,65 +477,50 @@ class StormScheduler(LivePlan):
     def _open_table(self) -> None:
         if isinstance(self.backend, StepHost) and (self._offer.trust or allowed_ways(self._offer, self._kinds)):
             can_restart = not self._kinds.keys().isdisjoint(CRASHES)
-            shares_restart = self.plan.final_power_cut and minority_of(len(self.names)) > 0
-            self._tracker = Tracker(
-                self.backend, self._knowledge, self.names, can_restart=can_restart, shares_restart=shares_restart
-            )
-            table = Table(ways=self._ways, surveys={STEADY: 0}, reads_back=reads_back(self._scene()))
-            self._knowledge.add(Memory(table=table))
+            self._tracker = Tracker(self.backend, self._knowledge, self.names, can_restart=can_restart)
+            ways = [way for way in self._ways if is_live(way)]
+            can_cut = reads_back(self._scene()) and "power" in self._kinds
+            self._knowledge.add(Memory(table=Table(ways=ways, surveys={STEADY: 0}, reads_back=can_cut)))
+            close_cells_with_causes(self._knowledge)
             if self._offer.trust and isinstance(self.backend, RequestHost):
                 self._requests = RequestFiller(self.backend, self.names)
 
-    def _table_move(self, scene: Scene) -> Move | None:
-        """The table's next episode, or None if it is a scenario's turn."""
+    def _table_move(self, scene: Scene) -> tuple[str, Move] | None:
+        """The account that pays for the table's next episode, and that episode. None if it is a scenario's turn."""
         if self._tracker is None or not self._verified:
             return None
-        pending = self._tracker.pending_nodes
+        budget: float = spent(self._knowledge, SCENARIOS)
+        if not self._offer.is_plain_application and (len(self.names) > 1 or self._offer.is_specified):
+            if 2 * self._table_episodes >= self._counted_episodes:  # the scenarios get at least half of each run
+                return None
+            budget *= tuning.ROUTE_SHARE
         scene = with_system_traits(scene)
-        filler = Filler(self, scene, pending)
-        if move := filler.power_cut():
-            return move
-        share = self._table_share()
-        is_due = self._is_within(share, scene, credit=tuning.USUAL_COST if pending else 0)
-        if is_due and (move := filler.next_single()):
-            return move
-        if pending:
-            return filler.restart()
-        if not is_due or not self._is_within(share * tuning.PAIRS_SHARE, scene):
-            return None
-        if self._requests and scene.dice.chance(tuning.USUALLY):
-            return self._requests.next_pair(scene)
-        return filler.next_pair()
+        if turn := Filler(self, scene).next_move(budget):
+            return turn
+        if self._requests and spent(self._knowledge, PAIRS) <= budget and (pair := self._requests.next_pair(scene)):
+            return PAIRS, pair
+        return None
 
-    def _table_share(self) -> float:
-        if self._offer.is_plain_application:
-            return tuning.TABLE_SHARE_ALONE
-        if len(self.names) == 1:
-            return tuning.TABLE_SHARE if self._offer.is_specified else tuning.TABLE_SHARE_ALONE
-        is_early = self._knowledge.known.episodes < tuning.EARLY_EPISODES
-        return tuning.EARLY_TABLE_SHARE if is_early else tuning.TABLE_SHARE
-
-    def _is_within(self, share: float, scene: Scene, credit: int = 0) -> bool:
-        """Whether the table has had less than this share of the run's cost. A scenario may need a fresh cluster."""
-        spent = self._costs[TABLE]
-        if not self._costs:
-            return share > EVENLY and (Trait.JUST_BOOTED not in scene.traits or scene.dice.chance(share))
-        with_next_scenario = self._costs[SCENARIOS] + tuning.LOW_COST * share
-        return (spent - credit) * (1 - share) < with_next_scenario * share
-
-    def _play_move(self, scene: Scene, move: Move) -> Steps:
+    def _play_move(self, scene: Scene, move: Move, account: str) -> Steps:
         self._counted_episodes += tuning.TABLE_EPISODE
+        self._table_episodes += tuning.TABLE_EPISODE
+        # Cells take little virtual time, so without a pause a run of a given length would cost many restarts.
+        next_ns = min(self.now_ns + tuning.TABLE_EPISODE_NS, self._planned_ns - 2 * GRID_NS)
         cuts_power = any(fault.kind == "power" and not fault.trigger for fault in move.episode.faults)
-        # The try counts at once, because a failure may end the run.
+        # The try and a guess at its cost count at once, because a failure may end the run.
         self._knowledge.add(Memory(effects={SURVIVES_POWER_CUT: Tally(tries=int(cuts_power))}))
+        charge(self._knowledge, account, tuning.USUAL_COST)
         yield from self._play(scene, move.episode, counts=False, visit=move.visit)
+        charge(self._knowledge, account, self._knowledge.learned.records[-1].cost - tuning.USUAL_COST)
         self._knowledge.add(Memory(effects={SURVIVES_POWER_CUT: Tally(effects=int(cuts_power and self._verified))}))
+        yield lambda: self.now_ns >= next_ns or Trait.SURVEYS in move.episode.traits
 
-    def _complete_checks(self) -> Steps:
+    def _complete_checks(self, account: str) -> Steps:
+        """Restart the struck nodes before other work, such as a checkpoint, can repair their files."""
         if self._tracker and self._tracker.pending_nodes:
             self._extending = True
             scene = self._scene()
-            yield from self._play_move(scene, Filler(self, scene, self._tracker.pending_nodes).restart())
+            yield from self._play_move(scene, Filler(self, scene).restart(self._tracker.pending_nodes), account)
 
     def _play_sequels(self, scene: Scene, episode: Episode) -> Steps:
         """Let a node lead that the episode has left in a rare state. Its scenario pays for that."""
@@ -735,13 +713,12 @@ class StormScheduler(LivePlan):
         """The run is not extended after two unverified episodes in a row, as happens when a node keeps exiting."""
         verified_before = self._verified
         if self._tracker:
-            self._tracker.begin(visit or Filler(self, with_system_traits(scene), ()).visit_of(episode))
+            self._tracker.begin(visit or Filler(self, with_system_traits(scene)).visit_of(episode))
             yield from self._play_tracked(self._tracker, self._start(scene, episode, counts=counts), episode)
         else:
             yield from self._start(scene, episode, counts=counts).play(on_armed=lambda: None)
-        if episode.scenario:  # one costly action must not decide the shares for the rest of the run
-            cost = min(self._knowledge.learned.records[-1].cost, tuning.VERY_HIGH_COST)
-            self._costs[TABLE if visit else SCENARIOS] += cost
+        if visit is None:
+            charge(self._knowledge, SCENARIOS, self._knowledge.learned.records[-1].cost)
         if not (verified_before or self._verified or self._to_upgrade):
             self._extending = False
         if self._slow_actions:

@@ -86,13 +86,9 @@ LONGEST_CLOCK_JUMP_NS = 10 * SECOND
 CLOCK_RATE = (0.95, 1.05)  # leases are sound only while the drift is bounded
 TERMINATION_GRACE_NS = 2 * SECOND  # the scheduler blocks until the exit, which prolongs other active faults
 
-# The table. Its shares of the cost hold while it has open cells.
+# The table. Each of its routes may cost a share of what all the scenarios have cost.
 DOWN_NS = 10 * MILLISECOND
-TABLE_SHARE_ALONE = 0.9
-EARLY_TABLE_SHARE = 0.3  # in a cluster, until most scenarios have had their first try
-EARLY_EPISODES = 60
-TABLE_SHARE = 0.5  # if elections, or the races of a specification, need time too
-PAIRS_SHARE = 0.4  # of the table's share
+ROUTE_SHARE = 0.1  # if elections, or the races of a specification, need time too; otherwise as much as they
 TABLE_EPISODE_NS = 450 * MILLISECOND  # at least
 TABLE_EPISODE = 0.25  # how much one of its episodes counts towards the length of a run
 

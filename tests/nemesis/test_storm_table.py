@@ -9,14 +9,15 @@ import pytest
 
 from harness.commands.progress_views import CampaignView
 from harness.record.search_files import SITES, write_json
-from nemesis.aim import Cell, StepSighting, aimed, cell_of
+from nemesis.aim import Cell, StepSighting, cell_of
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.plan import SECOND, Storm, validate
 from nemesis.sites import file_site
 from nemesis.storm import forgetting
-from nemesis.storm.kinds import CRASHES, ERRORS
+from nemesis.storm.kinds import ERRORS
 from nemesis.storm.memory import ELSEWHERE, STEADY, Memory
 from nemesis.storm.offer import Offer
+from nemesis.storm.outcome import Outcome
 from nemesis.storm.scheduler import StormScheduler
 from nemesis.storm.table.cells import START, State, entries
 from nemesis.storm.table.counts import MAX_ROWS, Context, Counts, Table, Trial
@@ -25,14 +26,14 @@ from reports.fault_table import table_lines, table_view
 from tests.nemesis.test_storm import OFFERED, Model, favouring, parts_of, plan_of
 from tests.nemesis.test_storm_loops import INSTALLATION, Installing
 
-WAYS = ("power-lost", "eio-once", "kill")
+WAYS = ("eio-onward", "eio-once")
 APPEND = "file:write log"
 CLEAN_UP = "file:remove leftover"
 CLAIM = "it recovered from"
 
 
 class Program(Model):
-    """It takes random steps at a start and in an action. A start after an unfinished action takes one more."""
+    """It takes random steps at a start and in an action."""
 
     def __init__(self, shape=0, nodes=1, **options):
         super().__init__(nodes, **options)
@@ -40,13 +41,15 @@ class Program(Model):
         self.at_start = [f"file:truncate {name}" for name in draw.sample("abcde", draw.randint(1, 2))]
         self.in_action = [f"file:create {name}" for name in draw.sample("abcde", draw.randint(1, 2))]
         self.work = {node: [] for node in range(nodes)}
-        self.leftovers = set()
         self.read_back = {}
         self.seen = Counter()
 
     def steps_seen(self):
         seen, self.seen = self.seen, Counter()
-        return [StepSighting(node, step, times, dict.fromkeys(WAYS, times)) for (node, step), times in seen.items()]
+        return [
+            StepSighting(node, step, times, dict.fromkeys((*WAYS, "kill"), times))
+            for (node, step), times in seen.items()
+        ]
 
     def call_at(self, node, event):
         return {}
@@ -59,7 +62,7 @@ class Program(Model):
 
     def restart(self, agents):
         for node in agents:
-            self.work[node] = [*self.at_start, CLEAN_UP] if node in self.leftovers else [*self.at_start]
+            self.work[node] = [*self.at_start]
         return super().restart(agents)
 
     def send_to_clients(self, word):
@@ -80,29 +83,24 @@ class Program(Model):
     def take(self, scheduler, node, step):
         self.seen[node, step] += 1
         self._reach(scheduler, node, [f"before {step}", step])
-        if step in self.in_action and node in self.down:
-            self.leftovers.add(node)
-        elif step == CLEAN_UP:
-            self.leftovers.discard(node)
 
 
-def play(model, memory, seed, lane=(0, 1), kinds=(), final_power_cut=True, **offered):
+def play(model, memory, seed, lane=(0, 1), kinds=(), **offered):
     """One run of a campaign. Returns its plan, and what it has learned."""
     known = msgspec.json.decode(msgspec.json.encode(memory), type=Memory)
     known.table.lane = lane
     offer = Offer(OFFERED, actions=("flush",), names_leader=model.names_leader, failover_ns=SECOND, **offered)
     learned = []
     plan = plan_of(model.nodes, seconds=1, seed=seed, storm=Storm(kinds, scenarios=10), durable_first_boot=True)
-    plan = msgspec.structs.replace(plan, final_power_cut=final_power_cut)
     plan = model.run(StormScheduler(plan, model, model.record, offer, known=known, on_end=learned.append))
     has_failed = any(row[5].get("outcome") == "failed" for row in model.rows)
     learned[0].table.settle(has_passed=not has_failed, failed_ns=model.now if has_failed else None)
     return plan, learned[0]
 
 
-def fill(make, **options):
+def fill(make, memory=None, **options):
     """Run until the table is complete. Returns the memory, and each model with its plan."""
-    memory, runs = Memory(), []
+    memory, runs = memory or Memory(), []
     for seed in range(40):
         model = make()
         plan, learned = play(model, memory, seed, **options)
@@ -124,8 +122,6 @@ def checked_cells(model, plan):
                 later += "v"
             elif next_edge == "begin" and kind in ("kill", "power") and names[0] in targets:
                 later += "r"
-        if model.nodes > 2 and plan.final_power_cut and plan.faults[index].kind in CRASHES:
-            later += "rv"  # they share the final power cut, which the model does not play
         if "r" in later.strip("r"):
             yield cell_of(plan.faults[index])
 
@@ -141,11 +137,10 @@ def filled():
 
 @pytest.mark.sampled
 @pytest.mark.parametrize(("shape", "nodes", "names_leader"), [(1, 1, False), (2, 3, True), (5, 2, False)])
-@pytest.mark.parametrize("final_power_cut", [True, False])
-def test_every_step_is_hit_by_every_fault_and_checked_and_the_plans_replay(shape, nodes, names_leader, final_power_cut):
-    memory, runs = fill(lambda: Program(shape, nodes, names_leader=names_leader), final_power_cut=final_power_cut)
+def test_every_step_is_hit_by_every_fault_and_checked_and_the_plans_replay(shape, nodes, names_leader):
+    memory, runs = fill(lambda: Program(shape, nodes, names_leader=names_leader))
     model, plan = runs[-1]
-    steps = {APPEND, CLEAN_UP, *model.at_start, *model.in_action}
+    steps = {APPEND, *model.at_start, *model.in_action}
     checked = Counter(cell for run in runs for cell in checked_cells(*run))
     assert checked.keys() == {Cell(step, way) for step in steps for way in WAYS}
     assert Counter(entry.cell for entry in entries(memory.table) if entry.state == State.PASSED) <= checked
@@ -160,29 +155,52 @@ def test_summary_counts_the_faults_in_the_record_and_claims_no_more(filled):
     faults = sum(len(list(checked_cells(*run))) for run in runs)
     sentence = sentence_of(memory)
     claimed = int(re.search(rf"{CLAIM} (\d+) faults", sentence)[1])
-    assert summarize(memory.table).cells <= claimed <= faults  # some faults only lead to a cell
+    assert summarize(memory.table).filled <= claimed <= faults
     assert "the first start" in sentence.partition("Left out:")[2]
     assert not re.search(r"\b(each|every|complete)\b", sentence, re.IGNORECASE)
 
 
-def test_step_that_a_fault_uncovers_is_reached_through_that_fault(filled):
-    uncovered = [entry for entry in entries(filled[0].table) if entry.cell.step == CLEAN_UP]
-    assert {entry.state for entry in uncovered} == {State.PASSED}
-    assert all(entry.context.causes[0].step in Program().in_action for entry in uncovered)
+def test_step_that_only_follows_an_error_is_listed_without_a_route():
+    class Tidy(Program):
+        def record(self, edge, index, kind, *rest):
+            super().record(edge, index, kind, *rest)
+            if (edge, kind) == ("begin", "io_error"):
+                self.work[0].append(CLEAN_UP)
+
+    uncovered = [entry for entry in entries(fill(Tidy)[0].table) if entry.cell.step == CLEAN_UP]
+    assert {(entry.context.route, entry.state) for entry in uncovered} == {(ELSEWHERE, State.UNREACHED)}
 
 
-def test_first_cell_is_at_the_step_that_carries_the_data(filled):
-    assert next(checked_cells(*filled[1][0])).step == APPEND
+def test_stored_table_with_crashes_and_causes_keeps_its_cells_and_can_be_completed():
+    memory = Memory(table=Table(ways=["kill", *WAYS]))
+    after_kill = Context(START, causes=(Cell(APPEND, "kill"),))
+    for way in memory.table.ways:
+        memory.table.add(Table.of_cell(after_kill, Cell(CLEAN_UP, way), Counts(seen=1)))
+    assert summarize(memory.table).open == 3
+    fill(Program, memory)
+    assert {cell.fault for cell in summarize(memory.table).unreached_cells} == set(WAYS)
 
 
-def test_pairs_follow_the_single_faults_and_replay(filled):
-    memory, runs = filled
-    assert not any("pairs" in parts_of(fault) for _, plan in runs[:-1] for fault in plan.faults)
-    model, again = Program(), Program()
-    plan, learned = play(model, memory, 99)
-    assert learned.table.pairs.passed
-    again.run(ChainedScheduler(plan, again, again.record))
-    assert again.rows == model.rows
+def test_costly_action_does_not_take_most_of_a_campaign(monkeypatch):
+    usual = Outcome.cost.fget
+    monkeypatch.setattr(Outcome, "cost", property(lambda one: 2000 if "flush" in one.scenario else usual(one)))
+    memory, records = Memory(), []
+    for seed in range(4):
+        _, learned = play(Program(nodes=3), memory, seed)
+        memory.add(learned)
+        records += learned.records
+    own = [one for one in records if one.parts[0] in ("table", "survey") and "flush" in one.scenario]
+    assert 0 < sum(one.cost for one in own) < sum(one.cost for one in records) / 2
+
+
+@pytest.mark.parametrize(("feature", "kind"), [("disk errors", "io_error"), ("the action flush", "action")])
+def test_run_that_avoids_a_feature_leaves_its_cells_open(feature, kind, monkeypatch):
+    _, memory = play(Program(), Memory(), 0, kinds=("kill", "action"))
+    monkeypatch.setattr("nemesis.storm.scheduler.avoided_features", lambda *_: [feature])
+    plan, learned = play(Program(), memory, 1)
+    memory.add(learned)
+    assert kind not in {fault.kind for fault in plan.faults}
+    assert summarize(memory.table).open
 
 
 class Fragile(Program):
@@ -192,7 +210,13 @@ class Fragile(Program):
 
     def record(self, *row):
         super().record(*row)
-        self.is_broken |= row[-1].get("trigger", "").endswith(aimed(self.in_action[0], "eio-once").trigger)
+        edge, index, *_ = row
+        if edge == "begin":
+            self.is_broken |= cell_of(self.scheduler.plan.faults[index]) == (self.in_action[0], "eio-once")
+
+    def run(self, scheduler):
+        self.scheduler = scheduler
+        return super().run(scheduler)
 
     def _works(self):
         return super()._works() and not self.is_broken
@@ -218,10 +242,6 @@ def test_cell_that_ends_each_run_without_a_verdict_is_given_up():
             super().record(*row)
             if row[-1].get("timed_out"):
                 self.scheduler.verification.failed = True  # ends the run
-
-        def run(self, scheduler):
-            self.scheduler = scheduler
-            return super().run(scheduler)
 
     summary = summarize(fill(Excused)[0].table)
     assert [cell.fault for cell in summary.unchecked_cells] == ["eio-once"]
@@ -251,7 +271,7 @@ def test_rare_step_under_load_is_listed_although_a_start_takes_it_too():
 
 def test_chance_sighting_is_listed_only_until_a_route_to_its_step_is_known():
     table = Table(ways=list(WAYS))
-    table.add(Table.of_cell(Context(ELSEWHERE), Cell(APPEND, "kill"), Counts(seen=1)))
+    table.add(Table.of_cell(Context(ELSEWHERE), Cell(APPEND, "eio-onward"), Counts(seen=1)))
     assert [entry.state for entry in entries(table)] == [State.UNREACHED]
     table.add(Table.of_cell(Context(START), Cell(APPEND, "eio-once"), Counts(seen=1)))
     assert [entry.state for entry in entries(table)] == [State.OPEN]
@@ -273,9 +293,10 @@ def test_page_and_progress_show_the_table(filled, tmp_path):
     assert "112 of 160, 0:45 left" in view.frame(80).plain
 
 
-def test_summary_names_the_faults_that_no_cell_has():
-    unused = summarize(fill(Program, kinds=("kill",))[0].table).left_out[-1]
-    assert [way for way in WAYS if way not in unused] == ["kill"]
+def test_summary_names_the_faults_that_no_cell_has(filled):
+    unused = summarize(filled[0].table).left_out[-1]
+    assert "short-write" in unused
+    assert not any(way in unused for way in WAYS)
 
 
 @pytest.mark.parametrize(
@@ -297,12 +318,12 @@ def test_cell_passes_only_if_its_checks_and_its_run_do(checked_ns, has_passed, f
 
 
 def test_simultaneous_runs_begin_with_different_cells():
-    _, memory = play(Program(), Memory(), 0)
+    _, memory = play(Program(), Memory(), 0, kinds=("kill", "action"))
     firsts = []
     for lane in range(2):
         model = Program()
         plan, _ = play(model, memory, 1, lane=(lane, 2))
-        firsts.append(set(list(checked_cells(model, plan))[:4]))
+        firsts.append(set(list(checked_cells(model, plan))[:2]))
     assert all(firsts) and firsts[0].isdisjoint(firsts[1])
 
 
@@ -311,8 +332,9 @@ def test_no_result_holds_for_a_new_build(filled):
     memory.add(filled[0])
     forgetting.note_rebuild(memory)
     assert summarize(memory.table) is None
-    memory.add(play(Program(shape=1), memory, 0)[1])
-    assert not summarize(memory.table).is_complete
+    memory.add(play(Program(shape=1), memory, 0, kinds=("kill",))[1])
+    memory.table.ways = list(WAYS)
+    assert {entry.state for entry in entries(memory.table)} == {State.OPEN}
 
 
 def test_table_is_bounded_and_then_never_complete():
@@ -321,16 +343,6 @@ def test_table_is_bounded_and_then_never_complete():
         table.add(Table.of_cell(Context(STEADY), Cell(f"file:write {number}", "kill"), Counts(seen=1, passed=1)))
     summary = summarize(table)
     assert (summary.cells, summary.is_complete) == (MAX_ROWS, False)
-
-
-def test_all_nodes_lose_power_after_a_rename_of_unsynced_data():
-    class Careless(Program):
-        def take(self, scheduler, node, step):
-            self.sites.file_operation(node, "rename-unsynced", "new", "old")
-
-    plan, _ = play(Careless(nodes=3), Memory(), 0)
-    cut, _verification = [fault for fault in plan.faults if "cut after a rename" in parts_of(fault)]
-    assert (cut.kind, len(cut.target.split(","))) == ("power", 3)
 
 
 class Receiving(Installing):
@@ -343,36 +355,44 @@ class Receiving(Installing):
 
     def steps_seen(self):
         seen, self.seen = self.seen, Counter()
-        return [StepSighting(node, step, times, {"kill": times}) for (node, step), times in seen.items()]
+        return [StepSighting(node, step, times, {"eio-once": times}) for (node, step), times in seen.items()]
 
     def _reach(self, scheduler, node, sites):
         if 0 < self.steps.get(node, 0) <= len(INSTALLATION) and "sent" not in sites:
             operation, *paths = INSTALLATION[self.steps[node] - 1]
-            self.seen[node, file_site(operation, tuple(paths))] += 1
+            step = file_site(operation, tuple(paths))
+            self.seen[node, step] += 1
+            sites = [f"before {step}", *sites]
         super()._reach(scheduler, node, sites)
 
 
 @favouring("state transfer")
-def test_one_transfer_is_interrupted_at_each_of_its_steps():
-    memory, runs = fill(Receiving, kinds=("kill", "surge"))
+def test_each_step_of_a_transfer_fails():
+    memory, _ = fill(Receiving, kinds=("io_error", "kill", "surge"))
     cells = [(entry.context.route, entry.state) for entry in entries(memory.table)]
     assert cells == [("state transfer", State.PASSED)] * len(INSTALLATION)
-    assert len({fault.scenario for _, plan in runs for fault in plan.faults if fault.name == "aimed"}) == 1
 
 
-def parts_and_kinds(make):
-    """The parts and fault kinds of some runs after the first."""
+def test_first_run_of_a_cluster_surveys_its_routes_although_only_crashes_are_allowed():
+    plan, learned = play(Receiving(), Memory(), 0, kinds=("kill", "surge", "action"))
+    visited = {section.context.route for section in learned.table.sections.values() if section.visits}
+    assert {STEADY, START, "action flush", "state transfer"} <= visited
+    assert not any(fault.name == "aimed" for fault in plan.faults)
+
+
+def parts_and_kinds(make, first_seed=1):
+    """The parts and fault kinds of a campaign's early runs."""
     memory, found = Memory(), set()
     for seed in range(4):
         plan, learned = play(make(), memory, seed)
         memory.add(learned)
-        if seed:
+        if seed >= first_seed:
             found |= {name for fault in plan.faults for name in (fault.kind, *parts_of(fault))}
     return found
 
 
 def test_cluster_gets_cells_and_elections_from_the_start():
-    assert {"table", "election", "partition"} <= parts_and_kinds(lambda: Program(nodes=3))
+    assert {"table", "election", "partition"} <= parts_and_kinds(lambda: Program(nodes=3), first_seed=0)
 
 
 def test_servers_around_one_database_get_no_elections_or_transfers():

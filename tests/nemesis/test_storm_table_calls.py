@@ -1,4 +1,4 @@
-"""The table reaches later calls of a step, large values and rare steps, and reads before it writes again."""
+"""The table reaches later calls of a step and large values, and reads before it writes again."""
 
 import pytest
 
@@ -6,13 +6,12 @@ from nemesis.aim import cell_of
 from nemesis.call_marks import Marks
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.faults.clients import READ_BACK
-from nemesis.storm.table.cells import LARGE_VALUES, State, entries
+from nemesis.storm.table.cells import LARGE_VALUES
 from nemesis.storm.table.summary import summarize
 from tests.nemesis.test_storm_table import APPEND, Program, fill
 
 pytestmark = pytest.mark.slow
 CREATE = "file:create snapshot"
-TRUNCATE = "file:truncate snapshot"
 WRITE = "file:write snapshot"
 HEADER_BYTES = 16
 PAGE_BYTES = 4096
@@ -20,14 +19,13 @@ FOOTER_BYTES = 4
 
 
 class Snapshotting(Program):
-    """Each snapshot has one more page. After a crash in one, the next truncates its file."""
+    """Each snapshot has one more page."""
 
     def __init__(self):
         super().__init__()
         self.at_start = []
         self.in_action = [CREATE]
         self.pages = 4
-        self.is_stale = False
         self.calls = [("", 0)]
         self.marks = {}
         self.failed_calls = set()
@@ -38,10 +36,9 @@ class Snapshotting(Program):
             self.call(scheduler, APPEND)
         elif step == CREATE:
             self.pages += 1
-            self.call(scheduler, TRUNCATE if self.is_stale else CREATE)
+            self.call(scheduler, CREATE)
             for size in [HEADER_BYTES, *[PAGE_BYTES] * self.pages, FOOTER_BYTES]:
                 self.call(scheduler, WRITE, size)
-            self.is_stale = bool(self.down)
 
     def call(self, scheduler, step, size=0):
         if not self.down:
@@ -61,7 +58,7 @@ class Snapshotting(Program):
 
     def record(self, edge, index, kind, *rest):
         super().record(edge, index, kind, *rest)
-        if (edge, kind) == ("begin", "io_error") and "pairs" not in self.scheduler.plan.faults[index].scenario:
+        if (edge, kind) == ("begin", "io_error") and "table" in self.scheduler.plan.faults[index].scenario:
             self.failed_calls.add(self.calls[-1])
 
     def run(self, scheduler):
@@ -90,11 +87,6 @@ def test_header_body_and_footer_of_a_growing_snapshot_fail_and_the_plan_replays(
     again = Snapshotting()
     again.run(ChainedScheduler(plan, again, again.record))
     assert again.rows == model.rows
-
-
-def test_step_that_needs_an_earlier_episode_is_reached(filled):
-    memory, _ = filled
-    assert {entry.state for entry in entries(memory.table) if entry.cell.step == TRUNCATE} == {State.PASSED}
 
 
 def test_faults_meet_values_that_span_pages(filled):

@@ -10,11 +10,11 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from nemesis.aim import WAYS, Cell
+from nemesis.aim import FILE_WAYS, WAYS, Cell
 from nemesis.call_marks import LAST
-from nemesis.storm.kinds import ACTION
+from nemesis.storm.kinds import ACTION, CRASHES
 from nemesis.storm.memory import ELECTION, ELSEWHERE, JOIN, QUIET, STEADY, SURGE, TRANSFER, WITHOUT_FAULTS
-from nemesis.storm.table.counts import NEXT_TIME, THEN_POWER_CUT, Context, Counts, Row, Section, Table
+from nemesis.storm.table.counts import THEN_POWER_CUT, Context, Counts, Row, Section, Table
 from nemesis.storm.tuning import TRIES
 
 START = "start"
@@ -86,6 +86,11 @@ class Entry(NamedTuple):
         return state == State.OPEN or deserves_retry
 
 
+def is_live(way: str) -> bool:
+    """Whether the table plays it. Crashes at a file's steps are tested from crash images."""
+    return way not in FILE_WAYS or WAYS[way].kind not in CRASHES
+
+
 def needs_growth(way: str) -> bool:
     """A full disk fails only the calls that need more space."""
     return WAYS[way].kind == "disk_full"
@@ -106,8 +111,8 @@ def _variants(table: Table, entry: Entry, steady_steps: Collection[str]) -> Iter
         is_wanted = {name: entry.counts.seen < 2 * mark.seen for name, mark in entry.row.marks.items()}
         if step in steady_steps or entry.context.route in (*WITHOUT_FAULTS, LARGE_VALUES):
             is_wanted[LAST] = False  # the load has no last call
-    if way in (ANY_CALL, "kill") and entry.context.route == STEADY:
-        is_wanted[THEN_POWER_CUT] = table.reads_back and "power-lost" in table.ways
+    if way == ANY_CALL and entry.context.route == STEADY:
+        is_wanted[THEN_POWER_CUT] = table.reads_back
     for name, wanted in is_wanted.items():
         context = entry.context._replace(variant=name)
         stored = table.sections.get(context.name, Section(context)).rows.get(step, Row())
@@ -170,7 +175,7 @@ def _included_routes(context: Context) -> tuple[str, ...]:
 def _is_under_load(entry: Entry) -> bool:
     """Whether the node is serving, and not recovering from a fault."""
     context = entry.context
-    return context.variant == NEXT_TIME or (context.route in WITHOUT_FAULTS and not context.causes)
+    return context.route in WITHOUT_FAULTS and not context.causes
 
 
 def _promise(entry: Entry) -> tuple[bool, bool, float]:

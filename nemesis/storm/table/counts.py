@@ -12,8 +12,6 @@ from nemesis.call_marks import Mark
 MAX_ROWS = 1000
 """The limit on pairs of a context and a step, for programs whose file names cannot be masked."""
 THEN_POWER_CUT = "then reads and a power cut"
-NEXT_TIME = "next time"
-"""The route is played twice. The causes strike the first time, and leave something behind, such as a temporary file."""
 
 
 class Context(NamedTuple):
@@ -27,7 +25,7 @@ class Context(NamedTuple):
     causes: tuple[Cell, ...] = ()
     """The faults that must strike on the route first."""
     variant: str = ""
-    """The name of a later call of the step (``call_marks.py``), ``THEN_POWER_CUT`` or ``NEXT_TIME``."""
+    """The name of a later call of the step (``call_marks.py``), or ``THEN_POWER_CUT``."""
 
     @property
     def name(self) -> str:
@@ -106,7 +104,7 @@ class Table(msgspec.Struct, omit_defaults=True):
     pairs: Counts = Counts()
     is_truncated: bool = False
     reads_back: bool = False
-    """Whether the checks of a cell begin with reads (``read_back.py``)."""
+    """Whether reads and a power cut can follow a strike (``read_back.py``)."""
 
     # ``add`` does not merge these. A run reports the first, and its campaign sets the second.
     trials: list[Trial] = []

@@ -25,17 +25,13 @@ from nemesis.triggers import FAULT, ordinal
 SURVIVES_POWER_CUT = "a start after a power cut"
 """An effect (``effects.py``)."""
 ON_SUBJECT = (TRANSFER, JOIN)
-"""These concern one node, which begins its work again after each fault."""
+"""These concern one node."""
 SURVEYED_STIMULI = (SURGE, QUIET, ELECTION, *ON_SUBJECT)
-_COSTS = {TRANSFER: 1, JOIN: 6}
-"""A transfer takes several cells at once. An interrupted join often ends in a long wait."""
 
 
 class Route(NamedTuple):
     build: Callable[[Scene, Sequence[str]], Episode]
     """It is given the aliases of the nodes."""
-    cost: float = 1
-    """Relative to that of the other routes."""
     surveys: int = 2
     """How often to play it without a fault, to learn its steps."""
     chooses_nodes: bool = False
@@ -43,29 +39,26 @@ class Route(NamedTuple):
 
 
 def routes_for(scene: Scene) -> dict[str, Route]:
-    """The routes that are possible now."""
+    """The routes that are possible now, roughly the cheapest first."""
     routes = {STEADY: Route(partial(_written, _steady_load))}
     if scene.has(*CRASHES):
         routes[START] = Route(partial(_written, _start), surveys=1 if Trait.APPLICATION in scene.traits else 2)
         if len(scene.cluster.nodes) == 1 and scene.has("client_partition"):
             routes[FIRST_REQUESTS] = Route(partial(_written, _first_requests), surveys=1)
-    offer = scene.offer
-    for action in scene.action_weights():
-        if not (offer.is_undo(action) or offer.has_undo(action) or REMOVES_NODE.search(action)):
-            name = f"{ACTION} {action}"
-            cost = max(1, scene.knowledge.cost(name) / tuning.HIGH_COST)
-            routes[name] = Route(partial(_written, partial(_action, action)), cost)
     if scene.has("terminate"):
-        routes[SHUTDOWN] = Route(partial(_written, _shutdown), cost=2, surveys=1)
+        routes[SHUTDOWN] = Route(partial(_written, _shutdown), surveys=1)
+    offer = scene.offer
+    for action in offer.actions if scene.has(ACTION) else ():
+        if not (offer.is_undo(action) or offer.has_undo(action) or REMOVES_NODE.search(action)):
+            routes[f"{ACTION} {action}"] = Route(partial(_written, partial(_action, action)))
     if scene.has("surge") and Trait.APPLICATION not in scene.traits:
-        routes[SURGE] = Route(partial(_written, _surge), cost=1.5, surveys=1)
+        routes[SURGE] = Route(partial(_written, _surge), surveys=1)
         if sizes.may_span_pages(scene):
-            routes[LARGE_VALUES] = Route(partial(_written, _large_values), cost=1.5)
+            routes[LARGE_VALUES] = Route(partial(_written, _large_values))
     for name, stimulus in stimuli_for(scene).items():
         if name not in routes and stimulus.untested(scene) and not is_spared(scene, name):
-            cost = 1 if name == QUIET and SURGE not in routes else _COSTS.get(name, 2)
             surveys = int(name in SURVEYED_STIMULI)
-            routes[name] = Route(partial(_played_alone, stimulus), cost, surveys=surveys, chooses_nodes=True)
+            routes[name] = Route(partial(_played_alone, stimulus), surveys=surveys, chooses_nodes=True)
     return routes
 
 

@@ -1,27 +1,25 @@
 """Follows a run for the table: which steps the nodes take, which cells strike, and how far their checks have got.
 
 The checks of a cell are a verification, a restart of its node, and another verification. A request needs no
-restart, because its fault leaves nothing on the disk. The crashes of a cluster share the restart that ends the run.
+restart, because its fault leaves nothing on the disk.
 """
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
-from nemesis.aim import WAYS, Cell, StepHost, StepSighting, cell_of
+from nemesis.aim import Cell, StepHost, StepSighting, cell_of
 from nemesis.call_marks import Mark
 from nemesis.faults import Fault
 from nemesis.request_steps import is_request
-from nemesis.sites import RENAMED_TO
 from nemesis.storm.episode import AIMED
 from nemesis.storm.kinds import CRASHES
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import ELSEWHERE, Memory
-from nemesis.storm.table.cells import FIRST_REQUESTS, START, Entry
-from nemesis.storm.table.counts import NEXT_TIME, Context, Counts, Row, Section, Table, Trial
+from nemesis.storm.table.cells import Entry, is_live
+from nemesis.storm.table.counts import Context, Counts, Row, Section, Table, Trial
 from nemesis.triggers import event_of
 
-MAX_CAUSES = 2
 MAX_CONTEXTS = 3
 """A step that turns up outside the surveys is remembered with this many contexts, in case the first was an accident."""
 
@@ -56,24 +54,13 @@ class Visit:
 
 
 class Tracker:
-    def __init__(
-        self,
-        host: StepHost,
-        knowledge: Knowledge,
-        names: Sequence[str],
-        *,
-        can_restart: bool,
-        shares_restart: bool = False,
-    ) -> None:
-        self._shares_restart = shares_restart
+    def __init__(self, host: StepHost, knowledge: Knowledge, names: Sequence[str], *, can_restart: bool) -> None:
         self._host = host
         self._knowledge = knowledge
         self._names = names
         self._first_check = _Due.VERIFICATION if can_restart else _Due.LAST_VERIFICATION
         self._visit = Visit({})
         self._pending: list[_Checks] = []
-        self._interrupted: dict[tuple[int, str], Context] = {}
-        """A node and a file that it has not used since an earlier episode's strike -> how to repeat that."""
         host.steps_seen()
 
     @property
@@ -103,7 +90,7 @@ class Tracker:
 
     def on_armed(self) -> None:
         """No cell can wait for the steps so far, which have only prepared the context."""
-        self._note_new_steps(self._steps_seen(), is_repeatable=False)
+        self._note_new_steps(self._host.steps_seen(), is_repeatable=False)
 
     def on_begin(self, fault: Fault, targets: Sequence[int], now_ns: int) -> None:
         if fault.kind in CRASHES and not fault.process:
@@ -111,7 +98,7 @@ class Tracker:
                 if checks.node in targets and checks.due == _Due.RESTART:
                     checks.due = _Due.LAST_VERIFICATION
         if fault.name == AIMED and self._visit.aims and targets and (cell := cell_of(fault)):
-            self._note_new_steps(self._steps_seen())
+            self._note_new_steps(self._host.steps_seen())
             call = self._host.call_at(targets[0], event_of(fault.trigger)) if is_request(cell.step) else {}
             self._note_strike(cell, targets[0], fault.scenario, now_ns, call.get("key", ""))
 
@@ -123,8 +110,7 @@ class Tracker:
             if entry.cell == cell:
                 trial = Trial(entry.context, cell, episode, now_ns, is_pair=visit.is_pair and len(struck) > 1, key=key)
                 self._knowledge.learned.table.trials.append(trial)
-                is_shared = self._shares_restart and WAYS[cell.way].kind in CRASHES
-                due = _Due.LAST_VERIFICATION if is_shared or is_request(cell.step) else self._first_check
+                due = _Due.LAST_VERIFICATION if is_request(cell.step) else self._first_check
                 self._pending.append(_Checks(trial, node, due))
                 return
 
@@ -158,7 +144,7 @@ class Tracker:
     def end(self, *, is_typical: bool) -> None:
         """``is_typical``: the route has done what it is meant to do, and the system has recovered."""
         visit = self._visit
-        sightings = self._steps_seen()
+        sightings = self._host.steps_seen()
         surveyed = visit.surveyed if is_typical and not visit.struck else ()
         for context in dict.fromkeys(visit.contexts[node] for node in surveyed):
             own = [one for one in sightings if one.node in surveyed and visit.contexts[one.node] == context]
@@ -169,28 +155,7 @@ class Tracker:
         if visit.aims and not visit.is_pair and struck.isdisjoint(entry.cell for entry in visit.aims):
             entry = visit.aims[0]
             self._knowledge.add(Memory(table=Table.of_cell(entry.context, entry.cell, Counts(missed=1))))
-        self._note_interruptions()
         self._visit = Visit({})
-
-    def _note_interruptions(self) -> None:
-        visit = self._visit
-        for node, cells in visit.struck.items():
-            is_plain = not any(entry.context.variant for entry in visit.aims)
-            if len(cells) == 1 and is_plain and node in visit.contexts:
-                context = visit.contexts[node]._replace(causes=tuple(cells), variant=NEXT_TIME)
-                self._interrupted |= dict.fromkeys(_files_of(node, cells[0].step), context)
-
-    def _steps_seen(self) -> list[StepSighting]:
-        """A node's first step on a file after a strike there may be due to that strike."""
-        sightings = self._host.steps_seen()
-        for sighting in sightings:
-            for file in _files_of(sighting.node, sighting.step):
-                context = self._interrupted.pop(file, None)
-                if context is None or self._context_of(sighting.node).route in (START, FIRST_REQUESTS):
-                    continue  # a repeat of the strike's route would not reach a step of the recovery
-                if context.causes[0].step != sighting.step and self._is_new(sighting.step, context):
-                    self._remember(context, [sighting], visits=0)
-        return sightings
 
     def _note_new_steps(self, sightings: Sequence[StepSighting], *, is_repeatable: bool = True) -> None:
         for sighting in sightings:
@@ -202,21 +167,19 @@ class Tracker:
         """Whether it is worth remembering that this context has led to the step."""
         contexts = set()
         for section in self._knowledge.known.table.sections.values():
-            is_alike = section.context.variant == context.variant
             for way, counts in section.rows.get(step, Row()).ways.items():
-                if (is_alike and counts.strikes) or Entry(section, Cell(step, way), counts).is_usual:
+                if counts.strikes or Entry(section, Cell(step, way), counts).is_usual:
                     return False
-                if is_alike and counts.seen:
+                if counts.seen:
                     contexts.add(section.context)
         return context not in contexts and len(contexts) < MAX_CONTEXTS
 
     def _context_of(self, node: int) -> Context:
+        """A step that follows a strike may be due to it, so the route alone need not lead there."""
         visit = self._visit
-        causes = tuple(visit.struck.get(node, ()))
-        reacts_to_peer = bool(visit.struck) and not causes
-        if node not in visit.contexts or reacts_to_peer or len(causes) > MAX_CAUSES:
+        if visit.struck or node not in visit.contexts:
             return Context(ELSEWHERE)
-        return visit.contexts[node]._replace(causes=causes)
+        return visit.contexts[node]
 
     def _remember(self, context: Context, sightings: Sequence[StepSighting], visits: int) -> None:
         section = Section(context, visits)
@@ -225,10 +188,5 @@ class Tracker:
             row.nodes.append(self._names[sighting.node])
             if visits:
                 row.marks |= sighting.marks
-            row.ways |= {way: Counts(seen=1, calls=calls) for way, calls in sighting.ways.items()}
+            row.ways |= {way: Counts(seen=1, calls=calls) for way, calls in sighting.ways.items() if is_live(way)}
         self._knowledge.add(Memory(table=Table({context.name: section})))
-
-
-def _files_of(node: int, step: str) -> list[tuple[int, str]]:
-    _, _, paths = step.partition(" ")
-    return [(node, path) for path in paths.split(RENAMED_TO)]
