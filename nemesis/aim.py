@@ -83,8 +83,8 @@ class StepHost(Protocol):
     def call_at(self, node: int, event: str) -> Evidence:
         """Describe the call that has just caused this event. Empty if there is none."""
 
-    def previous_step(self, node: int) -> str:
-        """The step on the node's disk before its latest one."""
+    def previous_step(self, node: int) -> tuple[str, int]:
+        """The step on the node's disk before its latest one, and the size of that call."""
 
 
 def aimed(step: str, way: str, who: str = "", nth: int = 1, **fields: Any) -> Fault:

@@ -78,7 +78,7 @@ from nemesis.storm.table.cells import REQUESTS, is_live
 from nemesis.storm.table.counts import Table
 from nemesis.storm.table.filler import PAIRS, Filler, Move, allowed_ways, close_cells_with_causes
 from nemesis.storm.table.order import SCENARIOS, charge, spent
-from nemesis.storm.table.read_back import read_back, reads_back
+from nemesis.storm.table.read_back import can_read_and_cut, read_back, reads_back
 from nemesis.storm.table.requests import RequestFiller
 from nemesis.storm.table.routes import SURVIVES_POWER_CUT
 from nemesis.storm.table.tracker import Tracker, Visit
@@ -479,7 +479,7 @@ class StormScheduler(LivePlan):
             can_restart = not self._kinds.keys().isdisjoint(CRASHES)
             self._tracker = Tracker(self.backend, self._knowledge, self.names, can_restart=can_restart)
             ways = [way for way in self._ways if is_live(way)]
-            can_cut = reads_back(self._scene()) and "power" in self._kinds
+            can_cut = can_read_and_cut(self._scene())
             self._knowledge.add(Memory(table=Table(ways=ways, surveys={STEADY: 0}, reads_back=can_cut)))
             close_cells_with_causes(self._knowledge)
             if self._offer.trust and isinstance(self.backend, RequestHost):
@@ -727,7 +727,7 @@ class StormScheduler(LivePlan):
     def _play_tracked(self, tracker: Tracker, player: Player, episode: Episode) -> Steps:
         def read_back_if_due() -> Steps:
             if tracker.awaits_verification() and reads_back(scene := self._scene()):
-                yield from read_back(self, player.faults, scene)
+                yield from read_back(self, player.faults, scene, tracker.pending_nodes[0])
 
         player.faults.before_verification = read_back_if_due
         yield from player.play(tracker.on_armed)

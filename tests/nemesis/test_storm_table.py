@@ -55,7 +55,7 @@ class Program(Model):
         return {}
 
     def previous_step(self, node):
-        return ""
+        return "", 0
 
     def client_report(self):
         return super().client_report() | {"surges": self.read_back}
@@ -144,6 +144,7 @@ def test_every_step_is_hit_by_every_fault_and_checked_and_the_plans_replay(shape
     checked = Counter(cell for run in runs for cell in checked_cells(*run))
     assert checked.keys() == {Cell(step, way) for step in steps for way in WAYS}
     assert Counter(entry.cell for entry in entries(memory.table) if entry.state == State.PASSED) <= checked
+    assert any(model.read_back for model, _ in runs)
     validate(plan)
     again = Program(shape, nodes, names_leader=names_leader)
     again.run(ChainedScheduler(plan, again, again.record))

@@ -3,10 +3,11 @@
 import pytest
 
 from nemesis.aim import cell_of
-from nemesis.call_marks import Marks
+from nemesis.call_marks import AFTER_SMALL_WRITE, Call, Marks
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.faults.clients import READ_BACK
-from nemesis.storm.table.cells import LARGE_VALUES
+from nemesis.sites import BEFORE_GROWING
+from nemesis.storm.table.cells import LARGE_VALUES, State, entries
 from nemesis.storm.table.summary import summarize
 from tests.nemesis.test_storm_table import APPEND, Program, fill
 
@@ -15,7 +16,9 @@ CREATE = "file:create snapshot"
 WRITE = "file:write snapshot"
 HEADER_BYTES = 16
 PAGE_BYTES = 4096
+INDEX_BYTES = 100
 FOOTER_BYTES = 4
+"""It fits into the last page."""
 
 
 class Snapshotting(Program):
@@ -29,6 +32,7 @@ class Snapshotting(Program):
         self.calls = [("", 0)]
         self.marks = {}
         self.failed_calls = set()
+        self.refused_calls = set()
         self.trials = []
 
     def take(self, scheduler, node, step):
@@ -37,21 +41,27 @@ class Snapshotting(Program):
         elif step == CREATE:
             self.pages += 1
             self.call(scheduler, CREATE)
-            for size in [HEADER_BYTES, *[PAGE_BYTES] * self.pages, FOOTER_BYTES]:
+            for size in [HEADER_BYTES, *[PAGE_BYTES] * self.pages, INDEX_BYTES, FOOTER_BYTES]:
                 self.call(scheduler, WRITE, size)
 
     def call(self, scheduler, step, size=0):
         if not self.down:
             self.calls.append((step, size))
-            self.marks.setdefault(step, Marks(step)).add(self.previous_step(0), size)
+            self.marks.setdefault(step, Marks(step)).add(self.previous_step(0), size, needs_space=size > FOOTER_BYTES)
+            if size > FOOTER_BYTES:
+                self._reach(scheduler, 0, [BEFORE_GROWING + step])
             super().take(scheduler, 0, step)
 
     def steps_seen(self):
         marks, self.marks = self.marks, {}
-        return [seen._replace(marks=marks[seen.step].by_name()) for seen in super().steps_seen()]
+        sightings = super().steps_seen()
+        for seen in sightings:
+            if seen.step == WRITE:
+                seen.ways["enospc-once"] = seen.times - 1
+        return [seen._replace(marks=marks[seen.step].by_name()) for seen in sightings]
 
     def previous_step(self, node):
-        return self.calls[-2][0]
+        return Call(*self.calls[-2])
 
     def call_at(self, node, event):
         return {"bytes": self.calls[-1][1]}
@@ -60,6 +70,8 @@ class Snapshotting(Program):
         super().record(edge, index, kind, *rest)
         if (edge, kind) == ("begin", "io_error") and "table" in self.scheduler.plan.faults[index].scenario:
             self.failed_calls.add(self.calls[-1])
+        if (edge, kind) == ("begin", "disk_full") and "table" in self.scheduler.plan.faults[index].scenario:
+            self.refused_calls.add(self.calls[-1])
 
     def run(self, scheduler):
         self.scheduler = scheduler
@@ -87,6 +99,30 @@ def test_header_body_and_footer_of_a_growing_snapshot_fail_and_the_plan_replays(
     again = Snapshotting()
     again.run(ChainedScheduler(plan, again, again.record))
     assert again.rows == model.rows
+
+
+def test_full_disk_hits_the_first_and_the_last_call_that_need_space(filled):
+    assert {size for model, _ in filled[1] for _, size in model.refused_calls} == {HEADER_BYTES, INDEX_BYTES}
+
+
+def test_sync_of_a_rare_small_record_fails():
+    class Deleting(Snapshotting):
+        records = 0
+
+        def take(self, scheduler, node, step):
+            self.records += 1
+            self.call(scheduler, APPEND, 4 if self.records % 41 else 1)
+            self.call(scheduler, "file:sync log")
+
+        def record(self, edge, index, kind, *rest):
+            super().record(edge, index, kind, *rest)
+            if (edge, kind) == ("begin", "io_error"):
+                preceding.add(self.previous_step(0))
+
+    preceding = set()
+    memory, _ = fill(Deleting)
+    assert [one.state for one in entries(memory.table) if AFTER_SMALL_WRITE in one.context.name] == [State.PASSED]
+    assert (APPEND, 1) in preceding
 
 
 def test_faults_meet_values_that_span_pages(filled):

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from nemesis.aim import FILE_WAYS, WAYS, Cell
-from nemesis.call_marks import LAST
+from nemesis.call_marks import AFTER_SMALL_WRITE, LAST, LAST_GROWING, Mark
 from nemesis.storm.kinds import ACTION, CRASHES
 from nemesis.storm.memory import ELECTION, ELSEWHERE, JOIN, QUIET, STEADY, SURGE, TRANSFER, WITHOUT_FAULTS
 from nemesis.storm.table.counts import THEN_POWER_CUT, Context, Counts, Row, Section, Table
@@ -27,6 +27,8 @@ MAX_STRIKES = 2
 """A cell whose strike has had no clear result gets this many."""
 ANY_CALL = "eio-once"
 """The way that fits every call, and fails no other. It hits a step's first call, and then the marked ones."""
+SMALL_THEN_POWER_CUT = f"{AFTER_SMALL_WRITE}, {THEN_POWER_CUT}"
+"""The next append would repair the page of a small write."""
 
 
 class State(StrEnum):
@@ -106,20 +108,37 @@ def entries(table: Table) -> list[Entry]:
 def _variants(table: Table, entry: Entry, steady_steps: Collection[str]) -> Iterator[Entry]:
     """The cells that repeat one which has passed: at a later call of its step, or with an earlier power cut."""
     step, way = entry.cell
-    is_wanted: dict[str, bool] = {}
-    if way == ANY_CALL:
-        is_wanted = {name: entry.counts.seen < 2 * mark.seen for name, mark in entry.row.marks.items()}
-        if step in steady_steps or entry.context.route in (*WITHOUT_FAULTS, LARGE_VALUES):
-            is_wanted[LAST] = False  # the load has no last call
+    marks = _marks_for(table, entry)
+    is_wanted = {name: entry.counts.seen < 2 * mark.seen for name, mark in marks.items()}
+    if step in steady_steps or entry.context.route in (*WITHOUT_FAULTS, LARGE_VALUES):
+        is_wanted |= {LAST: False, LAST_GROWING: False}  # the load has no last call
     if way == ANY_CALL and entry.context.route == STEADY:
         is_wanted[THEN_POWER_CUT] = table.reads_back
+        is_wanted[SMALL_THEN_POWER_CUT] = table.reads_back and SMALL_THEN_POWER_CUT in marks
     for name, wanted in is_wanted.items():
         context = entry.context._replace(variant=name)
         stored = table.sections.get(context.name, Section(context)).rows.get(step, Row())
         counts = replace(stored.ways.get(way, Counts()), seen=entry.counts.seen, calls=entry.counts.calls)
         if counts.strikes or (wanted and entry.is_usual):
-            row = replace(entry.row, ways={way: counts}, failed_seeds=stored.failed_seeds)
+            row = replace(entry.row, ways={way: counts}, failed_seeds=stored.failed_seeds, marks=marks)
             yield Entry(Section(context, entry.section.visits, {step: row}), entry.cell, counts)
+
+
+def _marks_for(table: Table, entry: Entry) -> dict[str, Mark]:
+    """The marked calls that the cell's way can hit, by the name of their variant."""
+    step, way = entry.cell
+    marks = dict(entry.row.marks)
+    last_growing = marks.pop(LAST_GROWING, None)
+    if way != ANY_CALL:
+        return {LAST_GROWING: last_growing} if last_growing and way == "enospc-once" else {}
+    small = marks.pop(AFTER_SMALL_WRITE, None)
+    if entry.context.route == STEADY:
+        surge = table.sections.get(entry.context._replace(route=SURGE).name)
+        if surge and step in surge.rows:  # it has seen many more requests
+            small = surge.rows[step].marks.get(AFTER_SMALL_WRITE, small)
+        if small:
+            marks[SMALL_THEN_POWER_CUT] = small
+    return marks
 
 
 def _plain_entries(table: Table) -> list[Entry]:

@@ -21,10 +21,10 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
 from nemesis.storm.table import routes
-from nemesis.storm.table.cells import REQUESTS, START, Entry, entries, is_live
+from nemesis.storm.table.cells import REQUESTS, SMALL_THEN_POWER_CUT, START, Entry, entries, is_live
 from nemesis.storm.table.counts import THEN_POWER_CUT, Context, Counts, Table
 from nemesis.storm.table.order import in_turn, is_in_lane, spent
-from nemesis.storm.table.read_back import read_and_cut, reads_back
+from nemesis.storm.table.read_back import can_read_and_cut, read_and_cut
 from nemesis.storm.table.tracker import Visit
 from nemesis.triggers import FAULT
 
@@ -134,7 +134,7 @@ class Filler:
 
     def _is_playable(self, entry: Entry) -> bool:
         scene = self._scene
-        if entry.context.variant == THEN_POWER_CUT and not (reads_back(scene) and scene.has("power")):
+        if entry.context.variant.endswith(THEN_POWER_CUT) and not can_read_and_cut(scene):
             return False
         way = entry.cell.way
         is_allowed = is_live(way) and scene.has(WAYS[way].kind)
@@ -158,7 +158,7 @@ class Filler:
         if self._routes[first.context.route].chooses_nodes:
             return {_ANY_NODE: first}
         batch = {self._candidates(first)[0]: first}
-        if first.context.variant == THEN_POWER_CUT:
+        if first.context.variant.endswith(THEN_POWER_CUT):
             return batch
         for node in self._members:
             fitting = (one for one in others if one not in batch.values() and node in self._candidates(one))
@@ -212,22 +212,25 @@ class Filler:
     def _strike(self, batch: Mapping[str, Entry]) -> Move:
         nodes, aims = list(batch), list(batch.values())
         context = aims[0].context
-        # A few writes may never need a new block or file.
-        needs_surge = context.route == STEADY and aims[0].misses > 0 and SURGE in self._routes
-        episode = self._routes[SURGE if needs_surge else context.route].build(self._scene, nodes)
+        usual_build = build = self._routes[context.route].build
+        if context.variant == SMALL_THEN_POWER_CUT:
+            build = routes.patient_load
+        elif context.route == STEADY and aims[0].misses and SURGE in self._routes:
+            build = self._routes[SURGE].build  # a few writes may never need a new block or file
+        episode = build(self._scene, nodes)
         if context.route in routes.ON_SUBJECT:
             nodes = [episode.opening.subject]
         wait_ns = episode.opening.strike_ns
         script = Script(self._scene.having(Trait.UNDISTURBED), AIMED)
         script.faults += [self._fault(entry, node, wait_ns) for node, entry in zip(nodes, aims, strict=True)]
-        if context.variant == THEN_POWER_CUT:
+        if context.variant.endswith(THEN_POWER_CUT):
             episode = replace(episode, after_first_cell=read_and_cut(self._scene, script.faults[-1]))
         else:
             script.light_writes(LEADER, script.dice.moment_ns, on=FAULT + AIMED, at_ns=wait_ns)
         parts = (TABLE, context._replace(variant="").name)
         faults = (*script.faults, *episode.faults)
         episode = replace(episode, parts=parts, faults=faults, scenario=TABLE, traits=(Trait.FILLS_TABLE,))
-        surveyed = [self._nodes[node] for node in nodes if node and not needs_surge]
+        surveyed = [self._nodes[node] for node in nodes if node and build is usual_build]
         if context.route in routes.SURVEYED_STIMULI and not surveyed:
             surveyed = [self._nodes[node] for node in self._members]
         marks = {entry.cell: mark for entry in aims if (mark := _recognizable_mark(entry))}

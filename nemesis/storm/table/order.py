@@ -6,7 +6,8 @@ from zlib import crc32
 
 from nemesis.draws import Draw
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.table.cells import Entry
+from nemesis.storm.table.cells import ANY_CALL, Entry
+from nemesis.storm.table.counts import Context
 
 SCENARIOS = "scenarios"
 """The account of all episodes outside the table. Each route has its own."""
@@ -30,15 +31,13 @@ def is_in_lane(entry: Entry, lane: tuple[int, int]) -> bool:
 
 
 def in_turn(due: Sequence[Entry], listed: Sequence[Entry], draw: Draw) -> list[Entry]:
-    """Sort the cells: those with the fewest tries first, and then those whose step and way have had the fewest."""
-    tries: Counter[tuple[str, str]] = Counter()
+    """Sort the cells, so that each call gets one fault before any gets another. Retries come last."""
+    strikes: Counter[tuple[Context, str]] = Counter()
     for entry in listed:
-        for name in entry.cell:
-            tries[entry.context.route, name] += entry.counts.strikes + entry.counts.missed
+        strikes[entry.context, entry.cell.step] += entry.counts.strikes
 
-    def rank(entry: Entry) -> tuple[int, int, float]:
-        own = entry.misses + entry.counts.strikes + entry.counts.earlier
-        similar = sum(tries[entry.context.route, name] for name in entry.cell)
-        return own, similar, draw()
+    def rank(entry: Entry) -> tuple[int, int, bool, float]:
+        tries = entry.misses + entry.counts.strikes + entry.counts.earlier
+        return tries, strikes[entry.context, entry.cell.step], entry.cell.way != ANY_CALL, draw()
 
     return sorted(due, key=rank)

@@ -16,16 +16,20 @@ CHANGES = 12
 
 
 def reads_back(scene: Scene) -> bool:
-    """In a larger cluster, the peers would answer for the struck node."""
     has_plain_reads = not scene.offer.is_specified and not scene.offer.trust
-    return scene.has("surge") and has_plain_reads and not minority_of(len(scene.cluster.nodes))
+    return scene.has("surge") and has_plain_reads
 
 
-def read_back(live: LivePlan, faults: ScheduledFaults, scene: Scene) -> Steps:
-    """Wait until the reads are answered. If they are not, the verification will judge that."""
+def can_read_and_cut(scene: Scene) -> bool:
+    """In a larger cluster, the peers would restore what the struck node has lost."""
+    return reads_back(scene) and scene.has("power") and not minority_of(len(scene.cluster.nodes))
+
+
+def read_back(live: LivePlan, faults: ScheduledFaults, scene: Scene, struck: int) -> Steps:
+    """Ask the struck node first, and wait for the answers. If none come, the verification will judge that."""
     if not any(view.up for view in live.backend.agents()):
         return
-    faults.add_now([_reads(scene.dice.patience_ns + scene.knowledge.recovery_ns)])
+    faults.add_now([_reads(f"agent:{live.names[struck]}", scene.dice.patience_ns + scene.knowledge.recovery_ns)])
     index = faults.indexes[-1]
     host = cast(ClientHost, live.backend)
     yield lambda: index not in live.busy() or str(index) in host.client_report().get("surges", ())
@@ -37,8 +41,8 @@ def read_and_cut(scene: Scene, strike: Fault) -> tuple[Fault, ...]:
     """After the strike, only reads come before a power cut. The next write's sync would store what they have seen."""
     cut_ns = strike.duration_ns + scene.dice.short_ns + scene.knowledge.recovery_ns
     cut = Fault("power", "all", at_ns=cut_ns, duration_ns=tuning.DOWN_NS, params={"unsynced": "lost"}, name=FOLLOW_UP)
-    return _reads(cut_ns + tuning.DOWN_NS), cut
+    return _reads("all", cut_ns + tuning.DOWN_NS), cut
 
 
-def _reads(length_ns: int) -> Fault:
-    return Fault("surge", "all", at_ns=0, duration_ns=length_ns, params={"recent": CHANGES}, name=LOAD)
+def _reads(target: str, length_ns: int) -> Fault:
+    return Fault("surge", target, at_ns=0, duration_ns=length_ns, params={"recent": CHANGES}, name=LOAD)

@@ -83,6 +83,14 @@ def restart(script: Script, nodes: Sequence[str]) -> None:
     script.add(kind, group(nodes), tuning.DOWN_NS, params={"unsynced": "lost"} if kind == "power" else None)
 
 
+def patient_load(scene: Scene, nodes: Sequence[str]) -> Episode:
+    """It lasts until a rare request comes, and is so light that no other write follows that at once."""
+    script = Script(scene.having(Trait.UNDISTURBED), STIMULUS)
+    length_ns = tuning.FULL_SURGE_NS * tuning.SURGE_RATE // tuning.LIGHT_WRITES["per_second"]
+    script.surge(LEADER, length_ns, params={**tuning.LIGHT_WRITES}, until=_all_struck(nodes))
+    return Episode((), script.opening(), tuple(script.faults))
+
+
 def _written(write: Callable[[Script, Sequence[str]], Opening], scene: Scene, nodes: Sequence[str]) -> Episode:
     script = Script(scene.having(Trait.UNDISTURBED), STIMULUS)
     opening = write(script, nodes)

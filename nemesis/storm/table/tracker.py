@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 
 from nemesis.aim import Cell, StepHost, StepSighting, cell_of
-from nemesis.call_marks import Mark
+from nemesis.call_marks import Call, Mark
 from nemesis.faults import Fault
 from nemesis.request_steps import is_request
 from nemesis.storm.episode import AIMED
@@ -83,7 +83,7 @@ class Tracker:
             return True
         mark = marks[cell]
         size = self._host.call_at(node, event_of(fault.trigger)).get("bytes", 0)
-        if not mark.fits(self._host.previous_step(node), size):
+        if not mark.fits(Call(*self._host.previous_step(node)), size):
             return False
         marks[cell] = mark._replace(nth=mark.nth - 1)
         return mark.nth == 1

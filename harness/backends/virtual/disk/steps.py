@@ -13,7 +13,7 @@ from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.disk.file_calls import FileCall
 from nemesis.aim import StepSighting
-from nemesis.call_marks import Marks
+from nemesis.call_marks import Call, Marks
 from nemesis.faults.disk_full import SHORT_WRITE
 from nemesis.file_names import FileNames
 from nemesis.sites import FILE, RENAMED_TO, SIGHTINGS_MAX, SiteWatcher
@@ -46,9 +46,9 @@ class FileSteps:
         self.names = FileNames()
         self._is_counting = False
         self._tallies: dict[str, _Tally] = {}
-        self._latest = ""
-        self.previous = ""
-        """The step before the latest one."""
+        self._latest = Call()
+        self.previous = Call()
+        """The call before the latest one."""
         self.causes: dict[str, FileCall] = {}
         """Watched event -> the call that caused it last."""
         self.shortage = ""
@@ -95,7 +95,7 @@ class FileSteps:
 
     def _count(self, call: FileCall) -> None:
         step = self._step(call)
-        self.previous, self._latest = self._latest, step
+        self.previous, self._latest = self._latest, Call(step, call.length)
         if step not in self._tallies:
             if len(self._tallies) >= SIGHTINGS_MAX:
                 return
@@ -103,7 +103,7 @@ class FileSteps:
         inode = call.inode
         is_dirty = inode is not None and (inode in self._mapped or self._volume.risks.has_unsynced_data(inode))
         self._tallies[step].times += 1
-        self._tallies[step].marks.add(self.previous, call.length)
+        self._tallies[step].marks.add(self.previous, call.length, needs_space=call.room is not None)
         self._tallies[step].ways.update(call.ways(has_unsynced_data=is_dirty))
 
     def release(self, call: FileCall) -> int:

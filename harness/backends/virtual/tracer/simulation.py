@@ -543,7 +543,7 @@ class Simulation:
     def requests_seen(self) -> list[RequestSighting]:
         return self._requests.tally.take()
 
-    def previous_step(self, node: int) -> str:
+    def previous_step(self, node: int) -> tuple[str, int]:
         return self.disk(node).steps.previous
 
     def call_at(self, node: int, event: str) -> Evidence:

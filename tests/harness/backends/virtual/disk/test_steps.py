@@ -104,4 +104,4 @@ def test_counting_and_holding_calls_does_not_change_the_run(new_cluster):
 def test_held_call_knows_the_step_before_it(cluster):
     first, second, *_ = survey(cluster)
     cluster.advance(1, lambda: cluster.events, [f"before file:{second}"])
-    assert cluster.simulation.previous_step(0) == f"file:{first}"
+    assert cluster.simulation.previous_step(0)[0] == f"file:{first}"
