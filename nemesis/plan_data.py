@@ -221,7 +221,8 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     patient: bool = False
     """With `system`: restart a process that exits while its dependency is faulty, and wait while a backlog shrinks.
 
-    It is set for you, as `audit` is.
+    It is set for you, as `audit` is. Without it, `trusted` is ignored if a method reads it, and a client's `Decimal`
+    is always recorded as text.
     """
 
 

@@ -2,13 +2,14 @@
 
 A system file may predate a member and use its name for something else, such as a helper ``setup(node)`` that ``ready``
 calls, or a list ``roles``. To keep such files working, a member counts only if it has the expected signature or type.
-``member_checks.py`` reports those that look like mistakes instead.
+``member_checks.py`` reports those that look like mistakes instead, and ``ignored_members.py`` warns of the rest.
 """
 
 import inspect
 import os
 import sys
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 from types import CodeType
 from typing import Any
 
@@ -160,15 +161,33 @@ def client_roles(system: System) -> tuple[str, ...]:
 
 
 def trusted_names(system: System) -> tuple[str, ...]:
-    """The declared names. An older system file whose methods read ``trusted`` uses it for something else."""
-    names: Any = system.trusted
-    if not names or "trusted" in referenced_names(type(system)):
+    """The declared names. If a method reads them and they name no part of the system, they have another purpose."""
+    declared: Any = system.trusted
+    names = (declared,) if isinstance(declared, str) else declared
+    if not declared or not isinstance(names, tuple | list | set | frozenset):
         return ()
-    if isinstance(names, str):
-        return (names,)
-    if isinstance(names, tuple | list | set | frozenset) and all(isinstance(name, str) for name in names):
-        return tuple(sorted(names))
-    return ()
+    if not all(isinstance(name, str) for name in names):
+        return ()
+    is_read = "trusted" in referenced_names(type(system))
+    if is_read and not (system._planned_load.is_patient and _are_some_parts(system, set(names))):
+        return ()
+    return tuple(sorted(names))
+
+
+def _are_some_parts(system: System, names: set[str]) -> bool:
+    """Whether each name is that of a role, a service or a process, and some role is left to test."""
+    roles = roles_of(system)
+    if roles and names.issuperset(roles):
+        return False
+    others = names - {*roles, *(service.name for service in services_of(system))}
+    if not others or not has_hook(system, "processes"):
+        return not others
+    numbered = enumerate(node_roles(system, default_nodes(system)))
+    cluster = Cluster(tuple(Node(f"n{at + 1}", at, "127.0.0.1", Path(os.devnull), role=role) for at, role in numbered))
+    try:
+        return others <= {name for node in cluster.nodes for name in system.processes(node, cluster)}
+    except Exception:  # the hook needs the real nodes, with which ``trust_in`` checks the names
+        return True
 
 
 def own_members(class_: type[System]) -> dict[str, Any]:

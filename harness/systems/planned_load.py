@@ -24,6 +24,8 @@ class PlannedLoad(NamedTuple):
     extras: tuple[str, ...] = ()
     operation_timeout_s: float | None = None
     """When the harness gives up on an operation; None before there is a plan."""
+    is_patient: bool = True
+    """The plan's ``workload.patient``."""
 
     @property
     def has_operator(self) -> bool:

@@ -7,6 +7,7 @@ import msgspec
 from harness.own_files import file_of, is_own_file
 from harness.plugins.registry import plugin_for
 from harness.systems.find import load, located
+from harness.systems.ignored_members import ignored_members
 from harness.systems.member_checks import misspelt_hooks
 from harness.systems.planned_load import PlannedLoad
 from harness.systems.system import System, set_planned_load
@@ -43,7 +44,8 @@ def system_of(plan: Plan) -> System:
     used = system_used(plan)
     system = load(used)
     timeout_s = plan.timing.operation_timeout_ns / 1e9
-    set_planned_load(system, PlannedLoad(used.workload, plan.workload.generation, plan.workload.extras, timeout_s))
+    planned = plan.workload
+    set_planned_load(system, PlannedLoad(used.workload, planned.generation, planned.extras, timeout_s, planned.patient))
     return system
 
 
@@ -58,4 +60,7 @@ def tolerates(plan: Plan, kind: str) -> bool:
 
 
 def likely_mistakes(plan: Plan) -> Iterable[str]:
-    return misspelt_hooks(system_of(plan))
+    system = system_of(plan)
+    yield from misspelt_hooks(system)
+    if not is_bundled(plan):
+        yield from ignored_members(system)
