@@ -76,6 +76,7 @@ class BlackBoxClients:
         if isinstance(workload, SpecifiedWorkload):
             workload.stored_examples = plan.workload.examples
             workload.reads_everything = plan.workload.audit
+            workload.converts_decimals = plan.workload.patient
         self.side_loads = {
             key: side(stream(f"{plan.seed}/side load/{key}"), "s") for key, side in side_loads_of(workload).items()
         }

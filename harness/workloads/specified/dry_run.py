@@ -30,6 +30,8 @@ class DryCall(NamedTuple):
     request: Request
     result: Any
     changed_state: bool
+    returned: Any = None
+    """The result before it was made plain. A later call may change it."""
 
     @property
     def text(self) -> str:
@@ -83,12 +85,12 @@ def dry_run(
         operation = description.operations[request.f]
         before = _content(description, instance)
         with guard:
-            result = execute(description, instance, operation, request.value, chooser)
-        result = _without_any(plain_result(operation, result))
+            returned = execute(description, instance, operation, request.value, chooser)
+        result = _without_any(plain_result(operation, returned))
         requests.sent(request)
         requests.ended(request, "ok", result)
         instances[requests.keys.newest_first()[0] if creates_key and requests.keys.uses else request.key] = instance
-        yield DryCall(request, result, _content(description, instance) != before)
+        yield DryCall(request, result, _content(description, instance) != before, returned)
 
 
 def _without_any(result: Any) -> Any:

@@ -157,8 +157,8 @@ def as_annotated(value: Any, annotation: Any) -> Any:
         return value
 
 
-def plain(value: Any) -> Any:
-    """Raises TypeError for an object that has no plain form."""
+def plain(value: Any, decimal: Callable[[Decimal], Any] = str) -> Any:
+    """Raises TypeError for an object that has no plain form. ``decimal`` converts each ``Decimal``."""
     if _is_simple(value) or value is ANY:
         return value
     if isinstance(value, Enum):
@@ -169,15 +169,17 @@ def plain(value: Any) -> Any:
         return value.isoformat()
     if isinstance(value, timedelta):
         return value.total_seconds()
-    if isinstance(value, int | float | str | Decimal | Fraction | UUID):
+    if isinstance(value, Decimal):
+        return decimal(value)
+    if isinstance(value, int | float | str | Fraction | UUID):
         return _plain_scalar(value)
     if isinstance(value, Mapping):
-        return {plain_key(key): plain(item) for key, item in value.items()}
+        return {plain_key(key): plain(item, decimal) for key, item in value.items()}
     if isinstance(value, Set):
-        return sorted(map(plain, value), key=repr)
+        return sorted((plain(item, decimal) for item in value), key=repr)
     if isinstance(value, (*SEQUENCES, Iterator)):
-        return [plain(item) for item in value]
-    return plain(fields_of(value))
+        return [plain(item, decimal) for item in value]
+    return plain(fields_of(value), decimal)
 
 
 def _plain_scalar(value: Any) -> Any:

@@ -1,11 +1,13 @@
 """The workload of a specification."""
 
 import inspect
-from functools import cache, cached_property
+from decimal import Decimal
+from functools import cache, cached_property, partial
 from typing import Any, ClassVar
 
 from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.specified.calls import recorded_name
+from harness.workloads.specified.decimals import number_types, recorded_decimal
 from harness.workloads.specified.description import Description, Operation
 from harness.workloads.specified.dry_run import find_queries
 from harness.workloads.specified.examples import Examples, examples_for
@@ -36,6 +38,8 @@ class SpecifiedWorkload(Workload):
     """The plan's ``workload.examples``."""
     reads_everything = False
     """The plan's ``workload.audit``. Otherwise the final reads are a sample."""
+    converts_decimals = True
+    """The plan's ``workload.patient``."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
@@ -136,9 +140,16 @@ class SpecifiedWorkload(Workload):
         if not self.description.operations[request.f].has_result and self.description.linearizable:
             return None
         try:
-            return plain(returned)
+            return plain(returned, partial(self._recorded_decimal, request.f) if self.converts_decimals else str)
         except TypeError as error:
             raise UnreadableAnswer(f"the client's {request.f} must return plain values, but {error}") from None
+
+    def _recorded_decimal(self, operation: str, value: Decimal) -> int | float | str:
+        return recorded_decimal(value, self._number_types[operation])
+
+    @cached_property
+    def _number_types(self) -> dict[str, set[type]]:
+        return number_types(self.description, self._examples)
 
     def answer_of_error(self, request: Request, error: BaseException) -> Any:
         """The answer that this exception of the client stands for. None if it is not an expected error."""

@@ -11,13 +11,16 @@ import pytest
 
 from harness import ANY, Specification, operation
 from harness.workloads.answers import comparable
-from harness.workloads.specified.values import plain
+from harness.workloads.specified.description import describe
+from harness.workloads.specified.workload import workload_of
+from harness.workloads.workload import Request
+from nemesis.draws import stream
 from tests.harness.workloads.specified.simulated import check, history_of
 
 
 def integer(rng):
     value = rng.randrange(10 ** rng.randint(1, 15))
-    return value, value + 1, [int, float]
+    return value, value + 1, [int, float, Decimal, lambda one: Decimal(f"{one}.00")]
 
 
 def huge_integer(rng):
@@ -71,7 +74,8 @@ def is_accepted(expected, returned):
         def ask(self):
             return expected
 
-    return check(Constant, history_of((0, 1, "ask", {}, plain(returned)))).legal
+    workload = workload_of(describe(Constant), "Constant")(stream("spellings"), "c")
+    return check(Constant, history_of((0, 1, "ask", {}, workload.answer_of(Request("ask"), returned)))).legal
 
 
 @pytest.mark.parametrize("kind", [integer, huge_integer, money, moment, duration, identifier])
@@ -95,6 +99,8 @@ def test_every_spelling_passes_and_the_nearest_value_fails(kind):
         (2**53 + 1, float(2**53)),
         (1e12, 10**12 + 1),
         (10**400, 1.0),
+        (5, "5"),
+        (5, Decimal("5.000000000000000000001")),
         (Decimal("1.000000000000000001"), 1.0),
         (Decimal(1), "sNaN"),
         (datetime(2026, 1, 1, tzinfo=UTC), "2026-01-01T00:00:00"),
@@ -105,6 +111,11 @@ def test_every_spelling_passes_and_the_nearest_value_fails(kind):
 )
 def test_near_miss_fails(expected, returned):
     assert is_accepted(expected, returned) is False
+
+
+@pytest.mark.parametrize("expected", [[2.5, 3], ["2.50", "3"], [Decimal("2.5"), 3]])
+def test_decimals_of_a_driver_match_the_types_of_the_specification(expected):
+    assert is_accepted(expected, [Decimal("2.50"), Decimal(3)])
 
 
 def test_nodes_agree_although_they_spell_an_answer_differently():
