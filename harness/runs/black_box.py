@@ -31,6 +31,7 @@ from harness.runs.start_order import ServiceHost, StartOrder
 from harness.runs.supervisor import Supervisor
 from harness.systems import declared
 from harness.systems.container import image_digests
+from harness.systems.error_handlers import may_swallow_errors
 from harness.systems.extras import with_extras
 from harness.systems.hooks import has_hook, images_of, services_of, specifications_of, trusted_names, undoing_actions
 from harness.systems.requirements import check_server_version, check_workload_settings
@@ -270,6 +271,7 @@ class BlackBoxProcedure:
         if issubclass(workload, SpecifiedWorkload):
             queries = workload.queries_with(self._run.plan.workload.examples)
             facts["queries"] = sorted(map(recorded_name, queries))
+            facts["may_swallow_errors"] = may_swallow_errors(system, system_used(self._run.plan).text)
             facts["checks_results"] = workload.description.linearizable
         if workload.weak_reads:
             facts["weak_reads"] = sorted(workload.weak_reads)

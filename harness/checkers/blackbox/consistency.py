@@ -58,6 +58,7 @@ def _check_workload(case: Case, workload: dict[str, Any], history: History, *, e
     model = make_model(located_name(workload["model"], case.plan), workload["init"], workload.get("level"))
     if isinstance(model, SpecifiedModel):
         model.explains = explains
+        model.may_swallow_errors = workload.get("may_swallow_errors", True)
     result = check_history(case, history, model)
     if result.verdict is Verdict.FAIL:
         return result

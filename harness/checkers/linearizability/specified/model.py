@@ -56,6 +56,8 @@ class SpecifiedModel(Model):
         self._samples: Counter[tuple[str, Any]] = Counter()
         self._idle: list[str] = []
         """Notes about invariants that had nothing to check."""
+        self.may_swallow_errors = True
+        """False if the client is known to catch no errors."""
         self._history = History([])
         self._objects: dict[str | None, list[Invocation]] = {}
 
@@ -179,7 +181,9 @@ class SpecifiedModel(Model):
             return verdicts.mismatch(key, witness.dead_end)
         refused = by_object(self.description, self._history.failed).get(key, [])
         faults = [Fault(*fault) for fault in self._history.faults]
-        violation = Violation(runner, order, witness.dead_end, self._queries, refused, faults, self._objects)
+        violation = Violation(
+            runner, order, witness.dead_end, self._queries, refused, faults, self._objects, self.may_swallow_errors
+        )
         result = verdicts.illegal(key, violation)
         if runner.has_timers and self._is_legal_without_times(runner):
             result.sentence += " It also fits if a timer expired too soon or too late."

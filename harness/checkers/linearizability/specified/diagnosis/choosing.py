@@ -69,7 +69,7 @@ def diagnose(violation: Violation) -> Mistake:
             return replace(mistake, remark=shared.sentence)
         if not (mistake.is_evident or (best is not None and best.is_convincing and mistake.kind is not Kind.LOST)):
             return shared
-    if call := swallowed_error(timeline, mistake):
+    if violation.may_swallow_errors and (call := swallowed_error(timeline, mistake)):
         remark = (
             f"The results also fit if {call} got no answer, and a fault or a timeout has hit that call. "
             "Does the client catch errors and return a value? Let them through."

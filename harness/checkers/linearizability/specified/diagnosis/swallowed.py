@@ -27,7 +27,9 @@ def _with_constant_result(timeline: Timeline, mistake: Mistake) -> Iterator[Invo
     wrong = timeline.wrong
     expected = timeline.dead_end.expected
     has_other_type = type(wrong.result) is not type(expected) and not error_of(expected)
-    if not error_of(wrong.result) and (not wrong.result or has_other_type or mistake.kind is Kind.UNEXPLAINED):
+    looks_made_up = not wrong.result or has_other_type or mistake.kind is Kind.UNEXPLAINED
+    # A stale query is wrong only after it has been repeated for the whole time for recovery.
+    if looks_made_up and not error_of(wrong.result) and not wrong.operation.stale:
         yield wrong
     if len(mistake.blamed) == 1 and not mistake.is_evident:
         yield from (call for call in mistake.blamed if not call.is_pending and not call.result)

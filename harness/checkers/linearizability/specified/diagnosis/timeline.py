@@ -47,6 +47,7 @@ class Violation:
     faults: Sequence[Fault] = ()
     objects: Mapping[str | None, Sequence[Invocation]] = field(default_factory=dict)
     """The calls of every key, including this one."""
+    may_swallow_errors: bool = True
 
 
 class Change(NamedTuple):
