@@ -208,6 +208,8 @@ class SiteWatcher:
         self._clock = clock
         self.ignored_nodes: Collection[int] = ()
         """Their sites are not counted."""
+        self.without_secrets: Callable[[str], str] = str
+        """Puts ``NUMBER`` in place of each secret in a path, because plans and reports show the sites."""
         self._phases = Phases()
         self._seen: dict[tuple[int, str], int] | None = None
         """(node, site) -> how often it was reached. None until counting starts."""
@@ -265,9 +267,15 @@ class SiteWatcher:
         reached = []
         for watched in self._files:
             is_awaited = watched.operation == operation and watched.moment in moments
-            if is_awaited and self._is_in_phase(node, watched.anchor) and watched.fits(paths):
+            if is_awaited and self._is_in_phase(node, watched.anchor) and self._fits(watched, paths):
                 reached.append(watched.site)
         return self._note_anchors(node, reached)
+
+    def _fits(self, watched: _FilePattern, paths: tuple[str, ...]) -> bool:
+        if watched.fits(paths):
+            return True
+        masked = tuple(map(self.without_secrets, paths))
+        return masked != paths and watched.fits(masked)
 
     def _note_anchors(self, node: int, reached: list[str]) -> list[str]:
         """Returns the sites without those that are watched only as anchors."""
@@ -290,7 +298,7 @@ class SiteWatcher:
             self._phases.note_log(node, site, self._clock())
 
     def _count_operation(self, node: int, operation: str, paths: tuple[str, ...]) -> None:
-        site = file_site(operation, paths)
+        site = file_site(operation, tuple(map(self.without_secrets, paths)))
         self.count(node, site)
         if self._clock and operation not in RISKS:
             self.count(node, self._phases.step(node, site, self._clock()))

@@ -15,12 +15,15 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.record import assertions
+from harness.record.file_operations import FILE, read_file_operations, write_file_operations
 from harness.record.observations import DISK_AT_START
 from harness.record.rows import FaultEvent, Operation, Row, RowWriter, read_rows
 from harness.record.search_files import SITES
+from harness.record.store import read_environment, write_environment
 from harness.redaction.credentials import PRIVATE_KEY, private_keys_in
 from harness.redaction.masking import Mask
 from harness.redaction.secret_files import has_secret_name, likely_secret_files, secrets_in_files
+from nemesis.file_names import NUMBER
 
 TEXT_BYTES_MAX = 64 << 20
 SNIFF_BYTES = 8192
@@ -56,6 +59,32 @@ def scrub_run(directory: Path, mask: Mask) -> None:
         _scrub_rows(file, Operation, mask, lambda row: replace(row, error=mask.nested(row.error)))
     for file in _regular_files(directory / "faults"):
         _scrub_rows(file, FaultEvent, mask, lambda row: replace(row, evidence=mask.nested(row.evidence)))
+    _scrub_file_operations(directory, mask)
+    _scrub_opened_files(directory, mask)
+
+
+def _scrub_file_operations(directory: Path, mask: Mask) -> None:
+    """The shrinker makes triggers of these names."""
+    if not (directory / FILE).is_file() or not mask.may_occur_in((directory / FILE).read_bytes()):
+        return
+    operations = read_file_operations(directory)
+    paths = {path for operation in operations for path in operation.paths}
+    patterns = {path: mask.file_pattern(path, NUMBER) for path in paths}
+    masked = (one._replace(paths=tuple(patterns[path] for path in one.paths)) for one in operations)
+    write_file_operations(directory, masked)
+
+
+def _scrub_opened_files(directory: Path, mask: Mask) -> None:
+    """Reports show the environment. Directories keep their names, because the tested build is found through them."""
+    facts = read_environment(directory)
+    masked = dict(facts)
+    for section in facts.keys() & {"programs", "opened"}:
+        masked[section] = {}
+        for path, digest in facts[section].items():
+            folder, slash, name = path.rpartition("/")
+            masked[section][folder + slash + mask.file_name(name)] = digest
+    if masked != facts:
+        write_environment(directory, masked)
 
 
 def _disks(directory: Path) -> list[Path]:

@@ -9,6 +9,8 @@ from collections.abc import Collection, Iterator
 from functools import lru_cache
 from typing import NamedTuple
 
+from harness.redaction.url_tokens import tokens_in_urls
+
 _WORD_BREAK = re.compile(r"[^A-Za-z0-9]+|(?<=[a-z])(?=[A-Z])")
 _SECRET_WORD = (
     r"(PASSWORD|PASSWD|PASSPHRASE|(?<!BY)(?<!COM)PASS|SECRET|(?<!INITIAL_CLUSTER_)TOKEN|CREDENTIAL|COOKIE|SALT)S?"
@@ -49,6 +51,7 @@ _PLACED_VALUES = [
         rf"\b(mysql|mariadb)[\w-]* [ ][^\n|;&]*? (?<!\S)(?-i:-p) {_VALUE}",
         rf"\b(mongo|mongosh|cqlsh|cypher-shell|sshpass) [ ][^\n|;&]*? (?<!\S)(?-i:-p)[ ]* {_VALUE}",
         r"\b(identified[ ]by|password) [ ]+ '(?P<single>[^'\n]+)'",
+        r"[?&](key|sig|signature|code)= (?P<bare>[\w.~%+/=-]{8,})",
         r"\bauthorization:[ ]*(basic|bearer)[ ]+ (?P<bare>[\w.~+/=-]+)",
     )
 ]
@@ -165,6 +168,7 @@ def _candidates(text: str) -> Iterator[Credential]:
                 yield Credential(start, min(end, following.start()) if following else end, name)
     for pattern in _PLACED_VALUES:
         yield from (Credential(*_value_span(match), "PASSWORD") for match in pattern.finditer(text))
+    yield from (Credential(start, end, "URL_TOKEN") for start, end in tokens_in_urls(text))
 
 
 def _value_span(match: re.Match[str]) -> tuple[int, int]:

@@ -51,6 +51,12 @@ def looks_secret(name: str, value: str, *, used: bool) -> bool:
     return used and looks_random(value) and not names_setting(name)
 
 
+def must_be_withheld(name: str, value: str) -> bool:
+    """Whether a variable that the system uses must not be stored. A webhook's path is a secret, however plain it looks."""
+    is_webhook = "HOOK" in name.upper() and "://" in value
+    return is_webhook or looks_secret(name, value, used=True) or not value.isprintable()
+
+
 def stand_in(name: str) -> str:
     """A made-up value for a secret. It passes the usual rules for passwords, and needs no quoting."""
     return f"StandIn7{zlib.crc32(os.fsencode(name)):08x}"
@@ -158,10 +164,23 @@ class Mask:
     def text(self, text: str) -> str:
         return self.data(text.encode(errors="surrogatepass")).decode(errors="surrogatepass")
 
+    def file_name(self, name: str) -> str:
+        """Like ``text``, but it leaves fragments and plain words: the password ``postgres`` does not hide that program."""
+        data = name.encode(errors="surrogatepass")
+        if not self.may_occur_in(data):
+            return name
+        spans = [one for one in self._whole_spans(data) if not is_plain_word(os.fsdecode(data[one.start : one.end]))]
+        return _replaced(data, spans, 0, len(data)).decode(errors="surrogatepass")
+
+    def file_pattern(self, name: str, wildcard: str) -> str:
+        """The name with the wildcard for each secret, so that a plan can store it in a trigger."""
+        return PLACEHOLDER.sub(wildcard, self.file_name(name)) if self else name
+
     def nested(self, value: Any) -> Any:
-        """Mask the strings in nested lists and dicts. Keys stay as they are."""
+        """Mask the strings in nested lists and dicts. A key may be the name of a file."""
         if isinstance(value, dict):
-            return {key: self.nested(item) for key, item in value.items()}
+            keys = (self.file_name(key) if isinstance(key, str) else key for key in value)
+            return dict(zip(keys, map(self.nested, value.values()), strict=True))
         if isinstance(value, list | tuple):
             return [self.nested(item) for item in value]
         return self.text(value) if isinstance(value, str) else value

@@ -12,7 +12,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
-from harness.redaction.masking import SHELL_VARIABLE, looks_secret
+from harness.redaction.masking import SHELL_VARIABLE, must_be_withheld
 from harness.runs.opened_files import is_users_file, opened_in
 from harness.systems.resolve import named_system
 from harness.systems.secret_values import secrets_of, variables_used
@@ -80,5 +80,5 @@ def _names_in(path: str, version: str, names: frozenset[str]) -> frozenset[str]:
 
 
 def _storable(name: str, value: str, secrets: Mapping[str, str]) -> str:
-    is_secret = looks_secret(name, value, used=True) or any(secret in value for secret in secrets)
-    return HIDDEN if is_secret or not value.isprintable() else value
+    is_secret = must_be_withheld(name, value) or any(secret in value for secret in secrets)
+    return HIDDEN if is_secret else value

@@ -22,7 +22,7 @@ import sys
 import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, Self
 
@@ -56,6 +56,7 @@ from harness.clients.context import call_in_context
 from harness.clients.processes import replace_node, run_load, run_probe
 from harness.errors import HarnessFault, UserError
 from harness.record import assertions
+from harness.redaction.masking import PLACEHOLDER, Mask
 from harness.systems.container import containers, hostnames
 from harness.systems.containers.images.signals import signal_name
 from harness.systems.find import folder_of
@@ -317,6 +318,10 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     def release_hold(self, event: WatchedEvent) -> None:
         self.disks.release(event)
 
+    @cached_property
+    def _mask(self) -> Mask:
+        return Mask(secrets_of(self.plan))
+
     def sites_seen(self) -> list[Sighting]:
         """See ``nemesis.sites.SiteHost``."""
         host = self._host
@@ -325,7 +330,10 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         self._send(ListSites())
         self._wait(lambda: host.sightings is not None, START_S)
         ignored = {view.id for view in self.agents() if view.trust.trusted}
-        return [seen for seen in (*(host.sightings or ()), *self.disks.sites_seen()) if seen.node not in ignored]
+        on_disks = (
+            seen._replace(site=PLACEHOLDER.sub("*", self._mask.text(seen.site))) for seen in self.disks.sites_seen()
+        )
+        return [seen for seen in (*(host.sightings or ()), *on_disks) if seen.node not in ignored]
 
     # -- starting and killing nodes -----------------------------------------------------------------------------------
 

@@ -25,6 +25,7 @@ FILE_BYTES_MAX = 256 << 20
 SKIPPED_DIRECTORIES = (".git", "__pycache__")
 MAY_HOLD_SECRETS = "it may hold secrets"
 HAS_SECRET = "it contains a secret"
+NAMED_AFTER_SECRET = "its name contains a secret"
 
 
 class Contents:
@@ -84,6 +85,8 @@ class Contents:
         reason = _why_unusable(path, top)
         if reason:
             self.left_out[path] = reason
+        elif any(self._encoded_mask.file_name(name) != name for name in path.relative_to(top.parent).parts):
+            self.left_out[path] = NAMED_AFTER_SECRET
         elif path.is_dir():
             self.copied.add(path)
         else:

@@ -33,7 +33,7 @@ from harness.record.explanation import Explanation, find_explanation
 from harness.record.results import SHRUNK_PLAN, read_results
 from harness.record.store import read_environment
 from harness.redaction.credentials import private_keys_in
-from harness.redaction.masking import PLACEHOLDER, Mask, looks_secret
+from harness.redaction.masking import PLACEHOLDER, Mask, must_be_withheld
 from harness.runs.bundle_file import FILES, MANIFEST, PLANS, VERSION, Manifest
 from harness.runs.opened_files import opened_in
 from harness.runs.run_secrets import secrets_of_run
@@ -236,17 +236,17 @@ class BundleWriter:
         return Manifest(
             VERSION,
             variables=sorted(withheld),
-            left_out={self._relative(path): reason for path, reason in contents.left_out.items()},
+            left_out={self.mask.file_name(self._relative(path)): why for path, why in contents.left_out.items()},
             images=images,
             stand_ins=sorted(contents.stand_ins),
             templates=sorted(map(self._relative, contents.templates)),
             settings={name: value for name, value in withheld.items() if self._is_ordinary(name, value)},
-            changed=sorted(self._relative(Path(path)) for path in changed),
+            changed=sorted(self.mask.file_name(self._relative(Path(path))) for path in changed),
             mounts=absolute_mounts(self._system) if self._has_system_file else [],
         )
 
     def _is_ordinary(self, name: str, value: str) -> bool:
-        return value.isprintable() and self.mask.text(value) == value and not looks_secret(name, value, used=True)
+        return self.mask.text(value) == value and not must_be_withheld(name, value)
 
     def _portable(self, plan: Plan) -> Plan:
         """The plan with paths that are relative to the bundle's files."""

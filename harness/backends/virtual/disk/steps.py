@@ -78,7 +78,8 @@ class FileSteps:
         ]
 
     def _step(self, call: FileCall) -> str:
-        return f"{FILE}{call.operation} {RENAMED_TO.join(map(self.names.name, call.paths))}"
+        paths = map(self._sites.without_secrets, call.paths)
+        return f"{FILE}{call.operation} {RENAMED_TO.join(map(self.names.name, paths))}"
 
     def announce(self, call: FileCall) -> bool:
         """Report that the call is about to run. Returns whether it must be held."""

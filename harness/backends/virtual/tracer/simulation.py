@@ -75,6 +75,7 @@ from nemesis.aim import StepSighting
 from nemesis.children import Child
 from nemesis.faults.interference import AT_REQUEST
 from nemesis.faults.messages import CLIENTS
+from nemesis.file_names import NUMBER
 from nemesis.port import Evidence, Parameter
 from nemesis.request_steps import RequestSighting
 from nemesis.sites import Sighting
@@ -111,6 +112,7 @@ class Simulation:
         self.supervisor.on_end = self._on_end
         self.network = Network(self.scheduler, self.directory)
         self.network.mask = Mask(setup.secrets)
+        self.scheduler.sites.without_secrets = lambda path: self.network.mask.file_pattern(path, NUMBER)
         self._previews = Previews(Mask(setup.secrets))
         self.network.configure(setup.virtual)
         self._requests = Requests(self.network)
