@@ -356,6 +356,16 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
     New plans set it. Without it, a line begins at its lowest address, which may be in a branch that does not run.
     """
+    whole_requests: bool = False
+    """An application's request is answered only after its last message, and its arguments show whose it is.
+
+    New plans for applications set it. Without it, a go-ahead counts as the reply.
+    """
+    mysql_names: bool = False
+    """Requests to MySQL are named after their statements.
+
+    New plans for applications set it, unless you have written a trigger with the number of a request.
+    """
     processor_s: float = 0.0
     """The real processor time after which the run ends without a verdict. 0: a limit that grows with virtual time."""
 

@@ -8,6 +8,7 @@
 """
 
 import json
+import re
 import shlex
 import sys
 from contextlib import suppress
@@ -136,13 +137,15 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
     is_recorded = isinstance(stored, dict) and "seed" in written and "timing" in written
     if is_recorded:
         # A plan that lacks one of these fields must replay as it ran.
-        for newer_field in ("java_lines", "cached_failed_pages", "go_statements"):
+        for newer_field in ("java_lines", "cached_failed_pages", "go_statements", "whole_requests", "mysql_names"):
             base["virtual"].pop(newer_field, None)
         base.pop("leader_from_logs", None)
         base["workload"].pop("audit", None)
         base["workload"].pop("patient", None)
     elif _has_stall(written.get("faults")):  # on one processor, Go and tokio run nothing else during a stall
         base["virtual"]["processors"] = max(processor_counts(load(used)))
+    if re.search(r"request \S+ to ", str(written.get("faults"))):
+        base["virtual"].pop("mysql_names", None)
     if used.name == "maelstrom":
         base["cluster"]["deployment"] = "maelstrom"
     for name, value in written.items():

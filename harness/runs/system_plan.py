@@ -17,7 +17,7 @@ from harness.own_files import is_own_file
 from harness.systems import resolve
 from harness.systems.container import image_digests
 from harness.systems.find import load, must_have_packages, named, parse_settings
-from harness.systems.hooks import default_nodes, default_workload, node_roles, other_sizes
+from harness.systems.hooks import default_nodes, default_workload, node_roles, other_sizes, trusted_names
 from harness.systems.planned_load import PlannedLoad
 from harness.systems.settings import drawn_settings
 from harness.systems.system import System, defines_leader, offers, set_planned_load
@@ -118,6 +118,8 @@ def base_plan(asked: PlanOptions) -> Plan:
             processor_s=_processor_s(system, used),
             java_lines=True,
             go_statements=True,
+            whole_requests=bool(trusted_names(system)),
+            mysql_names=bool(trusted_names(system)),
             cached_failed_pages=storage.DROPS_FAILED_PAGES not in system.storage_promises,
         ),
     )

@@ -46,6 +46,7 @@ from harness.backends.virtual.network.tcp_buffers import (
     WINDOW_BYTES,
     ReceiveBuffer,
     SendWindow,
+    has_unread_data,
 )
 from harness.backends.virtual.network.tcp_keepalive import Keepalive
 from harness.backends.virtual.network.tcp_segments import (
@@ -271,6 +272,11 @@ class TcpSocket(InetSocket):
         if self.requested != new.requested:
             new.bind(self.requested)
         return new
+
+    def has_peer_read_all(self) -> bool:
+        """Whether the program at the other end has taken all that this socket has sent, or has gone."""
+        end = self.peer.end if self.peer else None
+        return end is None or not (self.window.in_flight_bytes or has_unread_data(end))
 
     def take_error(self, thread: Thread, fd: int) -> int:
         error = self.error

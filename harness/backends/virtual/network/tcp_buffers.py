@@ -37,6 +37,11 @@ _JUNK = bytes(PLUG_BYTES // 2)
 _QUIETLY = DONT_WAIT | int(socket.MSG_NOSIGNAL)
 
 
+def has_unread_data(end: RawSocket) -> bool:
+    """Whether the program has yet to read something that the tracer has put into this end of its socket pair."""
+    return any(fcntl.ioctl(end, termios.TIOCOUTQ, bytes(4)))
+
+
 class _Socket(Protocol):
     """The part of ``tcp.TcpSocket`` that the buffers use."""
 
@@ -119,8 +124,7 @@ class ReceiveBuffer:
         peer = self._socket.peer
         if self._congested or peer is None or peer.window.plugged or FIN in self.unread:
             return False  # no more bytes can come, so waiting for them would deadlock
-        pair_has_data = any(fcntl.ioctl(end, termios.TIOCOUTQ, bytes(4)))
-        if pair_has_data:
+        if has_unread_data(end):
             return False
         waiting_bytes = sum(len(segment) for segment in self.unread if isinstance(segment, bytes))
         return waiting_bytes < self.low_water_bytes

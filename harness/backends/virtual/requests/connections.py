@@ -15,12 +15,14 @@ from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.network.links import Network
 from harness.backends.virtual.network.tcp import TcpSocket
 from harness.backends.virtual.network.tcp_segments import CLOSED, Segment
-from harness.backends.virtual.requests.protocols import UNREADABLE, Command, RequestReader
+from harness.backends.virtual.requests.protocols import RequestReader
+from harness.backends.virtual.requests.reader import UNREADABLE, Command
 from harness.backends.virtual.requests.subjects import Subjects
 from harness.backends.virtual.requests.tally import Tally
 from harness.backends.virtual.requests.work import Operation, Work, Works
 from harness.record.observations import ServiceRequest
 from nemesis.aim import AFTER
+from nemesis.plan import Virtual
 from nemesis.port import Evidence
 from nemesis.request_steps import RequestStep, is_request
 from nemesis.sites import BEFORE, moment_of
@@ -40,10 +42,11 @@ class Request(NamedTuple):
 class Requests:
     """The requests of all nodes."""
 
-    def __init__(self, network: Network) -> None:
+    def __init__(self, network: Network, virtual: Virtual) -> None:
+        self.virtual = virtual
         self._network = network
         self._count = 0
-        self.works = Works()
+        self.works = Works(follows_arguments=virtual.whole_requests)
         self.subjects = Subjects(network.mask)
         self.tally = Tally()
         self.services: dict[str, set[str]] = defaultdict(set)
@@ -54,8 +57,8 @@ class Requests:
     def tap(self, sock: TcpSocket, is_accepted: bool) -> _End:
         return _ServerEnd(self, sock) if is_accepted else _ClientEnd(self, sock)
 
-    def begin(self, sock: TcpSocket, thread: Thread, commands: list[Command]) -> Request:
-        work = self.works.of(thread)
+    def begin(self, sock: TcpSocket, thread: Thread, commands: list[Command], data: bytes) -> Request:
+        work = self.works.of(thread, data)
         step = RequestStep(work.origin, work.previous, self._name(commands, work, sock.target))
         if work.is_disturbed or work.operation is None or not work.operation.has_overlapped:
             self.tally.count(sock.machine.number, step, is_reaction=work.is_disturbed)
@@ -190,7 +193,10 @@ class _ClientEnd(_End):
         super().__init__(requests, sock)
         self.operation: Operation | None = None
         """The one for which it has last sent something."""
-        self._reader = RequestReader()
+        virtual = requests.virtual
+        self._reader = RequestReader(whole_requests=virtual.whole_requests, mysql_names=virtual.mysql_names)
+        self._are_replies: deque[bool] = deque()
+        """For each waiting segment with data."""
         self._unsent_bytes = 0
         """The reader has seen these, and the program will offer them again."""
         self._unanswered: list[Request] = []
@@ -203,7 +209,7 @@ class _ClientEnd(_End):
         commands = self._reader.feed(new)
         if not commands or (UNREADABLE in commands and self._continues_request(thread)):
             return False
-        self._unanswered.append(self._requests.begin(self._socket, thread, commands))
+        self._unanswered.append(self._requests.begin(self._socket, thread, commands, new))
         return self._requests.report(self._unanswered[-1], BEFORE)
 
     def _has_steps(self, thread: Thread) -> bool:
@@ -228,7 +234,9 @@ class _ClientEnd(_End):
             self.operation = works.of(thread).operation
 
     def on_arrival(self, segment: Segment) -> None:
-        if isinstance(segment, bytes) and not self._waiting:
+        if isinstance(segment, bytes):
+            self._are_replies.append(self._is_reply(segment))
+        if isinstance(segment, bytes) and self._are_replies[-1] and not self._waiting:
             awaited = [request for request in self._unanswered if self._requests.report(request, AFTER)]
             if awaited:  # the harness acts before the next timer
                 scheduler = self._socket.machine.scheduler
@@ -236,9 +244,16 @@ class _ClientEnd(_End):
                 scheduler.at(scheduler.now, self.release)
         super().on_arrival(segment)
 
+    def _is_reply(self, data: bytes) -> bool:
+        """A TLS server may send session tickets before it has read the request."""
+        if self._reader.is_encrypted and len(self._unanswered) == 1:
+            return self._socket.has_peer_read_all()
+        return self._reader.is_reply(data)
+
     def _on_data(self) -> None:
         machine = self._socket.machine
         for request in self._unanswered:
             request.work.awaits_reply = False
             request.work.active_ns = machine.scheduler.now
-        self._unanswered.clear()
+        if self._are_replies.popleft():
+            self._unanswered.clear()

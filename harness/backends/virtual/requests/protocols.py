@@ -7,11 +7,12 @@ connection are not requests, so a step keeps its name after a reconnect, and no 
 import hashlib
 import re
 from collections.abc import Iterator
-from typing import NamedTuple, Protocol
 from urllib.parse import urlsplit
 
 import h11
 
+from harness.backends.virtual.requests import mysql, tls
+from harness.backends.virtual.requests.reader import UNREADABLE, Command, Reader
 from harness.backends.virtual.requests.sql import statements_in
 
 MAX_SUBJECT_BYTES = 1000
@@ -19,67 +20,77 @@ _POSTGRES_START = re.compile(rb"\0\0..\0\x03\0.", re.DOTALL)
 _POSTGRES_ENCRYPTION = (b"\0\0\0\x08\x04\xd2\x16\x2f", b"\0\0\0\x08\x04\xd2\x16\x30")
 _REDIS_START = re.compile(rb"\*\d+\r\n")
 _HTTP_START = re.compile(rb"[A-Z]+ \S+ HTTP/1\.")
-_TLS_HANDSHAKE = (b"\x16\x03", b"\x14\x03", b"\x15\x03")
-
-
-class Command(NamedTuple):
-    verb: str
-    subject: str = ""
-    """The table, key or path, with its values."""
-
-
-UNREADABLE = Command("request")
-
-
-class _Reader(Protocol):
-    def feed(self, data: bytes) -> Iterator[Command]:
-        """Raises ValueError if the bytes break the protocol."""
+_HTTP_INTERIM = re.compile(rb"HTTP/1\.\d 10[023].*?(?P<end>\r\n\r\n|\Z)", re.DOTALL)
+_HTTP_STATUS_BYTES = len("HTTP/1.1 200")
 
 
 class RequestReader:
-    def __init__(self) -> None:
-        self._reader: _Reader | None = None
+    """The arguments are the fields of a plan's ``virtual``."""
+
+    def __init__(self, *, whole_requests: bool = True, mysql_names: bool = True) -> None:
+        self._whole_requests = whole_requests
+        self._mysql_names = mysql_names
+        self._reader: Reader | None = None
+
+    @property
+    def is_encrypted(self) -> bool:
+        return isinstance(self._reader, tls.Tls)
 
     def feed(self, data: bytes) -> list[Command]:
         """The commands that these bytes complete. With TLS or an unknown protocol, each send is ``UNREADABLE``."""
         if self._reader is None:
-            if data in _POSTGRES_ENCRYPTION:  # the next bytes show whether the server has agreed
+            login = mysql.LOGIN.match(data) if self._mysql_names else None
+            if login and mysql.uses_tls(login):
+                data = data[mysql.TLS_REQUEST_BYTES :]
+            if not data or data in _POSTGRES_ENCRYPTION:  # the next bytes show whether the server has agreed
                 return []
-            self._reader = _reader_for(data)
+            self._reader = self._reader_for(data)
         try:
             return list(self._reader.feed(data))
         except (ValueError, h11.ProtocolError):
-            self._reader = _Opaque()
+            self._reader = Reader()
             return [UNREADABLE]
 
+    def is_reply(self, data: bytes) -> bool:
+        """See ``Reader.is_reply``."""
+        return self._reader is None or self._reader.is_reply(data) or not self._whole_requests
 
-def _reader_for(start: bytes) -> _Reader:
-    if _POSTGRES_START.match(start):
-        return _Postgres()
-    if _REDIS_START.match(start):
-        return _Redis()
-    if _HTTP_START.match(start):
-        return _Http()
-    return _Opaque(is_tls=start.startswith(_TLS_HANDSHAKE))
-
-
-class _Opaque:
-    def __init__(self, *, is_tls: bool = False) -> None:
-        self._is_tls = is_tls
-
-    def feed(self, data: bytes) -> Iterator[Command]:
-        if not (self._is_tls and data.startswith(_TLS_HANDSHAKE)):
-            yield UNREADABLE
+    def _reader_for(self, start: bytes) -> Reader:
+        if _POSTGRES_START.match(start):
+            return _Postgres()
+        if _REDIS_START.match(start):
+            return _Redis()
+        if _HTTP_START.match(start):
+            return _Http()
+        if self._mysql_names and (login := mysql.LOGIN.match(start)) and not mysql.is_compressed(login):
+            return mysql.MySql()
+        if start.startswith(tls.HANDSHAKE_STARTS):
+            return tls.Tls() if self._whole_requests else tls.TlsByFirstRecord()
+        return Reader()
 
 
-class _Http:
+class _Http(Reader):
     def __init__(self) -> None:
         self._connection = h11.Connection(h11.SERVER)
+        self._response: bytes | None = None
+        """The start of the awaited response, until its status is known."""
+
+    def is_reply(self, data: bytes) -> bool:
+        if self._response is None:
+            return True
+        self._response += data
+        while (interim := _HTTP_INTERIM.match(self._response)) and interim["end"]:
+            self._response = self._response[interim.end() :]
+        if interim or len(self._response) < _HTTP_STATUS_BYTES:
+            return False
+        self._response = None
+        return True
 
     def feed(self, data: bytes) -> Iterator[Command]:
         self._connection.receive_data(data)
         while (event := self._connection.next_event()) not in (h11.NEED_DATA, h11.PAUSED):
             if isinstance(event, h11.Request):
+                self._response = b""
                 path = urlsplit(event.target.decode()).path
                 yield Command(event.method.decode(), path[:MAX_SUBJECT_BYTES])
             elif isinstance(event, h11.EndOfMessage):  # h11 would wait for the response
@@ -89,13 +100,40 @@ class _Http:
                     self._connection.receive_data(rest)
 
 
-class _Postgres:
+class _Postgres(Reader):
     """A message is a type byte, a length that counts itself, and a body. The first message has no type."""
+
+    _FINAL = frozenset("EZ")
+    """An error, and ReadyForQuery."""
+    _PRELIMINARY = frozenset("GNAS123nt")
+    """The go-ahead for a COPY, notices and notifications, and the answers to Parse, Bind, Close and Describe."""
 
     def __init__(self) -> None:
         self._buffer = bytearray(b" ")
         self._prepared: dict[bytes, list[Command]] = {}
         self._portals: dict[bytes, list[Command]] = {}
+        self._awaits_sync = False
+        """Whether the client has executed a statement that only its Sync will commit."""
+        self._answer_header = b""
+        self._answer_bytes_left = 0
+
+    def is_reply(self, data: bytes) -> bool:
+        kinds = set(self._answer_kinds(data))
+        return bool(kinds & self._FINAL if self._awaits_sync else kinds - self._PRELIMINARY)
+
+    def _answer_kinds(self, data: bytes) -> Iterator[str]:
+        """The types of the server's messages that begin in these bytes."""
+        position = self._answer_bytes_left
+        while position < len(data):
+            if not self._answer_header:
+                yield chr(data[position])
+            part = data[position : position + 5 - len(self._answer_header)]
+            self._answer_header += part
+            position += len(part)
+            if len(self._answer_header) == 5:
+                position += max(0, int.from_bytes(self._answer_header[1:]) - 4)
+                self._answer_header = b""
+        self._answer_bytes_left = position - len(data)
 
     def feed(self, data: bytes) -> Iterator[Command]:
         buffer = self._buffer
@@ -111,6 +149,8 @@ class _Postgres:
     def _commands(self, kind: str, body: bytes) -> list[Command]:
         first, _, rest = body.partition(b"\0")
         second, _, _ = rest.partition(b"\0")
+        if kind in "ESQ":  # Execute, Sync or Query
+            self._awaits_sync = kind == "E"
         match kind:
             case "Q":  # Query
                 return _sql_commands(first)
@@ -127,7 +167,7 @@ def _sql_commands(text: bytes) -> list[Command]:
     return [Command(verb, table) for verb, table in statements_in(text.decode(errors="replace"))]
 
 
-class _Redis:
+class _Redis(Reader):
     """A command is the line ``*COUNT``, and then for each word the line ``$LENGTH`` and a line with its bytes."""
 
     _SET_UP = frozenset({"AUTH", "HELLO", "CLIENT", "SELECT", "PING", "INFO", "COMMAND", "SCRIPT", "QUIT", "READONLY"})

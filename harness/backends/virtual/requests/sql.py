@@ -1,6 +1,6 @@
 """Names a statement by its verb and its first table, such as ``INSERT INTO orders``.
 
-The tokenizer follows PostgreSQL's quoting, so that no part of a literal is ever taken for a name. Generic SQL lexers do
+The tokenizer follows each database's quoting, so that no part of a literal is ever taken for a name. Generic SQL lexers do
 not: they treat a backslash alike in plain strings and in ``E'...'``.
 """
 
@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator
 from itertools import pairwise
 
-_TOKEN = re.compile(
+POSTGRES = re.compile(
     r"""
       --[^\n]*+ | /\* .*? (?:\*/|\Z)
     | [eE]' (?:[^'\\]++|\\.|'')*+ '?
@@ -18,13 +18,31 @@ _TOKEN = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
-_BEFORE_TABLE = {"SELECT": "FROM", "INSERT": "INTO", "MERGE": "INTO", "DELETE": "FROM", "UPDATE": "UPDATE"}
-_SESSION_VERBS = ("SET", "SHOW", "RESET", "DISCARD", "DEALLOCATE")
+MYSQL = re.compile(
+    r"""
+      (?:--(?=\s)|\#)[^\n]*+ | /\* .*? (?:\*/|\Z)
+    | ' (?:[^'\\]++|\\.)*+ '?
+    | " (?:[^"\\]++|\\.)*+ "?
+    | (?i:IGNORE|LOW_PRIORITY)\b
+    | (?P<word> (?:`[^`]*+`|\w[\w$]*+) (?:\.(?:`[^`]*+`|\w[\w$]*+))*+ | [();] )
+    """,
+    re.VERBOSE | re.DOTALL,
+)
+_WITHOUT_QUOTES = str.maketrans("", "", '"`')
+_BEFORE_TABLE = {
+    "REPLACE": "INTO",
+    "SELECT": "FROM",
+    "INSERT": "INTO",
+    "MERGE": "INTO",
+    "DELETE": "FROM",
+    "UPDATE": "UPDATE",
+}
+_SESSION_VERBS = ("SET", "SHOW", "RESET", "DISCARD", "DEALLOCATE", "USE")
 
 
-def statements_in(text: str) -> Iterator[tuple[str, str]]:
+def statements_in(text: str, dialect: re.Pattern[str] = POSTGRES) -> Iterator[tuple[str, str]]:
     """The verb and the table of each statement, except those that only set up the session."""
-    for words in _outer_words(text):
+    for words in _outer_words(text, dialect):
         upper = [word.upper() for word in words]
         if upper[0] in _SESSION_VERBS:
             continue
@@ -34,18 +52,18 @@ def statements_in(text: str) -> Iterator[tuple[str, str]]:
         keyword = _BEFORE_TABLE.get(verb)
         table = next((word for before, word in pairwise(words) if before.upper() == keyword), "(")
         if table != "(":
-            yield (verb if verb == keyword else f"{verb} {keyword}"), table.replace('"', "")
+            yield (verb if verb == keyword else f"{verb} {keyword}"), table.translate(_WITHOUT_QUOTES)
         elif verb in ("SELECT", "CALL") and words[2:3] == ["("]:  # a function, such as pg_advisory_lock
-            yield verb, words[1].replace('"', "")
+            yield verb, words[1].translate(_WITHOUT_QUOTES)
         else:
             yield (verb if verb.isalpha() else "SQL"), ""
 
 
-def _outer_words(text: str) -> list[list[str]]:
+def _outer_words(text: str, dialect: re.Pattern[str]) -> list[list[str]]:
     """The words of each statement. A pair of parentheses counts as the one word "("."""
     statements: list[list[str]] = [[]]
     depth = 0
-    for token in _TOKEN.finditer(text):
+    for token in dialect.finditer(text):
         word = token["word"]
         if word == ";":
             statements.append([])

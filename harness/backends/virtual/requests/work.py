@@ -5,11 +5,12 @@ until it replies, and passes it on to the services that it calls meanwhile. Any 
 its thread.
 
 This is exact if a node has one operation at a time, or a thread for each. In an event loop, a request goes to the
-operation that has last received something.
+operation whose arguments it carries, or else to the one that has last received something.
 """
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from dataclasses import dataclass
 
@@ -21,6 +22,11 @@ from nemesis.request_steps import BACKGROUND, FIRST
 
 MAX_POSITION = 12
 """The later requests of an unknown protocol share one step, so that a polling loop has finitely many."""
+_WORD = re.compile(rb"\w{2,}")
+
+
+def words_in(data: bytes) -> frozenset[bytes]:
+    return frozenset(_WORD.findall(data))
 
 
 @dataclass(eq=False)
@@ -30,6 +36,8 @@ class Operation:
     process: int
     seq: int
     """These two identify it in the history."""
+    words: frozenset[bytes] = frozenset()
+    """Those of its arguments."""
     has_ended: bool = False
     has_overlapped: bool = False
     """Its requests may then be those of a contention, or belong to the other operation."""
@@ -42,6 +50,8 @@ class Work:
     operation: Operation | None
     thread: Thread | None = None
     """The last that has worked on it. None until the program reads the connection."""
+    reader: Thread | None = None
+    """The last that has read the connection."""
     previous: str = FIRST
     position: int = 0
     active_ns: int = 0
@@ -59,7 +69,8 @@ class Work:
 
 
 class Works:
-    def __init__(self) -> None:
+    def __init__(self, *, follows_arguments: bool = True) -> None:
+        self._follows_arguments = follows_arguments
         self._announced: dict[Thread, Operation] = {}
         self._serving: dict[Machine, dict[TcpSocket, Work]] = defaultdict(dict)
         """Keyed by the accepted end of the connection that has brought the operation."""
@@ -87,23 +98,25 @@ class Works:
     def arrives(self, accepted: TcpSocket, operation: Operation, reader: Thread | None) -> None:
         serving = self._still_served(accepted.machine)
         if accepted not in serving or serving[accepted].operation is not operation:
-            serving[accepted] = Work(operation, reader)
+            serving[accepted] = Work(operation, reader, reader)
         serving[accepted].active_ns = accepted.machine.scheduler.now
 
     def is_read(self, accepted: TcpSocket, reader: Thread) -> None:
         if work := self._serving[accepted.machine].get(accepted):
-            work.thread = reader
+            work.thread = work.reader = reader
             work.active_ns = accepted.machine.scheduler.now
 
     def replies(self, accepted: TcpSocket, data: bytes) -> None:
         """With TLS or HTTP/2, the bytes need not be the reply, so the work lasts until the client has its answer."""
         serving = self._serving[accepted.machine]
+        if self._follows_arguments and data.startswith(b"HTTP/1.1 100"):  # only a go-ahead
+            return
         if data.startswith(b"HTTP/1."):
             serving.pop(accepted, None)
         elif accepted in serving:
             serving[accepted].has_replied = True
 
-    def of(self, sender: Thread) -> Work:
+    def of(self, sender: Thread, data: bytes = b"") -> Work:
         """The work that a request of this thread belongs to."""
         program = sender.process.program
         served = self._still_served(sender.machine).values()
@@ -111,6 +124,8 @@ class Works:
         possible = [work for work in begun if work.thread is sender] or [one for one in begun if not one.awaits_reply]
         if not possible:
             return self._background.setdefault(sender, Work(None))
+        if self._follows_arguments and data and len(begun) > 1:
+            return _likeliest([work for work in begun if work.reader is sender] or begun, sender, data)
         return min(possible, key=lambda work: (work.has_replied, work.awaits_reply, -work.active_ns))
 
     def _still_served(self, machine: Machine) -> dict[TcpSocket, Work]:
@@ -120,3 +135,14 @@ class Works:
             if is_answered or accepted.state == CLOSED:
                 del serving[accepted]
         return serving
+
+
+def _likeliest(works: list[Work], sender: Thread, data: bytes) -> Work:
+    """A thread that has sent for one operation may send for others too, as a driver's own event loop does."""
+
+    def rank(work: Work) -> tuple[int, bool, bool, bool, int]:
+        carried = sum(word in data for word in work.operation.words) if work.operation else 0
+        has_other_sender = work.thread not in (sender, work.reader)
+        return -carried, work.has_replied, work.awaits_reply, has_other_sender, -work.active_ns
+
+    return min(works, key=rank)

@@ -11,7 +11,7 @@ from harness.backends.virtual.kernel.descriptors import UNLOGGED_SUCCESS, Result
 from harness.backends.virtual.kernel.tracee import Thread, signed
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
 from harness.backends.virtual.requests.connections import Requests
-from harness.backends.virtual.requests.work import Operation
+from harness.backends.virtual.requests.work import Operation, words_in
 from harness.clients.announcing import Announcement
 
 OPERATION_CALL = NUMBERS["vserver"]
@@ -30,7 +30,8 @@ def take_announcement(requests: Requests, client: Thread, address: int, size: in
         requests.works.end(client)
     else:
         requests.subjects.note_arguments(announcement.arguments)
+        words = words_in(announcement.arguments.encode())
         requests.works.begin(
-            client, Operation(announcement.operation, announcement.key, announcement.process, announcement.seq)
+            client, Operation(announcement.operation, announcement.key, announcement.process, announcement.seq, words)
         )
     return UNLOGGED_SUCCESS

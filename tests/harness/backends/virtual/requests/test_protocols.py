@@ -69,7 +69,8 @@ def test_garbage_gives_only_printable_verbs(session, pieces):
 
 def test_only_the_data_of_a_tls_connection_is_a_request():
     reader = RequestReader()
-    pieces = (b"\0\0\0\x08\x04\xd2\x16\x2f", b"\x16\x03\x01hello", b"\x14\x03\x03finished", b"\x17\x03\x03data")
+    finished = b"\x14\x03\x03\0\1\1\x16\x03\x03\0\4done"
+    pieces = (b"\0\0\0\x08\x04\xd2\x16\x2f", b"\x16\x03\x01\0\5hello", finished, b"\x17\x03\x03\0\4data")
     assert [reader.feed(piece) for piece in pieces] == [[], [], [], [UNREADABLE]]
 
 
