@@ -46,15 +46,20 @@ FILE_WAYS = {
     "power-scattered": Way("power", {"unsynced": "scattered"}, "a power cut that keeps random sectors"),
 }
 """In the order in which to try them."""
+BRIEF_HOLD = "brief-hold"
 LONG_HOLD = "long-hold"
+SIGTERM = "sigterm"
+FREEZE = "freeze"
 BRIEF_HOLD_NS = 300_000_000
 REQUEST_WAYS = {
     "lost-request": Way("reset", {}, "the connection breaks before the request arrives", BEFORE),
     "lost-reply": Way("reset", {}, "the connection breaks after the service has acted"),
     "kill-before": Way("kill", {}, "the sender is killed before the request", BEFORE),
     "kill-after": Way("kill", {}, "the sender is killed after the service has acted"),
-    "brief-hold": Way("hold", {}, "the request waits while rivals work on the same key", BEFORE),
+    SIGTERM: Way("terminate", {}, "the sender is asked to shut down after the service has acted"),
+    BRIEF_HOLD: Way("hold", {}, "the request waits while rivals work on the same key", BEFORE),
     LONG_HOLD: Way("hold", {}, "the same, for longer than the application's timeouts", BEFORE),
+    FREEZE: Way("pause", {}, "the whole sender stops for that long, just before the request", BEFORE),
 }
 WAYS = FILE_WAYS | REQUEST_WAYS
 _ONCE = {"eio-onward": "eio-once", "enospc-onward": "enospc-once"}

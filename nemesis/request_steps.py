@@ -4,14 +4,16 @@ That is the request ``LPUSH jobs``, when the operation ``order`` sends it right 
 may leave out the operation, the previous request, or both.
 """
 
+from functools import lru_cache
 from typing import NamedTuple, Protocol, runtime_checkable
 
-from nemesis.sites import REQUEST, matches, step_of
+from nemesis.sites import REQUEST, SIGHTINGS_MAX, matches, step_of
 
 BACKGROUND = "(background)"
 """In place of an operation: no client waits for this work, as with a worker's job."""
 FIRST = "(start)"
 """In place of the previous request."""
+ANY = "*"
 _THEN = " -> "
 
 
@@ -21,13 +23,14 @@ class RequestStep(NamedTuple):
     name: str
 
     @classmethod
+    @lru_cache(maxsize=SIGHTINGS_MAX)
     def parse(cls, event: str) -> "RequestStep":
         """The parts that the event leaves out are ``*``."""
         operation, has_operation, rest = step_of(event).removeprefix(REQUEST).partition(": ")
         if not has_operation or " " in operation.strip():
             operation, rest = "", operation + has_operation + rest
         previous, _, name = rest.rpartition(_THEN)
-        return cls(operation.strip() or "*", previous.strip() or "*", name.strip())
+        return cls(operation.strip() or ANY, previous.strip() or ANY, name.strip())
 
     @property
     def site(self) -> str:
@@ -44,6 +47,8 @@ class RequestSighting(NamedTuple):
     times: int
     is_reaction: bool
     """Whether a fault had broken an earlier request of the same operation or job."""
+    has_overlapped: bool = False
+    """Whether another operation ran meanwhile, which may have caused the request."""
 
 
 @runtime_checkable

@@ -22,9 +22,10 @@ from harness.failures.reproducing.runner import Runner
 from harness.findings.finding import Finding
 from harness.record.campaign_database import RESULT
 from harness.record.campaign_verdict import FINISHED, RUNNING
-from harness.record.excuses import Excuse
+from harness.record.excuses import ROLE_WITHOUT_STEPS, Excuse
 from harness.record.search_files import EPISODES
 from harness.workers.interrupt import deferred_interrupts
+from nemesis.storm.table.request_rows import roles_without_steps
 from nemesis.storm.table.summary import summarize
 
 MAX_MISMATCHES = 20
@@ -79,6 +80,16 @@ class Ledger:
         kept = self.store.excused
         incidents = (replace(one, directory=str(kept[one.seed])) for one in excuse.incidents if one.seed is not None)
         return replace(excuse, incidents=tuple(incidents))
+
+    def _untested_roles(self) -> list[Excuse]:
+        roles = [role or "the application" for role in roles_without_steps(self.memory.sites.table)]
+        if not roles:
+            return []
+        text = (
+            f"no fault was aimed at {', '.join(roles)}, which sent no request that the search can cause; "
+            "check that the operations give it work, and that it connects over TCP"
+        )
+        return [Excuse(ROLE_WITHOUT_STEPS, text, count=len(roles))]
 
     def name_build(self) -> None:
         """Give the build a label before a run has named its files, because a retest's outcome refers to it."""
@@ -164,7 +175,7 @@ class Ledger:
             abandoned=self.abandoned,
             changed_files=state.changed_files,
             more_mismatches=self._more_mismatches,
-            excused=tuple(map(self._with_kept_runs, state.excused)),
+            excused=(*map(self._with_kept_runs, state.excused), *self._untested_roles()),
             not_tried=state.not_tried or (),
             refused_calls=tuple(sorted(state.refused_calls)),
             by_strategy=list(state.strategy_totals.values()),

@@ -38,9 +38,10 @@ class Duels:
         self._latest: Request | None = None
         self._solo_position = 0
 
-    def begin_solo(self, fault: str, node: int, operation: str, rate: float) -> None:
+    def begin_solo(self, fault: str, node: int, operation: str, rate: float, idle_s: float = 0) -> None:
+        """With ``idle_s``, the pauses double up to that length, and the client returns to its node after a failure."""
         self._solo_position = self._clients.position_of(node)
-        self._begin(fault, self._solo_position, partial(self._solo, operation, rate))
+        self._begin(fault, self._solo_position, partial(self._solo, operation, rate, idle_s), is_pinned=idle_s > 0)
 
     def begin_rival(self, fault: str, operation: str, idle_s: float) -> None:
         if self._latest is not None:
@@ -52,15 +53,22 @@ class Duels:
             if not self._ends:
                 self._clients.release()
 
-    def _begin(self, fault: str, position: int, requests: Callable[[threading.Event], Iterator[Request]]) -> None:
+    def _begin(
+        self,
+        fault: str,
+        position: int,
+        requests: Callable[[threading.Event], Iterator[Request]],
+        *,
+        is_pinned: bool = False,
+    ) -> None:
         if fault in self._ends or not self._workload.stateless_clients:
             return
         self._clients.hold()
         self._ends[fault] = threading.Event()
-        arguments = (fault, position, requests(self._ends[fault]))
+        arguments = (fault, position, requests(self._ends[fault]), is_pinned)
         threading.Thread(target=self._send, args=arguments, name="duel", daemon=True).start()
 
-    def _send(self, fault: str, position: int, requests: Iterator[Request]) -> None:
+    def _send(self, fault: str, position: int, requests: Iterator[Request], is_pinned: bool) -> None:
         counts = self._clients.surges.operations
         with closing(Courier(self._clients)) as courier:
             courier.position = position % len(self._clients.numbers)
@@ -69,10 +77,13 @@ class Duels:
                     return
                 counts[fault] = counts.get(fault, 0) + 1
                 courier.ask(request)
+                if is_pinned:
+                    courier.position = position
 
-    def _solo(self, operation: str, rate: float, ended: threading.Event) -> Iterator[Request]:
+    def _solo(self, operation: str, rate: float, idle_s: float, ended: threading.Event) -> Iterator[Request]:
         ended.wait(DRAIN_S)
         key = None
+        pause_s = 1 / rate
         for name, is_new_key in self._sequence(operation):
             if ended.is_set():
                 break
@@ -84,7 +95,11 @@ class Duels:
                 self._latest = request
                 key = request.key
                 yield request
-            time.sleep(1 / rate)
+            if idle_s:
+                ended.wait(pause_s)
+                pause_s = min(2 * pause_s, idle_s)
+            else:
+                time.sleep(pause_s)
         if self._latest is not None and not self._ends:  # otherwise the rival reads
             yield from self._reads(self._latest.key)
 

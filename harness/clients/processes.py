@@ -144,6 +144,8 @@ class _Load:
                 self._size_trials.begin(key, int(node), int(size))
             case ["solo", key, node, rate, operation]:
                 self._duels.begin_solo(key, int(node), operation, float(rate))
+            case ["solo", key, node, rate, operation, idle_ns]:
+                self._duels.begin_solo(key, int(node), operation, float(rate), int(idle_ns) / 1e9)
             case ["rival", key, idle_ns, operation]:
                 self._duels.begin_rival(key, operation, int(idle_ns) / 1e9)
             case ["read_recent", key, node, changes]:

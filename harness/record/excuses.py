@@ -25,6 +25,7 @@ class Rule(NamedTuple):
 
 
 BROKEN_DEPENDENCY = "outage/broken-dependency"
+ROLE_WITHOUT_STEPS = "unchecked/role"
 RULES = {
     "exit/expected": Rule(
         "an exit or a panic",
@@ -178,6 +179,11 @@ RULES = {
     "unchecked/changes": Rule(
         "acknowledged changes that were [not read back](#coverage)",
         "their key got no final read, no query shows what their operation does, or they need too many reads",
+        is_warning=True,
+    ),
+    ROLE_WITHOUT_STEPS: Rule(
+        "a tested role of an application at which no fault was aimed",
+        "the campaign knows no [request](applications.md#requests) or file operation of that role that it can cause",
         is_warning=True,
     ),
     "unchecked/invariant": Rule(

@@ -125,7 +125,8 @@ def _surge_command(key: int, node: int, params: Mapping[str, Parameter]) -> str:
     if params["recent"]:
         return f"read_recent {key} {node} {params['recent']}"
     if params["solo"]:
-        return f"solo {key} {node} {params['per_second']} {params['solo']}"
+        command = f"solo {key} {node} {params['per_second']} {params['solo']}"
+        return f"{command} {params['idle_ns']}" if params["idle_ns"] else command
     if params["rival"]:
         return f"rival {key} {params['idle_ns']} {params['rival']}"
     command = "surge {} {} {clients} {per_second} {reads} {together}".format(key, node, **params)
@@ -191,7 +192,9 @@ SURGE = Kind(
             "", about="pause the load, and let one client call this operation on new keys; `*`: each"
         ),
         "rival": ParameterSpec("", about="pause the load, and call this operation on the key of the last solo call"),
-        "idle_ns": ParameterSpec(0, 0, 1 << 62, about="how long the rival waits before its first call, ns"),
+        "idle_ns": ParameterSpec(
+            0, 0, 1 << 62, about="the rival's wait before its first call, or the pause that solo calls slow down to, ns"
+        ),
         "recent": ParameterSpec(0, 0, MAX_RECENT, about="pause the load, and read the keys of so many latest changes"),
     },
     steps=Surge(),

@@ -1,13 +1,24 @@
-"""The parts of a run that only an application with trusted services has: its requests, and its dependencies' faults."""
+"""The parts of a run that only an application with trusted services has: its requests, and its dependencies' faults.
+
+A hung worker shows only in the final reads, and a later fault could cure it. So a *roll call* follows each fault on
+background work: it waits for that work to resume. If it does not, the run injects no more faults.
+"""
 
 from collections.abc import Callable, Generator
 
-from nemesis.storm import tuning
+from nemesis.aim import BRIEF_HOLD, WAYS, Cell
+from nemesis.faults import Trait, has_trait
+from nemesis.request_steps import BACKGROUND, RequestHost, RequestSighting, RequestStep
+from nemesis.sites import matches
 from nemesis.storm.dependencies import dependency_episodes
+from nemesis.storm.memory import Memory
 from nemesis.storm.scene import Scene
 from nemesis.storm.scheduled_faults import Steps
+from nemesis.storm.table import requests
+from nemesis.storm.table.cells import REQUESTS, Entry
+from nemesis.storm.table.counts import Table
 from nemesis.storm.table.filler import Move
-from nemesis.storm.table.requests import RequestFiller
+from nemesis.storm.table.request_rows import RequestRows
 from nemesis.storm.table.tracker import Visit
 
 Outcome = Generator[Callable[[], bool], None, bool]
@@ -15,47 +26,117 @@ Outcome = Generator[Callable[[], bool], None, bool]
 
 
 class ApplicationSearch:
-    """``play`` returns whether the system has recovered. There is no ``filler`` in real time."""
+    """Serves for one run. ``play`` returns whether the system has recovered. There is no ``host`` in real time."""
 
     def __init__(
-        self, filler: RequestFiller | None, scene: Callable[[], Scene], play: Callable[[Scene, Move], Outcome]
+        self, host: RequestHost | None, scene: Callable[[], Scene], play: Callable[[Scene, Move], Outcome]
     ) -> None:
-        self._filler = filler
+        self._host = host
         self._scene = scene
-        self._play = play
+        self._play_move = play
+        offer = scene().offer
+        self._knowledge = scene().knowledge
+        self._rows = RequestRows(self._knowledge, offer.roles)
+        self._tested_roles = sorted({offer.roles[node] for node, trust in offer.trust.items() if trust.tested})
+        self._last_struck: dict[str, Entry] = {}
+        """By role."""
+        self.is_healthy = True
+        """False once a verification or a roll call has failed."""
 
     def fill_requests(self, is_enough: Callable[[int], bool]) -> Outcome:
-        """``is_enough`` gets the number of episodes so far. Returns whether any cell was tried."""
-        filler = self._filler
-        if filler is None:
+        """``is_enough`` gets the number of cells so far. Returns whether any was tried."""
+        if self._host is None:
             return False
-        episodes = 0
-        while filler.is_amid_cell or not is_enough(episodes):
-            scene = self._scene()
-            move = filler.next_single(scene)
-            if move is None or not (yield from self._play(scene, move)):
+        yield from self._survey()
+        cells = 0
+        while self.is_healthy and not is_enough(cells):
+            entry = requests.most_urgent(self._scene(), self._rows.cells())
+            if entry is None:
                 break
-            filler.learn(scene, move)
-            episodes += 1
-        return filler.has_struck
+            yield from self._fill(entry)
+            cells += 1
+        return cells > 0
+
+    def next_pair(self, scene: Scene) -> Move | None:
+        return requests.pair(scene, self._rows.cells())
 
     def disturb_dependencies(self) -> Steps:
-        scene = self._scene()
-        has_workers = self._filler is not None and bool(self._filler.background_requests)
-        for episode in dependency_episodes(scene, has_workers=has_workers):
-            if not (yield from self._await_workers(scene)):
+        workers = [role for role in self._tested_roles if self._rows.usual_background(role)] if self._host else []
+        for episode in dependency_episodes(self._scene(), has_workers=bool(workers)):
+            if not self.is_healthy:
                 return
-            if not (yield from self._play(scene, Move(episode, Visit({})))):
-                return
-        yield from self._await_workers(scene)
+            yield from self._play(Move(episode, Visit({})))
+            self.list_remaining_requests()
+            for role in workers:
+                yield from self._roll_call(role, self._rows.usual_background(role))
 
-    def _await_workers(self, scene: Scene) -> Outcome:
-        """Returns whether they work. If not, the final reads decide, and no further fault may wake them up."""
-        filler = self._filler
-        if filler is None or not filler.background_requests:
-            return True
-        for _ in range(tuning.ROLL_CALLS):
-            yield from self._play(scene, filler.roll_call(scene))
-            if filler.workers_have_answered(scene):
-                return True
-        return False
+    def list_remaining_requests(self) -> None:
+        """Add the requests of episodes that a cell cannot repeat."""
+        self._last_struck.clear()
+        for sighting in self._sightings():
+            self._rows.add_if_new(sighting, causes=None)
+
+    def _survey(self) -> Steps:
+        yield from self._play(requests.warm_up(self._scene()))
+        self.list_remaining_requests()
+        is_first = not self._knowledge.known.table.surveys.get(REQUESTS)
+        yield from self._play(requests.survey(self._scene(), watches=is_first))
+        self._rows.add_survey(self._sightings(), self._tested_roles)
+        self._knowledge.add(Memory(table=Table(surveys={REQUESTS: 1})))
+
+    def _fill(self, entry: Entry) -> Steps:
+        role = entry.context.role
+        for move in requests.episodes_for(self._scene(), entry):
+            yield from self._play(move)
+            has_struck = any(entry.cell in cells for cells in move.visit.struck.values())
+            if has_struck:
+                self._last_struck[role] = entry
+            sightings = self._learn()
+            if not self.is_healthy:
+                return
+            if not has_struck:
+                if requests.needs_patience(entry):
+                    self._rows.give_up(entry, sightings)
+                return
+        if not requests.is_background(entry):
+            return
+        if entry.context.causes or _restarts(entry.cell):
+            yield from self._roll_call(role, self._rows.usual_background(role))
+        elif entry.cell.way != BRIEF_HOLD:
+            yield from self._roll_call(role, [RequestStep.parse(entry.cell.step).name])
+
+    def _roll_call(self, role: str, names: list[str]) -> Steps:
+        """Wait until the role has sent most of these background requests."""
+        silent = names
+        while self.is_healthy and silent and 2 * len(silent) >= len(names):
+            awaited = silent[0]
+            yield from self._play(requests.roll_call(self._scene(), role, awaited))
+            own = (one.step for one in self._learn() if self._rows.role_of(one) == role)
+            sent = {step.name for step in own if step.operation == BACKGROUND}
+            silent = [name for name in silent if not any(matches(name, other) for other in sent)]
+            if awaited in silent and 2 * len(silent) >= len(names):
+                self.is_healthy = False
+
+    def _play(self, move: Move) -> Steps:
+        self.is_healthy &= yield from self._play_move(self._scene(), move)
+
+    def _sightings(self) -> list[RequestSighting]:
+        return self._host.requests_seen() if self._host else []
+
+    def _learn(self) -> list[RequestSighting]:
+        sightings = self._sightings()
+        for sighting in sightings:
+            self._rows.add_if_new(sighting, self._likely_causes(sighting))
+        return sightings
+
+    def _likely_causes(self, sighting: RequestSighting) -> tuple[Cell, ...] | None:
+        """A wrong guess costs a miss, and the next sighting of the request then makes another."""
+        struck = self._last_struck.get(self._rows.role_of(sighting))
+        if struck is None or struck.context.causes:
+            return None
+        is_contention = sighting.has_overlapped and not sighting.is_reaction and not _restarts(struck.cell)
+        return None if is_contention else (struck.cell,)
+
+
+def _restarts(cell: Cell) -> bool:
+    return has_trait(WAYS[cell.way].kind, Trait.RESTARTS)

@@ -79,7 +79,6 @@ from nemesis.storm.table.counts import Table
 from nemesis.storm.table.filler import PAIRS, Filler, Move, allowed_ways, close_cells_with_causes
 from nemesis.storm.table.order import SCENARIOS, charge, spent
 from nemesis.storm.table.read_back import can_read_and_cut, read_back, reads_back
-from nemesis.storm.table.requests import RequestFiller
 from nemesis.storm.table.routes import SURVIVES_POWER_CUT
 from nemesis.storm.table.tracker import Tracker, Visit
 from nemesis.storm.tuning import ANY_LENGTH, EVENLY, KIND_WEIGHTS, MARGINAL, NORMAL, PAIR, SOMETIMES, WITHIN_FAILOVER
@@ -113,8 +112,10 @@ class StormScheduler(LivePlan):
         self._ways = allowed_ways(offer, _enabled_kinds(self._storm, offer))
         self._tracker: Tracker | None = None
         """None if this run fills no table."""
-        self._requests: RequestFiller | None = None
+        self._application: ApplicationSearch | None = None
         """None unless the system has trusted services."""
+        self._waits_ns = 0
+        """The planned length of the application's episodes. They wait for timeouts and timers, which extends the run."""
         offer = self._offer = self._switch_features_off(offer)
         self._has_lost_member = False
         """Whether a replacement has failed. Further outages would then only take the quorum away."""
@@ -193,8 +194,7 @@ class StormScheduler(LivePlan):
 
     def needs_more_time(self) -> bool:
         limit_ns = self._planned_ns + tuning.LONGEST_EXTENSION_NS + 2 * self._offer.failover_ns
-        if self._requests:
-            limit_ns += self._requests.held_ns
+        limit_ns += self._waits_ns
         is_unfinished = (self._extending and self.now_ns < limit_ns) or self._awaits_verification()
         return is_unfinished and not self.verification.failed
 
@@ -205,6 +205,8 @@ class StormScheduler(LivePlan):
         if not self.healed:
             if self._player:
                 self._player.finish(completed=False)
+            if self._application:
+                self._application.list_remaining_requests()
             self._on_end(self._knowledge.learned)
         super().heal_all(broken)
 
@@ -234,7 +236,7 @@ class StormScheduler(LivePlan):
             self._keep_damage_to_minority(index, trigger_node)
         if fault.params.get("unsynced") in REORDERING_MODES:
             self._keep_reordering_to_minority(index, trigger_node)
-        if fault.scenario and fault.kind == "kill" and self._offer.trust and not fault.process:
+        if fault.scenario and fault.kind in ("kill", "terminate", "pause") and self._offer.trust and not fault.process:
             self._spare_other_programs(index, trigger_node)
         if fault.scenario and fault.kind in self._offer.child_kinds and not self.plan.faults[index].process:
             self._narrow_to_child(index, trigger_node)
@@ -246,14 +248,14 @@ class StormScheduler(LivePlan):
         super()._begin(index, now_ns, trigger_node)
 
     def _spare_other_programs(self, index: int, trigger_node: int | None) -> None:
-        """Kill only the sender of a request, and never a trusted program on the same node."""
+        """Hit only the sender of a request, and never kill a trusted program on the same node."""
         fault = self.plan.faults[index]
         event = event_of(fault.trigger)
         beside_trusted = [program for trust in self._offer.trust.values() if trust.trusted for program in trust.tested]
         if is_request(event) and trigger_node is not None:
             sender = cast(StepHost, self.backend).call_at(trigger_node, event)["program"]
             self.rewrite(index, replace(fault, process=sender))
-        elif beside_trusted and not self._targets(index, trigger_node)[0]:
+        elif fault.kind == "kill" and beside_trusted and not self._targets(index, trigger_node)[0]:
             self.rewrite(index, replace(fault, process=beside_trusted[index % len(beside_trusted)]))
 
     def _narrow_to_child(self, index: int, trigger_node: int | None) -> None:
@@ -373,6 +375,7 @@ class StormScheduler(LivePlan):
         share = 1 if is_plain else EVENLY
 
         def play(scene: Scene, move: Move) -> Outcome:
+            self._waits_ns += sum(fault.duration_ns for fault in move.episode.faults)
             yield from self._play(scene, move.episode, counts=False, visit=move.visit)
             return self._verified
 
@@ -380,9 +383,10 @@ class StormScheduler(LivePlan):
             has_episodes = episodes * tuning.TABLE_EPISODE >= share * self._storm.scenarios
             return (has_episodes and self.now_ns >= share * self._planned_ns) or self._has_too_many_unanswered()
 
-        search = ApplicationSearch(self._requests, self._scene, play)
+        host = self.backend if isinstance(self.backend, RequestHost) else None
+        search = self._application = ApplicationSearch(host, self._scene, play)
         has_struck = yield from search.fill_requests(is_enough)
-        if not (has_struck and is_plain):
+        if search.is_healthy and not (has_struck and is_plain):
             yield from self._search_until_the_end()
         if self._verified:
             self._extending = True
@@ -482,8 +486,6 @@ class StormScheduler(LivePlan):
             can_cut = can_read_and_cut(self._scene())
             self._knowledge.add(Memory(table=Table(ways=ways, surveys={STEADY: 0}, reads_back=can_cut)))
             close_cells_with_causes(self._knowledge)
-            if self._offer.trust and isinstance(self.backend, RequestHost):
-                self._requests = RequestFiller(self.backend, self.names)
 
     def _table_move(self, scene: Scene) -> tuple[str, Move] | None:
         """The account that pays for the table's next episode, and that episode. None if it is a scenario's turn."""
@@ -497,7 +499,8 @@ class StormScheduler(LivePlan):
         scene = with_system_traits(scene)
         if turn := Filler(self, scene).next_move(budget):
             return turn
-        if self._requests and spent(self._knowledge, PAIRS) <= budget and (pair := self._requests.next_pair(scene)):
+        has_budget = spent(self._knowledge, PAIRS) <= budget
+        if self._application and has_budget and (pair := self._application.next_pair(scene)):
             return PAIRS, pair
         return None
 

@@ -185,7 +185,6 @@ IDLE_NS_PER_OPERATION = 30 * MILLISECOND
 REDRAWS = 6  # of an episode that resembles a known finding
 COMMON_EPISODES = 4  # a source line that this many episodes have reached is no longer recorded all the time
 TRIES = 3  # to make a requested kind or a forced action take effect
-ROLL_CALLS = 4  # that a worker gets to reconnect
 MOST_REPAIRS = 4  # actions that are spent on a node whose membership is in doubt
 PROMOTIONS = 2  # elections that a node gets to win, after a state transfer
 MEASUREMENTS = 2  # runs of a campaign that measure the failover time

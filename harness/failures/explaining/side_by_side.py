@@ -30,6 +30,8 @@ _FAULTS = {
     "lost-reply": "{service} executed {request}, but the connection broke before its reply arrived",
     "kill-before": "{sender} was killed just before it sent {request}",
     "kill-after": "{service} executed {request}, but {sender} was killed before it got the reply",
+    "sigterm": "{service} executed {request}, and {sender} was asked to shut down before it got the reply",
+    "freeze": "{sender} was frozen for {length} just before it sent {request}",
     "brief-hold": _HELD,
     LONG_HOLD: _HELD,
 }

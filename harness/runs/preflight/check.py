@@ -21,6 +21,7 @@ from harness.runs.preflight.client import client_places, unmarked_methods
 from harness.runs.preflight.comparison import Step
 from harness.runs.preflight.other_process import check_in_other_process
 from harness.runs.run import record_run
+from harness.systems.hooks import trusted_names
 from harness.systems.resolve import system_of, system_used
 from harness.workloads.catalogue import find_workload, with_options
 from harness.workloads.specified.calls import operation_name, show_call, show_result
@@ -34,6 +35,8 @@ from nemesis.plan import MILLISECOND, Plan
 
 DURATION_NS = 1500 * MILLISECOND
 RATE = 300.0
+APPLICATION_RATE = 25.0
+"""For each operation. A call of an application passes through several programs, and so costs far more."""
 WITHOUT_SURVEY = 1
 """The generation of the load in which no further clients try each node at the start."""
 Note = Callable[[str], None]
@@ -68,7 +71,10 @@ def check_specification(description: Description, plan: Plan, backend: str, stor
 
 
 def _with_one_client(description: Description, plan: Plan) -> Plan:
-    rate = min(RATE, system_of(plan).max_rate)
+    system = system_of(plan)
+    rate = min(RATE, system.max_rate)
+    if trusted_names(system):
+        rate = min(rate, APPLICATION_RATE * len(description.operations))
     uses_final_reads = bool(description.history_invariants)
     load = replace(plan.workload, clients=1, rate=rate, pinned=False, generation=WITHOUT_SURVEY, audit=uses_final_reads)
     used = system_used(plan)

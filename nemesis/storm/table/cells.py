@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from nemesis.aim import FILE_WAYS, WAYS, Cell
 from nemesis.call_marks import AFTER_SMALL_WRITE, LAST, LAST_GROWING, Mark
+from nemesis.request_steps import ANY, RequestStep
 from nemesis.storm.kinds import ACTION, CRASHES
 from nemesis.storm.memory import ELECTION, ELSEWHERE, JOIN, QUIET, STEADY, SURGE, TRANSFER, WITHOUT_FAULTS
 from nemesis.storm.table.counts import THEN_POWER_CUT, Context, Counts, Row, Section, Table
@@ -102,7 +103,29 @@ def entries(table: Table) -> list[Entry]:
     plain = _plain_entries(table)
     steady = {entry.cell.step for entry in plain if entry.context.route == STEADY and entry.is_usual}
     survived = (entry for entry in plain if entry.counts.passed or entry.counts.suspect)
-    return [*plain, *(variant for entry in survived for variant in _variants(table, entry, steady))]
+    return [
+        *plain,
+        *_request_entries(table),
+        *(variant for entry in survived for variant in _variants(table, entry, steady)),
+    ]
+
+
+def _request_entries(table: Table) -> list[Entry]:
+    """All of them, except the failed guesses at the way to a request that has a better row."""
+    known = [entry for entry in _sighted(table) if entry.context.route == REQUESTS]
+    reached = {(entry.context, entry.cell.step) for entry in known if entry.state != State.UNREACHED}
+
+    def request(entry: Entry) -> tuple[str, str]:
+        return entry.context.role, RequestStep.parse(entry.cell.step).name
+
+    listed = [entry for entry in known if (entry.context, entry.cell.step) in reached]
+    has_route = set(map(request, listed))
+    unreached = {}
+    for entry in (entry for entry in known if (entry.context, entry.cell.step) not in reached):
+        is_guess = RequestStep.parse(entry.cell.step).previous == ANY
+        if not (is_guess and request(entry) in has_route):
+            unreached[entry.context.role, entry.cell] = entry
+    return [*listed, *unreached.values()]
 
 
 def _variants(table: Table, entry: Entry, steady_steps: Collection[str]) -> Iterator[Entry]:
@@ -142,7 +165,7 @@ def _marks_for(table: Table, entry: Entry) -> dict[str, Mark]:
 
 
 def _plain_entries(table: Table) -> list[Entry]:
-    known = list(_sighted(table))
+    known = [entry for entry in _sighted(table) if entry.context.route != REQUESTS]
     usual = {(entry.context.route, entry.cell) for entry in known if entry.is_usual}
     steady_steps = {cell.step for route, cell in usual if route == STEADY}
 

@@ -99,7 +99,7 @@ def _left_out(table: Table, listed: Sequence[Entry]) -> Iterator[str]:
             yield "large values"
     if REQUESTS in routes:
         ways += REQUEST_WAYS
-        yield "rare requests, and those of a start"
+        yield "work that comes less than once a minute"
     used = {entry.cell.way for entry in listed}
     if unused := [way for way in ways if way not in used]:
         noun = "fault" if len(unused) == 1 else "faults"

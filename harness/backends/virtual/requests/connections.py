@@ -60,8 +60,8 @@ class Requests:
     def begin(self, sock: TcpSocket, thread: Thread, commands: list[Command], data: bytes) -> Request:
         work = self.works.of(thread, data)
         step = RequestStep(work.origin, work.previous, self._name(commands, work, sock.target))
-        if work.is_disturbed or work.operation is None or not work.operation.has_overlapped:
-            self.tally.count(sock.machine.number, step, is_reaction=work.is_disturbed)
+        has_overlapped = work.operation is not None and work.operation.has_overlapped
+        self.tally.count(sock.machine.number, step, is_reaction=work.is_disturbed, has_overlapped=has_overlapped)
         work.previous = step.name
         work.thread = thread
         work.awaits_reply = True

@@ -1,0 +1,156 @@
+"""Turns the requests that an application sends into rows of the table. No request is dropped.
+
+A request of a survey needs no preparation. One that first appears after a cell has struck its role, as those of a
+start do, has that cell as its cause. Any other is listed as not reached, until a way to it is found.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+
+from nemesis.aim import REQUEST_WAYS, Cell
+from nemesis.request_steps import ANY, BACKGROUND, RequestSighting, RequestStep
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.memory import Memory
+from nemesis.storm.table.cells import REQUESTS, Entry, State, entries
+from nemesis.storm.table.counts import Context, Counts, Row, Section, Table
+from nemesis.storm.tuning import TRIES
+
+FREQUENT_CALLS = 25
+"""In the first survey. It causes more jobs than that, and a timer of a few seconds fires less often."""
+MAX_PREDECESSORS = 5
+"""A background request makes at most this many steps."""
+NO_ROUTE = "seen by chance or at the first start"
+"""The variant of the context for requests that the search cannot cause."""
+
+
+class RequestRows:
+    """``roles``: node name -> role, in the order of the nodes."""
+
+    def __init__(self, knowledge: Knowledge, roles: dict[str, str]) -> None:
+        self._knowledge = knowledge
+        self._nodes = list(roles)
+        self._roles = list(roles.values())
+
+    def role_of(self, sighting: RequestSighting) -> str:
+        return self._roles[sighting.node]
+
+    def cells(self) -> list[Entry]:
+        return [entry for entry in entries(self._knowledge.known.table) if entry.context.route == REQUESTS]
+
+    def usual_background(self, role: str) -> list[str]:
+        """The names of the role's frequent background requests, or else of all its regular ones; the commonest first."""
+        plain = [entry for entry in self._rows(role) if _is_plain(entry) and _is_reachable(entry)]
+        regular = [entry for entry in plain if RequestStep.parse(entry.cell.step).operation == BACKGROUND]
+        usual = sorted(list(filter(is_frequent, regular)) or regular, key=lambda entry: -entry.counts.calls)
+        return list(dict.fromkeys(RequestStep.parse(entry.cell.step).name for entry in usual))
+
+    def add_survey(self, sightings: Sequence[RequestSighting], tested_roles: Iterable[str]) -> None:
+        """Each tested role gets a section, so that one without any step is noticed."""
+        for role in tested_roles:
+            context = Context(REQUESTS, role)
+            own = [one for one in sightings if self.role_of(one) == role and not one.has_overlapped]
+            known = [RequestStep.parse(entry.cell.step) for entry in self._rows(role) if _is_plain(entry)]
+            names = {step.name for step in known if step.operation == BACKGROUND}
+            background = _background_steps([one for one in own if one.step.operation == BACKGROUND])
+            new = [one for one in background if one.step.name not in names]
+            new += [one for one in own if one.step.operation != BACKGROUND]
+            self._add(context, new, visits=1)
+        for sighting in sightings:
+            self.add_if_new(sighting, causes=None)
+
+    def add_if_new(self, sighting: RequestSighting, causes: tuple[Cell, ...] | None) -> None:
+        """``causes``: the faults that may have led to the request; None if there is no known way to it."""
+        role = self.role_of(sighting)
+        rows = [entry for entry in self._rows(role) if _is_row_of(entry, sighting)]
+        if any(map(_is_reachable, rows)):
+            return
+        operation, _, name = sighting.step
+        if operation != BACKGROUND and not sighting.is_reaction:  # any operation may be the first after a start
+            operation = ANY
+        anywhere = sighting._replace(step=RequestStep(operation, ANY, name))
+        if causes is None:
+            if not rows:
+                self._add(Context(REQUESTS, role, variant=NO_ROUTE), [anywhere], missed=TRIES)
+            return
+        context = Context(REQUESTS, role, causes=causes)
+        if len(rows) < TRIES and all(entry.context != context for entry in rows):
+            self._add(context, [anywhere])
+
+    def give_up(self, missed: Entry, sightings: Sequence[RequestSighting]) -> None:
+        """A wait for this cell was in vain. It has also waited for the other requests with the same cause."""
+        own = [one for one in sightings if self.role_of(one) == missed.context.role]
+        hopeless = [missed]
+        if missed.context.causes:
+            siblings = (entry for entry in self._rows(missed.context.role) if entry.context == missed.context)
+            unstruck = (entry for entry in siblings if not _was_struck(entry))
+            hopeless += [entry for entry in unstruck if not any(_is_row_of(entry, one) for one in own)]
+        for entry in hopeless:
+            self._knowledge.add(Memory(table=Table.of_cell(entry.context, entry.cell, Counts(missed=TRIES))))
+
+    def _rows(self, role: str) -> Iterator[Entry]:
+        """One cell of each of the role's rows."""
+        for section in self._knowledge.known.table.sections.values():
+            if (section.context.route, section.context.role) == (REQUESTS, role):
+                for step, row in section.rows.items():
+                    # A stored campaign's row may lack some ways. It gets them when its request is seen again.
+                    if all(way in row.ways and row.ways[way].seen for way in REQUEST_WAYS):
+                        way = next(iter(REQUEST_WAYS))
+                        yield Entry(section, Cell(step, way), row.ways[way])
+
+    def _add(self, context: Context, sightings: Iterable[RequestSighting], visits: int = 0, missed: int = 0) -> None:
+        section = Section(context, visits)
+        for sighting in sightings:
+            ways = dict.fromkeys(REQUEST_WAYS, Counts(seen=1, calls=sighting.times, missed=missed))
+            section.rows.setdefault(sighting.step.site, Row(ways)).nodes.append(self._nodes[sighting.node])
+        self._knowledge.add(Memory(table=Table({context.name: section})))
+
+
+def is_frequent(entry: Entry) -> bool:
+    return entry.counts.calls >= FREQUENT_CALLS * entry.counts.seen
+
+
+def roles_without_steps(table: Table) -> list[str]:
+    """The tested roles of an application at which no fault can be aimed."""
+    tested = {section.context.role for section in table.sections.values() if section.context.route == REQUESTS}
+    if not tested or not REQUEST_WAYS.keys() & table.ways:
+        return []
+    return sorted(tested - {entry.context.role for entry in entries(table) if entry.state != State.UNREACHED})
+
+
+def _background_steps(sightings: Sequence[RequestSighting]) -> Iterator[RequestSighting]:
+    """A timer's requests fall between any two others, so a step names its predecessor only if that is no accident."""
+    pairs: Counter[RequestStep] = Counter()
+    totals: Counter[str] = Counter()
+    for one in sightings:
+        pairs[one.step] += one.times
+        totals[one.step.name] += one.times
+
+    def is_usual(step: RequestStep) -> bool:
+        is_no_accident = pairs[step] > 2 and 2 * pairs[step] > min(totals[step.previous], totals[step.name])
+        return is_no_accident and MAX_PREDECESSORS * pairs[step] >= totals[step.name]
+
+    in_usual_pairs = {step.name for step in pairs if is_usual(step)}
+    for one in sightings:
+        if is_usual(one.step):
+            yield one._replace(times=pairs[one.step])
+        elif one.step.name not in in_usual_pairs:
+            yield one._replace(step=one.step._replace(previous=ANY), times=totals[one.step.name])
+
+
+def _is_row_of(entry: Entry, sighting: RequestSighting) -> bool:
+    """Each operation handles its own errors. Otherwise the name decides, since overlapping work is hard to tell apart."""
+    step = RequestStep.parse(entry.cell.step)
+    operation = step.operation if sighting.is_reaction else ANY
+    return RequestStep(operation, ANY, step.name).covers(sighting.step)
+
+
+def _is_plain(entry: Entry) -> bool:
+    return not entry.context.causes and not entry.context.variant
+
+
+def _was_struck(entry: Entry) -> bool:
+    return any(counts.strikes for counts in entry.row.ways.values())
+
+
+def _is_reachable(entry: Entry) -> bool:
+    return _was_struck(entry) or entry.state != State.UNREACHED
