@@ -2,6 +2,7 @@
 
 A *solo* client calls one operation on new keys, after more and more other changes, until a fault has struck one of
 the requests that it causes. A *rival* then works on the same key at another node. Both read that key in the end.
+A *patient* solo client waits for background work, and so calls less and less often.
 """
 
 import threading
@@ -10,7 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from functools import partial
 from itertools import cycle
-from typing import Any
+from typing import Any, NamedTuple
 
 from harness.clients.black_box import BlackBoxClients
 from harness.clients.courier import Courier
@@ -26,6 +27,18 @@ RIVAL_CALLS = 4
 """Enough to use up a small stock, and to make an overwritten counter go back."""
 DRAIN_S = 0.03
 """The time for the operations of the usual load to end."""
+CALLS_PER_KEY = 8
+"""A worker may lag behind a patient client, and should still be on the key that a rival gets."""
+
+
+class Pace(NamedTuple):
+    """The pauses between the calls of a patient client."""
+
+    first_s: float
+    longest_s: float
+
+    def pause_s(self, earlier_calls: int) -> float:
+        return min(self.first_s * earlier_calls**2, self.longest_s) if earlier_calls else DRAIN_S
 
 
 class Duels:
@@ -38,10 +51,15 @@ class Duels:
         self._latest: Request | None = None
         self._solo_position = 0
 
-    def begin_solo(self, fault: str, node: int, operation: str, rate: float, idle_s: float = 0) -> None:
-        """With ``idle_s``, the pauses double up to that length, and the client returns to its node after a failure."""
+    def begin_solo(self, fault: str, node: int, operation: str, rate: float) -> None:
         self._solo_position = self._clients.position_of(node)
-        self._begin(fault, self._solo_position, partial(self._solo, operation, rate, idle_s), is_pinned=idle_s > 0)
+        self._begin(fault, self._solo_position, partial(self._solo, operation, rate))
+
+    def begin_patient_solo(self, fault: str, node: int, operation: str, pace: Pace, *, shares_keys: bool) -> None:
+        """It may wait for the restart of its node, so it returns there after a failure."""
+        self._solo_position = self._clients.position_of(node)
+        requests = partial(self._patient_solo, operation, pace, shares_keys=shares_keys)
+        self._begin(fault, self._solo_position, requests, is_pinned=True)
 
     def begin_rival(self, fault: str, operation: str, idle_s: float) -> None:
         if self._latest is not None:
@@ -80,10 +98,9 @@ class Duels:
                 if is_pinned:
                     courier.position = position
 
-    def _solo(self, operation: str, rate: float, idle_s: float, ended: threading.Event) -> Iterator[Request]:
+    def _solo(self, operation: str, rate: float, ended: threading.Event) -> Iterator[Request]:
         ended.wait(DRAIN_S)
         key = None
-        pause_s = 1 / rate
         for name, is_new_key in self._sequence(operation):
             if ended.is_set():
                 break
@@ -95,13 +112,27 @@ class Duels:
                 self._latest = request
                 key = request.key
                 yield request
-            if idle_s:
-                ended.wait(pause_s)
-                pause_s = min(2 * pause_s, idle_s)
-            else:
-                time.sleep(pause_s)
+            time.sleep(1 / rate)
         if self._latest is not None and not self._ends:  # otherwise the rival reads
             yield from self._reads(self._latest.key)
+
+    def _patient_solo(
+        self, operation: str, pace: Pace, ended: threading.Event, *, shares_keys: bool
+    ) -> Iterator[Request]:
+        key = None
+        for call, (name, _) in enumerate(self._sequence(operation)):
+            if ended.wait(pace.pause_s(call)):
+                break
+            with self._clients.lock:
+                if call % CALLS_PER_KEY == 0:
+                    key = None if shares_keys else self._new_key()
+                request = self._request(name, key)
+            if request is not None:
+                self._latest = request
+                key = request.key
+                yield request
+        if key is not None and not shares_keys and not self._ends:
+            yield from self._reads(key)
 
     def _sequence(self, operation: str) -> Iterator[tuple[str, bool]]:
         """Each operation to call, and whether it begins a new key."""

@@ -16,7 +16,7 @@ import msgspec
 from harness.clients.black_box import CHECK_S, BlackBoxClients
 from harness.clients.caller import close, describe_exception
 from harness.clients.context import open_system
-from harness.clients.duels import Duels
+from harness.clients.duels import Duels, Pace
 from harness.clients.final_reads import FinalReads
 from harness.clients.finale import FINALE_IS_OVER, Finale
 from harness.clients.operator_hooks import Actions, Restarts
@@ -144,8 +144,9 @@ class _Load:
                 self._size_trials.begin(key, int(node), int(size))
             case ["solo", key, node, rate, operation]:
                 self._duels.begin_solo(key, int(node), operation, float(rate))
-            case ["solo", key, node, rate, operation, idle_ns]:
-                self._duels.begin_solo(key, int(node), operation, float(rate), int(idle_ns) / 1e9)
+            case ["solo", key, node, rate, operation, idle_ns, shares_keys]:
+                pace = Pace(1 / float(rate), int(idle_ns) / 1e9)
+                self._duels.begin_patient_solo(key, int(node), operation, pace, shares_keys=shares_keys == "1")
             case ["rival", key, idle_ns, operation]:
                 self._duels.begin_rival(key, operation, int(idle_ns) / 1e9)
             case ["read_recent", key, node, changes]:

@@ -126,7 +126,7 @@ def _surge_command(key: int, node: int, params: Mapping[str, Parameter]) -> str:
         return f"read_recent {key} {node} {params['recent']}"
     if params["solo"]:
         command = f"solo {key} {node} {params['per_second']} {params['solo']}"
-        return f"{command} {params['idle_ns']}" if params["idle_ns"] else command
+        return f"{command} {params['idle_ns']} {params['shares_keys']}" if params["idle_ns"] else command
     if params["rival"]:
         return f"rival {key} {params['idle_ns']} {params['rival']}"
     command = "surge {} {} {clients} {per_second} {reads} {together}".format(key, node, **params)
@@ -195,6 +195,7 @@ SURGE = Kind(
         "idle_ns": ParameterSpec(
             0, 0, 1 << 62, about="the rival's wait before its first call, or the pause that solo calls slow down to, ns"
         ),
+        "shares_keys": ParameterSpec(0, 0, 1, about="1: solo calls with `idle_ns` use the keys of the usual load"),
         "recent": ParameterSpec(0, 0, MAX_RECENT, about="pause the load, and read the keys of so many latest changes"),
     },
     steps=Surge(),

@@ -25,6 +25,11 @@ Outcome = Generator[Callable[[], bool], None, bool]
 """Steps that end with a yes or a no."""
 
 
+def cells_per_run(scenarios: int) -> int:
+    """Enough to outweigh the start and the final checks. More would delay those checks, which alone show a lost job."""
+    return min(8 * scenarios, 64)
+
+
 class ApplicationSearch:
     """Serves for one run. ``play`` returns whether the system has recovered. There is no ``host`` in real time."""
 

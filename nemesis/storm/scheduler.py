@@ -31,7 +31,7 @@ from nemesis.request_steps import RequestHost, is_request
 from nemesis.scheduler import Record
 from nemesis.storage import REORDERING_MODES
 from nemesis.storm import tuning
-from nemesis.storm.application import ApplicationSearch, Outcome
+from nemesis.storm.application import ApplicationSearch, Outcome, cells_per_run
 from nemesis.storm.children import aim_at_child, child_episode
 from nemesis.storm.composer import compose, single
 from nemesis.storm.dice import Dice
@@ -379,9 +379,9 @@ class StormScheduler(LivePlan):
             yield from self._play(scene, move.episode, counts=False, visit=move.visit)
             return self._verified
 
-        def is_enough(episodes: int) -> bool:
-            has_episodes = episodes * tuning.TABLE_EPISODE >= share * self._storm.scenarios
-            return (has_episodes and self.now_ns >= share * self._planned_ns) or self._has_too_many_unanswered()
+        def is_enough(cells: int) -> bool:
+            has_cells = cells >= share * cells_per_run(self._storm.scenarios)
+            return (has_cells and self.now_ns >= share * self._planned_ns) or self._has_too_many_unanswered()
 
         host = self.backend if isinstance(self.backend, RequestHost) else None
         search = self._application = ApplicationSearch(host, self._scene, play)

@@ -39,21 +39,21 @@ AFTER_HOLD_NS = 100 * MILLISECOND
 
 def warm_up(scene: Scene) -> Move:
     """Lets the workers finish their start, which the survey would take for their usual work."""
-    return _without_faults("warm-up of workers", _patient_solo(scene, EVERY_OPERATION, SOLO_NS))
+    return _without_faults("warm-up of workers", _trickle(scene, SOLO_NS))
 
 
 def survey(scene: Scene, *, watches: bool) -> Move:
     """Calls every operation on new and on used keys. With ``watches``, it then waits for periodic work."""
     faults = [_solo(scene, EVERY_OPERATION, SOLO_NS)]
     if watches:
-        faults.append(replace(_patient_solo(scene, EVERY_OPERATION, WATCH_NS), at_ns=SOLO_NS))
+        faults.append(replace(_trickle(scene, WATCH_NS), at_ns=SOLO_NS))
     episode = Episode((SURVEY, REQUESTS), Opening(0, 0), tuple(faults), scenario=TABLE, traits=(Trait.SURVEYS,))
     return Move(episode, Visit({}))
 
 
 def roll_call(scene: Scene, role: str, name: str) -> Move:
     """Gives the workers jobs until one of this role sends the request."""
-    solo = _patient_solo(scene, EVERY_OPERATION, max(WATCH_NS, scene.offer.longest_timeout_ns))
+    solo = _trickle(scene, max(WATCH_NS, scene.offer.longest_timeout_ns))
     sent = f"{_who(role)} {BEFORE}{RequestStep(BACKGROUND, ANY, name).site}".strip()
     return _without_faults("roll call of workers", replace(solo, until=sent, linger_ns=MILLISECOND))
 
@@ -161,6 +161,12 @@ def _patient_solo(scene: Scene, operation: str, length_ns: int, role: str = "") 
     """Its calls get rarer, so that a long wait costs little and leaves no backlog."""
     solo = _solo(scene, operation, length_ns, role)
     return replace(solo, params={**solo.params, "per_second": SOLO_RATE, "idle_ns": SOLO_NS})
+
+
+def _trickle(scene: Scene, length_ns: int) -> Fault:
+    """Keeps the workers in use. It shares the keys of the usual load, because each key makes the final reads longer."""
+    solo = _patient_solo(scene, EVERY_OPERATION, length_ns)
+    return replace(solo, params={**solo.params, "shares_keys": 1})
 
 
 def _who(role: str) -> str:
