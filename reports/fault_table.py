@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.record.search_files import read_sites
-from nemesis.aim import WAYS
+from nemesis.aim import REQUEST_WAYS, WAYS
 from nemesis.storm.table.cells import State, entries
 from nemesis.storm.table.counts import MAX_ROWS
 from nemesis.storm.table.summary import NamedCell, TableSummary, summarize
@@ -97,11 +97,15 @@ def _results(table: TableSummary) -> Iterator[str]:
         yield "none is left to try, but --continue looks for further steps on the disk"
 
 
+def _listed(faults: Sequence[str]) -> str:
+    return "every fault" if set(faults) == set(REQUEST_WAYS) else ", ".join(faults)
+
+
 def _named(cells: Sequence[NamedCell]) -> str:
     faults = defaultdict(list)
     for cell in cells:
         faults[f"`{cell.step}` in {cell.context}"].append(cell.fault)
-    named = [f"{', '.join(faults[place])} at {place}" for place in list(faults)[:MAX_STEPS_NAMED]]
+    named = [f"{_listed(faults[place])} at {place}" for place in list(faults)[:MAX_STEPS_NAMED]]
     if len(faults) > MAX_STEPS_NAMED:
         named.append("the report has the others")
     return "; ".join(named)

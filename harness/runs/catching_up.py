@@ -13,6 +13,7 @@ from harness.clients.black_box import CHECK_S
 from harness.record.rows import RecordedRun
 from harness.runs.backlog import Backlog
 from harness.runs.run import Run
+from harness.systems.hooks import trusted_names
 from harness.systems.system import System
 from harness.workloads.answers import comparable
 from nemesis.deadline import Deadline
@@ -24,6 +25,7 @@ MAX_PERIODS = 5
 MAX_BACKLOG_PERIODS = 500
 """With ``workload.patient``, a shrinking backlog gets that time twice for each change of the run, up to this often."""
 MIN_PAUSE_NS = SECOND
+LAST_JOBS_NS = 2 * SECOND
 FLUSH_NS = int(2 * CHECK_S * SECOND)
 """The clients may report the end of a round just before they write its last answer to the record."""
 
@@ -35,6 +37,8 @@ class CatchingUp:
         self._run = run
         self._reads_once = system.final_reads_once
         self._is_early = is_early
+        self._is_application = run.plan.workload.patient and bool(trusted_names(system))
+        """Its reads cost far more than waiting does, so it gets fewer rounds."""
         self._limit_ns = max(run.plan.settle_ns, int(system.quiet_s * SECOND))
         self._limit_ns += run.scheduler.verification.retransmission_wait_ns()
         self._began_ns = run.backend.record_ns()
@@ -50,10 +54,15 @@ class CatchingUp:
         """When a round last showed that the backlog had shrunk."""
         self.outcome: read_series.Outcome = "unknown"
 
+    def before_first_round(self) -> None:
+        if self._is_application:
+            self._run.sleep(min(LAST_JOBS_NS, self._limit_ns))
+
     def pause(self) -> None:
         """A round reads everything, so the pauses grow quickly: each is twice as long as the series so far."""
         waited_ns = self._run.backend.record_ns() - self._began_ns
-        self._run.sleep(min(max(MIN_PAUSE_NS, 2 * waited_ns), max(0, self._deadline.left_ns())))
+        shortest_ns = self._limit_ns // 3 if self._is_application else MIN_PAUSE_NS
+        self._run.sleep(min(max(shortest_ns, 2 * waited_ns), max(0, self._deadline.left_ns())))
         self._is_overdue = self._deadline.left_ns() <= FLUSH_NS
 
     def is_over(self, *, clients_are_done: bool) -> bool:

@@ -43,6 +43,8 @@ class ReadBack:
         catching_up = CatchingUp(run, system, is_early=note == EARLY_ROUND) if self.asks_model else None
         if system.final_reads_once:
             run.sleep(int(system.quiet_s * SECOND))
+        elif catching_up is not None:
+            catching_up.before_first_round()
         while True:
             is_last_round = system.final_reads_once or backend.now_ns() >= converged_by_ns
             run.note(note, run.names, {})

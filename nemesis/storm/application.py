@@ -62,6 +62,9 @@ class ApplicationSearch:
             cells += 1
         return cells > 0
 
+    def has_due_cells(self) -> bool:
+        return any(entry.is_due for entry in self._rows.cells())
+
     def next_pair(self, scene: Scene) -> Move | None:
         return requests.pair(scene, self._rows.cells())
 

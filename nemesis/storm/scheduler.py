@@ -8,6 +8,7 @@ An *episode* is one fault scenario (``episode.py``). ``_generate`` lists the run
 predicate whenever it must wait, and ``advance`` resumes it once that holds.
 """
 
+import math
 from collections.abc import Callable
 from itertools import count
 from typing import cast
@@ -388,9 +389,21 @@ class StormScheduler(LivePlan):
         has_struck = yield from search.fill_requests(is_enough)
         if search.is_healthy and not (has_struck and is_plain):
             yield from self._search_until_the_end()
+        elif search.is_healthy and not search.has_due_cells():
+            yield from self._survey_files()
         if self._verified:
             self._extending = True
             yield from search.disturb_dependencies()
+
+    def _survey_files(self) -> Steps:
+        """Most applications have none, and their table is then complete without another run."""
+        while self._verified:
+            scene = with_system_traits(self._scene())
+            turn = Filler(self, scene).next_move(math.inf)
+            if turn is None or Trait.SURVEYS not in turn[1].episode.traits:
+                return
+            route, move = turn
+            yield from self._play_move(scene, move, route)
 
     def _search_until_the_end(self) -> Steps:
         """Play the required number of episodes, and then more while the planned time has room for two failovers."""

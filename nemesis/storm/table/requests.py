@@ -55,7 +55,7 @@ def roll_call(scene: Scene, role: str, name: str) -> Move:
     """Gives the workers jobs until one of this role sends the request."""
     solo = _trickle(scene, max(WATCH_NS, scene.offer.longest_timeout_ns))
     sent = f"{_who(role)} {BEFORE}{RequestStep(BACKGROUND, ANY, name).site}".strip()
-    return _without_faults("roll call of workers", replace(solo, until=sent, linger_ns=MILLISECOND))
+    return _without_faults("roll call of workers", _until(sent, solo))
 
 
 def most_urgent(scene: Scene, cells: Sequence[Entry]) -> Entry | None:
@@ -117,33 +117,47 @@ def pair(scene: Scene, cells: Sequence[Entry]) -> Move | None:
 
 
 def _strike(scene: Scene, entry: Entry, rival: str, causes: tuple[Cell, ...] = ()) -> Move:
-    role = entry.context.role
+    who = _who(entry.context.role)
     cells = (*entry.context.causes, *causes, entry.cell)
-    faults = [
-        aimed(*cell, _who(role), name=AIMED, wait_ns=ARMED_NS, duration_ns=_length_ns(scene, cell)) for cell in cells
-    ]
-    struck = f"{ordinal(len(faults))} {FAULT}{AIMED}"
-    operations = {RequestStep.parse(cell.step).operation for cell in cells} - {BACKGROUND, ANY}
-    operation = operations.pop() if len(operations) == 1 else EVERY_OPERATION
-    if needs_patience(entry):
-        solo = _patient_solo(scene, operation, WATCH_NS, role)
-    else:
-        solo = _solo(scene, operation, SOLO_NS * (1 + entry.counts.missed), role)
-    if entry.context.causes:  # a reaction to the cause comes within the time for recovery
-        caused = FAULT + AIMED
-        faults.append(replace(solo, until=caused, linger_ns=MILLISECOND))
-        solo = replace(solo, at_ns=None, trigger=caused, duration_ns=faults[0].duration_ns + scene.offer.longest_timeout_ns)
-        faults.append(replace(solo, until=caused, linger_ns=MILLISECOND))
-    else:
-        faults.append(replace(solo, until=struck, linger_ns=MILLISECOND))
+    faults = [aimed(*cell, who, name=AIMED, wait_ns=ARMED_NS, duration_ns=_length_ns(scene, cell)) for cell in cells]
+    if entry.context.causes and cells[0].way == SIGTERM:  # no trigger fires while the end of a fault awaits an exit
+        faults[0] = replace(faults[0], duration_ns=SOLO_NS)
+    struck = f"{ordinal(len(cells))} {FAULT}{AIMED}"
+    faults += _calls_until(scene, entry, struck)
     if rival:
         idle_ns = 0 if entry.cell.way == BRIEF_HOLD else scene.offer.longest_timeout_ns
         length_ns = _length_ns(scene, entry.cell) + AFTER_HOLD_NS
         params: dict[str, Parameter] = {"rival": rival, "idle_ns": idle_ns}
-        faults.append(Fault("surge", solo.target, trigger=struck, duration_ns=length_ns, params=params, name=LOAD))
+        faults.append(
+            Fault("surge", faults[-1].target, trigger=struck, duration_ns=length_ns, params=params, name=LOAD)
+        )
     parts = (TABLE, entry.context._replace(causes=()).name)
     episode = Episode(parts, Opening(0, 0), tuple(faults), scenario=TABLE, traits=(Trait.FILLS_TABLE,))
     return Move(episode, Visit({}, aims=[entry]))
+
+
+def _calls_until(scene: Scene, entry: Entry, struck: str) -> list[Fault]:
+    """The solo calls that lead to the cell's step. A reaction to a cause must come within the time for recovery."""
+    role, causes = entry.context.role, entry.context.causes
+    if not needs_patience(entry):
+        return [_until(struck, _solo(scene, _operation(entry), SOLO_NS * (1 + entry.counts.missed), role))]
+    if not causes:
+        return [_until(struck, _patient_solo(scene, EVERY_OPERATION, WATCH_NS, role))]
+    operation = RequestStep.parse(causes[0].step).operation
+    next_strike = FAULT + AIMED
+    before = _until(next_strike, _patient_solo(scene, operation.replace(BACKGROUND, EVERY_OPERATION), WATCH_NS, role))
+    after = replace(
+        before,
+        at_ns=None,
+        trigger=next_strike,
+        duration_ns=_length_ns(scene, causes[0]) + scene.offer.longest_timeout_ns,
+        params={**before.params, "solo": EVERY_OPERATION},
+    )
+    return [before, after]
+
+
+def _until(event: str, solo: Fault) -> Fault:
+    return replace(solo, until=event, linger_ns=MILLISECOND)
 
 
 def _without_faults(name: str, solo: Fault) -> Move:
@@ -153,14 +167,16 @@ def _without_faults(name: str, solo: Fault) -> Move:
 def _solo(scene: Scene, operation: str, length_ns: int, role: str = "") -> Fault:
     offer = scene.offer
     node = scene.dice.pick([node for node in offer.client_nodes if offer.roles[node] == role] or offer.client_nodes)
-    params: dict[str, Parameter] = {"solo": operation, "per_second": SOLO_RATE * max(2, len(offer.operations))}
+    rate = SOLO_RATE * max(2, len(offer.operations))
+    params: dict[str, Parameter] = {"solo": operation, "per_second": min(rate, scene.knowledge.capacity or rate)}
     return Fault("surge", f"agent:{node}", at_ns=0, duration_ns=length_ns, params=params, name=LOAD)
 
 
 def _patient_solo(scene: Scene, operation: str, length_ns: int, role: str = "") -> Fault:
     """Its calls get rarer, so that a long wait costs little and leaves no backlog."""
     solo = _solo(scene, operation, length_ns, role)
-    return replace(solo, params={**solo.params, "per_second": SOLO_RATE, "idle_ns": SOLO_NS})
+    rate = min(SOLO_RATE, int(solo.params["per_second"]))
+    return replace(solo, params={**solo.params, "per_second": rate, "idle_ns": SOLO_NS})
 
 
 def _trickle(scene: Scene, length_ns: int) -> Fault:

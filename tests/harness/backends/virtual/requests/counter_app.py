@@ -4,7 +4,7 @@ import socket
 import sys
 import time
 from socketserver import StreamRequestHandler, ThreadingTCPServer
-from threading import Thread
+from threading import Event, Thread
 
 host, bug, style = sys.argv[1:]
 
@@ -26,12 +26,27 @@ def value(name):
     return int(redis("INCRBY", f"count:{name}", "0"))
 
 
+def renew(name, is_done):
+    while not is_done.wait(0.3):
+        redis("EXPIRE", f"lock:{name}", "1")
+
+
 def add(name):
     is_late_key = name > "k009"  # the first keys get concurrent calls without any fault
     if (bug == "race" and is_late_key) or bug == "lock":
         while bug == "lock" and redis("SET", f"lock:{name}", "held", "NX", "EX", "1") != "OK":
             time.sleep(0.1)
         redis("SET", f"count:{name}", str(value(name) + 1))
+        redis("DEL", f"lock:{name}")
+    elif bug == "renewed":  # the lock outlasts any held request, but not a pause of the whole process
+        while redis("SET", f"lock:{name}", "held", "NX", "EX", "1") != "OK":
+            time.sleep(0.1)
+        is_done = Event()
+        Thread(target=renew, args=(name, is_done)).start()
+        try:
+            redis("SET", f"count:{name}", str(value(name) + 1))
+        finally:
+            is_done.set()
         redis("DEL", f"lock:{name}")
     elif bug == "halves" and is_late_key:
         redis("INCRBY", f"count:{name}", "2")

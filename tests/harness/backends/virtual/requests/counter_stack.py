@@ -44,7 +44,7 @@ class Stack(System):
     trusted = ("redis",)
     recovery_s = 6
     settings: ClassVar = {
-        "bug": ("none", "race", "lock", "halves", "retry", "ignored"),
+        "bug": ("none", "race", "lock", "renewed", "halves", "retry", "ignored"),
         "style": ("threads", "pool", "inline"),
     }
 
