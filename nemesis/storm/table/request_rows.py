@@ -62,8 +62,6 @@ class RequestRows:
         """``causes``: the faults that may have led to the request; None if there is no known way to it."""
         role = self.role_of(sighting)
         rows = [entry for entry in self._rows(role) if _is_row_of(entry, sighting)]
-        if any(map(_is_reachable, rows)):
-            return
         operation, _, name = sighting.step
         if operation != BACKGROUND and not sighting.is_reaction:  # any operation may be the first after a start
             operation = ANY
@@ -73,8 +71,19 @@ class RequestRows:
                 self._add(Context(REQUESTS, role, variant=NO_ROUTE), [anywhere], missed=TRIES)
             return
         context = Context(REQUESTS, role, causes=causes)
-        if len(rows) < TRIES and all(entry.context != context for entry in rows):
-            self._add(context, [anywhere])
+        if not any(map(_is_reachable, rows)):
+            if len(rows) < TRIES and all(entry.context != context for entry in rows):
+                self._add(context, [anywhere])
+        elif operation == BACKGROUND and all(entry.context.causes for entry in rows):
+            self._add_other_cause(context, anywhere)
+
+    def _add_other_cause(self, context: Context, repair: RequestSighting) -> None:
+        """A request that only faults cause repairs something. What its loss costs depends on where the job had stopped."""
+        sections = self._knowledge.known.table.sections.values()
+        known = [one.context for one in sections if one.context.role == context.role and repair.step.site in one.rows]
+        causes = {cause.step for one in known for cause in one.causes}
+        if len(causes) <= TRIES and context.causes[0].step not in causes:
+            self._add(context, [repair], ways=("kill-before",))
 
     def give_up(self, missed: Entry, sightings: Sequence[RequestSighting]) -> None:
         """A wait for this cell was in vain. It has also waited for the other requests with the same cause."""
@@ -88,7 +97,7 @@ class RequestRows:
             self._knowledge.add(Memory(table=Table.of_cell(entry.context, entry.cell, Counts(missed=TRIES))))
 
     def _rows(self, role: str) -> Iterator[Entry]:
-        """One cell of each of the role's rows."""
+        """One cell of each of the role's full rows."""
         for section in self._knowledge.known.table.sections.values():
             if (section.context.route, section.context.role) == (REQUESTS, role):
                 for step, row in section.rows.items():
@@ -97,11 +106,18 @@ class RequestRows:
                         way = next(iter(REQUEST_WAYS))
                         yield Entry(section, Cell(step, way), row.ways[way])
 
-    def _add(self, context: Context, sightings: Iterable[RequestSighting], visits: int = 0, missed: int = 0) -> None:
+    def _add(
+        self,
+        context: Context,
+        sightings: Iterable[RequestSighting],
+        visits: int = 0,
+        missed: int = 0,
+        ways: Iterable[str] = REQUEST_WAYS,
+    ) -> None:
         section = Section(context, visits)
         for sighting in sightings:
-            ways = dict.fromkeys(REQUEST_WAYS, Counts(seen=1, calls=sighting.times, missed=missed))
-            section.rows.setdefault(sighting.step.site, Row(ways)).nodes.append(self._nodes[sighting.node])
+            counts = dict.fromkeys(ways, Counts(seen=1, calls=sighting.times, missed=missed))
+            section.rows.setdefault(sighting.step.site, Row(counts)).nodes.append(self._nodes[sighting.node])
         self._knowledge.add(Memory(table=Table({context.name: section})))
 
 
