@@ -3,6 +3,7 @@
 import socket
 import sys
 import time
+from contextlib import contextmanager, nullcontext
 from socketserver import StreamRequestHandler, ThreadingTCPServer
 from threading import Event, Thread
 
@@ -31,26 +32,29 @@ def renew(name, is_done):
         redis("EXPIRE", f"lock:{name}", "1")
 
 
-def add(name):
-    is_late_key = name > "k009"  # the first keys get concurrent calls without any fault
-    if (bug == "race" and is_late_key) or bug == "lock":
-        while bug == "lock" and redis("SET", f"lock:{name}", "held", "NX", "EX", "1") != "OK":
-            time.sleep(0.1)
-        redis("SET", f"count:{name}", str(value(name) + 1))
-        redis("DEL", f"lock:{name}")
-    elif bug == "renewed":  # the lock outlasts any held request, but not a pause of the whole process
-        while redis("SET", f"lock:{name}", "held", "NX", "EX", "1") != "OK":
-            time.sleep(0.1)
-        is_done = Event()
+@contextmanager
+def locked(name):
+    """Only a fault makes the lock expire. One that is renewed outlasts any held request, but not a frozen process."""
+    while redis("SET", f"lock:{name}", "held", "NX", "PX", "80" if bug == "race" else "1000") != "OK":
+        time.sleep(0.1)
+    is_done = Event()
+    if bug == "renewed":
         Thread(target=renew, args=(name, is_done)).start()
-        try:
+    try:
+        yield
+    finally:
+        is_done.set()
+    redis("DEL", f"lock:{name}")
+
+
+def add(name):
+    if bug in ("race", "lock", "renewed"):
+        with locked(name):
             redis("SET", f"count:{name}", str(value(name) + 1))
-        finally:
-            is_done.set()
-        redis("DEL", f"lock:{name}")
-    elif bug == "halves" and is_late_key:
-        redis("INCRBY", f"count:{name}", "2")
-        redis("DECR", f"count:{name}")
+    elif bug == "halves":
+        with locked(name):
+            redis("INCRBY", f"count:{name}", "2")
+            redis("DECR", f"count:{name}")
     else:
         try:
             redis("INCR", f"count:{name}")
@@ -60,6 +64,11 @@ def add(name):
             elif bug != "ignored":
                 raise
     return 0
+
+
+def read(name):
+    with locked(name) if bug == "halves" else nullcontext():
+        return value(name)
 
 
 class Handler(StreamRequestHandler):
@@ -73,7 +82,7 @@ class Handler(StreamRequestHandler):
     def answer(self, line):
         operation, name = line.decode().split()
         try:
-            reply = str({"add": add, "value": value}[operation](name))
+            reply = str({"add": add, "value": read}[operation](name))
         except OSError:
             reply = "error"
         self.wfile.write(f"{reply}\n".encode())
