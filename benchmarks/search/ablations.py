@@ -24,17 +24,15 @@ ABLATIONS = {
     "send-sweep": _without_sweeps("send sweep"),
     "broken-connections": {"storm/kinds.py": "ONLY_ON_REQUEST |= {SEVER}"},
     "writes-in-doubt": _without_stimuli("writes in doubt"),
-    "memory-tests": _without_stimuli("forgotten vote"),
-    "transfer-sweep": {
-        "storm/selection.py": "SWEEPS = {name: SWEEPS[name] for name in SWEEPS if name in declared_in(sweeps)}"
-    },
+    "forgotten-vote": _without_stimuli("forgotten vote"),
+    "disturbed-transfers": _without_sweeps("crashed join", "live transfer"),
     "joins": _without_stimuli("replaced member"),
-    "swarm": {"storm/features.py": "def omitted_features(memory, draw): return []"},
-    "pairs": _without_stimuli("needed disk fails"),
+    "favourites": {"storm/turns.py": "FAVOURED_SHARE = 1"},
+    "needed-disk": _without_stimuli("needed disk fails"),
     "comeback": _without_stimuli("comeback"),
     "at-rest": {"storm/strikes.py": "del STRIKES['at rest']"},
     "endurance": _without_stimuli("minority away", "growing lag", "large batch"),
-    "state-changes": _without_stimuli("lost tail"),
+    "lost-tail": _without_stimuli("lost tail"),
     "old-messages": {"storm/kinds.py": "ONLY_ON_REQUEST |= {WITHHOLD}"},
     "interleaving": {"storm/kinds.py": "ONLY_ON_REQUEST |= {INTERLEAVE}"},
     "surges": {

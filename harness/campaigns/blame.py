@@ -7,7 +7,15 @@ from harness.findings.signature import Cause
 from harness.findings.symptoms import is_same
 from nemesis.plan import Plan
 from nemesis.reproducer import Symptom
-from nemesis.storm.features import FORMING_FAULTS, LARGE_VALUES, culprit, features_of
+from nemesis.storm.episode import stimulus_in
+from nemesis.storm.features import (
+    BASIC_FEATURES,
+    FORMING_FAULTS,
+    LARGE_VALUES,
+    features_of,
+    likeliest_first,
+    scenario_feature,
+)
 
 
 @dataclass
@@ -15,6 +23,15 @@ class _Failures:
     symptom: Symptom
     count: int = 0
     suspects: Counter[str] = field(default_factory=Counter)
+
+    def culprit(self) -> str:
+        """The feature that has preceded most of these failures, or "".
+
+        A wrong guess corrects itself, because the symptom then recurs without that feature.
+        """
+        likely = [feature for feature in likeliest_first(self.suspects) if 2 * self.suspects[feature] > self.count]
+        narrow = [feature for feature in likely if feature not in BASIC_FEATURES]
+        return max(narrow or likely, key=self.suspects.__getitem__, default="")
 
 
 class Blame:
@@ -27,18 +44,20 @@ class Blame:
         if failures is None:
             failures = _Failures(symptom)
             self._by_symptom.append(failures)
-        suspects = {feature for step in before for feature in features_of(step.fault, step.action)}
+        suspects = {feature for step in before for feature in features_of(step.fault, step.action, step.site)}
         last_episode = [fault for fault in plan.faults if fault.scenario == plan.faults[-1].scenario]
         if any(fault.while_forming for fault in last_episode):
             suspects.add(FORMING_FAULTS)
         if any(fault.params.get("value_bytes") for fault in last_episode):
             suspects.add(LARGE_VALUES)
+        if last_episode and (stimulus := stimulus_in(last_episode[0].scenario)):
+            suspects.add(scenario_feature(stimulus))
         failures.count += 1
         failures.suspects.update(suspects)
 
     def failures_by_feature(self) -> Counter[str]:
         blamed: Counter[str] = Counter()
         for failures in self._by_symptom:
-            if feature := culprit(failures.suspects, failures.count):
+            if feature := failures.culprit():
                 blamed[feature] += failures.suspects[feature]
         return blamed

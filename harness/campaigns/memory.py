@@ -6,8 +6,7 @@ concrete faults, so its plan replays without the memory.
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -23,13 +22,8 @@ from harness.record.search_files import SEARCH, SITES, Search, Step, read_search
 from harness.runs.scheduling import known_sites
 from nemesis.sites import CODE
 from nemesis.storm import forgetting
-from nemesis.storm.memory import Cause, EpisodeRecord, Memory
+from nemesis.storm.memory import EpisodeRecord, Memory
 
-RECENT_EPISODES = 5000
-"""How far back ``CampaignMemory.repeated`` can refer."""
-MAX_REPEATED_CAUSES = 200
-"""Besides the causes of findings, the search avoids the strikes of this many of the latest repeated failures."""
-MAX_REPEATED_COMBINATIONS = 1000
 LIMIT_EVERY_RUNS = 64
 """How often the memory's size is checked."""
 
@@ -62,10 +56,8 @@ class CampaignMemory:
         self.sites = Memory()
         self.coverage = Coverage()
         self._unsaved: list[EpisodeRecord] = []
-        self._recent: deque[EpisodeRecord] = deque(maxlen=RECENT_EPISODES)
         self._resumed = False
         self._runs = self.search.runs
-        self._causes_of_findings: set[Cause] = set()
         self._encoded_coverage = b""
         """Empty if the coverage has changed. It is large, and most runs add nothing to it."""
 
@@ -87,7 +79,7 @@ class CampaignMemory:
             sites = Memory()
         memory = cls(search)
         # The bugs that the earlier campaign avoided may be fixed by now.
-        memory.sites = msgspec.structs.replace(sites, avoided=[], repeats={}, hazards={}, runs_without={})
+        memory.sites = msgspec.structs.replace(sites, hazards={}, runs=0, runs_without={})
         memory.coverage = read_coverage(directory)
         memory._resumed = True
         return memory
@@ -110,7 +102,7 @@ class CampaignMemory:
             self.note_rebuild()
         forgetting.expire_sites(self.sites, added.sites)
         self._unsaved += added.sites.records
-        self._recent += added.sites.records
+        self.sites.runs += 1
         self._set_coverage(self.coverage.merge(added.coverage))
         self.search.next_seed = max(self.search.next_seed, seed + 1)
         self._runs += 1
@@ -151,36 +143,9 @@ class CampaignMemory:
         lines_reached = sum(int.from_bytes(one.reached).bit_count() for one in self.coverage.programs.values())
         return Step(self.sites.episodes, sites, pairs_struck, lines_struck, lines_reached, self._runs)
 
-    def avoid(self, causes: Iterable[Sequence[tuple[str, str]]]) -> None:
-        """Make episodes rare that have all the faults of a cause, each given as its kind and its site or ""."""
-        for faults in causes:
-            cause = _as_cause(faults)
-            self._causes_of_findings.add(cause)
-            self._avoid(cause)
-
     def blame(self, failures: Mapping[str, int]) -> None:
         """Tell the search which features to avoid. ``failures``: how many runs each feature seems to have ended."""
         self.sites.hazards = dict(sorted(failures.items()))
-
-    def repeated(self, seed: int, scenario: str) -> None:
-        """Make episodes like this one rarer, because it has led to a known finding. Call ``add`` for its run first."""
-        record = next((one for one in reversed(self._recent) if one.seed == seed and one.scenario == scenario), None)
-        if record is None:
-            return
-        repeats = self.sites.repeats
-        repeats[record.combination] = repeats.pop(record.combination, 0) + 1  # the latest comes last
-        if len(repeats) > MAX_REPEATED_COMBINATIONS:
-            del repeats[next(iter(repeats))]
-        self._avoid(_as_cause(record.struck))
-
-    def _avoid(self, cause: Cause) -> None:
-        avoided = self.sites.avoided
-        if not cause or cause in avoided:
-            return
-        avoided.append(cause)
-        of_repeats = [one for one in avoided if one not in self._causes_of_findings]
-        if len(of_repeats) > MAX_REPEATED_CAUSES:
-            avoided.remove(of_repeats[0])
 
     def documents(self) -> dict[str, bytes]:
         """The content of sites.json, search.json and coverage.json, as far as there is any."""
@@ -198,7 +163,3 @@ class CampaignMemory:
         lines = msgspec.json.Encoder().encode_lines(self._unsaved)
         self._unsaved.clear()
         return lines
-
-
-def _as_cause(faults: Sequence[tuple[str, str]]) -> Cause:
-    return tuple(sorted((kind, site) for kind, site in faults))

@@ -19,7 +19,6 @@ from harness.campaigns.store import CampaignStore
 from harness.campaigns.tasks import RunRow, Task, undecided_row
 from harness.failures.reproducing.causes import SHORT_PLAN, signature_of, suspected_cause
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
-from harness.failures.reproducing.shrinking.excerpt import FailedRun
 from harness.findings.finding import BEST_PLAN, NEW, Finding
 from harness.findings.grouping import Group, Grouping, Member
 from harness.findings.known import Known
@@ -59,7 +58,6 @@ class Triage:
         self._inherited: set[Group[FailedTask]] = set()
         self._has_met_known = False
         self._blame = Blame()
-        self._avoid_known_causes()
 
     @property
     def has_new_finding(self) -> bool:
@@ -95,7 +93,6 @@ class Triage:
             first = Member(failure, finding.cause or finding.suspects, run, finding.count)
         self.grouping.inherit(finding, signatures, first)
         self._inherited.add(self.grouping.groups[-1])
-        self._avoid_known_causes()
 
     def add(self, task: Task, row: RunRow) -> bool:
         """Sort a failed run by each of its symptoms, up to the first unexplained one. Returns whether that is new."""
@@ -117,7 +114,6 @@ class Triage:
                 self._keep(group)
                 if group.is_open:
                     return not self._is_repeat(group) and not group.finding.resembles
-            self._discourage(plan, attempt.showing(member.failure.symptom) or attempt)
             if group.is_open:
                 is_spare = self._runner.deterministic and len(group.waiting) <= SPARE_RECORDS
                 break
@@ -206,7 +202,6 @@ class Triage:
             with suppress(OSError):
                 Path(group.finding.directory, BEST_PLAN).unlink(missing_ok=True)
         self._update_store(before, spare)
-        self._avoid_known_causes()
 
     def _update_store(self, groups_before: list[Group[FailedTask]], spare: list[Member[FailedTask]]) -> None:
         """Keep a run of each group that has appeared, and delete the runs that no group needs any more."""
@@ -265,14 +260,3 @@ class Triage:
         finding.steps = shrunk.result.steps
         finding.variations = shrunk.result.variations
         finding.variations_failed = shrunk.result.variations_failed
-
-    def _avoid_known_causes(self) -> None:
-        causes = [one.cause for group in self.grouping.groups for one in group.signatures if one.cause]
-        self._memory.avoid([[(step.fault, step.site) for step in cause] for cause in causes])
-
-    def _discourage(self, plan: Plan, attempt: Attempt) -> None:
-        """Tell the search that an episode has only found an old failure again."""
-        run = FailedRun(plan, attempt)
-        if episodes := run.episodes():
-            first_fault, *_ = episodes[run.first_suspect_episode()]
-            self._memory.repeated(plan.seed, plan.faults[first_fault].scenario)

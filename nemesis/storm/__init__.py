@@ -12,7 +12,7 @@ only by their traits (``parts``):
 A part is a function that reads a ``scene`` and writes faults to its own ``script``, so it can be called without a run.
 
 Whatever the search can choose to play is a ``scenario``: a stimulus from the ``catalogue``, or one of the ``sweeps`` and
-``transfers``, which aim at untested sites. ``selection`` has the one rule that chooses, ``features`` what a run leaves
+``transfers``, which aim at untested sites. ``turns`` has the rule that chooses, and ``features`` what a run leaves
 out. ``scheduler`` drives a run, ``player`` one episode, and ``memory`` holds what the campaign has seen and tried.
 
 The search adapts to the program. ``effects`` checks what a stimulus has achieved, ``ladders`` lengthens it until that

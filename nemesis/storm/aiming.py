@@ -1,7 +1,6 @@
 """Chooses the sites at which a strike waits, and writes their triggers.
 
-A site's weight does not grow with how often it occurs, so the one rename of a snapshot competes with ten thousand
-appends. Untried pairs of a site and a fault kind are preferred, and so are sites that only faults lead to.
+Sites take turns however often they occur, so the one rename of a snapshot competes with ten thousand appends.
 
 A *context* is a situation in which sites were recorded, such as an election. A site's *reach* is the chance that the
 context leads to it. The *subject* is the node that the episode's stimulus acts on.
@@ -14,16 +13,16 @@ from collections.abc import Mapping
 from nemesis.aliases import LEADER
 from nemesis.disk_risks import risk_of
 from nemesis.draws import below, weighted
-from nemesis.sites import CODE, LOG
+from nemesis.sites import CODE, FILE, LOG
 from nemesis.storm import tuning
+from nemesis.storm.kinds import ERRORS
 from nemesis.storm.memory import LEADING, OTHER, SUBJECT, SUCCESSOR, WITHOUT_FAULTS, Hits, Roles
-from nemesis.storm.parts import Trait, class_of
+from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
-from nemesis.storm.tuning import EVENLY, FAR_LESS, FAR_MORE, LESS, MINOR, MORE, NORMAL, SOMETIMES
+from nemesis.storm.tuning import EVENLY, SOMETIMES
+from nemesis.storm.turns import Usage, least_used
 from nemesis.triggers import SAID, ordinal
 
-_FILE_AFFINITY = {Trait.CRASH: MORE, Trait.ERROR: FAR_MORE, Trait.STALL: NORMAL}
-"""The weight of a file site relative to a log site. It is ``MINOR`` for the other classes."""
 _EVERYWHERE: Roles = dict.fromkeys((OTHER, LEADING), Hits(nodes=1, times=12))
 """Assumed for the events that every node has all the time, such as ``sent``."""
 
@@ -34,70 +33,49 @@ def triggers(scene: Scene, kind: str, context: str, subject: str, *, only_subjec
     sites = {site: roles for site, roles in knowledge.sites_in(context).items() if not site.startswith(CODE)}
     if only_subject:
         sites = {site: {SUBJECT: roles[SUBJECT]} for site, roles in sites.items() if SUBJECT in roles}
+    sites = {site: roles for site, roles in sites.items() if suits(kind, site)}
     if not sites:
         return []
     reach = {site: knowledge.reach(context, site) for site in sites}
-    rare = {site for site in sites if reach[site] < 1}
     if not only_subject:
         sites |= dict.fromkeys(scene.offer.moments, _EVERYWHERE)
-    weights = _weights(scene, kind, context, sites, reach)
-    first = weighted(scene.dice.draw, weights)
+        reach |= dict.fromkeys(scene.offer.moments, 1)
+    usages = _usages(scene, kind, context, reach)
+    first = least_used(usages, scene.dice.draw)
     knowledge.note(f"{kind} in {context}: {first}")
     chosen = [first]
-    if first in rare:
-        chosen += _alternatives(scene, first, {site: weights[site] for site in weights if site in rare})
+    if reach[first] < 1:  # alternatives keep the episode from being wasted
+        rare = {site: usage for site, usage in usages.items() if reach[site] < 1 and site != first}
+        while rare and len(chosen) < tuning.ALTERNATIVES:
+            chosen.append(least_used(rare, scene.dice.draw))
+            del rare[chosen[-1]]
     return [trigger_at(scene, site, sites[site], subject) for site in chosen]
 
 
-def _alternatives(scene: Scene, first: str, weights: Mapping[str, float]) -> list[str]:
-    """Sites that are nearly as valuable as the first.
-
-    They keep the episode from being wasted if that is not reached.
-    """
-    least = weights[first] * LESS
-    remaining = {site: weight for site, weight in weights.items() if site != first and weight >= least}
-    chosen = []
-    for _ in range(min(len(remaining), tuning.ALTERNATIVES - 1)):
-        site = weighted(scene.dice.draw, remaining)
-        del remaining[site]
-        chosen.append(site)
-    return chosen
+def suits(kind: str, site: str) -> bool:
+    if risk_of(site):  # for other kinds, it is the same moment as an ordinary file site
+        return kind == "power"
+    return kind not in ERRORS or site.startswith(FILE)
 
 
-def _weights(
-    scene: Scene, kind: str, context: str, sites: Mapping[str, Roles], reach: Mapping[str, float]
-) -> dict[str, float]:
-    """The weight of each site.
+def _usages(scene: Scene, kind: str, context: str, reach: Mapping[str, float]) -> dict[str, Usage]:
+    """A site costs the episodes that it takes to reach it. Those that only faults lead to are favoured.
 
     Sometimes only *landmarks* compete: elections and the events that the system declares.
     """
     knowledge = scene.knowledge
-    usual = set() if context in WITHOUT_FAULTS else knowledge.usual_sites()
-    named = {*scene.election_events(), *(site for site in sites if site.startswith(SAID))} - usual
+    usual = set() if context in WITHOUT_FAULTS else {*knowledge.usual_sites(), *scene.offer.moments}
+    named = {*scene.election_events(), *(site for site in reach if site.startswith(SAID))} - usual
     landmarks = [site for site in reach if site in named and reach[site] > EVENLY]
-    if landmarks and scene.dice.chance(SOMETIMES):
-        return dict.fromkeys(landmarks, NORMAL)
-    weights = {}
-    for site, roles in sites.items():
-        weight = reach.get(site, NORMAL) * affinity(scene, kind, site)
-        if site in usual:
-            weight *= FAR_LESS
-        if site.startswith((LOG, SAID)) and any(hits.per_node > tuning.FREQUENT_HITS for hits in roles.values()):
-            weight *= LESS
-        if not knowledge.strikes(site, kind):
-            weight *= FAR_MORE
-        attempts = knowledge.misses(scene.stimulus, site) + knowledge.count(f"{kind} in {context}: {site}")
-        weights[site] = weight / (1 + attempts)
-    return weights
-
-
-def affinity(scene: Scene, kind: str, site: str) -> float:
-    """How well a fault kind suits a site."""
-    if site.startswith((LOG, SAID)):
-        return NORMAL
-    if risk_of(site):  # for other kinds, it is the same moment as an ordinary file site
-        return scene.knowledge.known.priority(site) * (MORE if kind == "power" else FAR_LESS)
-    return _FILE_AFFINITY.get(class_of(kind), MINOR)
+    sites = landmarks if landmarks and scene.dice.chance(SOMETIMES) else list(reach)
+    usages = {}
+    for site in sites:
+        cost = 1 / reach[site]
+        if risk := risk_of(site):  # there may be one for each pair of files, so those of one kind share their turns
+            cost *= knowledge.known.risks.get(risk, 1)
+        turns = max(knowledge.strikes(site, kind), knowledge.count(f"{kind} in {context}: {site}"))
+        usages[site] = Usage(turns * cost, cost, is_favoured=site not in usual)
+    return usages
 
 
 def trigger_at(scene: Scene, site: str, roles: Roles, subject: str) -> str:
@@ -143,7 +121,7 @@ def telltale_sites(scene: Scene) -> list[str]:
     usual = knowledge.usual_sites()
     sites = [site for site in knowledge.sites_in(scene.stimulus) if site.startswith(LOG) and site not in usual]
     sites.sort(key=lambda site: -knowledge.reach(scene.stimulus, site))
-    return sites[: tuning.TELLTALE_SITES]
+    return sites[: tuning.ALTERNATIVES]
 
 
 def untried_lines(scene: Scene, context: str, role: str, label: str, count: int) -> list[str]:

@@ -12,7 +12,7 @@ from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import ISOLATE, Script, group
-from nemesis.storm.tuning import FLASH, MAJOR, NEVER, NORMAL, SHORT, SHORT_HEAD_START, SMALLEST_CLUSTER
+from nemesis.storm.tuning import FLASH, SHORT, SHORT_HEAD_START, SMALLEST_CLUSTER
 from nemesis.triggers import ordinal
 
 _LOST: Parameters = {"unsynced": "lost"}
@@ -41,11 +41,10 @@ def forgotten_vote(script: Script) -> Opening:
 
 @scenario(
     "staggered restart",
-    weight=MAJOR,
     needs=("kill", "power"),
     min_nodes=SMALLEST_CLUSTER,
     traits=COMPLETE,
-    affinity={Trait.NO_FAILOVER: NEVER},
+    unless=(Trait.NO_FAILOVER,),
     model="PySyncObj 201",
 )
 def staggered_restart(script: Script) -> Opening:
@@ -54,7 +53,7 @@ def staggered_restart(script: Script) -> Opening:
     Those then form a quorum with a single node that knows the new writes, and only the disks say whose log is newer.
     """
     scene, dice, cluster = script.scene, script.dice, script.cluster
-    kind = scene.take_turns("crash", {kind: NORMAL for kind in ("kill", "power") if scene.has(kind)})
+    kind = scene.take_turns("crash", [kind for kind in ("kill", "power") if scene.has(kind)])
     late = [LEADER, *cluster.minority[1:]]
     early = [node for node in cluster.members if node not in late]
     script.add(kind, group(early), FLASH)

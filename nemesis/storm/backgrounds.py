@@ -20,21 +20,11 @@ from nemesis.storm.tuning import (
     ANY_LENGTH,
     BEYOND_FAILOVER,
     BRIEF,
-    CENTRAL,
     EVENLY,
-    FAR_LESS,
-    FAR_MORE,
     FLASH,
-    LESS,
-    MAJOR,
     MEDIUM,
-    MINOR,
-    MORE,
-    NEVER,
-    NORMAL,
     PAIR,
     SHORT,
-    SLOWDOWN,
     SMALLEST_CLUSTER,
     SOMETIMES,
     USUALLY,
@@ -145,7 +135,7 @@ def slow_disks(script: Script, opening: Opening) -> None:
 
 
 def _slow_down(script: Script, kind: str, target: str, **params: str) -> None:
-    delay_ns = min(script.dice.time(SLOWDOWN), tuning.LONGEST_SLOWDOWN_NS)
+    delay_ns = min(script.dice.time(FLASH), tuning.LONGEST_SLOWDOWN_NS)
     script.add(kind, target, WHOLE_EPISODE, at_ns=-3 * delay_ns, params={"delay_ns": delay_ns, **params})
 
 
@@ -172,13 +162,15 @@ def busy_clients(script: Script, opening: Opening) -> None:
 def operator_at_work(script: Script, opening: Opening) -> None:
     """Run an operator action as the stimulus takes effect, at the strike, or as a new leader takes over."""
     scene, dice = script.scene, script.dice
-    name = scene.choose("action", scene.action_weights())
+    name = scene.choose_extra_action("action")
+    if not name:
+        return
     events: dict[str, str | None] = {"stimulus": None}
     if Trait.UNSTRUCK not in scene.traits:
         events["strike"] = STRUCK
     if opening.subject == LEADER and scene.fails_over:
         events["election"] = scene.election()
-    event = events[scene.choose(f"moment of {name}", dict.fromkeys(events, NORMAL))]
+    event = events[scene.choose(f"moment of {name}", events)]
     affected = dice.pick(script.cluster.minority) if Trait.LAGGING in scene.traits else opening.subject
     node = affected if dice.chance(EVENLY) else ""
     if event:
@@ -187,74 +179,46 @@ def operator_at_work(script: Script, opening: Opening) -> None:
         script.act(name, node, at_ns=opening.strike_ns + dice.instant())
 
 
-_DISRUPTIVE = {Trait.PRECISE: NEVER}
-# Operator actions break most when their requests or replies are lost.
-_ON_LEADER = {**_DISRUPTIVE, Trait.MINORITY_DOWN: NEVER, Trait.OPERATOR: MORE}
-_SHIFTS_TIMING = {Trait.INTRICATE: LESS}
-# A slowed cluster commits too few writes for its periodic work to begin.
-_SLOWS_WRITES = {**_SHIFTS_TIMING, Trait.PERIODIC: LESS}
+_DELICATE = (Trait.PRECISE, Trait.INTRICATE, Trait.RACES, Trait.NEW_QUORUM)
+"""An unplanned election or error would spoil these tests."""
 BACKGROUNDS: dict[str, Background] = {
-    "": Part(
-        lambda script, opening: None,
-        weight=CENTRAL,
-        affinity={
-            Trait.INTRICATE: MORE,
-            Trait.MINORITY_DOWN: MORE,
-            Trait.STALL: MORE,
-            Trait.RACES: FAR_MORE,
-            Trait.UNSTRUCK: LESS,
-            Trait.DEPOSES: MORE,
-            Trait.SOLE_WITNESS: NEVER,
-        },
-    ),
+    "": Part(lambda script, opening: None, favoured=True, unless=(Trait.SOLE_WITNESS,)),
     "lagging minority": Part(
         lagging_minority,
-        weight=MAJOR,
         needs=OUTAGES,
         min_nodes=SMALLEST_CLUSTER,
         traits=(Trait.LAGGING, Trait.MINORITY_DOWN),
-        affinity={
-            Trait.INTRICATE: NEVER,
-            Trait.NEW_QUORUM: FAR_MORE,
-            Trait.INTERRUPTS: FAR_LESS * FAR_LESS,
-            Trait.OPERATOR: MAJOR,
-        },
+        suits=(Trait.NEW_QUORUM,),
+        unless=(Trait.INTRICATE, Trait.INTERRUPTS),
     ),
     "isolated leader": Part(
         isolated_leader,
-        weight=MAJOR,
         needs=("partition",),
         min_nodes=SMALLEST_CLUSTER,
         traits=(Trait.MINORITY_DOWN,),
-        affinity={**_ON_LEADER, Trait.DEPOSES: NEVER},
+        suits=(Trait.OPERATOR,),  # actions break most when their requests or replies are lost
+        unless=(*_DELICATE, Trait.MINORITY_DOWN, Trait.DEPOSES),
     ),
     "deaf leader": Part(
         deaf_leader,
-        weight=MAJOR,
         needs=("partition", "delay"),
         min_nodes=SMALLEST_CLUSTER,
         traits=(Trait.MINORITY_DOWN,),
-        affinity=_ON_LEADER,
+        suits=(Trait.OPERATOR,),
+        unless=(*_DELICATE, Trait.MINORITY_DOWN),
     ),
-    "cut links": Part(
-        cut_links, weight=NORMAL, needs=("partition", "drop"), min_nodes=SMALLEST_CLUSTER, affinity=_DISRUPTIVE
-    ),
-    "late links": Part(late_links, weight=MAJOR, needs=("delay",), min_nodes=PAIR, affinity=_DISRUPTIVE),
-    "failing disk": Part(failing_disk, weight=NORMAL, needs=ERRORS, affinity=_DISRUPTIVE),
-    "degraded": Part(degraded, weight=MINOR, needs=DEGRADING, affinity=_DISRUPTIVE),
+    "cut links": Part(cut_links, needs=("partition", "drop"), min_nodes=SMALLEST_CLUSTER, unless=_DELICATE),
+    "late links": Part(late_links, needs=("delay",), min_nodes=PAIR, unless=_DELICATE),
+    "failing disk": Part(failing_disk, needs=ERRORS, unless=_DELICATE),
+    "degraded": Part(degraded, needs=DEGRADING, unless=_DELICATE),
 }
-"""These can cause elections or errors by themselves, so an episode gets one, and only rarely a second."""
+"""These can cause elections or errors by themselves."""
 CONDITIONS: dict[str, Background] = {
-    "slow links": Part(slow_links, weight=LESS, needs=("delay",), min_nodes=PAIR, affinity=_SLOWS_WRITES),
-    "slow disks": Part(slow_disks, weight=LESS, needs=("slow_sync",), affinity=_SLOWS_WRITES),
-    "wrong clock": Part(wrong_clock, weight=MINOR, needs=("clock_jump",), affinity=_SHIFTS_TIMING),
-    "busy clients": Part(busy_clients, weight=FAR_LESS, needs=("surge",)),
-    "operator at work": Part(operator_at_work, weight=LESS, needs=(ACTION,), affinity={Trait.RACES: FAR_MORE}),
-    "interleaved threads": Part(
-        interleaved_threads,
-        weight=FAR_LESS,
-        needs=(INTERLEAVE,),
-        affinity={**_SHIFTS_TIMING, Trait.THREADS: MORE, Trait.RACES: NEVER},
-    ),
+    "slow links": Part(slow_links, needs=("delay",), min_nodes=PAIR),
+    "slow disks": Part(slow_disks, needs=("slow_sync",)),
+    "wrong clock": Part(wrong_clock, needs=("clock_jump",)),
+    "busy clients": Part(busy_clients, needs=("surge",)),
+    "operator at work": Part(operator_at_work, needs=(ACTION,), suits=(Trait.RACES,)),
+    "interleaved threads": Part(interleaved_threads, needs=(INTERLEAVE,), unless=(Trait.RACES,)),
 }
-"""Mild backgrounds, each of which is added independently. Its weight is the odds of that."""
+"""Mild backgrounds. An episode that is not plain gets one of these too."""

@@ -13,7 +13,7 @@ from nemesis.storm.episode import STRIKE, Episode, Hit
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
-from nemesis.storm.tuning import MEDIUM, NORMAL
+from nemesis.storm.tuning import MEDIUM
 
 _WHOLE_NODE = ""
 _FIRST_WORDS = re.compile(r"[A-Za-z][A-Za-z_: -]*[A-Za-z]")
@@ -21,24 +21,23 @@ _FIRST_WORDS = re.compile(r"[A-Za-z][A-Za-z_: -]*[A-Za-z]")
 
 
 def aim_at_child(strike: Fault, children: Sequence[Child], knowledge: Knowledge, draw: Draw) -> Fault:
-    """The whole node and each sort of child take turns, but the node keeps at least a third of the strikes."""
+    """The whole node and each sort of child take turns, and the node is favoured."""
     if not children:
         return strike
-    sorts = _sorts(children)
-    weights = {_WHOLE_NODE: max(NORMAL, sum(sorts.values()) / 2), **sorts}
-    return replace(strike, process=knowledge.choose(f"process for {strike.kind}", weights, draw))
+    options = [_WHOLE_NODE, *_sorts(children)]
+    return replace(strike, process=knowledge.choose(f"process for {strike.kind}", options, draw, [_WHOLE_NODE]))
 
 
 def child_episode(scene: Scene, kind: str, node: str, children: Sequence[Child]) -> Episode:
     """One fault on one child of the node, even if the run does not use that kind on whole nodes."""
-    script = Script(dataclasses.replace(scene, kinds={kind: NORMAL}), STRIKE)
+    script = Script(dataclasses.replace(scene, kinds=(kind,)), STRIKE)
     process = scene.knowledge.choose(f"process for {kind}", _sorts(children), scene.dice.draw)
     script.add(kind, f"agent:{node}", MEDIUM, process=process)
     return Episode((f"{kind} of a child",), script.opening(), tuple(script.faults), hit=Hit(kind))
 
 
-def _sorts(children: Sequence[Child]) -> dict[str, float]:
-    return dict.fromkeys((CHILD + _sort_of(child) for child in children), NORMAL)
+def _sorts(children: Sequence[Child]) -> list[str]:
+    return [CHILD + _sort_of(child) for child in children]
 
 
 def _sort_of(child: Child) -> str:

@@ -20,17 +20,7 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import INTRICATE, scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, MUTE, Script, group
-from nemesis.storm.tuning import (
-    BEYOND_FAILOVER,
-    BRIEF,
-    CENTRAL,
-    DOMINANT,
-    HEAD_START,
-    LONG_HEAD_START,
-    MINOR,
-    SMALLEST_CLUSTER,
-    USUALLY,
-)
+from nemesis.storm.tuning import BEYOND_FAILOVER, BRIEF, HEAD_START, LONG_HEAD_START, SMALLEST_CLUSTER, USUALLY
 from nemesis.triggers import ordinal
 
 _QUICK = "quick"
@@ -41,7 +31,7 @@ _FIRST_CONNECTION = {"window_ns": 1}
 
 @scenario(
     "comeback",
-    weight=CENTRAL,
+    favoured=True,
     needs=("partition",),
     min_nodes=SMALLEST_CLUSTER,
     traits=(Trait.PRECISE, *INTRICATE),
@@ -68,10 +58,12 @@ def comeback(script: Script) -> Opening:
 
 def _choose_pace(scene: Scene) -> str:
     """A quick return keeps the old connections open. But some systems need longer to repair the leader's log."""
-    weights = {}
-    for pace, weight in {_QUICK: DOMINANT, _PATIENT: MINOR}.items():
-        weights[pace] = weight * success_rate(scene.knowledge, completion(scene.stimulus, pace)) ** tuning.SHARPNESS
-    return scene.choose("pace", weights)
+
+    def tries_per_success(pace: str) -> float:
+        return 1 / success_rate(scene.knowledge, completion(scene.stimulus, pace))
+
+    paces = (_QUICK, _PATIENT)
+    return scene.choose("pace", paces, favoured=[min(paces, key=tries_per_success)], cost=tries_per_success)
 
 
 class _Steps:

@@ -11,12 +11,11 @@ from nemesis.storm.kinds import ACTION
 from nemesis.storm.memory import STEADY, SUBJECT, Roles
 from nemesis.storm.scene import Scene
 from nemesis.storm.tuning import EVENLY, LATEST_OCCURRENCE
-from nemesis.triggers import ordinal
 
 
 def likely_stimuli(scene: Scene) -> list[str]:
     """The stimuli of the actions whose names suggest a snapshot."""
-    return [f"{ACTION} {name}" for name in scene.action_weights() if STATE_WORDS.search(name)]
+    return [f"{ACTION} {name}" for name in scene.actions() if STATE_WORDS.search(name)]
 
 
 def compacting_action(scene: Scene) -> str:
@@ -37,19 +36,15 @@ def changes_own_files(scene: Scene, action: str) -> bool:
     return any(changes_directory(site) and _is_caused(roles) for site, roles in sites.items())
 
 
-def action_steps(scene: Scene, action: str) -> dict[str, float]:
-    """Each occurrence of a file operation that sets the action apart from the steady load. Later ones leave more behind."""
+def action_steps(scene: Scene, action: str) -> dict[str, int]:
+    """The file operations that set the action apart from the steady load, and how often it makes each."""
     knowledge = scene.knowledge
-    context = f"{ACTION} {action}"
     usual = {site for site in knowledge.sites_in(STEADY) if knowledge.reach(STEADY, site) > EVENLY}
-    steps = {}
-    for site, roles in knowledge.sites_in(context).items():
-        is_own = site.startswith(FILE) and SUBJECT in roles and site not in usual and not risk_of(site)
-        if is_own:
-            last = min(round(roles[SUBJECT].per_node), LATEST_OCCURRENCE)
-            for nth in range(1, last + 1):
-                steps[f"{ordinal(nth)} {site}"] = knowledge.reach(context, site) * (nth / last) ** 2
-    return steps
+    return {
+        site: min(round(roles[SUBJECT].per_node), LATEST_OCCURRENCE)
+        for site, roles in knowledge.sites_in(f"{ACTION} {action}").items()
+        if site.startswith(FILE) and SUBJECT in roles and site not in usual and not risk_of(site)
+    }
 
 
 def interruptible_actions(scene: Scene) -> list[str]:

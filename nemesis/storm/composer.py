@@ -1,40 +1,29 @@
 """Composes an episode from a stimulus, a strike, a follow-up and backgrounds, in that order.
 
-Each choice takes the option tried least often relative to its weight, so a campaign covers the combinations evenly.
+Each choice takes the least used option, so a campaign covers the combinations evenly.
 A *sweep* instead starts from an untested site, and dictates the stimulus and the strike (``sweeps.py``). Parts
 influence each other only through their *traits* (``parts.py``).
 """
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any, TypeVar
 
 from msgspec.structs import replace as replace_fields
 
 from nemesis.storm.backgrounds import BACKGROUNDS, CONDITIONS, Background
 from nemesis.storm.episode import BACKGROUND, LOAD, STIMULUS, STRIKE, Aim, Episode
 from nemesis.storm.follow_ups import FOLLOW_UPS, with_follow_up
-from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, OUTAGES, STALL
+from nemesis.storm.kinds import ACTION, CRASHES, ERRORS, FAVOURED_KINDS, OUTAGES, STALL
 from nemesis.storm.memory import EFFECTIVE
-from nemesis.storm.parts import Part, Trait, class_of
+from nemesis.storm.parts import AnyPart, Trait, class_of
 from nemesis.storm.scenario import Stimulus
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
 from nemesis.storm.strikes import STRIKES, Strike, strike_at
-from nemesis.storm.tuning import (
-    BRIEF,
-    FAR_MORE,
-    MAJOR,
-    MORE,
-    NORMAL,
-    OVERDUE_EPISODES,
-    RARELY,
-    SHARPNESS,
-)
+from nemesis.storm.tuning import BRIEF, SOMETIMES
 
-CHOSEN_KIND = "strike: "
-"""The prefix of the keys in ``Memory.tried`` that count how often each fault kind was chosen for a strike."""
-AnyPart = TypeVar("AnyPart", bound=Part[Any])
+_MAIN_KINDS = (*OUTAGES, *ERRORS, STALL, ACTION, "delay")
+_MINOR_KIND = "minor kind"
 
 
 def compose(stimulus: Stimulus, scene: Scene) -> Episode:
@@ -74,31 +63,35 @@ class Outline:
             self.names.append(name)
 
     def choose(self, decision: str, parts: Mapping[str, AnyPart]) -> AnyPart:
-        """Choices are counted separately for each set of traits that changes their weights."""
-        unused = {name: part for name, part in parts.items() if name not in self.names}
-        relevant = self.scene.traits & {trait for part in parts.values() for trait in part.affinity}
-        name = self.scene.choose(", ".join([decision, *sorted(relevant)]), self.scene.weights(unused))
+        """Choices are counted separately for each set of traits that changes the options."""
+        scene = self.scene
+        relevant = scene.traits & {trait for part in parts.values() for trait in (*part.suits, *part.unless)}
+        favoured = [name for name, part in parts.items() if part.is_favoured(scene.traits)]
+        name = scene.choose(", ".join([decision, *sorted(relevant)]), scene.possible(parts), favoured)
         self.take(name, *parts[name].traits)
         return parts[name]
 
     def choose_kind(self, among: tuple[str, ...]) -> str:
         """Choose the fault kind of the strike; among all enabled kinds if ``among`` is empty."""
-        scene = self.scene
-        weights = {kind: self._kind_weight(kind) for kind in scene.kinds if not among or kind in among}
-        kind = scene.choose(" ".join(["kind", *among]), weights)
-        scene.knowledge.note(CHOSEN_KIND + kind)
+        kind = _choose_kind(self.scene, among)
         self.take(f"{kind} strike", class_of(kind))
         return kind
 
-    def _kind_weight(self, kind: str) -> float:
-        scene, knowledge = self.scene, self.scene.knowledge
-        weight = scene.kinds[kind]
-        if kind == STALL and scene.can_stall_lines:
-            weight = MAJOR  # as much as a kill, because there are thousands of lines to test
-        if not knowledge.count(CHOSEN_KIND + kind):  # grows with time, so that even a rare kind gets its turn
-            lateness = max(1, knowledge.known.episodes / OVERDUE_EPISODES)
-            weight *= (FAR_MORE if kind in ERRORS else MORE) * lateness**SHARPNESS  # error paths are rarely tested
-        return weight
+
+def _choose_kind(scene: Scene, among: tuple[str, ...]) -> str:
+    """The many minor kinds are one option, or they would get most strikes. But each should soon have struck once."""
+    knowledge, dice = scene.knowledge, scene.dice
+    kinds = [kind for kind in scene.kinds if not among or kind in among]
+    if not scene.extra_actions():
+        kinds = [kind for kind in kinds if kind != ACTION] or kinds
+    minor = [kind for kind in kinds if kind not in _MAIN_KINDS]
+    has_untried = not all(knowledge.times_chosen(_MINOR_KIND, kind) for kind in minor)
+    if not (has_untried and dice.chance(SOMETIMES)):
+        options = [_MINOR_KIND if kind in minor else kind for kind in kinds]
+        option = knowledge.choose(" ".join(["kind", *among]), options, dice.draw, FAVOURED_KINDS)
+        if option != _MINOR_KIND:
+            return option
+    return knowledge.choose(_MINOR_KIND, minor, dice.draw)
 
 
 def alone(stimulus: Stimulus, scene: Scene) -> Episode:
@@ -184,15 +177,8 @@ def _with_probe(episode: Episode, scene: Scene) -> Episode:
 
 def _choose_backgrounds(outline: Outline) -> list[Background]:
     backgrounds = [outline.choose("background", BACKGROUNDS)]
-    if Trait.PLAIN in outline.scene.traits:
-        return backgrounds
-    if outline.scene.dice.chance(RARELY) and Trait.SOLE_WITNESS not in outline.scene.traits:
-        backgrounds.append(outline.choose("second background", BACKGROUNDS))
-    for name, odds in outline.scene.weights(CONDITIONS).items():
-        # If they took turns like other choices, those with equal odds would always come together.
-        if outline.scene.dice.chance(odds / (odds + NORMAL)):
-            outline.take(name)
-            backgrounds.append(CONDITIONS[name])
+    if Trait.PLAIN not in outline.scene.traits and outline.scene.possible(CONDITIONS):
+        backgrounds.append(outline.choose("condition", CONDITIONS))
     return backgrounds
 
 
@@ -200,4 +186,4 @@ def _context(outline: Outline, background: Script) -> str:
     """Sites that a background or its operator action causes must not be attributed to the stimulus alone."""
     disruptive = [name for name in outline.names if name in BACKGROUNDS]
     actions = [str(fault.params["name"]) for fault in background.faults if fault.kind == ACTION]
-    return " with ".join([outline.scene.stimulus, *disruptive[:1], *actions])
+    return " with ".join([outline.scene.stimulus, *disruptive, *actions])

@@ -6,7 +6,7 @@ from nemesis.storm.kinds import WITHHOLD
 from nemesis.storm.parameters import Parameters
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import Script
-from nemesis.storm.tuning import MAJOR, NORMAL, SMALLEST_CLUSTER
+from nemesis.storm.tuning import SMALLEST_CLUSTER
 from nemesis.triggers import VERIFIED
 from nemesis.verification import DEAD_CONNECTION_NS
 
@@ -24,7 +24,7 @@ def dead_connections(script: Script) -> Opening:
     The program must notice that and connect again. The fault ends as soon as all nodes serve.
     """
     scene, dice = script.scene, script.dice
-    node = scene.take_turns("silenced", {script.cluster.follower: MAJOR, LEADER: NORMAL})
+    node = scene.take_turns("silenced", (script.cluster.follower, LEADER))
     window_ns = dice.failover_ns // 2
     params: Parameters = {"window_ns": window_ns, "senders": "silence"}
     limit_ns = 2 * (scene.offer.outage_limit_ns + DEAD_CONNECTION_NS)  # the verification's own limit comes first

@@ -22,10 +22,10 @@ def dependency_episodes(scene: Scene, *, has_workers: bool) -> Iterator[Episode]
     services = {
         f"{node} {program}": (node, program) for node, trust in scene.offer.trust.items() for program in trust.trusted
     }
-    node, program = services[scene.choose("dependency", dict.fromkeys(services, tuning.NORMAL))]
+    node, program = services[scene.choose("dependency", services)]
     kinds = [kind for kind in _LENGTHS_NS if scene.has(kind) and (kind == "pause" or not program)]
     if kinds:
-        kind = scene.choose(f"disturbance of {node} {program}", dict.fromkeys(kinds, tuning.NORMAL))
+        kind = scene.choose(f"disturbance of {node} {program}", kinds)
         script = Script(scene, STIMULUS)
         params = ISOLATE if kind == "partition" else None
         script.add(kind, f"agent:{node}", _LENGTHS_NS[kind], params=params, process=program)

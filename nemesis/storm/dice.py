@@ -6,7 +6,7 @@ from typing import TypeVar
 
 from nemesis.draws import Draw, choice
 from nemesis.storm import tuning
-from nemesis.storm.tuning import DOWNTIME, EVENLY, FLASH, Span
+from nemesis.storm.tuning import BRIEF, EVENLY, FLASH, Span
 
 T = TypeVar("T")
 MICROSECOND = 1000
@@ -54,7 +54,7 @@ class Dice:
         return self.time_between(tuning.SHORTEST_DELAY_NS, FLASH.highest * self.short_ns)
 
     def downtime(self) -> int:
-        return 0 if self.chance(EVENLY) else self.time(DOWNTIME)
+        return 0 if self.chance(EVENLY) else self.time(BRIEF)
 
 
 def clamp(value: float, lowest: float, highest: float) -> float:

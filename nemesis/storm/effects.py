@@ -98,6 +98,10 @@ def failed_tries(knowledge: Knowledge, effect: str) -> int:
     return 0 if knowledge.effect(effect).effects else knowledge.effect(effect).tries
 
 
+def is_hopeless(knowledge: Knowledge, effect: str) -> bool:
+    return failed_tries(knowledge, effect) >= tuning.MOST_FAILED_TRIES
+
+
 def never_seen(memory: Memory) -> list[str]:
     """The effects that never appeared, each with what was tried."""
     knowledge = Knowledge(memory)

@@ -19,39 +19,15 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, INTRICATE, scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script, group
-from nemesis.storm.tuning import (
-    BRIEF,
-    CENTRAL,
-    EVENLY,
-    FAR_MORE,
-    FLASH,
-    HIGH_COST,
-    LEASE,
-    MAJOR,
-    MINOR,
-    MORE,
-    NEVER,
-    NORMAL,
-    PAIR,
-    SMALLEST_CLUSTER,
-    USUALLY,
-    VERY_HIGH_COST,
-)
+from nemesis.storm.tuning import BRIEF, EVENLY, FLASH, LEASE, PAIR, SMALLEST_CLUSTER, USUALLY, VERY_HIGH_COST
 from nemesis.triggers import SERVED
 
-_OUTAGE_WEIGHTS = {"partition": CENTRAL, "pause": MAJOR, "kill": MINOR}
+_LONG_OUTAGES = ("partition", "pause", "kill")
 """The peers of a crashed node get errors at once, whereas messages to a silent one pile up."""
 _SLOW_DISK = "slow_sync"
-_FREEZES = {_SLOW_DISK: CENTRAL, "pause": NORMAL}
+_FREEZES = (_SLOW_DISK, "pause")
 _LEASES_OUTLASTED = (2, 4)
-_LAGS = {
-    "follower in": CENTRAL,
-    "follower out": MAJOR,
-    f"follower {_SLOW_DISK}": NORMAL,
-    "leader in": NORMAL,
-    "leader out": NORMAL,
-    f"leader {_SLOW_DISK}": NORMAL,
-}
+_LAGS = [f"{role} {way}" for role in ("follower", "leader") for way in ("in", "out", _SLOW_DISK)]
 
 
 def tolerated_outages(scene: Scene) -> int:
@@ -70,11 +46,10 @@ def _hold_factor(scene: Scene) -> int:
 
 @scenario(
     "minority away",
-    weight=MAJOR,
-    needs=("partition", "pause", "kill"),
+    needs=_LONG_OUTAGES,
     min_nodes=SMALLEST_CLUSTER,
     traits=(Trait.REBUILDS_STATE, *COMPLETE),
-    affinity={Trait.NO_SURGES: NEVER},
+    unless=(Trait.NO_SURGES,),
     requires=Trait.SPARE_NODES,
     after=("large batch",),
     cost=VERY_HIGH_COST,
@@ -89,13 +64,12 @@ def minority_away(script: Script) -> Opening:
     shortest_ns = max(tuning.SHORTEST_HOLD_NS, tuning.HOLD_FAILOVERS * dice.failover_ns)
     factor = _hold_factor(scene)
     hold_ns = min(factor * shortest_ns, max(shortest_ns, scene.offer.outage_limit_ns))
-    kinds = {kind: weight for kind, weight in _OUTAGE_WEIGHTS.items() if scene.has(kind)}
+    kinds = [kind for kind in _LONG_OUTAGES if scene.has(kind)]
     # A short campaign can afford only one such episode, so the first is the usual case.
     is_first = not scene.knowledge.tally(scene.stimulus).played
-    kind = max(kinds, key=kinds.__getitem__) if is_first else scene.choose("outage", kinds)
+    kind = scene.take_turns("outage", kinds)
     absent = script.cluster.minority[: tolerated_outages(scene)]
-    roles = {"followers": MAJOR, "leader": NORMAL}
-    if scene.fails_over and not is_first and scene.choose("absent", roles) == "leader":
+    if scene.fails_over and scene.take_turns("absent", ("followers", "leader")) == "leader":
         absent = [LEADER, *absent[1:]]
     limit_ns = hold_ns + scene.offer.outage_limit_ns + SECOND
     shape = ISOLATE if kind == "partition" else None
@@ -115,19 +89,17 @@ def minority_away(script: Script) -> Opening:
     return Opening(subject=absent[0], window_ns=0, grace_ns=0)
 
 
-@scenario(
-    "growing lag", weight=MAJOR, needs=("delay",), min_nodes=PAIR, traits=INTRICATE, cost=HIGH_COST, model="TiKV 7995"
-)
+@scenario("growing lag", needs=("delay",), min_nodes=PAIR, traits=INTRICATE, model="TiKV 7995")
 def growing_lag(script: Script) -> Opening:
     """One node's messages or syncs take twice as long at each stage, until they outlast a failover.
 
     Each timeout of the program thus expires at some stage while the answer is still on its way.
     """
     scene, dice = script.scene, script.dice
-    possible = {lag: weight for lag, weight in _LAGS.items() if scene.has(_SLOW_DISK) or _SLOW_DISK not in lag}
-    role, way = scene.choose("lag", possible).split()
+    possible = [lag for lag in _LAGS if scene.has(_SLOW_DISK) or _SLOW_DISK not in lag]
+    role, way = scene.choose("lag", possible, favoured=["follower in"]).split()
     node = LEADER if role == "leader" else script.cluster.follower
-    lag_ns = int(dice.failover_ns * dice.log_uniform(*tuning.FIRST_LAG))
+    lag_ns = dice.time(tuning.SHORT_HEAD_START)
     at_ns = 0
     for _ in range(tuning.LAG_STAGES):
         length_ns = int(tuning.LAGS_PER_STAGE * lag_ns)
@@ -141,7 +113,7 @@ def growing_lag(script: Script) -> Opening:
     return script.opening(subject=node, window_ns=at_ns)
 
 
-@scenario("large batch", needs=("surge",), traits=INTRICATE, affinity={Trait.JUST_BOOTED: MORE}, model="PySyncObj 196")
+@scenario("large batch", needs=("surge",), traits=INTRICATE, suits=(Trait.JUST_BOOTED,), model="PySyncObj 196")
 def large_batch(script: Script) -> Opening:
     """Many writes with large values arrive at once. Usually a follower misses them, and gets them all on its return.
 
@@ -158,7 +130,7 @@ def large_batch(script: Script) -> Opening:
     if trials and not sizes.largest_value(scene.knowledge):
         return opening()
 
-    writes = int(scene.choose("batch", tuning.BATCH_WRITES))
+    writes = int(scene.choose("batch", map(str, tuning.BATCH_WRITES)))
     size = sizes.value_bytes(scene, writes, dice.log_uniform(*tuning.BATCH_BYTES))
     # One group of writes is due in each two thirds of the surge.
     rate = int(1.5 * writes * SECOND / tuning.BURST_NS)
@@ -175,11 +147,11 @@ def large_batch(script: Script) -> Opening:
 
 @scenario(
     "frozen leader",
-    weight=MINOR,
     needs=("pause", _SLOW_DISK),
     min_nodes=SMALLEST_CLUSTER,
     traits=COMPLETE,
-    affinity={Trait.LEASED: FAR_MORE, Trait.UNREPLICATED: NEVER},
+    suits=(Trait.LEASED,),
+    unless=(Trait.UNREPLICATED,),
     model="etcd 15247",
 )
 def frozen_leader(script: Script) -> Opening:
@@ -188,8 +160,8 @@ def frozen_leader(script: Script) -> Opening:
     A paused leader resumes with all its timers overdue. One that waits for its disk acts on them meanwhile.
     """
     scene, dice = script.scene, script.dice
-    weights = {kind: weight for kind, weight in _FREEZES.items() if scene.has(kind)}
-    kind = scene.take_turns("frozen with leases" if Trait.LEASED in scene.traits else "frozen", weights)
+    kinds = [kind for kind in _FREEZES if scene.has(kind)]
+    kind = scene.take_turns("frozen with leases" if Trait.LEASED in scene.traits else "frozen", kinds)
     length_ns = dice.failover_ns + dice.time(LEASE)
     if Trait.LEASED in scene.traits:  # renewals may reach it until it is replaced
         expiry_ns = int(scene.offer.lease_ns * dice.uniform(*_LEASES_OUTLASTED))

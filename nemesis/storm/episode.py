@@ -9,7 +9,8 @@ from typing import NamedTuple
 import msgspec
 
 from nemesis.faults import Fault
-from nemesis.triggers import ENDED, FAULT
+from nemesis.sites import PREFIXES
+from nemesis.triggers import ENDED, FAULT, SAID, event_of
 
 # The ``name`` of a fault says which part of its episode it belongs to.
 BACKGROUND = "background"
@@ -113,6 +114,18 @@ class Episode(msgspec.Struct, frozen=True):
     def combination(self) -> str:
         """The main parts, which similar episodes share."""
         return f"{self.context}: {self.hit.kind}"
+
+
+def stimulus_in(label: str) -> str:
+    """The first part in a fault's ``scenario``, such as "3: election + late links"; "" if it has another form."""
+    _number, _, parts = label.partition(": ")
+    return parts.partition(" + ")[0]
+
+
+def site_of(fault: Fault) -> str:
+    """The site or declared log event that triggers the fault, or ""."""
+    event = event_of(fault.trigger)
+    return event if event.startswith((*PREFIXES, SAID)) else ""
 
 
 def is_strike(fault: Fault) -> bool:

@@ -1,23 +1,25 @@
-"""Switches whole features off for a run: at random (swarm testing), and to get past findings that are already known.
+"""Leaves features out of a run, so that known findings do not keep ending runs.
 
-One fault can hide the bugs of another, as a restart clears a leak. And a shallow bug would end every run early.
+A *feature* is something that a finding may need: a group of fault kinds, an action, a scenario, or faults at one site.
+The campaign decides which to blame (``harness/campaigns/blame.py``).
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 
 from msgspec.structs import replace
 
-from nemesis.draws import Draw
-from nemesis.storm.kinds import ACTION, CLIENT_RESET, ERRORS, INTERLEAVE, SEVER, STALL, WIPE, WITHHOLD
+from nemesis.storm.episode import Episode, site_of
+from nemesis.storm.kinds import ACTION, CLIENT_RESET, CRASHES, ERRORS, INTERLEAVE, SEVER, STALL, WIPE, WITHHOLD
 from nemesis.storm.memory import Memory
 from nemesis.storm.offer import Offer
-from nemesis.storm.table.cells import entries
-from nemesis.storm.tuning import RARELY, USUALLY
 
-POWER_CUTS = "power cuts"
 LARGE_VALUES = "large values"
 FORMING_FAULTS = "faults while the cluster forms"
 _ACTION = "the action "
+_SITE = "faults at "
+_SCENARIO = "the scenario "
+BASIC_FEATURES = {"crashes": CRASHES, "partitions": ("partition",)}
+"""Most scenarios need these, so they are blamed only if nothing else can be."""
 FEATURES: dict[str, tuple[str, ...]] = {
     FORMING_FAULTS: (),
     "replaced members": (WIPE,),
@@ -25,43 +27,52 @@ FEATURES: dict[str, tuple[str, ...]] = {
     "wrong clocks": ("clock_jump", "clock_drift"),
     "late and broken messages": (WITHHOLD, SEVER, CLIENT_RESET),
     "held threads": (STALL, INTERLEAVE),
-    POWER_CUTS: ("power",),
+    "power cuts": ("power",),
     LARGE_VALUES: (),
     "shutdowns": ("terminate",),
     "pauses": ("pause",),
+    **BASIC_FEATURES,
 }
-"""Each with its fault kinds, the likeliest culprits first. Most scenarios need kills and partitions, so those stay."""
-EPISODES_WITH_EVERYTHING = 30
-CAUTION = 4
-"""How many runs avoid a feature for each run that it has ended."""
+"""Each with its fault kinds, the likeliest culprits first."""
+REPEATED_SHARE = 0.15
+"""The share of the runs that known findings may end. It is not zero, because their features may have more bugs."""
 
 
-def features_of(kind: str, action: str) -> list[str]:
+def features_of(kind: str, action: str = "", site: str = "") -> list[str]:
+    """The features that a fault belongs to."""
+    features = [feature for feature, kinds in FEATURES.items() if kind in kinds]
     if action:
-        return [_ACTION + action]
-    return [feature for feature, kinds in FEATURES.items() if kind in kinds]
+        features.append(_ACTION + action)
+    if site:
+        features.append(_SITE + site)
+    return features
 
 
-def culprit(suspects: Mapping[str, int], failures: int) -> str:
-    """The feature that has preceded most failures of a finding, or "". ``suspects`` has the count of each.
-
-    A wrong guess corrects itself, because the finding then recurs without that feature.
-    """
-    ranked = [*(feature for feature in FEATURES if feature in suspects), *sorted(suspects)]
-    likely = [feature for feature in ranked if 2 * suspects[feature] > failures]
-    return max(likely, key=suspects.__getitem__, default="")
+def scenario_feature(stimulus: str) -> str:
+    return _SCENARIO + stimulus
 
 
-def avoided_features(memory: Memory, draw: Draw) -> list[str]:
-    """Each failure buys only a few runs without its feature, because bugs cluster: that feature may have more."""
-    owed = [name for name, failures in memory.hazards.items() if memory.runs_without.get(name, 0) < CAUTION * failures]
-    return [feature for feature in owed if draw() < USUALLY]
+def features_in(episode: Episode) -> set[str]:
+    """The episode's scenario and sites."""
+    sites = filter(None, map(site_of, episode.all_faults))
+    return {scenario_feature(episode.stimulus), *(_SITE + site for site in sites)}
 
 
-def omitted_features(memory: Memory, draw: Draw) -> list[str]:
-    if memory.episodes < EPISODES_WITH_EVERYTHING or any(entry.is_due for entry in entries(memory.table)):
-        return []
-    return [feature for feature in FEATURES if draw() < RARELY]
+def likeliest_first(features: Collection[str]) -> list[str]:
+    """Failures rarely share a site or an action by chance, and leaving one out loses little."""
+    prefixes = (_SITE, _ACTION, *FEATURES, _SCENARIO)
+    return [feature for prefix in prefixes for feature in sorted(features) if feature.startswith(prefix)]
+
+
+def avoided_features(memory: Memory, *, keeps_kinds: bool = False) -> list[str]:
+    """The features that have used up their part of ``REPEATED_SHARE``. ``keeps_kinds``: only sites and scenarios."""
+    repeats = {feature: failures - 1 for feature, failures in memory.hazards.items() if failures > 1}
+    avoided = [feature for feature in repeats if repeats[feature] > REPEATED_SHARE * memory.runs / len(repeats)]
+    return [feature for feature in avoided if not keeps_kinds or feature.startswith((_SITE, _SCENARIO))]
+
+
+def kinds_of(features: Collection[str]) -> set[str]:
+    return {kind for feature in features for kind in FEATURES.get(feature, ())}
 
 
 def offer_without(offer: Offer, features: Collection[str]) -> Offer:
@@ -70,7 +81,7 @@ def offer_without(offer: Offer, features: Collection[str]) -> Offer:
     undoes = {undo: action for undo, action in offer.undoes.items() if unwanted.isdisjoint((undo, action))}
     unwanted |= {*offer.undoes, *offer.undoes.values()} - {*undoes, *undoes.values()}
     actions = tuple(action for action in offer.actions if action not in unwanted)
-    lost_kinds = {kind for feature in features for kind in FEATURES.get(feature, ())}
+    lost_kinds = kinds_of(features)
     if not actions:
         lost_kinds.add(ACTION)
     kinds = tuple(kind for kind in offer.kinds if kind not in lost_kinds)

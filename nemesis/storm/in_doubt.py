@@ -8,7 +8,7 @@ from nemesis.storm.episode import Opening
 from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import DEAF, MUTE, Script, group
-from nemesis.storm.tuning import IN_FLIGHT_NS, MAJOR, NEVER, NORMAL, PAIR, SHORT, SMALLEST_CLUSTER, WAITING_READS
+from nemesis.storm.tuning import IN_FLIGHT_NS, PAIR, SHORT, SMALLEST_CLUSTER, WAITING_READS
 
 LOSSES = ("kill", "partition", "pause", "power")
 _LOSSES = {
@@ -22,11 +22,10 @@ _LOSSES = {
 
 @scenario(
     "writes in doubt",
-    weight=MAJOR,
     needs=LOSSES,
     min_nodes=PAIR,
     traits=COMPLETE,
-    affinity={Trait.NO_FAILOVER: NEVER, Trait.NO_SURGES: NEVER},
+    unless=(Trait.NO_FAILOVER, Trait.NO_SURGES),
 )
 def writes_in_doubt(script: Script) -> Opening:
     """The leader is lost.
@@ -35,7 +34,7 @@ def writes_in_doubt(script: Script) -> Opening:
     that its successor does not know to be committed.
     """
     scene = script.scene
-    loss = scene.take_turns("loss", {name: NORMAL for name, (kind, _) in _LOSSES.items() if scene.has(kind)})
+    loss = scene.take_turns("loss", [name for name, (kind, _) in _LOSSES.items() if scene.has(kind)])
     kind, shape = _LOSSES[loss]
     script.fill_pipeline()
     script.depose(LEADER, SHORT, kind, shape=shape)

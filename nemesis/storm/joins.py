@@ -10,12 +10,10 @@ from msgspec.structs import replace as replace_fields
 from nemesis.aliases import LEADER
 from nemesis.disk_risks import risk_of
 from nemesis.draws import between
-from nemesis.phases import changes_directory
 from nemesis.plan import MILLISECOND
 from nemesis.sites import CODE
 from nemesis.storm import tuning
 from nemesis.storm.compaction import compacting_action
-from nemesis.storm.effects import STATE_WORDS
 from nemesis.storm.endurance import tolerated_outages
 from nemesis.storm.episode import AIMED, STRIKE, TRIGGER_NODE, Episode, Hit, Opening
 from nemesis.storm.kinds import WIPE
@@ -24,15 +22,7 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
-from nemesis.storm.tuning import (
-    CENTRAL,
-    EVENLY,
-    FAR_LESS,
-    FLASH,
-    MAJOR,
-    MORE,
-    NORMAL,
-)
+from nemesis.storm.tuning import EVENLY, FLASH
 
 STEPS_PER_JOIN = (2, 8)
 """How many steps one episode interrupts. An early crash may change the later steps, so it does not take them all."""
@@ -44,7 +34,7 @@ def can_replace(scene: Scene) -> bool:
 
 @scenario(
     JOIN,
-    weight=CENTRAL,
+    favoured=True,
     traits=(Trait.RETRIED, Trait.REBUILDS_STATE, Trait.UNDISTURBED, *COMPLETE),
     after=(NODE_RESTART,),
     untested=can_replace,
@@ -52,13 +42,13 @@ def can_replace(scene: Scene) -> bool:
 def replaced_member(script: Script) -> Opening:
     """Usually the leader has taken a snapshot, so that its log does not suffice for the new node."""
     scene, dice = script.scene, script.dice
-    if scene.take_turns("leader's log", {"compacted": MAJOR, "as it is": NORMAL}) == "compacted":
+    if scene.take_turns("leader's log", ("compacted", "as it is")) == "compacted":
         writing_ns = tuning.SHORTEST_BACKLOG_NS
         script.pile_up(writing_ns, at_ns=-writing_ns - dice.short_ns)
         if compaction := compacting_action(scene):
             script.act(compaction, LEADER, at_ns=-dice.short_ns)
     # No other part may wipe a disk, so the kind is not among those of the run.
-    loss = Script(replace(scene, kinds={WIPE: NORMAL}), script.name)
+    loss = Script(replace(scene, kinds=(WIPE,)), script.name)
     down_ns = dice.time(FLASH)
     loss.add(WIPE, scene.replaceable, down_ns)
     script.faults += loss.faults
@@ -66,20 +56,12 @@ def replaced_member(script: Script) -> Opening:
     return script.opening(subject=scene.replaceable, strike_ns=down_ns + MILLISECOND, grace_ns=dice.failover_ns)
 
 
-def join_steps(scene: Scene) -> dict[str, float]:
-    """The sites that the new node reaches, weighted by how special they are to a join."""
-    knowledge = scene.knowledge
-    steps = {}
-    for site, roles in knowledge.sites_in(JOIN).items():
-        if site.startswith(CODE) or risk_of(site) or SUBJECT not in roles:
-            continue
-        weight = MORE if changes_directory(site) else NORMAL
-        if STATE_WORDS.search(site):
-            weight *= MORE
-        if knowledge.is_reached_at_start(site):
-            weight *= FAR_LESS
-        steps[site] = weight
-    return steps
+def join_steps(scene: Scene) -> list[str]:
+    """The file and log sites that the new node reaches."""
+    sites = scene.knowledge.sites_in(JOIN)
+    return [
+        site for site, roles in sites.items() if SUBJECT in roles and not site.startswith(CODE) and not risk_of(site)
+    ]
 
 
 def crash_joiner(script: Script, join: Opening) -> None:
@@ -87,9 +69,10 @@ def crash_joiner(script: Script, join: Opening) -> None:
     scene = script.scene
     kind = scene.prefer("kill", EVENLY, "kill", "power")
     steps = join_steps(scene)
+    special = [step for step in steps if not scene.knowledge.is_reached_at_start(step)]
     for _ in range(min(len(steps), between(script.dice.draw, *STEPS_PER_JOIN))):
-        step = scene.choose("crashed step", steps)
-        del steps[step]
+        step = scene.choose("crashed step", steps, favoured=special)
+        steps.remove(step)
         script.add(kind, TRIGGER_NODE, FLASH, on=f"agent {join.subject} {step}", at_ns=join.strike_ns)
 
 
@@ -103,7 +86,7 @@ def sparing_preparation(episode: Episode, scene: Scene) -> Episode:
     crashes = tuple(replace_fields(fault, wait_ns=0) for fault in episode.faults if fault.name == AIMED)
     others = (fault for fault in episode.faults if fault.name != AIMED)
     node = episode.opening.subject
-    hold = Script(replace(scene, kinds={"pause": NORMAL}), STRIKE)
+    hold = Script(replace(scene, kinds=("pause",)), STRIKE)
     if "sent" in scene.offer.moments and "pause" not in scene.offer.excluded:
         hold.add("pause", node, FLASH, on=f"agent {node} sent", at_ns=episode.opening.strike_ns)
     return replace_fields(

@@ -4,13 +4,16 @@ A *context* is a situation in which sites are recorded, such as an election. A *
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
+from itertools import chain
 
 from nemesis.draws import Draw
 from nemesis.sites import CODE, FILE
 from nemesis.storm import tuning
 from nemesis.storm.kinds import ACTION
-from nemesis.storm.memory import NODE_RESTART, QUIET, SUBJECT, SURGE, WITHOUT_FAULTS, Memory, Roles, Tally
+from nemesis.storm.memory import NODE_RESTART, SUBJECT, SURGE, WITHOUT_FAULTS, Memory, Roles, Tally
+from nemesis.storm.offer import Offer
+from nemesis.storm.turns import Usage, least_used
 
 _CAMPAIGN = re.compile(r"candida|campaign|vot(e|ing)|(start|begin).*election", re.IGNORECASE)
 _VICTORY = re.compile(r"lead|primary|master|elected|\bwon\b", re.IGNORECASE)
@@ -41,13 +44,20 @@ class Knowledge:
     def times_chosen(self, decision: str, option: str) -> int:
         return self.count(f"{decision}: {option}")
 
-    def choose(self, decision: str, weights: Mapping[str, float], draw: Draw) -> str:
-        """Pick the option chosen least often relative to its weight. Unlike a random choice, this starves no option."""
-
-        def due(option: str) -> float:
-            return (self.times_chosen(decision, option) + tuning.CHOICE_OFFSET + draw()) / weights[option]
-
-        chosen = min((option for option, weight in weights.items() if weight), key=due)
+    def choose(
+        self,
+        decision: str,
+        options: Iterable[str],
+        draw: Draw,
+        favoured: Collection[str] = (),
+        cost: Callable[[str], float] = lambda option: 1,
+    ) -> str:
+        """Take the least used option, and count that. ``cost`` gives the cost of one turn."""
+        usages = {}
+        for option in options:
+            turns = self.times_chosen(decision, option)
+            usages[option] = Usage(turns * cost(option), cost(option), option in favoured)
+        chosen = least_used(usages, draw)
         self.note(f"{decision}: {chosen}")
         return chosen
 
@@ -63,6 +73,14 @@ class Knowledge:
         """The average cost of its episodes."""
         tally = self.tally(scenario)
         return max(1, tally.cost / tally.played) if tally.played else guess
+
+    def action_cost(self, action: str) -> float:
+        return self.cost(f"{ACTION} {action}")
+
+    def is_costly(self, action: str, offer: Offer) -> bool:
+        """An action and its undo lead to each other, so both are costly if one is."""
+        pairs = (pair for pair in offer.undoes.items() if action in pair)
+        return max(map(self.action_cost, chain([action], *pairs))) >= tuning.VERY_HIGH_COST
 
     def effect(self, effect: str) -> Tally:
         return self.known.effects.get(effect, Tally())
@@ -95,15 +113,9 @@ class Knowledge:
         return corrected**2  # pushes accidental sightings towards zero
 
     def reliability(self, context: str, site: str) -> float:
-        """A cautious estimate of that chance, for comparing contexts. Periodic work, such as a snapshot, also happens
-        by accident in contexts that do not wait for it, so one sighting does not count there."""
+        """A cautious estimate of that chance. One sighting does not count, because periodic work may have caused it."""
         recordings = self.known.observed[context]
         sightings = min(recordings, self._sightings(context, site))
-        # The steady load of a quiet period sometimes completes the work that writes cause.
-        waits_for_timer = context == QUIET and site not in self.sites_in(SURGE)
-        is_new_action = context.startswith(f"{ACTION} ") and recordings < tuning.TRIES
-        if context == SURGE or waits_for_timer or is_new_action:
-            return sightings / (recordings + tuning.MINOR)
         return (sightings - 1) / recordings
 
     def usual_sites(self) -> set[str]:

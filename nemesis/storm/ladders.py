@@ -67,8 +67,8 @@ class Ladder:
         if higher_ns is not None:
             return Attempt(self.effect, higher_ns)
         # The effect may merely be invisible, so all lengths keep their turns, at equal costs.
-        weights = {str(rung_ns): tried[0] / rung_ns for rung_ns in tried}
-        return Attempt(self.effect, int(knowledge.choose(f"length without {self.effect}", weights, dice.draw)))
+        length = knowledge.choose(f"length without {self.effect}", map(str, tried), dice.draw, cost=int)
+        return Attempt(self.effect, int(length))
 
     def _with_margin(self, knowledge: Knowledge, sufficient_ns: int) -> int:
         """A first guess that has worked only once may be just at the threshold.

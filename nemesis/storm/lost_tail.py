@@ -12,7 +12,7 @@ from nemesis.storm.follow_ups import depend_on_its_disk
 from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import ISOLATE, Script, group
-from nemesis.storm.tuning import FLASH, NEVER, NORMAL, SHORT, SMALLEST_CLUSTER, USUALLY
+from nemesis.storm.tuning import FLASH, SHORT, SMALLEST_CLUSTER, USUALLY
 from nemesis.triggers import ENDED, FAULT, SERVED
 
 _NEEDED = "needed"
@@ -24,7 +24,7 @@ _NEEDED = "needed"
     needs=("partition",),
     min_nodes=SMALLEST_CLUSTER,
     traits=(Trait.DEPOSES, *COMPLETE),
-    affinity={Trait.NO_FAILOVER: NEVER},
+    unless=(Trait.NO_FAILOVER,),
 )
 def lost_tail(script: Script) -> Opening:
     """The leader is cut off, and takes more writes than will replace them.
@@ -33,11 +33,8 @@ def lost_tail(script: Script) -> Opening:
     """
     scene = script.scene
     election = scene.election()
-    ways = {
-        "at once": NORMAL if election and all(map(scene.has, ("kill", "power", "surge"))) else NEVER,
-        "later": NORMAL,
-    }
-    if scene.take_turns("needed", ways) == "at once" and election:
+    has_kinds = all(map(scene.has, ("kill", "power", "surge")))
+    if election and has_kinds and scene.take_turns("needed", ("at once", "later")) == "at once":
         return _needed_at_once(script, election)
     script.depose(LEADER, SHORT, "partition", shape=ISOLATE)
     _write_tail(script)

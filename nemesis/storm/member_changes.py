@@ -7,12 +7,11 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script, group
-from nemesis.storm.tuning import CENTRAL, FLASH, MAJOR, NEVER, NORMAL, SMALLEST_CLUSTER
+from nemesis.storm.tuning import FLASH, SMALLEST_CLUSTER
 
 
 @scenario(
     "stored members",
-    weight=MAJOR,
     needs_all=(ACTION, "kill"),
     min_nodes=SMALLEST_CLUSTER,
     traits=COMPLETE,
@@ -80,13 +79,9 @@ def _choose_change(scene: Scene) -> str:
     can_shrink = len(cluster.members) > SMALLEST_CLUSTER
     if Trait.SWEPT in scene.traits:
         return "none"
-    changes = {
-        "add": CENTRAL if can_shrink or cluster.removed else NEVER,
-        "remove": NORMAL if can_shrink else NEVER,
-        "join": MAJOR if can_join else NEVER,
-        "rejoin": NORMAL if can_join else NEVER,
-        "none": MAJOR,
-    }
+    can_add = can_shrink or bool(cluster.removed)
     # A restart reads the members from the disk again, so the episodes without further faults suit this best.
-    is_best_chance = Trait.UNDISTURBED in scene.traits and changes["add"]
-    return "add" if is_best_chance else scene.choose("members", changes)
+    if can_add and Trait.UNDISTURBED in scene.traits:
+        return "add"
+    possible = {"add": can_add, "remove": can_shrink, "join": can_join, "rejoin": can_join, "none": True}
+    return scene.choose("members", [change for change in possible if possible[change]], favoured=["add"])

@@ -16,7 +16,7 @@ from nemesis.disk_risks import risk_of
 from nemesis.sites import CODE
 from nemesis.storm.parts import class_of
 from nemesis.storm.table.counts import Table
-from nemesis.storm.tuning import MORE, MOST_SITES, NORMAL, TIMES_KEPT
+from nemesis.storm.tuning import MOST_SITES, TIMES_KEPT
 
 # The contexts from which the search learns what a system does without faults, in an election and at a start.
 STEADY = "steady load"
@@ -72,7 +72,7 @@ class Hits(NamedTuple):
 
 Roles = dict[str, Hits]
 Cause = tuple[tuple[str, str], ...]
-"""The faults that lead to a finding, each as its kind and its site or ""."""
+"""Faults, each as its kind and its site."""
 
 
 class Totals(msgspec.Struct, frozen=True):
@@ -90,8 +90,6 @@ class Tally(msgspec.Struct, frozen=True, omit_defaults=True):
     """The tries of a scenario that ran to their end. Others were avoided, or cut short by the end of a run."""
     effects: int = 0
     """The tries that did what they were meant to do."""
-    novel: int = 0
-    """The tries that reached a new site, or struck one with a new kind of fault."""
     cost: int = 0
 
     def plus(self, other: Tally) -> Tally:
@@ -161,15 +159,14 @@ class Memory(msgspec.Struct, omit_defaults=True):
 
     # ``add`` does not merge this group of fields. A run reports the first, and its campaign sets the others.
     records: list[EpisodeRecord] = []
-    avoided: list[Cause] = []
-    repeats: dict[str, int] = {}
-    """``Episode.combination`` -> how often it has led to a finding that was already known."""
     unconfirmed: dict[str, int] = {}
     """A site that no run has reached since a rebuild -> the value of ``episodes`` after which it is forgotten."""
     preferred: list[str] = []
     """The source lines that deserve most of the search, such as those of the functions that a commit has changed."""
     hazards: dict[str, float] = {}
     """A feature -> how many runs have ended in a finding which seems to need it."""
+    runs: int = 0
+    """The runs in which the ``hazards`` were counted."""
 
     table: Table = msgspec.field(default_factory=Table)
 
@@ -194,12 +191,6 @@ class Memory(msgspec.Struct, omit_defaults=True):
         self.failovers_ns = (self.failovers_ns + other.failovers_ns)[-TIMES_KEPT:]
         self.recoveries_ns = (self.recoveries_ns + other.recoveries_ns)[-TIMES_KEPT:]
         self.capacities = (self.capacities + other.capacities)[-TIMES_KEPT:]
-
-    def priority(self, site: str) -> float:
-        """Risky disk states come first, but those of one kind share their priority: threads that merely write at the
-        same time produce one for each pair of files, which would crowd out all other sites."""
-        risk = risk_of(site)
-        return MORE / self.risks.get(risk, 1) if risk else NORMAL
 
     def all_sites(self) -> set[str]:
         return {*self.strikes, *(site for sites in self.sites.values() for site in sites)}

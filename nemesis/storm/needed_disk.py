@@ -7,30 +7,19 @@ from nemesis.storm.kinds import CRASHES, ERRORS
 from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import INTRICATE, scenario
 from nemesis.storm.script import Script, group
-from nemesis.storm.tuning import (
-    CENTRAL,
-    FLASH,
-    MAJOR,
-    MEDIUM,
-    NEVER,
-    NORMAL,
-    SHORT,
-    SMALLEST_CLUSTER,
-    USUALLY,
-)
+from nemesis.storm.tuning import FLASH, MEDIUM, SHORT, SMALLEST_CLUSTER, USUALLY
 
-_ERROR_WEIGHTS = {"sync_error": CENTRAL, "disk_full": NORMAL, "io_error": NORMAL}
+_HARDEST_FIRST = ("sync_error", "disk_full", "io_error")
 """A failed sync is the hardest to handle, because a retry succeeds."""
 
 
 @scenario(
     "needed disk fails",
-    weight=MAJOR,
     needs=ERRORS,
     min_nodes=SMALLEST_CLUSTER,
     traits=INTRICATE,
     after=("large batch",),
-    affinity={Trait.UNREPLICATED: NEVER},
+    unless=(Trait.UNREPLICATED,),
     model="ovsdb-sync-error",
 )
 def needed_disk_fails(script: Script) -> Opening:
@@ -41,10 +30,10 @@ def needed_disk_fails(script: Script) -> Opening:
     keep committing while the disk is slow, so that the failure hits a backlog of several pages.
     """
     scene, dice, cluster = script.scene, script.dice, script.cluster
-    kind = scene.take_turns("error", {kind: weight for kind, weight in _ERROR_WEIGHTS.items() if scene.has(kind)})
-    node = scene.choose(f"disk of {kind}", {cluster.follower: MAJOR, LEADER: NORMAL})
+    kind = scene.take_turns("error", [kind for kind in _HARDEST_FIRST if scene.has(kind)])
+    node = scene.choose(f"disk of {kind}", (cluster.follower, LEADER))
     error_ns = dice.time(MEDIUM)
-    if scene.choose(f"minority at {kind}", {"leaves first": NORMAL, "leaves afterwards": NORMAL}) == "leaves first":
+    if scene.choose(f"minority at {kind}", ("leaves first", "leaves afterwards")) == "leaves first":
         leaves_ns = -tuning.IN_FLIGHT_NS
     else:
         leaves_ns = error_ns + dice.moment_ns

@@ -24,9 +24,7 @@ from nemesis.storm.tuning import (
     EVENLY,
     FLASH,
     MEDIUM,
-    NORMAL,
     SHORT,
-    SLOW_HOP,
     SOMETIMES,
     USUALLY,
     WITHIN_FAILOVER,
@@ -72,7 +70,7 @@ def overtaken_snapshot(script: Script, aim: Aim) -> Hit:
 
 def after_an_election(script: Script, aim: Aim) -> Hit:
     """The receiver is cut off while its messages are withheld, and gets them when the others have chosen a leader."""
-    role = script.scene.take_turns("receiver", {"leader": NORMAL, "follower": NORMAL})
+    role = script.scene.take_turns("receiver", ("leader", "follower"))
     if role == "leader":
         _to_deposed_leader(script, aim)
     else:
@@ -100,9 +98,7 @@ def _to_deposed_leader(script: Script, aim: Aim) -> None:
     Otherwise its timers run, and it gets long enough to retry those requests together with newer ones.
     """
     scene, dice = script.scene, script.dice
-    is_paused = (
-        scene.has("pause") and scene.take_turns("deposed leader", {"running": NORMAL, "paused": NORMAL}) == "paused"
-    )
+    is_paused = scene.has("pause") and scene.take_turns("deposed leader", ("running", "paused")) == "paused"
     _keep_requests_in_flight(script, aim)
     if dice.chance(SOMETIMES):
         starts = _start_sites(scene, aim)
@@ -148,7 +144,7 @@ def _once_replaced(script: Script) -> dict[str, Any]:
 def _keep_requests_in_flight(script: Script, aim: Aim) -> None:
     """Slow the leader's messages down until the strike, and send requests that its followers must forward."""
     dice = script.dice
-    hop_ns = min(dice.time(SLOW_HOP), tuning.LONGEST_SLOWDOWN_NS)
+    hop_ns = min(dice.time(BRIEF), tuning.LONGEST_SLOWDOWN_NS)
     lead_ns = dice.moment_ns + hop_ns
     length_ns = lead_ns + aim.opening.window_ns
     when: dict[str, Any] = {"at_ns": aim.opening.strike_ns - lead_ns, "until": STRUCK}

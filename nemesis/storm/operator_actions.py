@@ -9,13 +9,11 @@ from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.offer import Offer
 from nemesis.storm.tuning import (
     EPISODES_BEFORE_SMALL_CLUSTERS,
+    MOST_FAILED_TRIES,
     MOST_REPAIRS,
-    NORMAL,
-    READMISSION,
-    SMALL_CLUSTER,
+    RARELY,
     SMALLEST_CLUSTER,
     SOMETIMES,
-    TRIES,
     USUALLY,
 )
 
@@ -45,14 +43,22 @@ class Operator:
         """Node -> the actions that were run to get it verified again, since it last was."""
         self._undo_chance = choice(draw, (USUALLY, USUALLY, SOMETIMES))
         """The chance that the next episode undoes an action. It is low in some runs, so that changes accumulate."""
-        counts = {"0": NORMAL}
-        if offer.removals() and knowledge.known.episodes >= EPISODES_BEFORE_SMALL_CLUSTERS:
-            counts |= {str(len(nodes) - members): SMALL_CLUSTER for members in range(fewest, len(nodes))}
-        if offer.removals():
-            counts |= {str(count): NORMAL for count in range(len(nodes) - SMALLEST_CLUSTER + 1)}
-        self._vacancies = int(knowledge.choose("removed nodes", counts, draw)) if len(counts) > 1 else 0
+        self._vacancies = self._choose_vacancies(knowledge, fewest)
         """How many nodes this run removes at its start."""
         self._removal_tries = self._vacancies + 1  # a system may refuse to become so small
+
+    def _choose_vacancies(self, knowledge: Knowledge, fewest: int) -> int:
+        removals = self._offer.removals()
+        if not removals or any(knowledge.is_costly(removal, self._offer) for removal in removals):
+            return 0
+
+        def counts_down_to(members: int) -> list[str]:
+            spare = max(0, len(self._nodes) - members)
+            return [str(count) for count in range(spare + 1)]
+
+        usual = counts_down_to(SMALLEST_CLUSTER)
+        counts = usual if knowledge.known.episodes < EPISODES_BEFORE_SMALL_CLUSTERS else counts_down_to(fewest)
+        return int(knowledge.choose("removed nodes", counts, self._draw, favoured=usual)) if len(counts) > 1 else 0
 
     def next_repair(self, excused: Mapping[str, str]) -> tuple[str, str] | None:
         """An action and its node, if that node is excused from verifications only because an outcome is in doubt.
@@ -89,14 +95,14 @@ class Operator:
         staying_out = self.removed[: self._vacancies]
         due = [(action, node) for action, node in self._to_undo if node not in staying_out]
         candidates = due or list(self._to_undo)
-        chance = self._undo_chance if due else READMISSION
+        chance = self._undo_chance if due else RARELY
         if self._is_small():
             chance = 1 if due else SOMETIMES
         if not candidates or self._draw() >= chance:
             return None
         undo = candidates[0]
         self._to_undo[undo] += 1
-        if self._to_undo[undo] >= TRIES:
+        if self._to_undo[undo] >= MOST_FAILED_TRIES:
             del self._to_undo[undo]
         return undo
 
@@ -112,7 +118,9 @@ class Operator:
                     self.removed.remove(node)
             elif outcome != RUNNING:
                 self._refused.add((action, node))
-            tried = 0 if outcome == DONE else TRIES - 1  # a failed action may still have taken effect, so undo it once
+            tried = (
+                0 if outcome == DONE else MOST_FAILED_TRIES - 1
+            )  # a failed action may still have taken effect, so undo it once
             for undo, undone in self._offer.undoes.items():
                 if undone == action:
                     self._to_undo[undo, node] = tried

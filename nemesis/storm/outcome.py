@@ -7,9 +7,7 @@ from dataclasses import dataclass, field
 from nemesis.sites import CODE
 from nemesis.storm import tuning
 from nemesis.storm.episode import Episode
-from nemesis.storm.kinds import ACTION
 from nemesis.storm.memory import FRESH, Discovery, EpisodeRecord, Memory, Tally, Totals
-from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 
 
@@ -24,7 +22,6 @@ class Outcome:
     struck_node: int | None = None
     struck_sites: list[tuple[str, str]] = field(default_factory=list)
     """The fault kind and the site of each strike that has fired."""
-    has_new_strike: bool = False
     took_effect: bool = False
     """Whether its strike has hit, or without one, whether its stimulus has got to its last step."""
     aimed_strikes: int = 0
@@ -46,11 +43,7 @@ class Outcome:
 
 def _gain(discoveries: Sequence[Discovery]) -> float:
     """The yield of an episode. It is logarithmic, because one new behaviour brings many sites at once."""
-    total = 0.0
-    for discovery in discoveries:
-        value = tuning.NORMAL if discovery.is_new else tuning.FAR_LESS
-        total += value * tuning.LESS if discovery.site.startswith(CODE) else value  # one new branch has several lines
-    return math.log1p(total)
+    return math.log1p(len(discoveries))
 
 
 def record_of(episode: Episode, outcome: Outcome, discoveries: Sequence[Discovery]) -> EpisodeRecord:
@@ -76,20 +69,9 @@ def learn(scene: Scene, episode: Episode, outcome: Outcome, discoveries: Sequenc
     """Credit the episode's parts with its cost and yield."""
     knowledge = scene.knowledge
     if episode.scenario:
-        # The actions of these stimuli belong to them, and cost far less than the rest.
-        owns_actions = episode.opening.attempt or Trait.SELF_CONTAINED in episode.traits
-        is_own_cost = owns_actions or not _has_added_action(episode)
-        cost = outcome.cost if is_own_cost else round(knowledge.cost(episode.scenario))
-        is_novel = outcome.has_new_strike or any(discovery.is_new for discovery in discoveries)
-        tally = Tally(played=1, effects=int(outcome.took_effect), novel=int(is_novel), cost=cost)
+        tally = Tally(played=1, effects=int(outcome.took_effect), cost=outcome.cost)
         knowledge.note_scenario(episode.scenario, tally)
     if outcome.is_routine:
         return
     totals = Totals(episodes=1, cost=outcome.cost, gain=_gain(discoveries))
     knowledge.add(Memory(parts=dict.fromkeys((FRESH, *episode.parts), totals)))
-
-
-def _has_added_action(episode: Episode) -> bool:
-    """Whether it runs an operator action that is not its stimulus, and whose cost must not be charged to that."""
-    actions = {f"{ACTION} {fault.params['name']}" for fault in episode.all_faults if fault.kind == ACTION}
-    return bool(actions - {episode.stimulus})

@@ -42,7 +42,7 @@ _GENERATORS: dict[str, Callable[[Dice], Parameters]] = {
     "io_error": lambda dice: {"operations": dice.pick(tuning.FAILED_OPERATIONS)},
     "stutter": lambda dice: {"running": _share(dice), "period_ns": dice.time(tuning.WITHIN_FAILOVER)},
     "withhold": lambda dice: {"window_ns": dice.time(tuning.BRIEF)},
-    "sever": lambda dice: {"after_bytes": dice.within(min(tuning.SEVERED_BYTES))},
+    "sever": lambda dice: {"after_bytes": dice.within(tuning.MOST_SEVERED_BYTES)},
     "clock_jump": _clock_jump,
     "clock_drift": lambda dice: {"rate": _share(dice, tuning.CLOCK_RATE)},
 }

@@ -1,13 +1,10 @@
 """What the composer knows about a part of an episode. Parts never name each other; they have and react to traits."""
 
-import math
-from collections.abc import Collection, Mapping
-from dataclasses import KW_ONLY, dataclass, field
+from dataclasses import KW_ONLY, dataclass
 from enum import StrEnum
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from nemesis.storm.kinds import CRASHES, DESTRUCTIVE, ERRORS, OUTAGES, STALL, WITHHOLD
-from nemesis.storm.tuning import NORMAL
 
 Build = TypeVar("Build")
 
@@ -102,7 +99,6 @@ class Trait(StrEnum):
     """The cluster has one member."""
     SHRUNK = "shrunk"
     """Removals have left too few members to replace a leader."""
-    REPLACES_NODES = "replaces nodes"
     WATCHED = "watched"
     """Clients keep streams open."""
     LEASED = "leased"
@@ -132,20 +128,25 @@ class Part(Generic[Build]):
     build: Build
     """The function that writes its faults."""
     _: KW_ONLY
-    weight: float = NORMAL
+    favoured: bool = False
+    """Whether it always gets a larger share (``turns.py``)."""
     needs: tuple[str, ...] = ()
     """One of these fault kinds must be enabled."""
     needs_all: tuple[str, ...] = ()
     min_nodes: int = 1
     traits: tuple[Trait, ...] = ()
-    affinity: Mapping[Trait, float] = field(default_factory=dict)
-    """Factors on the weight, for the traits of the parts that are already chosen."""
     requires: Trait | None = None
-    """A trait that one of those parts must have."""
+    """A trait that the system, or a part that is already chosen, must have."""
+    unless: tuple[Trait, ...] = ()
+    """Any of these traits rules it out."""
+    suits: tuple[Trait, ...] = ()
+    """Any of these traits makes it favoured."""
 
-    def weight_with(self, traits: Collection[str]) -> float:
-        if self.requires and self.requires not in traits:
-            return 0
-        if not self.affinity:
-            return self.weight
-        return self.weight * math.prod(factor for trait, factor in self.affinity.items() if trait in traits)
+    def fits(self, traits: frozenset[str]) -> bool:
+        return traits.isdisjoint(self.unless) and (self.requires is None or self.requires in traits)
+
+    def is_favoured(self, traits: frozenset[str]) -> bool:
+        return self.favoured or not traits.isdisjoint(self.suits)
+
+
+AnyPart = TypeVar("AnyPart", bound=Part[Any])

@@ -13,7 +13,6 @@ from nemesis.chained_scheduler import GRID_NS, REPORT_DELAY_NS, successes
 from nemesis.faults import Fault
 from nemesis.sites import CODE, step_of
 from nemesis.storm import effects
-from nemesis.storm.avoidance import site_of
 from nemesis.storm.episode import (
     AIMED,
     BACKGROUND,
@@ -25,6 +24,7 @@ from nemesis.storm.episode import (
     Episode,
     is_strike,
     peer_aliases,
+    site_of,
 )
 from nemesis.storm.fitting import Throughput, note_load
 from nemesis.storm.follow_ups import depend_on_its_disk
@@ -321,7 +321,6 @@ class Player:
         event = event_of(fault.trigger)
         crash_follows = fault.kind == STALL and event.startswith(CODE) and fault.until
         label = STALL_AND_CRASH if crash_follows else fault.kind
-        self._outcome.has_new_strike |= not self._knowledge.strikes(event, label)
         self._knowledge.add(Memory(strikes={event: {label: 1}}))
         if site_of(fault):
             self._outcome.struck_sites.append((fault.kind, event))

@@ -16,7 +16,7 @@ from nemesis.storm.parameters import Parameters
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import ISOLATE, Script, group
-from nemesis.storm.tuning import EVENLY, FLASH, LONG_HEAD_START, SOMETIMES, TRIES
+from nemesis.storm.tuning import EVENLY, FIRST_EPISODES, FLASH, LONG_HEAD_START, SOMETIMES
 
 PROMOTION = "promotion"
 RECOVERY = "recovery"
@@ -29,7 +29,7 @@ def is_promotion_due(scene: Scene, episode: Episode, *, had_effect: bool | None)
         return False
     if Trait.SWEPT in episode.traits:
         return False
-    is_routine = scene.knowledge.tally(episode.stimulus).played > TRIES
+    is_routine = scene.knowledge.tally(episode.stimulus).played > FIRST_EPISODES
     return not is_routine or scene.dice.chance(EVENLY)
 
 

@@ -11,10 +11,10 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.races import interleaved_threads
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import Script, group
-from nemesis.storm.tuning import CENTRAL, DOMINANT, EVENLY, LOW_COST, MAJOR, NORMAL, SLOWDOWN, USUALLY
+from nemesis.storm.tuning import EVENLY, FLASH, LOW_COST, USUALLY
 
 
-@scenario("lost replies", weight=CENTRAL, needs=(CLIENT_RESET,), cost=LOW_COST, traits=COMPLETE)
+@scenario("lost replies", favoured=True, needs=(CLIENT_RESET,), cost=LOW_COST, traits=COMPLETE)
 def lost_replies(script: Script) -> Opening:
     """Connections break after the nodes have acted. A client that then repeats its request must not cause it twice."""
     length_ns = 2 * script.dice.short_ns
@@ -24,7 +24,7 @@ def lost_replies(script: Script) -> Opening:
     return script.opening(grace_ns=0)
 
 
-@scenario("overdue replies", weight=MAJOR, needs=("pause",), requires=Trait.SPECIFIED, traits=COMPLETE)
+@scenario("overdue replies", needs=("pause",), requires=Trait.SPECIFIED, traits=COMPLETE)
 def overdue_replies(script: Script) -> Opening:
     """Requests wait at paused nodes until the clients time out. If they retry, the nodes later find both copies."""
     dice = script.dice
@@ -33,7 +33,7 @@ def overdue_replies(script: Script) -> Opening:
     return script.opening(grace_ns=0)
 
 
-@scenario("contention", weight=DOMINANT, needs=("surge",), requires=Trait.SPECIFIED, cost=LOW_COST, traits=COMPLETE)
+@scenario("contention", favoured=True, needs=("surge",), requires=Trait.SPECIFIED, cost=LOW_COST, traits=COMPLETE)
 def contention(script: Script) -> Opening:
     """Changes arrive together at every node, while slow syncs, messages and threads widen the gaps between their steps."""
     dice = script.dice
@@ -41,8 +41,8 @@ def contention(script: Script) -> Opening:
     opening = script.opening(grace_ns=0)
     if len(script.cluster.members) > 1:
         script.fix_message_delay()
-    if script.scene.take_turns("gap", {"locks": MAJOR, "anywhere": NORMAL}) == "locks":
-        script.add("slow_sync", "all", length_ns, params={"delay_ns": dice.time(SLOWDOWN) // 2})
+    if script.scene.take_turns("gap", ("locks", "anywhere")) == "locks":
+        script.add("slow_sync", "all", length_ns, params={"delay_ns": dice.time(FLASH) // 2})
         script.add(
             INTERLEAVE, "all", length_ns, params={"at": WAKE, "share": USUALLY, "longest_ns": tuning.WAKE_HOLD_NS}
         )

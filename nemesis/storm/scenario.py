@@ -1,4 +1,4 @@
-"""A scenario: one thing that the search can choose to play. ``selection.py`` has the rule that chooses."""
+"""A scenario: one thing that the search can choose to play. ``selection.py`` chooses among them."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -18,7 +18,7 @@ COMPLETE = (Trait.SELF_CONTAINED, *INTRICATE)
 
 @dataclass(frozen=True, kw_only=True)
 class Scenario(Part[Build]):
-    """One thing that the search can play. Its ``weight`` sets its share of the campaign's processor time."""
+    """One thing that the search can play."""
 
     name: str
     cost: int = USUAL_COST
@@ -27,8 +27,8 @@ class Scenario(Part[Build]):
     """If the search must find out how many writes it needs: the lengths to try."""
     after: tuple[str, ...] = ()
     """The scenarios to play first, because it uses what they show."""
-    untested: Callable[[Scene], float] = lambda scene: 1
-    """How much it has left to test, from 0 to 1. At 0 it cannot be played."""
+    untested: Callable[[Scene], bool] = lambda scene: True
+    """Whether it has anything to test now."""
     model: str = ""
     """A public bug of the class that it looks for."""
 

@@ -3,19 +3,22 @@
 ``episode.py`` defines an episode and its parts, and ``parts.py`` their traits.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
 from nemesis.aliases import LEADER, follower_aliases
 from nemesis.draws import weighted
 from nemesis.storm.dice import Dice
-from nemesis.storm.kinds import ACTION, CRASHES
+from nemesis.storm.episode import Episode
+from nemesis.storm.features import features_in
+from nemesis.storm.kinds import ACTION, CRASHES, FAVOURED_KINDS
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import LINES_KNOWN
 from nemesis.storm.offer import Offer
-from nemesis.storm.parts import Part
-from nemesis.storm.tuning import HIGH_COST, MARGINAL, MINOR, NORMAL, SMALLEST_CLUSTER, SOMETIMES, VERY_HIGH_COST
+from nemesis.storm.parts import AnyPart, Part
+from nemesis.storm.tuning import SMALLEST_CLUSTER, SOMETIMES
+from nemesis.storm.turns import share
 from nemesis.triggers import FAILOVER
 
 
@@ -50,8 +53,8 @@ class Cluster:
 @dataclass(frozen=True)
 class Scene:
     offer: Offer
-    kinds: Mapping[str, float]
-    """The enabled fault kinds, with their weights."""
+    kinds: tuple[str, ...]
+    """The enabled fault kinds."""
     cluster: Cluster
     knowledge: Knowledge
     dice: Dice
@@ -61,43 +64,47 @@ class Scene:
     """The key under which the episode's sites and choices are remembered."""
     replaceable: str = ""
     """A follower that may now lose its disk and be replaced, if there is one."""
+    avoided: frozenset[str] = frozenset()
+    """The features that this run leaves out (``features.py``). ``kinds`` and ``offer`` already lack theirs."""
 
     def having(self, *traits: str) -> "Scene":
         return replace(self, traits=self.traits.union(traits))
 
     def has(self, *kinds: str) -> bool:
-        return not self.kinds.keys().isdisjoint(kinds)
+        return any(kind in self.kinds for kind in kinds)
 
-    def choose(self, decision: str, weights: Mapping[str, float]) -> str:
-        """The option that has been tried least with this stimulus, relative to its weight."""
-        return self.knowledge.choose(f"{decision} in {self.stimulus}", weights, self.dice.draw)
+    def avoids(self, episode: Episode) -> bool:
+        """Whether this run leaves out the episode's scenario, or one of its sites."""
+        return bool(self.avoided) and not self.avoided.isdisjoint(features_in(episode))
 
-    def take_turns(self, decision: str, weights: Mapping[str, float]) -> str:
-        """Like ``choose``, but first each option once, in the given order. A short campaign gets only to the first ones."""
-        untried = [option for option, weight in weights.items() if weight and not self.times_chosen(decision, option)]
-        return self.choose(decision, {untried[0]: NORMAL} if untried else weights)
+    def choose(
+        self,
+        decision: str,
+        options: Iterable[str],
+        favoured: Collection[str] = (),
+        cost: Callable[[str], float] = lambda option: 1,
+    ) -> str:
+        """The option that has been used least with this stimulus."""
+        return self.knowledge.choose(f"{decision} in {self.stimulus}", options, self.dice.draw, favoured, cost)
 
-    def times_chosen(self, decision: str, option: str) -> int:
-        return self.knowledge.times_chosen(f"{decision} in {self.stimulus}", option)
+    def take_turns(self, decision: str, options: Iterable[str]) -> str:
+        """Like ``choose``, but the order decides between equals. A short campaign gets only to the first options."""
+        return self.knowledge.choose(f"{decision} in {self.stimulus}", options, draw=lambda: 0)
 
-    def weights(self, parts: Mapping[str, Part[Any]]) -> dict[str, float]:
-        """The parts that are possible here, weighted by their affinities."""
-        weights = {}
-        enabled = frozenset(self.kinds)
-        size = len(self.cluster.members)
-        for name, part in parts.items():
-            has_kinds = (not part.needs or not enabled.isdisjoint(part.needs)) and enabled.issuperset(part.needs_all)
-            if size >= part.min_nodes and has_kinds and (weight := part.weight_with(self.traits)):
-                weights[name] = weight
-        return weights
+    def possible(self, parts: Mapping[str, AnyPart]) -> dict[str, AnyPart]:
+        return {name: part for name, part in parts.items() if self._allows(part)}
+
+    def _allows(self, part: Part[Any]) -> bool:
+        has_kinds = (not part.needs or self.has(*part.needs)) and all(map(self.has, part.needs_all))
+        return has_kinds and len(self.cluster.members) >= part.min_nodes and part.fits(self.traits)
 
     def node(self) -> str:
         """A random member, which is the leader about half of the time."""
         return LEADER if self.dice.chance(SOMETIMES) else self.dice.pick(self.cluster.members)
 
     def kind(self, *among: str) -> str | None:
-        """A weighted random choice among these fault kinds; None if none of them is enabled."""
-        weights = {kind: weight for kind, weight in self.kinds.items() if kind in among}
+        """A random one of these fault kinds; None if none of them is enabled."""
+        weights = {kind: share(is_favoured=kind in FAVOURED_KINDS) for kind in self.kinds if kind in among}
         return weighted(self.dice.draw, weights) if weights else None
 
     def prefer(self, kind: str, probability: float, *others: str) -> str | None:
@@ -128,25 +135,17 @@ class Scene:
             return self.dice.pick(events)
         return FAILOVER if self.fails_over else None
 
+    def actions(self) -> tuple[str, ...]:
+        return self.offer.actions if self.has(ACTION) else ()
+
     def cheap_actions(self) -> list[str]:
-        return [name for name in self.action_weights() if self.knowledge.cost(f"{ACTION} {name}") < VERY_HIGH_COST]
+        return [action for action in self.actions() if not self.knowledge.is_costly(action, self.offer)]
 
-    def action_weights(self) -> dict[str, float]:
-        """The weight of each operator action.
+    def extra_actions(self) -> list[str]:
+        """The actions that any scenario may add, because they have proved cheap."""
+        return [action for action in self.cheap_actions() if self.knowledge.tally(f"{ACTION} {action}").played]
 
-        Pairs such as "remove" and "add" get less. The first costs a second episode to undo it, and the scheduler runs
-        the second anyway when it is due. Expensive actions, such as a bulk load, get less too.
-        """
-        if not self.has(ACTION):
-            return {}
-        weights = {}
-        for name in self.offer.actions:
-            if self.offer.is_undo(name):
-                weight = MARGINAL
-            elif self.offer.has_undo(name):
-                weight = MINOR
-            else:
-                weight = NORMAL
-            excess_cost = max(1, self.knowledge.cost(f"{ACTION} {name}") / HIGH_COST)
-            weights[name] = weight / excess_cost
-        return weights
+    def choose_extra_action(self, decision: str) -> str:
+        """Returns "" if there is none."""
+        actions = self.extra_actions()
+        return self.choose(decision, actions, cost=self.knowledge.action_cost) if actions else ""

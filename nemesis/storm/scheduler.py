@@ -36,9 +36,9 @@ from nemesis.storm.application import ApplicationSearch, Outcome, cells_per_run
 from nemesis.storm.children import aim_at_child, child_episode
 from nemesis.storm.composer import compose, single
 from nemesis.storm.dice import Dice
-from nemesis.storm.effects import NEW_LEADER, PROMOTED, REPLACED, failed_tries
+from nemesis.storm.effects import NEW_LEADER, PROMOTED, REPLACED, is_hopeless
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
-from nemesis.storm.features import POWER_CUTS, avoided_features, offer_without, omitted_features
+from nemesis.storm.features import avoided_features, kinds_of, offer_without
 from nemesis.storm.fitting import Throughput, note_load, note_saturation, starts_slowly
 from nemesis.storm.forming import forming_faults
 from nemesis.storm.kinds import (
@@ -82,7 +82,7 @@ from nemesis.storm.table.order import SCENARIOS, charge, spent
 from nemesis.storm.table.read_back import can_read_and_cut, read_back, reads_back
 from nemesis.storm.table.routes import SURVIVES_POWER_CUT
 from nemesis.storm.table.tracker import Tracker, Visit
-from nemesis.storm.tuning import ANY_LENGTH, EVENLY, KIND_WEIGHTS, MARGINAL, NORMAL, PAIR, SOMETIMES, WITHIN_FAILOVER
+from nemesis.storm.tuning import ANY_LENGTH, EVENLY, PAIR, SOMETIMES, WITHIN_FAILOVER
 from nemesis.triggers import FAILOVER, SERVED, VERIFIED, event_of
 from nemesis.trust import Trust
 from nemesis.verification import PASSED, TIMED_OUT
@@ -117,6 +117,7 @@ class StormScheduler(LivePlan):
         """None unless the system has trusted services."""
         self._waits_ns = 0
         """The planned length of the application's episodes. They wait for timeouts and timers, which extends the run."""
+        self._avoided = avoided_features(self._knowledge.known, keeps_kinds=bool(self._storm.kinds))
         offer = self._offer = self._switch_features_off(offer)
         self._has_lost_member = False
         """Whether a replacement has failed. Further outages would then only take the quorum away."""
@@ -131,7 +132,7 @@ class StormScheduler(LivePlan):
         rolling = self._storm.rolling_upgrade or "upgrade" in self._storm.kinds
         self._to_upgrade = list(self.names) if rolling else []
         # Without healthy peers, a node whose data was destroyed has nobody to get it from.
-        fewest = tuning.SMALLEST_CLUSTER if self._kinds.keys() & DESTRUCTIVE else 1
+        fewest = tuning.SMALLEST_CLUSTER if set(self._kinds) & set(DESTRUCTIVE) else 1
         self._operator = Operator(offer, self.names, self._knowledge, stream(f"{plan.seed}/storm/operator"), fewest)
         self._slow_actions: list[tuple[int, str]] = []
         """The fault and the node of each action that has outlasted its fault."""
@@ -157,20 +158,15 @@ class StormScheduler(LivePlan):
         """
         if self._knowledge.known.episodes:
             dice = Dice(stream(f"{self.plan.seed}/storm/forming"), self._knowledge.failover_ns)
-            kinds = self._kinds.keys() - ({"power"} if self.plan.durable_first_boot else set())
+            kinds = set(self._kinds) - ({"power"} if self.plan.durable_first_boot else set())
             faults = forming_faults(self._offer, kinds, self.names, dice)
             self.plan = replace(self.plan, faults=(*self.plan.faults, *faults))
 
     def _switch_features_off(self, offer: Offer) -> Offer:
-        if self._storm.kinds:  # the user has chosen them
-            return offer
-        draw = stream(f"{self.plan.seed}/storm/features")
-        omitted = omitted_features(self._knowledge.known, draw)
-        avoided = avoided_features(self._knowledge.known, draw)
-        self._knowledge.add(Memory(runs_without=dict.fromkeys(avoided, 1)))
-        if POWER_CUTS in avoided:
+        self._knowledge.add(Memory(runs_without=dict.fromkeys(self._avoided, 1)))
+        if "power" in kinds_of(self._avoided):
             self.plan = replace(self.plan, final_power_cut=False)
-        return offer_without(offer, [*omitted, *avoided])
+        return offer_without(offer, self._avoided)
 
     def describe_clients(
         self, *, has_watchers: bool, lease_ns: int, operations: tuple[str, ...] = (), changes: tuple[str, ...] = ()
@@ -358,15 +354,15 @@ class StormScheduler(LivePlan):
 
     def _keep_run_brief(self) -> None:
         """One episode, and no restart. A node may also exit after a disk error."""
-        gentle = {kind: weight for kind, weight in self._kinds.items() if kind not in (*CRASHES, *ERRORS)}
-        if gentle.keys() & OUTAGES:
+        gentle = tuple(kind for kind in self._kinds if kind not in (*CRASHES, *ERRORS))
+        if set(gentle) & set(OUTAGES):
             self._kinds = gentle
             self._storm = replace(self._storm, scenarios=1, without=(*self._storm.without, WIPE))
             self.plan = replace(self.plan, final_power_cut=False)
 
     def _use_requested_kinds(self) -> Steps:
         """Inject each kind that the user has named by itself, and retry those that had no effect."""
-        for kind in self._storm.kinds * tuning.TRIES:
+        for kind in self._storm.kinds * tuning.MOST_FAILED_TRIES:
             if kind in self._kinds and kind not in self._took_effect:
                 scene = self._scene()
                 yield from self._play(scene, single(scene, kind, scene.dice.moment_ns))
@@ -435,7 +431,7 @@ class StormScheduler(LivePlan):
         yield from self._measure_capacity()
         self._survey.end({self.node_of(LEADER, self.now_ns): LEADING} if self._offer.names_leader else {})
         self._survey.take_discoveries()  # discards them, so that the first episode is not credited with them
-        can_fail_over = len(self.names) >= PAIR and self._kinds.keys() & OUTAGES and self._offer.failover_ns
+        can_fail_over = len(self.names) >= PAIR and set(self._kinds) & set(OUTAGES) and self._offer.failover_ns
         if self._offer.is_plain_application:
             return
         measurements = self._knowledge.count(MEASURED)
@@ -477,6 +473,7 @@ class StormScheduler(LivePlan):
         excused = {self.names[node]: action for node, action in self.verification.removed.current().items()}
         if scene.has(ACTION) and (repair := self._operator.next_repair(excused)):
             yield from self._run_action(scene, *repair)
+            self._charge_forced(repair[0])
             return
         forced = self._operator.next_action() if scene.has(ACTION) else None
         if forced is None:
@@ -485,15 +482,25 @@ class StormScheduler(LivePlan):
             yield from self._play_sequels(scene, episode)
             return
         action, node = forced
+        disturbed = None
         if scene.dice.chance(SOMETIMES):
-            stimulus = action_stimulus(action, self._next_alias(node))
-            yield from self._play(scene, compose(stimulus, with_system_traits(scene)))
+            disturbed = compose(action_stimulus(action, self._next_alias(node)), with_system_traits(scene))
+        if disturbed and not scene.avoids(disturbed):
+            yield from self._play(scene, disturbed)
         else:
             yield from self._run_action(scene, action, node)
+        self._charge_forced(action)
+
+    def _charge_forced(self, action: str) -> None:
+        """The latest episode counts as a turn of its action. An undo is also charged to the action that it undoes."""
+        cost = self._knowledge.learned.records[-1].cost
+        self._knowledge.note_scenario(f"{ACTION} {action}", Tally(tries=1, played=1, effects=1, cost=cost))
+        if undone := self._offer.undoes.get(action):
+            self._knowledge.note_scenario(f"{ACTION} {undone}", Tally(cost=cost))
 
     def _open_table(self) -> None:
         if isinstance(self.backend, StepHost) and (self._offer.trust or allowed_ways(self._offer, self._kinds)):
-            can_restart = not self._kinds.keys().isdisjoint(CRASHES)
+            can_restart = not set(self._kinds).isdisjoint(CRASHES)
             self._tracker = Tracker(self.backend, self._knowledge, self.names, can_restart=can_restart)
             ways = [way for way in self._ways if is_live(way)]
             can_cut = can_read_and_cut(self._scene())
@@ -691,8 +698,10 @@ class StormScheduler(LivePlan):
             on_disk = {
                 kind for kind in kinds if KINDS[kind].device == "disk" or (kind == "power" and self._offer.trust)
             }
-            kinds = {kind: kinds[kind] for kind in kinds if kind not in on_disk} or kinds
-        return Scene(self._offer, kinds, cluster, self._knowledge, dice, replaceable=self._replaceable(cluster))
+            kinds = tuple(kind for kind in kinds if kind not in on_disk) or kinds
+        replaceable = self._replaceable(cluster)
+        avoided = frozenset(self._avoided)
+        return Scene(self._offer, kinds, cluster, self._knowledge, dice, replaceable=replaceable, avoided=avoided)
 
     def _lacks_files(self) -> bool:
         if self._offer.trust and all(trust.trusted for trust in self._offer.trust.values()):
@@ -705,8 +714,7 @@ class StormScheduler(LivePlan):
     def _replaceable(self, cluster: Cluster) -> str:
         """A follower whose disk the cluster can spare, or "". An operator replaces nodes only in a healthy cluster."""
         is_whole = self._verified and not cluster.removed and not self.verification.removed.current()
-        is_hopeless = failed_tries(self._knowledge, REPLACED) >= tuning.TRIES
-        if not _replaces_nodes(self._storm, self._offer) or not is_whole or is_hopeless:
+        if not _replaces_nodes(self._storm, self._offer) or not is_whole or is_hopeless(self._knowledge, REPLACED):
             return ""
         at_risk = self.nodes.damaged | self.nodes.reordered
         for alias in cluster.followers:
@@ -778,11 +786,9 @@ def _replaces_nodes(storm: Storm, offer: Offer) -> bool:
     return is_wanted and offer.replaces_nodes and WIPE in offer.kinds
 
 
-def _enabled_kinds(storm: Storm, offer: Offer) -> dict[str, float]:
-    """The fault kinds with their weights. If the user has named the kinds, none is rare."""
+def _enabled_kinds(storm: Storm, offer: Offer) -> tuple[str, ...]:
     if storm.kinds:
-        requested = [kind for kind in storm.kinds if kind in offer.kinds and kind != "upgrade"]
-        return {kind: max(NORMAL, KIND_WEIGHTS.get(kind, NORMAL)) for kind in requested}
+        return tuple(kind for kind in storm.kinds if kind in offer.kinds and kind != "upgrade")
     unusual = ONLY_ON_REQUEST - {CLIENT_RESET} if offer.is_specified else ONLY_ON_REQUEST
     unwanted = {*unusual, *offer.excluded, *storm.without}
-    return {kind: KIND_WEIGHTS.get(kind, MARGINAL) for kind in offer.kinds if kind not in unwanted}
+    return tuple(kind for kind in offer.kinds if kind not in unwanted)

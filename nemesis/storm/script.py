@@ -202,7 +202,7 @@ class Script:
         full_ns = self.full_surge_ns()
         work = self.scene.knowledge.periodic_work(full_ns)
         if work is None:
-            return max(tuning.USUAL_BACKLOG_NS, full_ns // 2)
+            return full_ns // 2
         _, period_ns = work
         needed_ns = max(tuning.SHORTEST_BACKLOG_NS, int(periods * period_ns))
         return min(needed_ns, full_ns)

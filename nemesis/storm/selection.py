@@ -1,10 +1,4 @@
-"""The one rule that chooses what to play next:
-
-    priority = weight * novelty / (cost so far + cost of the next episode)
-
-Cheap scenarios thus come first. In the long run, each gets processor time in proportion to its weight and novelty, so
-none starves, and an expensive one that achieves nothing cannot take over a campaign.
-"""
+"""Chooses the next scenario: the one that has cost least so far (``turns.py``)."""
 
 import dataclasses
 from collections.abc import Mapping
@@ -15,47 +9,33 @@ from typing import Any
 from msgspec.structs import replace
 
 from nemesis.storm import sweeps, transfers, tuning
-from nemesis.storm.avoidance import acceptance, causes_in, site_of
 from nemesis.storm.catalogue import stimuli_for
 from nemesis.storm.compaction import compacting_action, likely_stimuli
 from nemesis.storm.composer import compose
-from nemesis.storm.effects import NEW_LEADER, SERVICE, failed_tries
+from nemesis.storm.effects import NEW_LEADER, SERVICE, failed_tries, is_hopeless
 from nemesis.storm.endurance import tolerated_outages
-from nemesis.storm.episode import Episode
+from nemesis.storm.episode import Episode, site_of
 from nemesis.storm.memory import BASELINE, LINES_KNOWN, SURGE, Memory, Tally
 from nemesis.storm.parts import Trait
 from nemesis.storm.races import has_threads
 from nemesis.storm.scenario import Playable, Scenario, declared_in
 from nemesis.storm.scene import Scene
-from nemesis.storm.tuning import EVENLY, FAR_LESS, TRIES
+from nemesis.storm.tuning import EVENLY
+from nemesis.storm.turns import Usage, least_used
 
 SWEEPS: dict[str, Playable] = declared_in(sweeps, transfers)
-UNTRIED_NOVELTY = 3
-JITTER = (1, 2)
-"""A random factor on each priority, so that runs which start from the same memory differ."""
-PLAIN_TRIES = 2
 _TRIED_ALONE = "tried alone: "
 """The prefix of keys in ``Memory.tried``."""
 
 
-def novelty(tally: Tally) -> float:
-    """An episode earns half a point if it takes effect, and half a point if it reaches or strikes something new."""
-    if not tally.tries:
-        return UNTRIED_NOVELTY
-    points = (tally.effects + tally.novel) / 2
-    return max(FAR_LESS, (1 + points) / (1 + tally.played))
-
-
-def priority(scenario: Playable, scene: Scene, cost_scale: float) -> float:
+def usage(scenario: Playable, scene: Scene, cost_scale: float) -> Usage:
     """``cost_scale`` fits the guessed costs to this system."""
     knowledge = scene.knowledge
-    tally = knowledge.tally(scenario.name)
     usual_cost = knowledge.cost(scenario.name, guess=scenario.cost * cost_scale)
     next_cost = usual_cost
     if scenario.ladder and scene.has("surge"):
         next_cost = max(usual_cost, scenario.ladder.next_writes(knowledge) * tuning.BATCHED_COST)
-    value = scenario.weight_with(scene.traits) * scenario.untested(scene) * novelty(tally)
-    return value / (_tries(scenario, scene) * usual_cost + next_cost)
+    return Usage(_tries(scenario, scene) * usual_cost, next_cost, scenario.is_favoured(scene.traits))
 
 
 def _tries(scenario: Playable, scene: Scene) -> int:
@@ -68,7 +48,7 @@ def _tries(scenario: Playable, scene: Scene) -> int:
 
 
 def scenarios_for(scene: Scene) -> dict[str, Playable]:
-    scenarios = {name: SWEEPS[name] for name in scene.weights(SWEEPS)}
+    scenarios = scene.possible(SWEEPS)
     return scenarios | {name: _composed(stimulus) for name, stimulus in stimuli_for(scene).items()}
 
 
@@ -77,11 +57,12 @@ def _composed(stimulus: Scenario[Any]) -> Playable:
 
 
 def choose(scenarios: Mapping[str, Playable], scene: Scene) -> Playable:
-    """The scenario with the highest priority, or one that must come before it."""
+    """The least used scenario, or one that must come before it."""
     knowledge = scene.knowledge
     measured = [one for one in scenarios.values() if knowledge.tally(one.name).played]
     cost_scale = median([1, *(knowledge.cost(one.name) / one.cost for one in measured)])
-    best = max(scenarios.values(), key=lambda one: priority(one, scene, cost_scale) * scene.dice.log_uniform(*JITTER))
+    usages = {name: usage(one, scene, cost_scale) for name, one in scenarios.items()}
+    best = scenarios[least_used(usages, scene.dice.draw)]
     needed = list(best.after)
     if SURGE in (best.name, *needed):  # an action may show a snapshot at a fraction of the cost
         needed = [*likely_stimuli(scene), *needed]
@@ -94,7 +75,7 @@ def choose(scenarios: Mapping[str, Playable], scene: Scene) -> Playable:
 def episode_of(scenario: Playable, scene: Scene) -> Episode:
     """The try counts at once, so that a scenario which is avoided or ends every run does not stay the most urgent."""
     name = scenario.name
-    if scene.knowledge.tally(name).tries < PLAIN_TRIES or scene.dice.chance(EVENLY):
+    if scene.knowledge.tally(name).tries < tuning.FIRST_EPISODES or scene.dice.chance(EVENLY):
         scene = scene.having(Trait.PLAIN)
     scene.knowledge.note_scenario(name, Tally(tries=1))
     if Trait.ALONE in scene.traits:
@@ -105,19 +86,15 @@ def episode_of(scenario: Playable, scene: Scene) -> Episode:
 
 
 def next_episode(scene: Scene) -> Episode:
-    """Generate episodes until one is accepted. If none is, take the last, so that the search never stops."""
-    memory = scene.knowledge.known
+    """If every scenario's episode is rejected, take the last, so that the search never stops."""
     scene = with_system_traits(scene)
-    scenarios = scenarios_for(scene)
-    for _ in range(tuning.REDRAWS):
+    scenarios = {name: one for name, one in scenarios_for(scene).items() if one.untested(scene)}
+    while True:
         episode = episode_of(choose(scenarios, scene), scene)
-        if scene.dice.chance(acceptance(memory, episode) * preference(memory, episode)):
-            break
-        # A rejected site counts as tried. Otherwise it would stay the least tested one, and be chosen again and again.
-        for cause in causes_in(memory, episode):
-            for _kind, site in cause:
-                scene.knowledge.note_miss(episode.stimulus, site)
-    return episode
+        del scenarios[episode.scenario]
+        is_wanted = not scene.avoids(episode) and scene.dice.chance(preference(scene.knowledge.known, episode))
+        if is_wanted or not scenarios:
+            return episode
 
 
 def preference(memory: Memory, episode: Episode) -> float:
@@ -153,7 +130,6 @@ def with_system_traits(scene: Scene) -> Scene:
         Trait.NO_SURGES: not scene.has("surge"),
         Trait.COMPACTS_ON_REQUEST: bool(compacting_action(scene)),
         Trait.REMOVES_MEMBERS: bool(scene.offer.removals()),
-        Trait.REPLACES_NODES: scene.offer.replaces_nodes,
         Trait.WATCHED: scene.offer.has_watchers,
         Trait.LEASED: bool(scene.offer.lease_ns),
         Trait.SPECIFIED: scene.offer.is_specified,
@@ -165,6 +141,6 @@ def with_system_traits(scene: Scene) -> Scene:
         Trait.NO_FAILOVER: _lacks_failover(scene),
         Trait.UNREPLICATED: _is_unreplicated(scene),
         Trait.ELECTIONS_VISIBLE: bool(scene.election_events()) or scene.fails_over,
-        Trait.SPARE_NODES: tolerated_outages(scene) > 0 and failed_tries(scene.knowledge, SERVICE) < TRIES,
+        Trait.SPARE_NODES: tolerated_outages(scene) > 0 and not is_hopeless(scene.knowledge, SERVICE),
     }
     return scene.having(*(trait for trait in holds if holds[trait]))

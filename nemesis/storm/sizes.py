@@ -50,7 +50,7 @@ def sizes_to_try(scene: Scene) -> list[int]:
     if largest >= limit:
         return []
     if not largest and refused:
-        is_certain = scene.knowledge.count(f"{_REFUSED}{refused}") >= tuning.TRIES
+        is_certain = scene.knowledge.count(f"{_REFUSED}{refused}") >= tuning.MOST_FAILED_TRIES
         return [] if is_certain else [refused]
     if not refused:
         return sorted({min(size, limit) for size in (*tuning.TRIAL_BYTES, limit) if size > largest})

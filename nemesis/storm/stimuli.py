@@ -27,20 +27,11 @@ from nemesis.storm.tuning import (
     ANY_LENGTH,
     BEYOND_FAILOVER,
     BRIEF,
-    CENTRAL,
-    DOMINANT,
     EVENLY,
     FLASH,
-    HIGH_COST,
-    LESS,
     LONG,
     LOW_COST,
-    MAJOR,
     MEDIUM,
-    MINOR,
-    MORE,
-    NEVER,
-    NORMAL,
     PAIR,
     RARELY,
     SHORT,
@@ -56,7 +47,7 @@ _CATCH_UP_HOPS = 8
 """The message delays in which a node connects, shows how far it has got, and receives a snapshot and the log."""
 
 
-@scenario(STEADY, weight=CENTRAL, traits=(Trait.FAULTLESS,))
+@scenario(STEADY, favoured=True, traits=(Trait.FAULTLESS,))
 def steady_load(script: Script) -> Opening:
     length_ns = min(script.dice.short_ns, tuning.ASSUMED_FAILOVER_NS)
     if script.scene.traits.isdisjoint((Trait.UNSTRUCK, Trait.STALL)):  # a stall brings its own load
@@ -64,7 +55,7 @@ def steady_load(script: Script) -> Opening:
     return Opening(window_ns=length_ns, grace_ns=length_ns)
 
 
-@scenario(QUIET, weight=MINOR, traits=_WAITING, affinity={Trait.NO_SURGES: MORE})
+@scenario(QUIET, traits=_WAITING, suits=(Trait.NO_SURGES,))
 def quiet_period(script: Script) -> Opening:
     """Inject nothing, for long enough that work triggered by a timer or a request count can run."""
     length_ns = script.dice.time_between(*tuning.QUIET_NS)
@@ -73,10 +64,10 @@ def quiet_period(script: Script) -> Opening:
 
 @scenario(
     SURGE,
-    weight=CENTRAL,
+    favoured=True,
     needs=("surge",),
     traits=(Trait.FILLS_LOG, *_WAITING),
-    affinity={Trait.COMPACTS_ON_REQUEST: LESS, Trait.APPLICATION: NEVER},
+    unless=(Trait.APPLICATION,),
     ladder=PERIODIC_WORK,
 )
 def surge(script: Script) -> Opening:
@@ -94,11 +85,11 @@ def surge(script: Script) -> Opening:
 
 @scenario(
     ELECTION,
-    weight=CENTRAL,
+    favoured=True,
     needs=OUTAGES,
     min_nodes=PAIR,
     traits=(Trait.DEPOSES,),
-    affinity={Trait.SHRUNK: LESS, Trait.NO_FAILOVER: NEVER},
+    unless=(Trait.NO_FAILOVER,),
     cost=LOW_COST,
 )
 def election(script: Script) -> Opening:
@@ -130,7 +121,7 @@ def _deposing_kind(scene: Scene) -> str | None:
     """Without a strike, an election tests the deposed leader itself, which must therefore keep its memory."""
     gentle = [kind for kind in OUTAGES if kind not in CRASHES and scene.has(kind)]
     if gentle and Trait.UNSTRUCK in scene.traits:
-        return scene.choose("outage", dict.fromkeys(gentle, NORMAL))
+        return scene.choose("outage", gentle)
     return scene.prefer("pause", SOMETIMES, *OUTAGES)
 
 
@@ -142,13 +133,12 @@ def _probe_after_election(script: Script, linger_ns: int) -> None:
 
 @scenario(
     "leader churn",
-    weight=CENTRAL,
+    favoured=True,
     needs=OUTAGES,
     min_nodes=PAIR,
     traits=(Trait.DEPOSES, *INTRICATE),
-    affinity={Trait.SHRUNK: NEVER, Trait.NO_FAILOVER: NEVER},
+    unless=(Trait.SHRUNK, Trait.NO_FAILOVER),
     model="raft_kv commit-past-new-entries",
-    cost=HIGH_COST,
 )
 def leader_churn(script: Script) -> Opening:
     """Cut off each new leader within its first few round trips, and let its predecessor return. Logs diverge over
@@ -176,8 +166,7 @@ def leader_churn(script: Script) -> Opening:
         if voters_restart:
             script.crash("others", FLASH, on=trigger, after_ns=after_ns)
         at_once = dice.chance(RARELY if at_once else EVENLY)
-    if scene.has(ACTION) and dice.chance(SOMETIMES):
-        name = scene.choose("action at each leader", scene.action_weights())
+    if dice.chance(SOMETIMES) and (name := scene.choose_extra_action("action at each leader")):
         script.act(name)
         for trigger in triggers:
             script.act(name, on=trigger)
@@ -197,7 +186,7 @@ def _cut_off_new_leader(script: Script, kind: str | None, event: str, **when: An
         script.take_away(TRIGGER_NODE, limit_ns, kind, until=event, **when)
 
 
-@scenario("split", weight=MAJOR, needs=("partition",), min_nodes=PAIR, traits=INTRICATE)
+@scenario("split", needs=("partition",), min_nodes=PAIR, traits=INTRICATE)
 def split(script: Script) -> Opening:
     """The network has a partition of any shape, for long enough that each side may choose a leader."""
     dice, cluster = script.dice, script.cluster
@@ -210,7 +199,7 @@ def split(script: Script) -> Opening:
     return script.opening(window_ns=elected_ns + probe_ns)
 
 
-@scenario(NODE_RESTART, weight=MAJOR, needs=CRASHES, cost=LOW_COST)
+@scenario(NODE_RESTART, needs=CRASHES, cost=LOW_COST)
 def restart(script: Script) -> Opening:
     """One node recovers from its disk."""
     node = script.dice.pick((LEADER, script.cluster.follower))
@@ -223,7 +212,7 @@ def restart(script: Script) -> Opening:
 
 @scenario(
     "early power cut",
-    weight=CENTRAL,
+    favoured=True,
     needs=("power",),
     traits=COMPLETE,
     requires=Trait.JUST_BOOTED,
@@ -254,11 +243,11 @@ def catch_up(script: Script) -> Opening:
 
 @scenario(
     TRANSFER,
-    weight=DOMINANT,
+    favoured=True,
     needs=OUTAGES,
     min_nodes=SMALLEST_CLUSTER,
     traits=(Trait.MINORITY_DOWN, Trait.RETRIED, Trait.REBUILDS_STATE),
-    affinity={Trait.NO_SURGES: LESS, Trait.REPLACES_NODES: LESS, Trait.UNREPLICATED: NEVER},
+    unless=(Trait.UNREPLICATED,),
     after=(SURGE, NODE_RESTART),
     ladder=STATE_TRANSFER,
 )
@@ -382,15 +371,16 @@ def operator_action(name: str, node: str, script: Script) -> Opening:
 def _subject_of_action(scene: Scene, action: str) -> str:
     """Often a node that is away, such as one to be removed, unless the action needs that node itself to work."""
     cluster = scene.cluster
-    nodes = dict.fromkeys((LEADER, cluster.follower), NORMAL)
+    nodes = [LEADER, cluster.follower]
+    last = cluster.members[-1]
     if Trait.LAGGING not in scene.traits:
-        return scene.choose("subject", nodes | {cluster.members[-1]: NORMAL})
+        return scene.choose("subject", [*nodes, last])
     if not changes_own_files(scene, action):
-        nodes[cluster.members[-1]] = MAJOR
-    return scene.choose("subject beside a lagging minority", nodes)
+        nodes.append(last)
+    return scene.choose("subject beside a lagging minority", nodes, favoured=[last])
 
 
-def action_stimulus(name: str, node: str = "", weight: float = NORMAL, is_undo: bool = False) -> Stimulus:
+def action_stimulus(name: str, node: str = "", is_undo: bool = False) -> Stimulus:
     traits = (Trait.OPERATOR, Trait.OFTEN_IDLE) if is_undo else (Trait.OPERATOR,)
     build = partial(operator_action, name, node)
-    return Scenario(build, name=f"{ACTION} {name}", weight=weight, traits=traits, cost=LOW_COST)
+    return Scenario(build, name=f"{ACTION} {name}", traits=traits, cost=LOW_COST)

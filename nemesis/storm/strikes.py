@@ -2,7 +2,7 @@
 
 Each gets an ``Aim``, adds faults to the script, and returns a ``Hit``, which tells the follow-up what to wait for. The
 *subject* is the node that the stimulus acts on. ``TRIGGER_NODE`` is the one that reaches the site, and ``others`` are
-its peers. ``parts.py`` defines the traits, and ``tuning.py`` the weights and the ranges of durations.
+its peers. ``parts.py`` defines the traits, and ``tuning.py`` the ranges of durations.
 """
 
 from collections.abc import Callable, Sequence
@@ -27,19 +27,10 @@ from nemesis.storm.tuning import (
     ANY_LENGTH,
     BEYOND_FAILOVER,
     BRIEF,
-    CENTRAL,
     EVENLY,
-    FAR_LESS,
-    FAR_MORE,
     FLASH,
     LEASE,
-    LESS,
-    MAJOR,
     MEDIUM,
-    MINOR,
-    MORE,
-    NEVER,
-    NORMAL,
     PAIR,
     RARELY,
     SHORT,
@@ -54,13 +45,13 @@ Strike = Part[Callable[[Script, Aim], Hit]]
 
 _HERE = "here"
 _OTHER_TARGETS = {
-    Trait.CRASH: {LEADER: MINOR, "all": MINOR, "others": MINOR},
-    Trait.OUTAGE: {LEADER: MAJOR, "others": MINOR},
-    Trait.ERROR: {"all": MINOR},
-    Trait.OLD_MESSAGES: {LEADER: MAJOR},
-    Trait.DISTURBANCE: {LEADER: MAJOR, "all": MINOR},
+    Trait.CRASH: (LEADER, "all", "others"),
+    Trait.OUTAGE: (LEADER, "others"),
+    Trait.ERROR: ("all",),
+    Trait.OLD_MESSAGES: (LEADER,),
+    Trait.DISTURBANCE: (LEADER, "all"),
 }
-"""The targets besides the node that reaches the site, whose weight is ``CENTRAL``."""
+"""The targets besides the node that reaches the site."""
 
 
 def at_any_site(script: Script, aim: Aim) -> Hit:
@@ -113,12 +104,12 @@ def _target(scene: Scene, aim: Aim, triggers: Sequence[str]) -> str:
     must_hit_here = aim.kind == STALL or Trait.PRECISE in scene.traits or (at_new_leader and followed)
     if must_hit_here or not scene.cluster.followers:
         return here
-    weights = {_HERE: CENTRAL, **_OTHER_TARGETS[class_of(aim.kind)]}
+    targets = [_HERE, *_OTHER_TARGETS[class_of(aim.kind)]]
     if followed or aim.kind in DESTRUCTIVE:
-        weights |= {"all": NEVER, "others": NEVER}
+        targets = [target for target in targets if target not in ("all", "others")]
     if subject not in ("", LEADER):  # the site may be a peer's, such as the sender's of a snapshot
-        weights[subject] = NORMAL
-    target = scene.choose(f"target of {class_of(aim.kind)}", weights)
+        targets.append(subject)
+    target = scene.choose(f"target of {class_of(aim.kind)}", targets, favoured=[_HERE])
     if target == "others" and not triggers:
         return "majority"
     return here if target == _HERE else target
@@ -146,15 +137,16 @@ def _parameters(scene: Scene, kind: str, site: str) -> Parameters:
     if kind == "partition" and (Trait.FOLLOWED in scene.traits or scene.dice.chance(USUALLY)):
         return {"shape": "one_way"} if scene.dice.chance(SOMETIMES) else ISOLATE
     if kind == ACTION:
-        return {"name": scene.choose("striking action", scene.action_weights())}
+        actions = scene.extra_actions() or scene.actions()  # the user may have asked for this kind
+        return {"name": scene.choose("striking action", actions, cost=scene.knowledge.action_cost)}
     if kind == "power" and risk_of(site) == SYNC_UNORDERED:
         return {"unsynced": scene.dice.pick(scene.offer.reordering_modes or ("torn",))}
     if kind == "power" and risk_of(site):
         return {"unsynced": "lost"}
     if kind == "power" and site.startswith(f"{FILE}write "):  # tearing needs a recent write
-        modes = {"lost": NORMAL, "torn": NORMAL}
+        modes = ["lost", "torn"]
         if "scattered" in scene.offer.reordering_modes:  # even the sectors of one write may be reordered
-            modes["scattered"] = MINOR
+            modes.append("scattered")
         return {"unsynced": scene.knowledge.choose(f"unsynced at {site}", modes, scene.dice.draw)}
     return {}
 
@@ -202,17 +194,16 @@ def at_first_sign(script: Script, aim: Aim) -> Hit:
     sites = aiming.telltale_sites(scene)
     if not sites:
         return strike_at(script, aim, triggers=())
-    targets = {LEADER: MORE, TRIGGER_NODE: NORMAL}
-    targets.setdefault(aim.opening.subject or LEADER, MORE)
-    target = scene.choose("interrupted", targets)
+    involved = (LEADER, aim.opening.subject or LEADER)
+    target = scene.choose("interrupted", (*involved, TRIGGER_NODE), favoured=involved)
     brief = Trait.FOLLOWED in scene.traits and aim.kind in CRASHES  # a brief partition would only delay the work
     length_ns = _length_ns(scene, aim.kind, brief=brief)
     when: dict[str, Any] = {"at_ns": aim.opening.strike_ns}
-    ways = {
-        "now": NORMAL,
-        "later": NORMAL if scene.has("delay") else NEVER,
-        "replies": NORMAL if aim.kind == "partition" else NEVER,
-    }
+    ways = ["now"]
+    if scene.has("delay"):
+        ways.append("later")
+    if aim.kind == "partition":
+        ways.append("replies")
     way = scene.choose("interruption", ways)
     if way == "later":
         when["after_ns"] = int(script.fix_message_delay() * dice.uniform(*tuning.REQUEST_HOPS))
@@ -229,32 +220,31 @@ def at_each_step(script: Script, aim: Aim) -> Hit:
     scene, subject = script.scene, aim.opening.subject
     own, peers = _recovery_steps(scene, aim)
     length = BRIEF if aim.kind in CRASHES else ANY_LENGTH
-    for triggers, count in ((own, tuning.OWN_STEPS), (peers, tuning.PEERS_STEPS)):
-        for _ in range(min(count, len(triggers))):
-            trigger = scene.choose("interrupted step", triggers)
+    for triggers in (own, peers):
+        # Cheaper episodes test the steps of every start.
+        special = [trigger for trigger in triggers if not scene.knowledge.is_reached_at_start(event_of(trigger))]
+        for _ in range(min(tuning.INTERRUPTED_STEPS, len(triggers))):
+            trigger = scene.choose("interrupted step", triggers, special, cost=triggers.__getitem__)
             del triggers[trigger]
             script.take_away(subject, length, aim.kind, on=trigger, at_ns=aim.opening.strike_ns)
     return Hit(aim.kind, repeats=True)
 
 
 def _recovery_steps(scene: Scene, aim: Aim) -> tuple[dict[str, float], dict[str, float]]:
-    """Trigger -> weight, for the subject's own steps and for those of its peers."""
+    """Trigger -> the episodes that it takes to reach it, for the subject's own steps and for those of its peers."""
     subject = aim.opening.subject
     knowledge = scene.knowledge
     usual = knowledge.usual_sites()
     own: dict[str, float] = {}
     peers: dict[str, float] = {}
     for site, roles in knowledge.sites_in(scene.stimulus).items():
-        if site.startswith(CODE):
+        if site.startswith(CODE) or not aiming.suits(aim.kind, site):
             continue
-        hits = roles.get(SUBJECT) or max(roles.values())
-        weight = knowledge.reach(scene.stimulus, site) * aiming.affinity(scene, aim.kind, site) / hits.per_node
-        if knowledge.is_reached_at_start(site):  # cheaper episodes test those
-            weight *= FAR_LESS
+        cost = 1 / knowledge.reach(scene.stimulus, site)
         if SUBJECT in roles:
-            own[f"agent {subject} {site}"] = weight
+            own[f"agent {subject} {site}"] = cost
         elif site not in usual:
-            peers[site] = weight
+            peers[site] = cost
     return own, peers
 
 
@@ -263,49 +253,52 @@ AFTER_AN_ELECTION = "messages after an election"
 STRIKES: dict[str, Strike] = {
     "": Part(
         lambda script, aim: Hit(),
-        weight=LESS,
         traits=(Trait.UNSTRUCK,),
-        affinity={Trait.FAULTLESS: FAR_LESS, Trait.INTRICATE: FAR_MORE, Trait.OPERATOR: CENTRAL, Trait.DEPOSES: MORE},
+        suits=(Trait.INTRICATE, Trait.OPERATOR, Trait.DEPOSES),
+        unless=(Trait.FAULTLESS,),
     ),
-    "at a site": Part(at_any_site),
+    "at a site": Part(at_any_site, favoured=True),
     "races": Part(
         race,
-        weight=LESS,
         needs=(INTERLEAVE,),
         traits=(Trait.UNSTRUCK, Trait.RACES),
-        affinity={Trait.FAULTLESS: MORE, Trait.OPERATOR: MORE},
+        suits=(Trait.FAULTLESS, Trait.OPERATOR),
         requires=Trait.THREADS,
     ),
     "at rest": Part(
         at_rest,
-        weight=CENTRAL,
+        favoured=True,
         needs=("partition", *CRASHES),
         traits=(Trait.PRECISE, Trait.DURABILITY, Trait.AT_REST),
         requires=Trait.FILLS_LOG,
     ),
     "overtaken messages": Part(
         overtaken,
-        weight=LESS,
         needs=(WITHHOLD,),
         min_nodes=PAIR,
         traits=(Trait.PRECISE,),
-        affinity={Trait.INTRICATE: NEVER, Trait.PERIODIC: NEVER, Trait.RETRIED: FAR_MORE, Trait.FAULTLESS: FAR_MORE},
+        suits=(Trait.RETRIED, Trait.FAULTLESS),
+        unless=(Trait.INTRICATE, Trait.PERIODIC),
     ),
     AFTER_AN_ELECTION: Part(
         after_an_election,
-        weight=CENTRAL,
+        favoured=True,
         needs=(WITHHOLD,),
         min_nodes=SMALLEST_CLUSTER,
         traits=(Trait.PRECISE, Trait.INTRICATE, Trait.MINORITY_DOWN),
-        affinity={Trait.PERIODIC: NEVER},
+        unless=(Trait.PERIODIC,),
         requires=Trait.FAULTLESS,
     ),
     "cut off at the first sign": Part(
-        at_first_sign, weight=MAJOR, needs=("partition",), min_nodes=PAIR, traits=_INTERRUPTING, requires=Trait.OPERATOR
+        at_first_sign,
+        favoured=True,
+        needs=("partition",),
+        min_nodes=PAIR,
+        traits=_INTERRUPTING,
+        requires=Trait.OPERATOR,
     ),
     "stopped at the first sign": Part(
         at_first_sign,
-        weight=MINOR,
         needs=("pause", *CRASHES),
         min_nodes=PAIR,
         traits=_INTERRUPTING,
@@ -313,7 +306,7 @@ STRIKES: dict[str, Strike] = {
     ),
     "at each step": Part(
         at_each_step,
-        weight=NORMAL,
+        favoured=True,
         needs=("partition", *CRASHES),
         min_nodes=PAIR,
         traits=(Trait.REPEATED, *_INTERRUPTING),

@@ -8,7 +8,6 @@ from dataclasses import replace
 from functools import partial
 
 from nemesis.disk_risks import SEND_UNSYNCED
-from nemesis.draws import weighted
 from nemesis.sites import CODE, FILE
 from nemesis.storm import tuning
 from nemesis.storm.amnesia import cut_after_send
@@ -20,7 +19,7 @@ from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import BASELINE, OTHER, STALL_AND_CRASH, STEADY
 from nemesis.storm.old_messages import after_one_round
 from nemesis.storm.parts import Part, Trait
-from nemesis.storm.races import LINES_PER_RACE, race, untried_meetings
+from nemesis.storm.races import race, untried_meetings
 from nemesis.storm.scenario import Stimulus, scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.strikes import (
@@ -29,15 +28,7 @@ from nemesis.storm.strikes import (
     Strike,
     at_any_site,
 )
-from nemesis.storm.tuning import (
-    CENTRAL,
-    DOMINANT,
-    FAR_MORE,
-    LOW_COST,
-    NEVER,
-    NORMAL,
-    SMALLEST_CLUSTER,
-)
+from nemesis.storm.tuning import LOW_COST, SMALLEST_CLUSTER
 
 _CRASH_TEST = (Trait.PRECISE, Trait.DURABILITY)
 
@@ -76,13 +67,13 @@ def _unsynced_sends(scene: Scene) -> list[str]:
 @scenario(
     "send sweep",
     needs=("power",),
-    affinity={Trait.ALONE: FAR_MORE},
+    suits=(Trait.ALONE,),
     untested=lambda scene: bool(_unsynced_sends(scene)),
     model="etcd 14370",
 )
 def send_sweep(scene: Scene) -> Episode:
     """A leader may send before its sync if it has peers. Alone it must not, so tests in a cluster say nothing."""
-    site = scene.take_turns("unsynced send", dict.fromkeys(_unsynced_sends(scene), NORMAL))
+    site = scene.take_turns("unsynced send", _unsynced_sends(scene))
     is_alone = Trait.ALONE in scene.traits
     traits = _CRASH_TEST if is_alone else (*_CRASH_TEST, Trait.SOLE_WITNESS)
     strike: Strike = Part(partial(cut_after_send, site), needs=("power",), traits=traits)
@@ -92,10 +83,10 @@ def send_sweep(scene: Scene) -> Episode:
 
 @scenario(
     "paused leader",
-    weight=CENTRAL,
+    favoured=True,
     needs_all=(WITHHOLD, "pause"),
     min_nodes=SMALLEST_CLUSTER,
-    affinity={Trait.NO_SURGES: NEVER, Trait.NO_FAILOVER: NEVER},
+    unless=(Trait.NO_SURGES, Trait.NO_FAILOVER),
     cost=LOW_COST,
     model="etcd 20418",
 )
@@ -104,15 +95,13 @@ def paused_leader(scene: Scene) -> Episode:
     return with_strike(STIMULI[STEADY], scene.having(Trait.PLAIN), {"paused leader": strike})
 
 
-def _unstalled_share(scene: Scene) -> float:
-    lines = [site for site in scene.knowledge.sites_in(BASELINE) if site.startswith(CODE)]
-    if not lines or not scene.can_stall_lines:
-        return 0
-    return sum(not scene.knowledge.strikes(line, STALL_AND_CRASH) for line in lines) / len(lines)
+def _has_unstalled_lines(scene: Scene) -> bool:
+    lines = (site for site in scene.knowledge.sites_in(BASELINE) if site.startswith(CODE))
+    return scene.can_stall_lines and any(not scene.knowledge.strikes(line, STALL_AND_CRASH) for line in lines)
 
 
 @scenario(
-    "line sweep", weight=DOMINANT, needs=CRASHES, needs_all=(STALL,), untested=_unstalled_share, model="etcd 13766"
+    "line sweep", favoured=True, needs=CRASHES, needs_all=(STALL,), untested=_has_unstalled_lines, model="etcd 13766"
 )
 def line_sweep(scene: Scene) -> Episode:
     """Stall threads at untested lines, and then crash their nodes."""
@@ -120,18 +109,16 @@ def line_sweep(scene: Scene) -> Episode:
     return with_strike(STIMULI[STEADY], scene, {"line sweep": strike}, Trait.RESTARTS)
 
 
-def _unraced_share(scene: Scene) -> float:
-    if not scene.can_stall_lines:
-        return 0
-    return max(len(untried_meetings(scene.knowledge, name)) for name in _predictable(scene)) / LINES_PER_RACE
+def _has_unraced_lines(scene: Scene) -> bool:
+    return scene.can_stall_lines and any(untried_meetings(scene.knowledge, name) for name in _predictable(scene))
 
 
-@scenario("race sweep", weight=CENTRAL, needs=(INTERLEAVE,), untested=_unraced_share)
+@scenario("race sweep", favoured=True, needs=(INTERLEAVE,), untested=_has_unraced_lines)
 def race_sweep(scene: Scene) -> Episode:
     """Hold threads where they meet in the code that only one stimulus runs."""
     stimuli = _predictable(scene)
     lines = {name: untried_meetings(scene.knowledge, name) for name in stimuli}
-    weights = {name: (len(lines[name]) / scene.knowledge.cost(name)) ** 2 for name in stimuli if lines[name]}
-    name = weighted(scene.dice.draw, weights)
+    unraced = [name for name in stimuli if lines[name]]
+    name = scene.choose("raced stimulus", unraced, cost=lambda name: scene.knowledge.cost(name) / len(lines[name]))
     strike: Strike = Part(partial(race, lines=lines[name]), traits=(Trait.UNSTRUCK, Trait.RACES, Trait.PRECISE))
     return with_strike(stimuli[name], scene, {"race sweep": strike})

@@ -11,7 +11,7 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import scenario
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script
-from nemesis.storm.tuning import DOMINANT, LESS, SMALLEST_CLUSTER
+from nemesis.storm.tuning import SMALLEST_CLUSTER
 
 _SWEPT = (Trait.UNDISTURBED, Trait.SWEPT)
 
@@ -23,7 +23,7 @@ def _can_join(scene: Scene) -> bool:
 
 @scenario(
     "crashed join",
-    weight=DOMINANT,
+    favoured=True,
     needs=("kill", "power"),
     after=(NODE_RESTART, JOIN),
     untested=_can_join,
@@ -40,10 +40,9 @@ def crashed_join(scene: Scene) -> Episode:
 
 @scenario(
     "live transfer",
-    weight=DOMINANT,
+    favoured=True,
     needs=("partition",),
     min_nodes=SMALLEST_CLUSTER,
-    affinity={Trait.NO_SURGES: LESS},
     requires=Trait.WATCHED,
     after=(NODE_RESTART,),
     model="etcd 15271",

@@ -1,4 +1,4 @@
-"""The search's constants. Parts choose from these few scales, and have no probabilities or weights of their own."""
+"""The search's constants. Parts choose from these few scales, and have no probabilities of their own."""
 
 from typing import NamedTuple
 
@@ -9,33 +9,6 @@ RARELY = 0.12
 SOMETIMES = 0.35
 EVENLY = 0.5
 USUALLY = 0.8
-
-# The weight of an option.
-MARGINAL = 0.12
-MINOR = 0.5
-NORMAL = 1.0
-MAJOR = 2.0
-CENTRAL = 4.5
-DOMINANT = 9.0
-
-CHOICE_OFFSET = 0.1
-"""Added to the count of every option. Each choice draws anew, which would otherwise let the lightest options win far
-too early. A much larger offset starves them, because most decisions are made only a few times."""
-
-# Factors on a weight.
-NEVER = 0.0
-FAR_LESS = 0.1
-LESS = 0.3
-MORE = 3.0
-FAR_MORE = 12.0
-
-KIND_WEIGHTS = {
-    **dict.fromkeys(("power", "partition"), CENTRAL),
-    "kill": MAJOR,
-    **dict.fromkeys(("pause", "delay", "action", "io_error", "sync_error"), NORMAL),
-    **dict.fromkeys(("stall", "disk_full", "clock_jump", "terminate"), MINOR),
-}
-"""All other fault kinds are ``MARGINAL``."""
 
 
 class Span(NamedTuple):
@@ -48,14 +21,11 @@ class Span(NamedTuple):
 
 # With a failover time of one second, ``Dice.short_ns`` is 500 ms, so a ``FLASH`` lasts 2.5 to 50 ms.
 FLASH = Span(0.005, 0.1)
-SLOWDOWN = Span(0.015, 0.13)
 BRIEF = Span(0.02, 0.4)
 SHORT = Span(0.1, 0.5)
 MEDIUM = Span(0.35, 1)
 LONG = Span(1, 5)
-DOWNTIME = Span(0.02, 0.9)
 HOP = Span(0.02, 0.04, of_failover=True)
-SLOW_HOP = Span(0.03, 0.15, of_failover=True)
 SHORT_HEAD_START = Span(0.2, 0.3, of_failover=True)
 HEAD_START = Span(0.25, 0.5, of_failover=True)
 LONG_HEAD_START = Span(0.6, 0.75, of_failover=True)  # about the shortest election timeout
@@ -88,6 +58,8 @@ TERMINATION_GRACE_NS = 2 * SECOND  # the scheduler blocks until the exit, which 
 
 # The table. Each of its routes may cost a share of what all the scenarios have cost.
 DOWN_NS = 10 * MILLISECOND
+MOST_MISSES = 3  # of a call or a node, after which the table calls it unreached
+SHARPNESS = 3  # the exponent by which its restarts shun power cuts that have ended runs
 ROUTE_SHARE = 0.1  # if elections, or the races of a specification, need time too; otherwise as much as they
 TABLE_EPISODE_NS = 450 * MILLISECOND  # at least
 TABLE_EPISODE = 0.25  # how much one of its episodes counts towards the length of a run
@@ -100,7 +72,6 @@ BATCHING_SYNC_NS = (8 * MILLISECOND, 25 * MILLISECOND)
 # Load.
 FULL_SURGE_NS = 2500 * MILLISECOND  # shows a system's periodic work, such as snapshots
 SURGE_RATE = 250
-USUAL_BACKLOG_NS = 1500 * MILLISECOND  # if no periodic work is known
 SHORTEST_BACKLOG_NS = 400 * MILLISECOND
 WRITES_TOGETHER = (3, 8, 8, 12)
 PERIODS_IN_BACKLOG = 2.5
@@ -137,54 +108,47 @@ STEADY_SHARE = 0.4  # of the capacity, for the load outside surges
 TRIAL_BYTES = (250, 1000, 4000, 16_000)  # a little below the usual limits, to leave room for the rest of a request
 SIZE_PRECISION = 1.05
 SMALLEST_LARGE_VALUE = 32
-BATCH_WRITES = {"4": NORMAL, "24": MAJOR, "100": MAJOR, "300": MINOR}
+BATCH_WRITES = (4, 24, 100, 300)
 BATCH_BYTES = (128_000, 1_000_000)
 SURGE_BYTES = (16_000, 256_000)  # of an ordinary surge with large values
 LONG_SURGE_NS = 8 * SECOND  # from here on, values grow too, for the systems whose thresholds are in bytes
 LONG_SURGE_BATCH = 32
 LONG_SURGE_BYTES = 2_000_000
 PAGE_SPANNING_BYTES = 5000
-SEVERED_BYTES = (300, 5000, 40_000)  # at least, and at most twice that
+MOST_SEVERED_BYTES = 300  # that a connection still carries before it breaks
 SHORTEST_HOLD_NS = 8 * SECOND
 NO_QUORUM_NS = 5500 * MILLISECOND  # outlasts the usual timeouts of requests
 HOLD_FAILOVERS = 5
 HOLD_DOUBLINGS = 3
 HOLD_REQUESTS = 900  # in the shortest hold
-FIRST_LAG = (0.17, 0.3)  # of the failover time
 LAG_STAGES = 4
 LAGS_PER_STAGE = 2.2
 
 # Strikes.
-ALTERNATIVES = 5  # rare sites at which one strike waits
-TELLTALE_SITES = 10
+ALTERNATIVES = 10  # sites at which one strike waits
 LATEST_OCCURRENCE = 30
-FREQUENT_HITS = 5  # per node and episode; a log line with more is routine
 ACCIDENTAL_REACH = 0.05
-OWN_STEPS = 3  # of a recovering node, at which it is interrupted
-PEERS_STEPS = 2
+INTERRUPTED_STEPS = 3  # of a recovering node, and as many of its peers
 LINES_SAMPLED = 12
 LINES_PER_NODE = 4
 SUCCESSIVE_LEADERS = (2, 4)
 PROTOCOL_HOPS = (1, 7)  # message delays that a new leader gets before it is cut off
 REPAIR_HOPS = (4, 10)  # message delays that a new leader gets to overwrite the log of its predecessor
 REQUEST_HOPS = (0.5, 3)  # message delays that an operator action gets
-SHARPNESS = 3  # the exponent by which a sweep prefers untested sites, and stimuli that reach them reliably
-OVERDUE_EPISODES = 100  # from then on, the weight of a kind that has never struck keeps growing
 
 # Cost, in client operations.
 RESTART_COST = 40
 BATCHED_COST = 0.5  # a write of a surge shares its messages and syncs with others
 LOW_COST = 150
 USUAL_COST = 300
-HIGH_COST = 500  # an operator action whose episodes cost more is used less, in proportion
 VERY_HIGH_COST = 1500
 BYTES_PER_OPERATION = 30_000
 IDLE_NS_PER_OPERATION = 30 * MILLISECOND
 
 # Runs and memory.
-REDRAWS = 6  # of an episode that resembles a known finding
 COMMON_EPISODES = 4  # a source line that this many episodes have reached is no longer recorded all the time
-TRIES = 3  # to make a requested kind or a forced action take effect
+MOST_FAILED_TRIES = 3  # after which the search gives up on something that the system refuses
+FIRST_EPISODES = 2  # of a scenario; they make its main test, without optional parts
 MOST_REPAIRS = 4  # actions that are spent on a node whose membership is in doubt
 PROMOTIONS = 2  # elections that a node gets to win, after a state transfer
 MEASUREMENTS = 2  # runs of a campaign that measure the failover time
@@ -195,9 +159,7 @@ SLOW_START_CALLS = 3000  # of one node; etcd makes 1,200 and ZooKeeper 4,300, wh
 EPISODES_IN_SHORT_RUNS = 400  # short runs try more settings; later ones are twice as long, which costs less
 PAIR = 2  # the smallest cluster that has links
 SMALLEST_CLUSTER = 3  # that tolerates a failure
-SMALL_CLUSTER = 0.35  # the weight of a run with two members, and of one with a single member
 EPISODES_BEFORE_SMALL_CLUSTERS = 40
-READMISSION = 0.06  # the chance per episode that a node returns which should stay removed for most of the run
 FALSE_ELECTION_VOTES = -3  # for a log line that failed to mark a new leader
 TIMES_KEPT = 15
 MOST_SITES = 30_000  # per context

@@ -29,7 +29,7 @@ def scene_with(*counts):
     knowledge.add(Memory(observed=dict.fromkeys([*STIMULI, ACTION], 1), sites=hits, tried=dict.fromkeys(counts, 1)))
     knowledge.meetings = frozenset([*BUSY[::5], *RARE[::5]])
     offer = Offer(KINDS, actions=("backup",), processors=2)
-    return Scene(offer, dict.fromkeys(KINDS, 1.0), Cluster(3), knowledge, Dice(stream("test"), SECOND))
+    return Scene(offer, KINDS, Cluster(3), knowledge, Dice(stream("test"), SECOND))
 
 
 def test_each_rare_meeting_line_is_swept_under_load_and_then_the_sweep_ends():

@@ -26,6 +26,7 @@ from nemesis.storm.memory import Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.scheduler import StormScheduler
 from nemesis.storm.strikes import STRIKES
+from nemesis.storm.turns import Usage
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 
@@ -200,15 +201,14 @@ def storm(
 @contextmanager
 def favouring(*names):
     """The search plays these scenarios in turn, as far as they are possible, and others only if none of them is."""
-    usual = selection.priority
+    usual = selection.usage
 
-    def priority(scenario, scene, cost_scale):
-        value = usual(scenario, scene, cost_scale)
-        if value and scenario.name in names:
-            return 1e12 / (1 + scene.knowledge.tally(scenario.name).tries) ** 4
-        return value
+    def usage(scenario, scene, cost_scale):
+        if scenario.name in names:
+            return Usage(spent=scene.knowledge.tally(scenario.name).tries - 1e9)
+        return usual(scenario, scene, cost_scale)
 
-    with patch.object(selection, "priority", priority):
+    with patch.object(selection, "usage", usage):
         yield
 
 
@@ -451,7 +451,7 @@ class SlowRecovery(Model):
 @pytest.mark.slow
 @favouring("surge")
 def test_late_step_of_a_recovery_is_learned_and_struck_during_the_verification(monkeypatch):
-    monkeypatch.setitem(FOLLOW_UPS, "strike again", replace(FOLLOW_UPS["strike again"], weight=100))
+    monkeypatch.setitem(FOLLOW_UPS, "strike again", replace(FOLLOW_UPS["strike again"], favoured=True))
     monkeypatch.delitem(STRIKES, "at rest")
     model, again, memory = SlowRecovery(), SlowRecovery(), Memory()
     plan = storm(model, 1, ("kill", "power", "surge"), seconds=100, known=memory)

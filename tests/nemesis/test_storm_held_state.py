@@ -15,7 +15,7 @@ KINDS = ("kill", "power", "partition", "pause", "slow_sync", "delay", "withhold"
 def scene_of_clients(**held):
     scene = scene_with()
     offer = replace(scene.offer, kinds=KINDS, **held)
-    return with_system_traits(dataclasses.replace(scene, offer=offer, kinds=dict.fromkeys(KINDS, 1.0)))
+    return with_system_traits(dataclasses.replace(scene, offer=offer, kinds=KINDS))
 
 
 def test_live_transfer_needs_watchers():

@@ -1,6 +1,5 @@
 """The search adapts to a system's thresholds, limits and rare steps. The model is that of ``test_storm.py``."""
 
-import dataclasses
 from collections import defaultdict
 from itertools import pairwise
 
@@ -10,7 +9,6 @@ from msgspec.structs import replace
 from nemesis.faults.clients import READ_BACK
 from nemesis.plan import MILLISECOND, SECOND, Storm, Workload
 from nemesis.sites import SiteWatcher
-from nemesis.storm.catalogue import STIMULI
 from nemesis.storm.effects import never_seen
 from nemesis.storm.fitting import Throughput, fitted, note_load
 from nemesis.storm.knowledge import Knowledge
@@ -223,8 +221,9 @@ def test_values_grow_to_the_limit_of_the_system_and_not_beyond():
 
 
 @pytest.fixture
-def minority_first(monkeypatch):
-    monkeypatch.setitem(STIMULI, "minority away", dataclasses.replace(STIMULI["minority away"], weight=1000))
+def minority_first():
+    with favouring("minority away"):
+        yield
 
 
 def minority_outages(model, **offered):

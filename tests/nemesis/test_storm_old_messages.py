@@ -21,7 +21,7 @@ ELECTED = "said:elected"
 def new_scene():
     kinds = ("withhold", "partition", "surge", "pause")
     offer = Offer(kinds, moments=("sent",), log_events=("elected",))
-    return Scene(offer, dict.fromkeys(kinds, 1.0), Cluster(3), Knowledge(), Dice(stream("test"), SECOND))
+    return Scene(offer, kinds, Cluster(3), Knowledge(), Dice(stream("test"), SECOND))
 
 
 def strikes_at_the_leader():
@@ -53,7 +53,7 @@ def test_deposed_leader_gets_several_reads_between_the_election_and_its_old_mess
 
 def test_paused_leader_gets_forwarded_reads_but_no_reply_to_its_round():
     scene = new_scene()
-    scene = replace(scene, kinds={**scene.kinds, "delay": 1.0})
+    scene = replace(scene, kinds=(*scene.kinds, "delay"))
     script = Script(scene, STRIKE)
     after_one_round(script, Aim("withhold", Opening(SECOND, SECOND)))
     timed = {fault.kind: fault for fault in script.faults if fault.trigger is None}

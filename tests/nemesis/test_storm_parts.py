@@ -13,14 +13,14 @@ from nemesis.draws import stream
 from nemesis.faults import Fault
 from nemesis.plan import SECOND
 from nemesis.storm import tuning
-from nemesis.storm.aiming import trigger_at
-from nemesis.storm.avoidance import site_of
+from nemesis.storm.aiming import trigger_at, triggers
 from nemesis.storm.catalogue import STIMULI
 from nemesis.storm.dice import Dice
-from nemesis.storm.episode import STIMULUS, STRIKE, Episode, Hit, Opening, is_strike
+from nemesis.storm.episode import STIMULUS, STRIKE, Episode, Hit, Opening, site_of
+from nemesis.storm.features import features_of
 from nemesis.storm.kinds import CRASHES, ERRORS
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.memory import EFFECTIVE, LEADING, STEADY, SUBJECT, SURGE, Discovery, Hits, Memory
+from nemesis.storm.memory import EFFECTIVE, LEADING, STEADY, SURGE, Discovery, Hits, Memory
 from nemesis.storm.needed_disk import needed_disk_fails
 from nemesis.storm.offer import Offer
 from nemesis.storm.outcome import Outcome, learn, record_of
@@ -29,6 +29,7 @@ from nemesis.storm.scene import Cluster, Scene
 from nemesis.storm.script import Script
 from nemesis.storm.selection import next_episode
 from nemesis.storm.stimuli import state_transfer
+from nemesis.triggers import event_of
 from reports.sites import reached
 from tests.nemesis.test_storm import favouring
 
@@ -44,7 +45,7 @@ def scene():
     sites = {name: {site: {LEADING: Hits(1, 1)} for site in (WRITE, SYNC)} for name in STIMULI}
     knowledge = Knowledge()
     knowledge.add(Memory(episodes=100, observed=dict.fromkeys(STIMULI, 1), sites=sites))
-    scene = Scene(Offer(KINDS), dict.fromkeys(KINDS, 1.0), Cluster(3), knowledge, Dice(stream("test"), SECOND))
+    scene = Scene(Offer(KINDS), KINDS, Cluster(3), knowledge, Dice(stream("test"), SECOND))
     outcome = Outcome(7, "1: kill", is_routine=False, struck_node=0, struck_sites=[("kill", WRITE)])
     discoveries = [Discovery(RISK, is_new=True)]
     learn(scene, KILLING, outcome, discoveries)
@@ -63,22 +64,18 @@ def episodes(scene, count=200):
     return [next_episode(scene) for _ in range(count)]
 
 
-def test_many_risky_states_of_one_kind_do_not_crowd_out_other_sites():
-    memory = Memory()
+def test_many_risky_states_of_one_kind_do_not_crowd_out_other_sites(scene):
     pairs = [f"file:sync-out-of-order log -> {name}" for name in "abcdefgh"]
-    for _ in range(5):
-        memory.add(Memory(reached=dict.fromkeys([RISK, SYNC, *pairs], 1)))
-    assert memory.priority(RISK) > memory.priority(SYNC) > memory.priority(pairs[0])
+    sites = {site: {LEADING: Hits(1, 1)} for site in pairs}
+    scene.knowledge.add(Memory(reached=dict.fromkeys(pairs, 1), sites={STEADY: sites}))
+    aimed = Counter(event_of(triggers(scene, "power", STEADY, "")[0]) for _ in range(48))
+    assert aimed[SYNC] == aimed[WRITE] == sum(aimed[pair] for pair in pairs)
 
 
 @favouring("steady load")
-def test_avoided_cause_becomes_rare_but_its_kind_and_its_site_do_not(scene, tmp_path):
-    campaign = campaign_after(scene, tmp_path)
-    campaign.avoid([[("power", WRITE)]])
-    played = episodes(replace(scene, knowledge=Knowledge(campaign.sites)), 600)
-    strikes = Counter((fault.kind, site_of(fault)) for one in played for fault in one.faults if is_strike(fault))
-    assert 0 < strikes["power", WRITE] < strikes["power", SYNC] / 5
-    assert strikes["kill", WRITE] > strikes["power", WRITE]
+def test_avoided_site_is_not_struck_but_others_are(scene):
+    played = episodes(replace(scene, avoided=frozenset(features_of("", site=WRITE))), 60)
+    assert {site_of(fault) for one in played for fault in one.all_faults} == {SYNC, ""}
 
 
 def test_each_episode_is_recorded_once_with_its_released_keys(scene, tmp_path):
@@ -89,8 +86,9 @@ def test_each_episode_is_recorded_once_with_its_released_keys(scene, tmp_path):
 
 
 @favouring("steady load")
-def test_memory_with_a_corpus_is_continued(scene):
+def test_memory_with_retired_keys_is_continued(scene):
     stored = b'{"episodes":90,"observed":{"steady load":1},"sites":{"steady load":{"file:sync log":{"leader":[1,4]}}}'
+    stored += b',"avoided":[[["kill",""]]],"repeats":{"a":1},"scenarios":{"split":{"tries":1,"novel":1}}'
     stored += b',"use_corpus":false,"corpus":{"7/1: kill":{"cost":1}}}'
     scene = replace(scene, knowledge=Knowledge(msgspec.json.decode(stored, type=Memory)))
     played = (next_episode(scene) for _ in range(400))
@@ -101,7 +99,7 @@ def test_surge_is_shorter_if_the_system_takes_snapshots_often(scene):
     def length_ns():
         return state_transfer.build(Script(scene, STIMULUS)).strike_ns
 
-    assert length_ns() >= tuning.USUAL_BACKLOG_NS / 2
+    assert length_ns() >= tuning.FULL_SURGE_NS / 4
     scene.knowledge.add(Memory(sites={SURGE: {"file:create snapshot": {LEADING: Hits(1, 50)}}}))
     assert length_ns() < tuning.SHORTEST_BACKLOG_NS
 
@@ -115,23 +113,8 @@ def test_report_lists_risky_disk_states_and_the_yield_of_parts(scene, tmp_path):
     assert STEADY in [part.name for part in summary.parts]
 
 
-def test_action_that_moves_much_data_becomes_rare(scene):
-    kinds = (*KINDS, "action")
-    scene = replace(scene, offer=Offer(kinds, actions=("import", "compact")), kinds=dict.fromkeys(kinds, 1.0))
-    used = Counter()
-    for number in range(300):
-        episode = next_episode(scene)
-        actions = {fault.params["name"] for fault in episode.all_faults if fault.kind == "action"}
-        used.update(actions)
-        sent = 200_000_000 if "import" in actions else 100_000
-        learn(scene, episode, Outcome(7, str(number), is_routine=False, operations=100, bytes_sent=sent), [])
-    assert 0 < used["import"] < used["compact"] / 4
-    assert all(scene.knowledge.cost(name) <= tuning.USUAL_COST for name in STIMULI), (
-        "the action was charged to another stimulus"
-    )
-
-
 @pytest.mark.parametrize("kind", ERRORS)
+@favouring("steady load")
 def test_disk_error_is_verified_before_any_crash_until_one_took_effect_and_often_afterwards(scene, kind):
     def crashes_before_verification(episode):
         return any(fault.kind in CRASHES and fault.trigger for fault in episode.faults + episode.during_recovery)
@@ -142,7 +125,7 @@ def test_disk_error_is_verified_before_any_crash_until_one_took_effect_and_often
         assert len(found) == count
         return found
 
-    scene = replace(scene, kinds={**scene.kinds, kind: 100.0})  # so that few other episodes are generated
+    scene = replace(scene, kinds=("kill", kind))  # so that few other episodes are generated
     assert {crashes_before_verification(episode) for episode in with_the_error(15)} == {False}
     scene.knowledge.note(EFFECTIVE + kind)
     cured = [crashes_before_verification(episode) for episode in with_the_error(30)]
@@ -153,7 +136,7 @@ def test_sole_member_gets_no_stimulus_that_needs_followers(scene):
     kinds = (*KINDS, "action", "pause", "delay", "withhold", "io_error", "clock_jump")
     offer = Offer(kinds, actions=("add", "remove"), undoes={"add": "remove"}, names_leader=True)
     alone = Cluster(3, removed=["@follower1", "@follower2"])
-    played = episodes(replace(scene, offer=offer, kinds=dict.fromkeys(kinds, 1.0), cluster=alone), 150)
+    played = episodes(replace(scene, offer=offer, kinds=kinds, cluster=alone), 150)
     assert {STIMULI[episode.stimulus].min_nodes for episode in played if episode.stimulus in STIMULI} == {1}
 
 
@@ -167,7 +150,7 @@ def test_strike_in_a_surge_waits_only_for_the_first_round_of_the_periodic_work(s
 
 
 def test_each_kind_of_disk_error_gets_its_turn_before_any_is_repeated(scene):
-    scene = replace(scene, kinds=dict.fromkeys((*KINDS, *ERRORS), 1.0))
+    scene = replace(scene, kinds=(*KINDS, *ERRORS))
     script = Script(scene, STIMULUS)
     for _ in ERRORS:
         needed_disk_fails.build(script)
@@ -184,9 +167,3 @@ def test_each_kind_of_disk_error_gets_its_turn_before_any_is_repeated(scene):
 )
 def test_wording_decides_between_equally_reliable_signs_of_a_new_leader(votes, marker):
     assert Knowledge(Memory(election_votes=votes)).election_sites() == [marker]
-
-
-@pytest.mark.parametrize(("recordings", "is_trusted"), [(1, True), (4, False)])
-def test_site_that_only_one_of_many_actions_has_reached_is_an_accident(recordings, is_trusted):
-    memory = Memory(observed={"action backup": recordings}, sites={"action backup": {SYNC: {SUBJECT: Hits(1, 1)}}})
-    assert (Knowledge(memory).reliability("action backup", SYNC) > 0) == is_trusted

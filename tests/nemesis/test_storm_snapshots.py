@@ -14,7 +14,7 @@ from nemesis.storm.dice import Dice
 from nemesis.storm.episode import STIMULUS
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.ladders import STATE_TRANSFER
-from nemesis.storm.memory import OTHER, QUIET, STEADY, SUBJECT, SURGE, TRANSFER, Hits, Memory
+from nemesis.storm.memory import OTHER, STEADY, SUBJECT, SURGE, TRANSFER, Hits, Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.parts import Trait
 from nemesis.storm.promotion import promotion
@@ -23,6 +23,7 @@ from nemesis.storm.script import Script
 from nemesis.storm.selection import choose, episode_of, scenarios_for, with_system_traits
 from nemesis.storm.sizes import note_trial
 from nemesis.storm.stimuli import operator_action
+from tests.nemesis.test_storm import favouring
 
 KINDS = ("kill", "partition", "surge", "action", "stall", "io_error")
 APPEND = ("file:write log", "file:sync log")
@@ -51,7 +52,7 @@ def scene_with(*actions):
         outage_limit_ns=30 * SECOND,
         max_value_bytes=1000,
     )
-    return Scene(offer, dict.fromkeys(KINDS, 1.0), Cluster(3), knowledge, Dice(stream("test"), SECOND))
+    return Scene(offer, KINDS, Cluster(3), knowledge, Dice(stream("test"), SECOND))
 
 
 def play(scene, stimulus):
@@ -92,10 +93,10 @@ def test_node_that_is_away_is_not_asked_for_work_on_its_own_files(action, runs_o
     assert (scene.cluster.minority[0] in subjects) == runs_on_absent_node
 
 
+@favouring("minority away")
 def test_first_long_outage_waits_for_the_trials_of_sizes():
     scene = scene_with()
     stimuli = {name: STIMULI[name] for name in ("minority away", "large batch")}
-    stimuli["minority away"] = replace(stimuli["minority away"], weight=1000)
     assert choose(stimuli, with_system_traits(scene)).name == "large batch"
 
 
@@ -109,7 +110,7 @@ def test_first_long_outage_has_large_values():
 
 @pytest.mark.parametrize("size", [4, 5, 7])
 def test_only_the_promoted_node_reaches_a_majority(size):
-    scene = replace(scene_with(), cluster=Cluster(size), kinds=dict.fromkeys(("kill", "pause", "drop"), 1.0))
+    scene = replace(scene_with(), cluster=Cluster(size), kinds=("kill", "pause", "drop"))
     scene = replace(scene, offer=Offer(tuple(scene.kinds), log_events=("elected",)))
     node, *peers = scene.cluster.members
     episode = promotion(scene, node, peers)
@@ -119,11 +120,3 @@ def test_only_the_promoted_node_reaches_a_majority(size):
     reached = {one: sum({one, other} not in links for other in running) for one in running}
     assert [one for one in running if 2 * reached[one] > size] == [node]
     assert cut.until == paused.until
-
-
-def test_one_snapshot_in_a_quiet_period_is_an_accident_if_writes_cause_snapshots():
-    knowledge = scene_with().knowledge
-    by_timer = "file:create checkpoint"
-    knowledge.add(Memory(sites={QUIET: {site: {OTHER: Hits(1, 1)} for site in (SAVE[0], by_timer)}}))
-    assert knowledge.reliability(QUIET, SAVE[0]) == 0
-    assert knowledge.reliability(QUIET, by_timer) > 0

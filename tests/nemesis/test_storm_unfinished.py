@@ -18,7 +18,7 @@ from tests.nemesis.test_storm_snapshots import end_ns, of_kind, play, scene_with
 def with_large_values(scene, *kinds):
     note_trial(scene.knowledge, 65_536, accepted=True)
     offer = msgspec.structs.replace(scene.offer, max_value_bytes=65_536, log_events=("elected",))
-    return replace(scene, offer=offer, kinds={**scene.kinds, **dict.fromkeys(kinds, 1.0)})
+    return replace(scene, offer=offer, kinds=(*scene.kinds, *kinds))
 
 
 @favouring("needed disk fails", "restart")

@@ -16,7 +16,7 @@ from nemesis.request_steps import ANY, RequestStep
 from nemesis.storm.kinds import ACTION, CRASHES
 from nemesis.storm.memory import ELECTION, ELSEWHERE, JOIN, QUIET, STEADY, SURGE, TRANSFER, WITHOUT_FAULTS
 from nemesis.storm.table.counts import THEN_POWER_CUT, Context, Counts, Row, Section, Table
-from nemesis.storm.tuning import TRIES
+from nemesis.storm.tuning import MOST_MISSES
 
 START = "start"
 FIRST_REQUESTS = "first requests"
@@ -71,7 +71,7 @@ class Entry(NamedTuple):
             return State.SUSPECT
         if counts.unchecked:
             return State.UNCHECKED if counts.unchecked + counts.missed >= MAX_STRIKES else State.OPEN
-        return State.UNREACHED if self.misses >= TRIES or self.context.route == ELSEWHERE else State.OPEN
+        return State.UNREACHED if self.misses >= MOST_MISSES or self.context.route == ELSEWHERE else State.OPEN
 
     @property
     def misses(self) -> int:

@@ -51,7 +51,7 @@ def close_cells_with_causes(knowledge: Knowledge) -> None:
     """A stored campaign may have cells on files that need another fault first. No route reaches those."""
     for entry in entries(knowledge.known.table):
         if entry.context.causes and entry.context.route != REQUESTS and entry.is_due:
-            knowledge.add(Memory(table=Table.of_cell(entry.context, entry.cell, Counts(missed=tuning.TRIES))))
+            knowledge.add(Memory(table=Table.of_cell(entry.context, entry.cell, Counts(missed=tuning.MOST_MISSES))))
 
 
 class Filler:
@@ -116,7 +116,7 @@ class Filler:
         """The earlier surveys may have failed, or have had another number of nodes."""
         wanted = self._routes[route].surveys
         if wanted and not all(self._visits(route, node) for node in self._members):
-            wanted += tuning.TRIES
+            wanted += tuning.MOST_MISSES
         return self._table.surveys.get(route, 0) < wanted
 
     def _visits(self, route: str, node: str) -> int:

@@ -13,7 +13,7 @@ from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import Memory
 from nemesis.storm.table.cells import REQUESTS, Entry, State, entries
 from nemesis.storm.table.counts import Context, Counts, Row, Section, Table
-from nemesis.storm.tuning import TRIES
+from nemesis.storm.tuning import MOST_MISSES
 
 FREQUENT_CALLS = 25
 """In the first survey. It causes more jobs than that, and a timer of a few seconds fires less often."""
@@ -68,11 +68,11 @@ class RequestRows:
         anywhere = sighting._replace(step=RequestStep(operation, ANY, name))
         if causes is None:
             if not rows:
-                self._add(Context(REQUESTS, role, variant=NO_ROUTE), [anywhere], missed=TRIES)
+                self._add(Context(REQUESTS, role, variant=NO_ROUTE), [anywhere], missed=MOST_MISSES)
             return
         context = Context(REQUESTS, role, causes=causes)
         if not any(map(_is_reachable, rows)):
-            if len(rows) < TRIES and all(entry.context != context for entry in rows):
+            if len(rows) < MOST_MISSES and all(entry.context != context for entry in rows):
                 self._add(context, [anywhere])
         elif operation == BACKGROUND and all(entry.context.causes for entry in rows):
             self._add_other_cause(context, anywhere)
@@ -82,7 +82,7 @@ class RequestRows:
         sections = self._knowledge.known.table.sections.values()
         known = [one.context for one in sections if one.context.role == context.role and repair.step.site in one.rows]
         causes = {cause.step for one in known for cause in one.causes}
-        if len(causes) <= TRIES and context.causes[0].step not in causes:
+        if len(causes) <= MOST_MISSES and context.causes[0].step not in causes:
             self._add(context, [repair], ways=("kill-before",))
 
     def give_up(self, missed: Entry, sightings: Sequence[RequestSighting]) -> None:
@@ -94,7 +94,7 @@ class RequestRows:
             unstruck = (entry for entry in siblings if not _was_struck(entry))
             hopeless += [entry for entry in unstruck if not any(_is_row_of(entry, one) for one in own)]
         for entry in hopeless:
-            self._knowledge.add(Memory(table=Table.of_cell(entry.context, entry.cell, Counts(missed=TRIES))))
+            self._knowledge.add(Memory(table=Table.of_cell(entry.context, entry.cell, Counts(missed=MOST_MISSES))))
 
     def _rows(self, role: str) -> Iterator[Entry]:
         """One cell of each of the role's full rows."""

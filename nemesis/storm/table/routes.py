@@ -48,7 +48,7 @@ def routes_for(scene: Scene) -> dict[str, Route]:
     if scene.has("terminate"):
         routes[SHUTDOWN] = Route(partial(_written, _shutdown), surveys=1)
     offer = scene.offer
-    for action in offer.actions if scene.has(ACTION) else ():
+    for action in scene.actions():
         if not (offer.is_undo(action) or offer.has_undo(action) or REMOVES_NODE.search(action)):
             routes[f"{ACTION} {action}"] = Route(partial(_written, partial(_action, action)))
     if scene.has("surge") and Trait.APPLICATION not in scene.traits:

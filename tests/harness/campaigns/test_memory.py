@@ -7,11 +7,12 @@ import pytest
 
 from harness.backends.lines.coverage import Coverage, ProgramCoverage, pack_outline
 from harness.backends.lines.table import Function, Line, Outline
-from harness.campaigns.memory import LIMIT_EVERY_RUNS, MAX_REPEATED_CAUSES, CampaignMemory
+from harness.campaigns.memory import LIMIT_EVERY_RUNS, CampaignMemory
 from harness.record.search_files import MAX_STEPS, read_search
 from nemesis.storm import forgetting
+from nemesis.storm.features import avoided_features
 from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.memory import OTHER, STEADY, EpisodeRecord, Hits, Memory
+from nemesis.storm.memory import OTHER, STEADY, Hits, Memory
 from reports.sites import reached
 
 SYNC = "file:sync wal"
@@ -111,16 +112,12 @@ def test_random_words_in_a_log_do_not_fill_the_memory(monkeypatch):
     assert max(map(len, (known.reached, known.sites[STEADY], known.tried, known.election_votes))) <= 40
 
 
-def test_only_the_latest_repeats_are_avoided_but_every_finding_is():
+def test_continued_campaign_avoids_nothing_because_its_bugs_may_be_fixed(tmp_path):
     memory = CampaignMemory()
-    memory.avoid([[("power", SYNC)]])
-    for seed in range(2 * MAX_REPEATED_CAUSES):
-        struck = (("kill", f"line:kv.go:{seed}"),)
-        learn(memory, records=[EpisodeRecord(seed, "1", (), "load: kill", struck, 0, 0, 0, 0, 0, 0, 0)])
-        memory.repeated(seed, "1")
-    avoided = memory.sites.avoided
-    assert len(avoided) == 1 + MAX_REPEATED_CAUSES
-    assert (avoided[0], avoided[-1]) == ((("power", SYNC),), struck)
+    learn(memory, SYNC)
+    memory.blame({"pauses": 3})
+    assert avoided_features(memory.sites) == ["pauses"]
+    assert avoided_features(continued(memory, tmp_path).sites) == []
 
 
 @pytest.mark.parametrize("runs", [3, MAX_STEPS, MAX_STEPS + 1, 1001])

@@ -13,7 +13,7 @@ from tests.nemesis.test_storm_snapshots import SAVE, end_ns, of_kind, play, scen
 def scene_having(*kinds, log_events=()):
     scene = scene_with("snapshot", "report")
     offer = replace(scene.offer, log_events=log_events)
-    return dataclasses.replace(scene, offer=offer, kinds={**scene.kinds, **dict.fromkeys(kinds, 1.0)})
+    return dataclasses.replace(scene, offer=offer, kinds=(*scene.kinds, *kinds))
 
 
 def test_one_node_is_killed_at_the_event_of_an_action_while_no_client_writes():
