@@ -24,6 +24,8 @@ from nemesis.storm.tuning import EVENLY
 from nemesis.storm.turns import Usage, least_used
 
 SWEEPS: dict[str, Playable] = declared_in(sweeps, transfers)
+FIRST_TRY_DISCOUNT = 3
+"""Without it, a short campaign would repeat the favoured scenarios, and never play the others."""
 _TRIED_ALONE = "tried alone: "
 """The prefix of keys in ``Memory.tried``."""
 
@@ -35,7 +37,10 @@ def usage(scenario: Playable, scene: Scene, cost_scale: float) -> Usage:
     next_cost = usual_cost
     if scenario.ladder and scene.has("surge"):
         next_cost = max(usual_cost, scenario.ladder.next_writes(knowledge) * tuning.BATCHED_COST)
-    return Usage(_tries(scenario, scene) * usual_cost, next_cost, scenario.is_favoured(scene.traits))
+    tries = _tries(scenario, scene)
+    if not tries:
+        next_cost /= FIRST_TRY_DISCOUNT
+    return Usage(tries * usual_cost, next_cost, scenario.is_favoured(scene.traits))
 
 
 def _tries(scenario: Playable, scene: Scene) -> int:

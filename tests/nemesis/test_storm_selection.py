@@ -69,9 +69,9 @@ def test_costly_action_gets_less_than_half_the_time_also_as_an_extra_or_an_undo(
     assert 0 < spent < total / 2
 
 
-def test_equal_scenarios_each_get_a_turn_before_any_is_repeated():
+def test_equally_costly_scenarios_each_get_a_turn_before_any_is_repeated():
     outcomes = dict.fromkeys("abcdefgh", Tally(played=1, effects=1, cost=150))
-    assert set(order_of(outcomes, 8)) == set(outcomes)
+    assert set(order_of(outcomes, 8, favoured="abcd")) == set(outcomes)
 
 
 def test_tries_on_a_lone_node_do_not_use_up_those_in_a_cluster():
