@@ -70,7 +70,7 @@ def _usages(scene: Scene, kind: str, context: str, reach: Mapping[str, float]) -
     sites = landmarks if landmarks and scene.dice.chance(SOMETIMES) else list(reach)
     usages = {}
     for site in sites:
-        cost = 1 / reach[site]
+        cost = 1 / math.sqrt(reach[site])  # the reach is a squared frequency
         if risk := risk_of(site):  # there may be one for each pair of files, so those of one kind share their turns
             cost *= knowledge.known.risks.get(risk, 1)
         turns = max(knowledge.strikes(site, kind), knowledge.count(f"{kind} in {context}: {site}"))

@@ -231,7 +231,7 @@ def at_each_step(script: Script, aim: Aim) -> Hit:
 
 
 def _recovery_steps(scene: Scene, aim: Aim) -> tuple[dict[str, float], dict[str, float]]:
-    """Trigger -> the episodes that it takes to reach it, for the subject's own steps and for those of its peers."""
+    """Trigger -> its cost, which is higher if it is rarely reached: for the subject's own steps and for those of its peers."""
     subject = aim.opening.subject
     knowledge = scene.knowledge
     usual = knowledge.usual_sites()

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection
 from contextlib import contextmanager
-from dataclasses import replace
 from itertools import pairwise
 from typing import Any
 from unittest.mock import patch
@@ -451,7 +450,9 @@ class SlowRecovery(Model):
 @pytest.mark.slow
 @favouring("surge")
 def test_late_step_of_a_recovery_is_learned_and_struck_during_the_verification(monkeypatch):
-    monkeypatch.setitem(FOLLOW_UPS, "strike again", replace(FOLLOW_UPS["strike again"], favoured=True))
+    monkeypatch.setattr(
+        "nemesis.storm.composer.FOLLOW_UPS", {"strike again": FOLLOW_UPS["strike again"], "": FOLLOW_UPS[""]}
+    )
     monkeypatch.delitem(STRIKES, "at rest")
     model, again, memory = SlowRecovery(), SlowRecovery(), Memory()
     plan = storm(model, 1, ("kill", "power", "surge"), seconds=100, known=memory)

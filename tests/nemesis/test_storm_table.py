@@ -197,7 +197,7 @@ def test_costly_action_does_not_take_most_of_a_campaign(monkeypatch):
 @pytest.mark.parametrize(("feature", "kind"), [("disk errors", "io_error"), ("the action flush", "action")])
 def test_run_that_avoids_a_feature_leaves_its_cells_open(feature, kind, monkeypatch):
     _, memory = play(Program(), Memory(), 0, kinds=("kill", "action"))
-    monkeypatch.setattr("nemesis.storm.scheduler.avoided_features", lambda *_: [feature])
+    monkeypatch.setattr("nemesis.storm.scheduler.avoided_features", lambda memory, keeps_kinds: [feature])
     plan, learned = play(Program(), memory, 1)
     memory.add(learned)
     assert kind not in {fault.kind for fault in plan.faults}
