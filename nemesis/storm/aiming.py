@@ -44,8 +44,10 @@ def triggers(scene: Scene, kind: str, context: str, subject: str, *, only_subjec
     first = least_used(usages, scene.dice.draw)
     knowledge.note(f"{kind} in {context}: {first}")
     chosen = [first]
-    if reach[first] < 1:  # alternatives keep the episode from being wasted
-        rare = {site: usage for site, usage in usages.items() if reach[site] < 1 and site != first}
+    if reach[first] < 1:
+        # Alternatives keep the episode from being wasted. A better tested one would keep taking the first one's strike.
+        untested = (site for site in usages if knowledge.strikes(site, kind) <= knowledge.strikes(first, kind))
+        rare = {site: usages[site] for site in untested if reach[site] < 1 and site != first}
         while rare and len(chosen) < tuning.ALTERNATIVES:
             chosen.append(least_used(rare, scene.dice.draw))
             del rare[chosen[-1]]
