@@ -125,6 +125,22 @@ def test_sync_of_a_rare_small_record_fails():
     assert (APPEND, 1) in preceding
 
 
+def test_last_read_of_a_start_fails_although_the_surveys_saw_only_one():
+    class Rotating(Snapshotting):
+        def restart(self, agents):
+            self.at_start = [read]
+            return super().restart(agents)
+
+        def take(self, scheduler, node, step):
+            self.call(scheduler, step, PAGE_BYTES)
+            if step == read and (read, PAGE_BYTES) in self.failed_calls:
+                self.call(scheduler, step, INDEX_BYTES)
+
+    read = "file:read log"
+    _, runs = fill(Rotating)
+    assert any((read, INDEX_BYTES) in model.failed_calls for model, _ in runs)
+
+
 def test_faults_meet_values_that_span_pages(filled):
     memory, runs = filled
     faults = [fault for _, plan in runs for fault in plan.faults]

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from nemesis.aim import FILE_WAYS, WAYS, Cell
-from nemesis.call_marks import AFTER_SMALL_WRITE, LAST, LAST_GROWING, Mark
+from nemesis.call_marks import AFTER_SMALL_WRITE, LAST, LAST_GROWING, LAST_IN_A_ROW, Mark
 from nemesis.request_steps import ANY, RequestStep
 from nemesis.storm.kinds import ACTION, CRASHES
 from nemesis.storm.memory import ELECTION, ELSEWHERE, JOIN, QUIET, STEADY, SURGE, TRANSFER, WITHOUT_FAULTS
@@ -133,6 +133,8 @@ def _variants(table: Table, entry: Entry, steady_steps: Collection[str]) -> Iter
     step, way = entry.cell
     marks = _marks_for(table, entry)
     is_wanted = {name: entry.counts.seen < 2 * mark.seen for name, mark in marks.items()}
+    if entry.context.route == START:  # only some starts have several logs to read
+        is_wanted |= {name: name in marks for name in (LAST, LAST_IN_A_ROW)}
     if step in steady_steps or entry.context.route in (*WITHOUT_FAULTS, LARGE_VALUES):
         is_wanted |= {LAST: False, LAST_GROWING: False}  # the load has no last call
     if way == ANY_CALL and entry.context.route == STEADY:

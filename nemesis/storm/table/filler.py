@@ -85,11 +85,11 @@ class Filler:
         return None
 
     def restart(self, nodes: Collection[int]) -> Move:
-        """It completes the checks of the cells that have struck these nodes."""
+        """It completes the checks of these nodes' cells, and shows a start with more files than the surveys had."""
         script = Script(self._scene, FOLLOW_UP)
         routes.restart(script, [alias for alias, node in self._nodes.items() if node in nodes])
         episode = Episode(("restart after cells",), script.opening(grace_ns=0), tuple(script.faults), scenario=TABLE)
-        return Move(episode, Visit(self._contexts(START)))
+        return Move(episode, Visit(self._contexts(START), surveyed=nodes))
 
     def visit_of(self, episode: Episode) -> Visit:
         """A scenario's episode shows a route if it has no part but its stimulus."""
