@@ -69,8 +69,11 @@ def event_line(event: Event) -> str:
 
 
 def place_of(event: Event) -> str:
-    """A column has room for one frame."""
-    return short_stack(event.stack, 1 if event.column else MAX_FRAMES)
+    """A column has room for one frame, and for its caller in another package."""
+    if not event.column:
+        return short_stack(event.stack)
+    own = [frame for frame in event.stack if frame.is_own]
+    return short_stack(event.stack, len({PurePosixPath(frame.file).parent for frame in own[:2]}) or 1)
 
 
 def short_stack(stack: tuple[Frame, ...], limit: int = MAX_FRAMES) -> str:

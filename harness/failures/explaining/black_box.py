@@ -15,6 +15,7 @@ from harness.checkers.anomalies.naming import MAY_BE_LOST
 from harness.checkers.recording import listed, shortened
 from harness.errors import UserError
 from harness.failures.explaining.aimed_calls import describe_aimed_calls
+from harness.failures.explaining.application_frames import with_own_lines
 from harness.failures.explaining.blamed_calls import follow_blamed_calls
 from harness.failures.explaining.clues import Clue, Clues
 from harness.failures.explaining.counters import add_forgotten_counter
@@ -34,7 +35,7 @@ from harness.failures.explaining.restarts import add_restarts
 from harness.failures.explaining.role_names import with_role_names
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.selection import SHOWN_WEIGHT, Selection, select
-from harness.failures.explaining.side_by_side import Drawn, SideBySide, with_own_lines
+from harness.failures.explaining.side_by_side import Drawn, SideBySide
 from harness.failures.explaining.sources import find_sources
 from harness.failures.explaining.stacks import Taken, take_stacks, without_shared_stacks
 from harness.failures.explaining.stuck import examine_outage
