@@ -19,7 +19,6 @@ from harness.record.file_operations import FILE, read_file_operations, write_fil
 from harness.record.observations import DISK_AT_START
 from harness.record.rows import FaultEvent, Operation, Row, RowWriter, read_rows
 from harness.record.search_files import SITES
-from harness.record.store import read_environment, write_environment
 from harness.redaction.credentials import PRIVATE_KEY, private_keys_in
 from harness.redaction.masking import Mask
 from harness.redaction.secret_files import has_secret_name, likely_secret_files, secrets_in_files
@@ -60,7 +59,6 @@ def scrub_run(directory: Path, mask: Mask) -> None:
     for file in _regular_files(directory / "faults"):
         _scrub_rows(file, FaultEvent, mask, lambda row: replace(row, evidence=mask.nested(row.evidence)))
     _scrub_file_operations(directory, mask)
-    _scrub_opened_files(directory, mask)
 
 
 def _scrub_file_operations(directory: Path, mask: Mask) -> None:
@@ -72,19 +70,6 @@ def _scrub_file_operations(directory: Path, mask: Mask) -> None:
     patterns = {path: mask.file_pattern(path, NUMBER) for path in paths}
     masked = (one._replace(paths=tuple(patterns[path] for path in one.paths)) for one in operations)
     write_file_operations(directory, masked)
-
-
-def _scrub_opened_files(directory: Path, mask: Mask) -> None:
-    """Reports show the environment. Directories keep their names, because the tested build is found through them."""
-    facts = read_environment(directory)
-    masked = dict(facts)
-    for section in facts.keys() & {"programs", "opened"}:
-        masked[section] = {}
-        for path, digest in facts[section].items():
-            folder, slash, name = path.rpartition("/")
-            masked[section][folder + slash + mask.file_name(name)] = digest
-    if masked != facts:
-        write_environment(directory, masked)
 
 
 def _disks(directory: Path) -> list[Path]:

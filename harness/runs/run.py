@@ -40,7 +40,7 @@ from harness.runs.disturbances import NO_SPACE, Disturbances, blames_full_disk
 from harness.runs.fault_phase import FaultPhase
 from harness.runs.opened_files import with_opened_files
 from harness.runs.progress import Progress, ServedDuringFaults, Status
-from harness.runs.run_secrets import secrets_of_run
+from harness.runs.run_secrets import scrub_opened_files, secrets_of_run
 from harness.runs.scheduling import check_supported, scheduler_for
 from harness.runs.stall_detector import StallDetector
 from harness.runs.supervisor import Supervisor
@@ -184,6 +184,8 @@ def _scrub(plan: Plan, directory: Path, mask: Mask) -> None:
     if plugin_for(plan).has_system_file:
         mask.add(secrets_of_run(plan, directory))
     scrub_run(directory, mask)
+    if mask:
+        scrub_opened_files(directory, mask)
 
 
 def _outcome(run: Run, mask: Mask) -> RunOutcome:

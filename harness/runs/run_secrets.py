@@ -5,9 +5,9 @@ from pathlib import Path
 
 from harness.errors import UserError
 from harness.record.scrubbing import secrets_in_record
-from harness.record.store import read_environment
-from harness.redaction.masking import shell_secrets
-from harness.runs.opened_files import opened_in
+from harness.record.store import read_environment, write_environment
+from harness.redaction.masking import Mask, shell_secrets
+from harness.runs.opened_files import OPENED, opened_in
 from harness.systems.secret_values import secrets_of
 from nemesis.plan import Plan
 
@@ -20,3 +20,16 @@ def secrets_of_run(plan: Plan, directory: Path, files: Iterable[Path] = ()) -> d
     except UserError:  # the system can no longer be loaded
         secrets = shell_secrets()
     return secrets | {value: name for value, name in secrets_in_record(directory).items() if value not in secrets}
+
+
+def scrub_opened_files(directory: Path, mask: Mask) -> None:
+    """Mask their names in env.json. Directories keep theirs, because the tested build is found through them."""
+    facts = read_environment(directory)
+    masked = dict(facts)
+    for section in facts.keys() & {"programs", OPENED}:
+        masked[section] = {}
+        for path, digest in facts[section].items():
+            folder, slash, name = path.rpartition("/")
+            masked[section][folder + slash + mask.file_name(name)] = digest
+    if masked != facts:
+        write_environment(directory, masked)
