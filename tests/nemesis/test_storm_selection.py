@@ -47,6 +47,7 @@ def test_favoured_scenario_gets_three_times_the_share_of_another():
     assert Counter(order_of(outcomes, 40, favoured="a")) == {"a": 30, "b": 10}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("costly", ["compact", "remove", "add"])
 def test_costly_action_gets_less_than_half_the_time_also_as_an_extra_or_an_undo(costly):
     class Copying(Model):

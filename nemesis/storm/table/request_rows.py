@@ -19,6 +19,8 @@ FREQUENT_CALLS = 25
 """In the first survey. It causes more jobs than that, and a timer of a few seconds fires less often."""
 MAX_PREDECESSORS = 5
 """A background request makes at most this many steps."""
+MAX_CAUSES = 3
+"""Bounds the rows of a request that only faults lead to."""
 NO_ROUTE = "seen by chance or at the first start"
 """The variant of the context for requests that the search cannot cause."""
 
@@ -72,7 +74,7 @@ class RequestRows:
             return
         context = Context(REQUESTS, role, causes=causes)
         if not any(map(_is_reachable, rows)):
-            if len(rows) < MOST_MISSES and all(entry.context != context for entry in rows):
+            if len(rows) < MAX_CAUSES and all(entry.context != context for entry in rows):
                 self._add(context, [anywhere])
         elif operation == BACKGROUND and all(entry.context.causes for entry in rows):
             self._add_other_cause(context, anywhere)
@@ -82,7 +84,7 @@ class RequestRows:
         sections = self._knowledge.known.table.sections.values()
         known = [one.context for one in sections if one.context.role == context.role and repair.step.site in one.rows]
         causes = {cause.step for one in known for cause in one.causes}
-        if len(causes) <= MOST_MISSES and context.causes[0].step not in causes:
+        if len(causes) <= MAX_CAUSES and context.causes[0].step not in causes:
             self._add(context, [repair], ways=("kill-before",))
 
     def give_up(self, missed: Entry, sightings: Sequence[RequestSighting]) -> None:
