@@ -48,7 +48,7 @@ class RequestSighting(NamedTuple):
     is_reaction: bool
     """Whether a fault had broken an earlier request of the same operation or job."""
     has_overlapped: bool = False
-    """Whether another operation ran meanwhile, which may have caused the request."""
+    """Whether several operations ran at once, which may have caused the request."""
 
 
 @runtime_checkable

@@ -60,7 +60,7 @@ class Requests:
     def begin(self, sock: TcpSocket, thread: Thread, commands: list[Command], data: bytes) -> Request:
         work = self.works.of(thread, data)
         step = RequestStep(work.origin, work.previous, self._name(commands, work, sock.target))
-        has_overlapped = work.operation is not None and work.operation.has_overlapped
+        has_overlapped = work.operation.has_overlapped if work.operation else self.works.do_operations_overlap()
         self.tally.count(sock.machine.number, step, is_reaction=work.is_disturbed, has_overlapped=has_overlapped)
         work.previous = step.name
         work.thread = thread

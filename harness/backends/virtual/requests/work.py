@@ -91,6 +91,9 @@ class Works:
         if operation := self._announced.pop(client, None):
             operation.has_ended = True
 
+    def do_operations_overlap(self) -> bool:
+        return any(operation.has_overlapped for operation in self._announced.values())
+
     def operation_of(self, client: Thread) -> Operation | None:
         """An event loop or a client program sends for another thread, most likely for the latest."""
         return self._announced.get(client) or next(reversed(self._announced.values()), None)
