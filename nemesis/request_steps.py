@@ -56,6 +56,9 @@ class RequestHost(Protocol):
     def requests_seen(self) -> list[RequestSighting]:
         """Return the steps since the previous call."""
 
+    def request_has_overlapped(self, node: int, event: str) -> bool:
+        """Whether the request that has just caused this event is of an operation that has overlapped another."""
+
 
 def is_request(event: str) -> bool:
     return step_of(event).startswith(REQUEST)

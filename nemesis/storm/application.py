@@ -8,7 +8,7 @@ from collections.abc import Callable, Generator
 
 from nemesis.aim import BRIEF_HOLD, WAYS, Cell
 from nemesis.faults import Trait, has_trait
-from nemesis.request_steps import BACKGROUND, RequestHost, RequestSighting, RequestStep
+from nemesis.request_steps import BACKGROUND, RequestHost, RequestSighting, RequestStep, is_request
 from nemesis.sites import matches
 from nemesis.storm.dependencies import dependency_episodes
 from nemesis.storm.memory import Memory
@@ -45,6 +45,7 @@ class ApplicationSearch:
         self._tested_roles = sorted({offer.roles[node] for node, trust in offer.trust.items() if trust.tested})
         self._last_struck: dict[str, Entry] = {}
         """By role."""
+        self._awaits_solo_call = False
         self.is_healthy = True
         """False once a verification or a roll call has failed."""
 
@@ -58,9 +59,17 @@ class ApplicationSearch:
             entry = requests.most_urgent(self._scene(), self._rows.cells())
             if entry is None:
                 break
+            self._awaits_solo_call = entry.cell.way in requests.WITH_RIVAL and not requests.needs_patience(entry)
             yield from self._fill(entry)
+            self._awaits_solo_call = False
             cells += 1
         return cells > 0
+
+    def is_wrong_request(self, node: int, event: str) -> bool:
+        """A slow call of the usual load may still be running. A fault there would not be on the key of the rival."""
+        if self._host is None or not self._awaits_solo_call or not is_request(event):
+            return False
+        return self._host.request_has_overlapped(node, event)
 
     def has_due_cells(self) -> bool:
         return any(entry.is_due for entry in self._rows.cells())

@@ -130,7 +130,8 @@ class LivePlan(ChainedScheduler):
     def is_awaited(self, index: int, node: int, event: str) -> bool:
         """Whether the fault's trigger counts this event."""
         trigger = parse_trigger(str(self._fault(index).trigger))
-        return trigger.kind == event and trigger.agent in ("", self.names[node])
+        has_role = trigger.system_role in ("", self.backend.agents()[node].system_role)
+        return trigger.kind == event and has_role and trigger.agent in ("", self.names[node])
 
     def skip_event(self, index: int) -> None:
         """The trigger is about to fire. Let it wait for one more event, as it then does in a replay."""

@@ -216,10 +216,17 @@ class StormScheduler(LivePlan):
         if kind in self._leader_hints:
             self.presumed_leader = None if self._offer.trust.get(self.names[agent], Trust()).is_whole else agent
         self._skip_unmarked_call(agent, kind)
+        self._skip_wrong_request(agent, kind)
         armed = self._player.armed_strikes() if self._player else {}
         super().observe(agent, role, kind, slot, now_ns)
         if self._player and armed:
             self._player.disarm_alternatives(armed)
+
+    def _skip_wrong_request(self, node: int, event: str) -> None:
+        if self._application and self._player and self._application.is_wrong_request(node, event):
+            for index in self._player.faults.armed():
+                if self.is_awaited(index, node, event):
+                    self.skip_event(index)
 
     def _skip_unmarked_call(self, node: int, event: str) -> None:
         if self._tracker and self._tracker.awaits_marked_call and self._player:

@@ -149,6 +149,7 @@ class VirtualBackend:
         self.sites_seen = simulation.sites_seen
         self.steps_seen = simulation.steps_seen
         self.services_used_by = simulation.services_used_by
+        self.request_has_overlapped = simulation.request_has_overlapped
         self.requests_seen = simulation.requests_seen
         self.previous_step = simulation.previous_step
         self.call_at = simulation.call_at

@@ -26,6 +26,7 @@ from nemesis.storm.table.request_rows import is_frequent
 from nemesis.storm.table.tracker import Visit
 from nemesis.triggers import FAULT, ordinal
 
+WITH_RIVAL = (BRIEF_HOLD, LONG_HOLD, FREEZE)
 SOLO_NS = 3 * SECOND
 SOLO_RATE = 7
 """For each operation."""
@@ -140,7 +141,7 @@ def _calls_until(scene: Scene, entry: Entry, struck: str) -> list[Fault]:
     """The solo calls that lead to the cell's step. A reaction to a cause must come within the time for recovery."""
     role, causes = entry.context.role, entry.context.causes
     if not needs_patience(entry):
-        return [_until(struck, _solo(scene, _operation(entry), SOLO_NS * (1 + entry.counts.missed), role))]
+        return [_until(struck, _solo(scene, _operation(entry), 2 * SOLO_NS, role))]
     if not causes:
         return [_until(struck, _patient_solo(scene, EVERY_OPERATION, WATCH_NS, role))]
     operation = RequestStep.parse(causes[0].step).operation
@@ -194,7 +195,7 @@ def _rivals(scene: Scene, entry: Entry) -> list[str]:
     changes = sorted(scene.offer.changes, key=lambda name: name != _operation(entry)) or [EVERY_OPERATION]
     if entry.cell.way == BRIEF_HOLD:
         return changes
-    return changes[:1] if entry.cell.way in (LONG_HOLD, FREEZE) else [""]
+    return changes[:1] if entry.cell.way in WITH_RIVAL else [""]
 
 
 def _length_ns(scene: Scene, cell: Cell) -> int:

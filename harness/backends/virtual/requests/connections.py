@@ -99,6 +99,11 @@ class Requests:
         key = request.work.operation.key if request.work.operation else self.works.latest_key
         return {"request": request.step.name, "serial": request.serial, "program": request.program, "key": key}
 
+    def has_overlapped(self, node: int, event: str) -> bool:
+        request = self.causes.get((node, event))
+        operation = request.work.operation if request else None
+        return operation is not None and operation.has_overlapped
+
     def inject(self, machine: Machine, kind: str, event: str) -> Iterator[Evidence]:
         """The faults ``reset`` and ``hold`` at a request. The generator works as those of ``tracer/faults.py`` do."""
         request = self.causes.get((machine.number, event))

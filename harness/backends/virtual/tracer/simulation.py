@@ -545,6 +545,9 @@ class Simulation:
     def requests_seen(self) -> list[RequestSighting]:
         return self._requests.tally.take()
 
+    def request_has_overlapped(self, node: int, event: str) -> bool:
+        return self._requests.has_overlapped(node, event)
+
     def previous_step(self, node: int) -> tuple[str, int]:
         return self.disk(node).steps.previous
 
