@@ -121,6 +121,8 @@ class ApplicationSearch:
             yield from self._roll_call(role, self._rows.usual_background(role))
         elif entry.cell.way != BRIEF_HOLD:
             yield from self._roll_call(role, [RequestStep.parse(entry.cell.step).name])
+        if not self.is_healthy:
+            self._knowledge.learned.table.trials[-1].reopen()
 
     def _roll_call(self, role: str, names: list[str]) -> Steps:
         """Wait until the role has sent most of these background requests."""

@@ -93,6 +93,12 @@ class Trial(msgspec.Struct):
     key: str = ""
     """For a request: the key of its operation."""
 
+    def reopen(self) -> None:
+        """The struck worker has not resumed its work. So the cell has not passed, and may be to blame for any key."""
+        self.checked_ns = None
+        self.is_unverifiable = True
+        self.key = ""
+
 
 class Table(msgspec.Struct, omit_defaults=True):
     sections: dict[str, Section] = {}

@@ -86,7 +86,9 @@ def _cost(scene: Scene, entry: Entry) -> float:
         drawbacks += [is_housekeeping, not is_frequent(entry)]
     else:
         drawbacks.append(_operation(entry) not in offer.changes)
-    return 1 + 3 * sum(drawbacks)
+    drawbacks.append(bool(entry.context.causes))
+    is_slow = entry.cell.way in (SIGTERM, FREEZE)
+    return (1 + is_slow) * 5.0 ** sum(drawbacks)
 
 
 def episodes_for(scene: Scene, entry: Entry) -> list[Move]:
