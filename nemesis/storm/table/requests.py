@@ -203,7 +203,7 @@ def _rivals(scene: Scene, entry: Entry) -> list[str]:
 def _length_ns(scene: Scene, cell: Cell) -> int:
     """The rival of a frozen sender gets some seconds, because it may first have to find out that the sender is silent."""
     timeout_ns = scene.offer.longest_timeout_ns
-    lengths_ns = {BRIEF_HOLD: BRIEF_HOLD_NS, LONG_HOLD: timeout_ns + BRIEF_HOLD_NS, FREEZE: timeout_ns + SOLO_NS}
+    lengths_ns = {BRIEF_HOLD: BRIEF_HOLD_NS, LONG_HOLD: timeout_ns + BRIEF_HOLD_NS, FREEZE: timeout_ns + 2 * SOLO_NS}
     return lengths_ns.get(cell.way, tuning.DOWN_NS)
 
 
