@@ -95,7 +95,7 @@ class SideBySide:
         requests = [request for request in self._requests.values() if request.time_ns < end_ns]
         acknowledged_ns = [op.start_ns for op in self._changes if op.type == "ok" and op.time_ns < end_ns]
         is_certain = subject.violation.rule == NEEDS_RESTART
-        return find_standstill(requests, strikes, max(acknowledged_ns, default=0), is_certain=is_certain)
+        return find_standstill(requests, strikes, acknowledged_ns, is_certain=is_certain)
 
     def _draw_standstill(self, standstill: Standstill) -> Drawn:
         summary, clues = self._draw_strike([standstill.strike], None)

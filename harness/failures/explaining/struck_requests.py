@@ -14,6 +14,7 @@ from nemesis.faults import Trait, kinds_with
 
 EARLIER_FAULT_FACTOR = 10
 """A fault that the work has outlived must be this much nearer to its end than a later one."""
+MIN_MISSED_JOBS = 5
 _HELD = "{request} was held up for {length} on its way to {service}"
 _FAULTS = {
     "lost-request": "the connection broke, so {request} never reached {service}",
@@ -41,9 +42,10 @@ class Strike(NamedTuple):
 
     def __str__(self) -> str:
         request = self.request
+        sender = "it" if not self.way and self.fault.nodes == (request.node,) else request.node
         length = human_ns(self.fault.end_ns - self.fault.start_ns)
         return _FAULTS.get(self.way, _NOT_AIMED).format(
-            request=f"`{request.name}`", sender=request.node, service=request.peer, length=length, fault=self.fault
+            request=f"`{request.name}`", sender=sender, service=request.peer, length=length, fault=self.fault
         )
 
 
@@ -70,25 +72,29 @@ def strikes_in(subject: Subject, requests: Mapping[int, ServiceRequest]) -> Iter
 
 
 def find_standstill(
-    requests: Sequence[ServiceRequest], strikes: Sequence[Strike], last_change_ns: int, *, is_certain: bool
+    requests: Sequence[ServiceRequest], strikes: Sequence[Strike], changes_ns: Sequence[int], *, is_certain: bool
 ) -> Standstill | None:
     """The node whose usual background requests had ended before the last change, and the fault nearest to their end.
 
-    Unless it ``is_certain`` that some work is stuck, they must have been most of that node's requests.
+    Unless it ``is_certain`` that some work is stuck, they must have been most of that node's requests, or have
+    followed most of the acknowledged changes (``changes_ns``) until then.
     """
     background = [one for one in requests if one.caller is None]
     counts = Counter((one.node, one.name) for one in background)
     latest = {(one.node, one.name): one for one in background}
     ended = [latest[name] for name, times in counts.most_common() if times > 1]
-    ended = [one for one in ended if 0 <= one.time_ns < last_change_ns]
+    ended = [one for one in ended if 0 <= one.time_ns < max(changes_ns, default=0)]
     if not ended:
         return None
     node, end_ns = ended[0].node, ended[0].time_ns
     ended = [one for one in ended if one.node == node]
     all_until_then = sum(one.node == node and one.time_ns <= end_ns for one in background)
     is_most = 2 * sum(counts[node, one.name] for one in ended) > all_until_then
+    changes_before = sum(time_ns <= end_ns for time_ns in changes_ns)
+    was_for_jobs = 2 * counts[node, ended[0].name] >= changes_before > 0
+    misses_jobs = was_for_jobs and len(changes_ns) - changes_before >= MIN_MISSED_JOBS
     suspects = [one for one in strikes if one.request.node == node and one.request.caller is None]
-    if not suspects or not (is_certain or is_most):
+    if not suspects or not (is_certain or is_most or misses_jobs):
         return None
     # The first usual request to cease marks the last round of work. The fault is most likely within that round.
     usual = [one for one in ended if 2 * counts[node, one.name] >= counts[node, ended[0].name]]

@@ -62,8 +62,20 @@ def test_standstill_is_blamed_on_the_fault_at_its_start(seed, goes_on):
     last_change = shop.ask("web", "PUSH", caller=(JOBS, 1))
     for name in ("POP", "DONE") if goes_on else ("HEARTBEAT", "HEARTBEAT"):
         shop.ask("worker", name)
-    found = find_standstill(shop.requests, shop.strikes, last_change.time_ns, is_certain=False)
+    found = find_standstill(shop.requests, shop.strikes, [last_change.time_ns], is_certain=False)
     assert (found and found.strike) == (None if goes_on else shop.strikes[-1])
+
+
+def test_busy_timer_does_not_hide_a_standstill():
+    shop = Shop(seed=0)
+    for name in 5 * JOBS * ["HEARTBEAT"] + ["POP", "DONE"]:
+        shop.ask("worker", name)
+    for number in range(JOBS, 2 * JOBS):
+        shop.ask("web", "PUSH", caller=(number, 1))
+    shop.ask("worker", "HEARTBEAT")
+    changes_ns = [request.time_ns for request in shop.requests if request.caller]
+    found = find_standstill(shop.requests, shop.strikes, changes_ns, is_certain=False)
+    assert [request.name for request in found.last_requests] == ["POP", "DONE"]
 
 
 def test_own_line_follows_the_library_that_it_has_called(tmp_path):
