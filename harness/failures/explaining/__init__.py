@@ -32,6 +32,12 @@ These find the roots, on which the violation depends directly:
     links.py         what a node that stays behind is no longer sent
     stuck.py         what nodes wait for in an outage; waiting.py has their threads
 
+side_by_side.py explains an application by its requests instead:
+
+    struck_requests.py     the request that each fault has met, and work that has stopped
+    jobs.py                which fault has met an operation's job
+    application_frames.py  the frames to show
+
 From the roots to the lines:
 
     clues.py      a candidate line, and its weight

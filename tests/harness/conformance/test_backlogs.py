@@ -4,6 +4,7 @@ import random
 
 import pytest
 
+from nemesis.chained_scheduler import ChainedScheduler
 from tests.harness.conformance.generated import SHAPES, Service, excused, generate, results_of, specified
 
 SEEDS = [pytest.param(seed, marks=pytest.mark.slow if seed < 1 else pytest.mark.nightly) for seed in range(14)]
@@ -47,3 +48,15 @@ def test_loss_within_a_backlog_fails(seed, tmp_path, monkeypatch):
 def test_results_that_never_settle_fail(tmp_path, monkeypatch):
     row = specified(tmp_path, SHAPES["whole"].format(key="key()", stale=True))
     assert results_of(row, NeverSettles, tmp_path, monkeypatch, power_cut=False, recovery_s=1).verdict == "FAIL"
+
+
+@pytest.mark.slow
+def test_search_learns_the_rate_of_the_workers(tmp_path, monkeypatch):
+    rates = []
+    monkeypatch.setattr("harness.runs.catching_up.StormScheduler", ChainedScheduler)
+    monkeypatch.setattr(ChainedScheduler, "note_backlog", rates.append, raising=False)
+    results_of(
+        generate(0, tmp_path, lags=True), Service, tmp_path, monkeypatch, power_cut=False, recovery_s=1, job_s=0.2
+    )
+    [per_second] = rates
+    assert 3 <= per_second <= 5
