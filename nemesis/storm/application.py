@@ -21,6 +21,8 @@ from nemesis.storm.table.filler import Move
 from nemesis.storm.table.request_rows import RequestRows
 from nemesis.storm.table.tracker import Visit
 
+WATCH = "periodic requests"
+"""Among the table's surveys: the long wait that a campaign makes once."""
 Outcome = Generator[Callable[[], bool], None, bool]
 """Steps that end with a yes or a no."""
 
@@ -96,10 +98,10 @@ class ApplicationSearch:
     def _survey(self) -> Steps:
         yield from self._play(requests.warm_up(self._scene()))
         self.list_remaining_requests()
-        is_first = not self._knowledge.known.table.surveys.get(REQUESTS)
+        is_first = not self._knowledge.known.table.surveys.get(WATCH)
         yield from self._play(requests.survey(self._scene(), watches=is_first))
         self._rows.add_survey(self._sightings(), self._tested_roles)
-        self._knowledge.add(Memory(table=Table(surveys={REQUESTS: 1})))
+        self._knowledge.add(Memory(table=Table(surveys={REQUESTS: 1, WATCH: int(is_first)})))
 
     def _fill(self, entry: Entry) -> Steps:
         role = entry.context.role
