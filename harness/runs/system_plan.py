@@ -37,6 +37,8 @@ from nemesis.validation import PROCESSOR_S_TEXT, SIZES_MB, SIZES_MB_TEXT, is_nam
 
 DEFAULT_STRATEGY = "storm"
 RATE = 200.0
+APPLICATION_LOAD = Workload(clients=2, rate=2.0)
+"""Its episodes bring their own calls. A heavier load would queue up at slow workers, and take the aimed faults."""
 LOAD_GENERATION = 6
 """The ``Workload.generation`` of new plans."""
 VIRTUAL_NS = 10 * SECOND
@@ -256,7 +258,10 @@ def _storm(plan: Plan, asked: PlanOptions) -> Plan:
     if asked.kinds == ():
         return _with_only(replace(plan, storm=None), set(), asked)
     load_is_fixed = asked.rate is not None or asked.clients is not None  # a surge would exceed what the user chose
-    varied = varied_load(plan.seed, asked.virtual, surges=not load_is_fixed and _has_surges(plan, asked))
+    surges = not load_is_fixed and _has_surges(plan, asked)
+    varied = varied_load(plan.seed, asked.virtual, surges)
+    if asked.virtual and surges and trusted_names(resolve.system_of(plan)):
+        varied = APPLICATION_LOAD
     rate = min(varied.rate, resolve.system_of(plan).max_rate) if asked.rate is None else asked.rate
     load = replace(plan.workload, clients=asked.clients or varied.clients, rate=rate)
     surges_would_be_idle = not asked.kinds and not _has_surges(plan, asked)
