@@ -9,7 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.applications.libraries import LIBRARIES, folder_of
-from harness import Cluster, Node, Specification, System, key, operation, unique
+from harness import Specification, System, key, operation, unique
+from harness.systems.system import Cluster, Node
 
 PROGRAMS = Path(__file__).with_name("programs")
 MARIADB = ("--no-defaults", "--innodb-log-file-size=4M", "--innodb-buffer-pool-size=16M", "--skip-name-resolve")

@@ -25,7 +25,7 @@ def sabotaged():
     for bug in BUGS:
         draw = random.Random(bug)
         cheap = draw.choice(CHEAP_DESIGNS)
-        yield case(bug, cheap, is_nightly=False)
+        yield case(bug, cheap, is_nightly=bug == "recovers-in-two-steps")  # its cells come last
         for design in draw.sample([design for design in ALL_DESIGNS if design != cheap], 2):
             yield case(bug, design, is_nightly=True)
 
