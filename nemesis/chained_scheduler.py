@@ -15,7 +15,7 @@ It handles the fields ``from_ns``, ``wait_ns``, ``within_ns``, ``until``, ``leas
 """
 
 from collections.abc import Mapping
-from typing import Protocol, runtime_checkable
+from typing import Protocol, cast, runtime_checkable
 
 from nemesis import aliases, halted_nodes
 from nemesis.draws import stream
@@ -27,7 +27,7 @@ from nemesis.port import UNPLANNED, Evidence, FaultHost
 from nemesis.scheduler import BEGIN, END, Edge, Record, Scheduler
 from nemesis.timetable import Timetable
 from nemesis.triggers import ENDED, FAILOVER, FAULT, SERVED, VERIFIED, event_of, parse_trigger
-from nemesis.verification import DEAD_CONNECTION_NS, DEAD_CONNECTIONS, Verification
+from nemesis.verification import DEAD_CONNECTION_NS, DEAD_CONNECTIONS, Past, Verification
 
 GRID_NS = 50 * MILLISECOND
 REPORT_DELAY_NS = 150 * MILLISECOND
@@ -45,6 +45,10 @@ ARM_END = 3  # start counting the events of ``until``
 def successes(totals: Mapping[str, int]) -> int:
     """The number of successful writes, or of successful reads if the workload has written nothing."""
     return totals.get("changes") or totals.get("ok", 0)
+
+
+def _reads_until_answered(fault: Fault) -> bool:
+    return fault.until == SERVED and bool(fault.params.get("recent"))
 
 
 def _next_grid_ns(now_ns: int) -> int:
@@ -115,6 +119,21 @@ class ChainedScheduler(Scheduler):
         if self._needs_samples():
             times.append(self._next_sample_ns)
         return min((time_ns for time_ns in times if time_ns is not None), default=None)
+
+    def scheduled(self) -> frozenset[int]:
+        """The faults that will begin, or be armed, at a later time."""
+        starting = (due.fault for due in self._due if due.action == BEGIN)
+        return frozenset(starting).union(due.fault for due in self._windows if due.action == ARM)
+
+    def past(self) -> Past:
+        """What a verification would know if all faults ended now."""
+        return self.verification.past([active for active in self._active.values() if active.fault.kind != VERIFY])
+
+    def needs_more_time(self) -> bool:
+        """Reads that last until they are answered prolong the run, and so do the faults that follow them."""
+        ends = {FAULT + fault.name + ENDED for fault in self.plan.faults if _reads_until_answered(fault)}
+        faults = (active.fault for active in self._active.values())
+        return any(_reads_until_answered(fault) or fault.trigger in ends for fault in faults)
 
     def start(self) -> None:
         """Call this when the load begins. The first leader was elected before events were watched, so it is queried."""
@@ -346,10 +365,16 @@ class ChainedScheduler(Scheduler):
         totals = self._client_totals()
         if totals:
             for index, before in list(self._awaiting_success.items()):
-                if before is not None and successes(totals) > before:
+                if _reads_until_answered(self.plan.faults[index]):
+                    self._end_if_answered(index, now_ns)
+                elif before is not None and successes(totals) > before:
                     self._end_soon(index, now_ns)
                 elif before is None and now_ns >= self._active[index].begun_ns + REPORT_DELAY_NS:
                     self._awaiting_success[index] = successes(totals)
+
+    def _end_if_answered(self, index: int, now_ns: int) -> None:
+        if str(index) in cast(ClientHost, self.backend).client_report().get("surges", ()):
+            self._end_soon(index, now_ns)
 
     def _client_totals(self) -> Mapping[str, int]:
         report = self.backend.client_report() if isinstance(self.backend, ClientHost) else {}

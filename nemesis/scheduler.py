@@ -64,6 +64,10 @@ def may_hit(fault: Fault, agent: AgentView) -> bool:
     return fault.process in agent.trust.tested
 
 
+def fault_stream(plan: Plan, index: int) -> Draw:
+    return stream(f"{plan.seed}/fault/{fault_key(plan, index)}")
+
+
 class Scheduler:
     """Executes one plan once. Times are those of the run (``FaultHost.now_ns``)."""
 
@@ -204,6 +208,13 @@ class Scheduler:
         """The names of the nodes that an active fault affects."""
         return self._active[index].names
 
+    def begun_ns(self, index: int) -> int:
+        return self._active[index].begun_ns
+
+    def armed(self) -> frozenset[int]:
+        """The faults whose triggers are counting events."""
+        return frozenset(self._triggers.waiting())
+
     def needs_more_time(self) -> bool:
         """Whether the run should go on after its planned time. Subclasses that adapt the plan override this."""
         return False
@@ -217,7 +228,7 @@ class Scheduler:
     def _targets(self, index: int, trigger_node: int | None) -> tuple[list[int], Draw]:
         """The nodes that the fault would hit if it started now, and its random stream after that choice."""
         fault = self._fault(index)
-        draw = stream(f"{self.plan.seed}/fault/{fault_key(self.plan, index)}")
+        draw = fault_stream(self.plan, index)
         if ignores_target(fault):
             return [], draw
         candidates = KINDS[fault.kind].steps.candidates(fault_params(fault), self.backend.agents())

@@ -192,7 +192,7 @@ class _FilePattern(NamedTuple):
         return any(matches(self.pattern, name) for name in names)
 
 
-def _file_pattern(site: str) -> _FilePattern:
+def file_pattern(site: str) -> _FilePattern:
     step, anchor = split_anchor(site)
     operation, _, pattern = step_of(step).removeprefix(FILE).partition(" ")
     return _FilePattern(site, operation, pattern or "*", anchor, moment_of(site))
@@ -235,7 +235,7 @@ class SiteWatcher:
         self._anchors = frozenset(split_anchor(site)[1] for site in watched) - {""}
         sites = sorted(watched | self._anchors)
         self._logs = [(site, f"*{site.removeprefix(LOG)}*") for site in sites if site.startswith(LOG)]
-        self._files = [_file_pattern(site) for site in sites if operation_of(site)]
+        self._files = [file_pattern(site) for site in sites if operation_of(site)]
         self.watches_calls = any(watched.moment for watched in self._files)
 
     def note_start(self, node: int) -> None:

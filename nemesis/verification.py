@@ -5,7 +5,7 @@ turns the clients' report into evidence, whose ``outcome`` is ``passed``, ``fail
 """
 
 from collections.abc import Collection
-from typing import Literal, cast
+from typing import Literal, NamedTuple, cast
 
 import msgspec
 
@@ -13,7 +13,7 @@ from nemesis.damage import minority_of, was_replaced
 from nemesis.deadline import Deadline
 from nemesis.evidence import took_effect
 from nemesis.faults import KINDS, Trait, has_trait, kinds_with
-from nemesis.faults.clients import ClientHost
+from nemesis.faults.clients import RUNNING, ClientHost
 from nemesis.faults.disks import DiskDamage
 from nemesis.faults.steps import Active, Nodes
 from nemesis.plan import SECOND
@@ -74,6 +74,19 @@ class Report(msgspec.Struct, frozen=True):
     """A change restarts the stage's time limit."""
 
 
+class Past(NamedTuple):
+    """What the faults so far mean for later verifications. It shares its objects with the run."""
+
+    removed: RemovedNodes
+    hit: dict[str, list[int]]
+    first_fault_ns: int | None
+    ended_ns: dict[str, int]
+    replaced: set[int]
+    damaged: set[int]
+    reordered: set[int]
+    active: list[Active]
+
+
 class Verification:
     """One object serves all verifications of a run, one at a time."""
 
@@ -115,6 +128,34 @@ class Verification:
 
         As a result, a connection can stay silent for as long again as its packets were lost.
         """
+
+    def past(self, active: list[Active]) -> Past:
+        nodes = self._nodes
+        return Past(
+            self.removed,
+            self._hit,
+            self._first_fault_ns,
+            self._ended_ns,
+            self._replaced,
+            nodes.damaged,
+            nodes.reordered,
+            active,
+        )
+
+    def resume(self, past: Past) -> None:
+        """Go on after a crash of all nodes, which has ended the active faults. Their actions may have had any effect."""
+        self.removed = past.removed
+        self._hit = past.hit
+        self._first_fault_ns = past.first_fault_ns
+        self._ended_ns = past.ended_ns
+        self._replaced = past.replaced
+        self._nodes.damaged = past.damaged
+        self._nodes.reordered = past.reordered
+        for active in past.active:
+            if has_trait(active.fault.kind, Trait.RUNS_ACTION):
+                active.evidence["outcomes"] = dict.fromkeys(active.names, RUNNING)
+            self._hit[active.fault.kind] = sorted({*self._hit.get(active.fault.kind, ()), *active.targets})
+            self.note_fault(active)
 
     def note_fault(self, active: Active) -> None:
         """Call this when a fault has ended. It affects which nodes must serve, and how soon."""

@@ -7,8 +7,9 @@ from pathlib import Path
 
 from harness.record.search_files import read_sites
 from nemesis.aim import REQUEST_WAYS, WAYS
-from nemesis.storm.table.cells import State, entries
-from nemesis.storm.table.counts import MAX_ROWS
+from nemesis.storm.table.cells import State
+from nemesis.storm.table.counts import MAX_ROWS, MAX_SITUATIONS
+from nemesis.storm.table.situations import all_cells
 from nemesis.storm.table.summary import NamedCell, TableSummary, summarize
 from reports.wording import count
 
@@ -16,7 +17,7 @@ MAX_STEPS_NAMED = 3
 LEGEND = {
     State.PASSED: ("✓", "recovered"),
     State.FAILED: ("✗", "failed"),
-    State.SUSPECT: ("~", "struck in a run that failed at another time"),
+    State.SUSPECT: ("~", "failed, perhaps for another reason"),
     State.UNCHECKED: ("?", "struck, but not verified"),
     State.UNREACHED: ("∅", "not reached"),
     State.OPEN: ("·", "not tried yet"),
@@ -48,17 +49,18 @@ def table_view(directory: Path) -> TableView | None:
         return None
     states: dict[str, dict[str, dict[str, State]]] = defaultdict(dict)
     failed_runs = {}
-    for entry in entries(memory.table):
-        if (seed := entry.row.failed_seeds.get(entry.cell.way)) is not None:
-            failed_runs[entry.context.name, entry.cell.step, entry.cell.way] = _failed_run(directory, seed)
-        states[entry.context.name].setdefault(entry.cell.step, {})[entry.cell.way] = entry.state
+    for entry in all_cells(memory.table):
+        if entry.failed_run is not None:
+            failed_runs[entry.context, entry.cell.step, entry.cell.way] = _failed_run(directory, *entry.failed_run)
+        states[entry.context].setdefault(entry.cell.step, {})[entry.cell.way] = entry.state
     used = {way for steps in states.values() for ways in steps.values() for way in ways}
     faults = {name: way.about for name, way in WAYS.items() if name in used}
     return TableView(_sentence(summary), faults, dict(states), failed_runs)
 
 
-def _failed_run(directory: Path, seed: int) -> FailedRun:
-    run = next(directory.glob(f"failure-*-{seed}"), None)
+def _failed_run(directory: Path, seed: int, crash_test: int) -> FailedRun:
+    pattern = f"failure-*-test{crash_test}-{seed}" if crash_test else f"failure-*[!0-9]-{seed}"
+    run = next(directory.glob(pattern), None)
     if run is None:
         return FailedRun(seed, "")
     has_report = (run / "report.html").is_file()
@@ -82,13 +84,15 @@ def _sentence(table: TableSummary) -> str:
 
 
 def _results(table: TableSummary) -> Iterator[str]:
+    if table.crashes or table.untested_crashes:
+        yield f"{table.crashes:,} of {table.crashes + table.untested_crashes:,} crashes were tested"
     if table.always_recovered and table.strikes:
         yield f"it recovered from {count(table.strikes + table.pairs, 'fault')}"
     for state, (_, meaning) in LEGEND.items():
         if state not in (State.PASSED, State.OPEN) and (number := getattr(table, state)):
             yield f"{number:,} {meaning}"
     if table.is_truncated:
-        yield f"the table holds only {MAX_ROWS:,} rows, so further steps were left out"
+        yield f"the table holds only {MAX_ROWS:,} rows and {MAX_SITUATIONS:,} crash points, so further steps were left out"
     if table.is_complete:
         yield "no cell is left to try"
     elif table.open or table.is_truncated:

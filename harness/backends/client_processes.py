@@ -71,15 +71,15 @@ class ClientProcesses:
         """The latest report from the load process, even if it predates the last command."""
         self._commands_sent = 0
         """Commands are numbered. A report's ``order`` is the number of the last one that has been executed."""
-        self._state = b""
+        self.state = b""
         """The attributes that the system's ``setup`` has stored."""
 
     def context(self, inherited: Mapping[str, str]) -> Context:
         """Return what a new client process needs. ``inherited`` is the environment for client programs."""
         if not has_hook(self._system, "client_command"):
-            return Context(state=self._state)
+            return Context(state=self.state)
         environment = {name: value for name, value in inherited.items() if name.lower() not in PROXIES}
-        return Context(str(folder_of(self._system)), environment | {"PATH": search_path()}, self._state)
+        return Context(str(folder_of(self._system)), environment | {"PATH": search_path()}, self.state)
 
     # -- the probe ----------------------------------------------------------------------------------------------------
 
@@ -88,13 +88,16 @@ class ClientProcesses:
         for report in pending_reports(self.probe):
             self.nodes = report["nodes"]
             self.offered = tuple(report["offered"])
-            if not self._state and (state := report.get("state")):
-                restore(self._system, state, classes=False)
-                self._state = state
+            if not self.state and (state := report.get("state")):
+                self.adopt_state(state)
             current = [node.number for node in self._cluster.nodes if node.name in report["leaders"]]
             new = [number for number in current if number not in self.leaders]
             self.leaders = [number for number in self.leaders if number in current] + new
             yield from new
+
+    def adopt_state(self, state: bytes) -> None:
+        restore(self._system, state, classes=False)
+        self.state = state
 
     def describe(self, views: list[AgentView]) -> list[AgentView]:
         """Add each node's role, whether it leads, and what is trusted there."""

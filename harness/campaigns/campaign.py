@@ -17,6 +17,7 @@ from harness.campaigns.advice import gaps_of
 from harness.campaigns.build import Build, current_build
 from harness.campaigns.clock import CampaignClock
 from harness.campaigns.coordinator import Coordinator, Progress, Work
+from harness.campaigns.crash_images.hand_over import read_untested, write_untested
 from harness.campaigns.earlier import EarlierCampaign
 from harness.campaigns.explainer import Explainer
 from harness.campaigns.history import History
@@ -236,6 +237,8 @@ def _open_ledger(
     for finding in filter(history.fails, history.findings):
         triage.inherit(finding, partial(on_todays_system, today=today))
     ledger = Ledger(system, runner, state, store, memory, triage, history, build, gaps_of(today))
+    if earlier is not None:
+        ledger.crash_tests.inherited = read_untested(earlier.directory, partial(on_todays_system, today=today))
     ledger.commit()
     if not state.is_saved:
         raise UserError(f"cannot write {'; '.join(store.unwritten)}; free some space, or choose another --store")
@@ -308,9 +311,11 @@ def _causes_and_cost(runner: Runner, run: Path) -> tuple[Results | None, float]:
 
 def _finish(ledger: Ledger, result: CampaignResult, *, has_error: bool) -> None:
     store = ledger.store
+    ledger.crash_tests.drop_images()
     store.clear_scratch(keep_records=has_error)  # on a full disk, this may make room for the commit
     store.sync_all_with_next_commit()
     ledger.commit(result)
     store.export_documents()
     store.export_logs()
+    write_untested(store.directory, ledger.crash_tests.untested())
     result.unwritten = store.unwritten

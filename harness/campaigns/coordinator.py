@@ -9,9 +9,11 @@
 * Shrinking a finding occupies one worker, while the others go on searching (``triage.py``). So does explaining it
   afterwards (``explainer.py``), but only a worker that no shrink needs. Both come before repeats. A finding that
   cannot be shrunk yet is explained as it is, and that replay replaces its repeat.
+* In virtual time, crash tests take turns with the runs (``crash_images``).
 """
 
 import itertools
+import pickle
 import time
 from collections import Counter, deque
 from collections.abc import Callable, Iterator
@@ -24,6 +26,7 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from harness.campaigns.crash_images.job import CrashJob, Outcome, run_crash_job
 from harness.campaigns.explain_job import ExplainJob, ExplainOutcome
 from harness.campaigns.explainer import Explainer, outcome_of
 from harness.campaigns.ledger import Ledger
@@ -33,7 +36,7 @@ from harness.campaigns.shrink_job import Shrunk, run_shrink_job
 from harness.campaigns.tally import CampaignState
 from harness.campaigns.tasks import RunRow, Task, run_alone, run_batch, undecided_row
 from harness.campaigns.triage import FailedTask
-from harness.errors import Disturbed, HarnessFault, UserError, WorkersUnusable
+from harness.errors import BuildChanged, Disturbed, HarnessFault, UserError, WorkersUnusable
 from harness.failures.reproducing.ongoing import ongoing_runs
 from harness.failures.reproducing.pinning.own_code import OwnCodeWatch
 from harness.failures.reproducing.runner import Runner, discard_record
@@ -78,7 +81,7 @@ class _Runs(msgspec.Struct, frozen=True):
     """Simultaneous runs have different ones, and so try different cells of the table."""
 
 
-_Call = _Runs | Group[FailedTask] | ExplainJob
+_Call = _Runs | Group[FailedTask] | ExplainJob | CrashJob
 
 
 @dataclass
@@ -108,6 +111,7 @@ class Coordinator:
         """Lost calls. They come first."""
         self._repeats = Repeats(self._state, in_memory=self._runner.in_memory, repeat_all=self._repeat_all)
         self._lost_shrinks: Counter[Group[FailedTask]] = Counter()
+        self._lost_tests: Counter[str] = Counter()
         self._pool: Pool[_Call] = Pool(self._make_executor)
 
     def run(self, progress: Progress | None) -> None:
@@ -136,6 +140,8 @@ class Coordinator:
                 self._triage.finish(call, outcome)
             elif isinstance(call, ExplainJob):
                 self._finish_explanation(call, outcome)
+            elif isinstance(call, CrashJob):
+                self._add_crash_tests(call, outcome)
             elif not call.digest and not self._met_full_disk(outcome):
                 self._add_rows(call.tasks, outcome)
         return len(finished)
@@ -158,11 +164,15 @@ class Coordinator:
         if not is_over or (self._repeats and not self._runner.in_memory):
             self._start_explanation()
         self._start_repeats(is_over=is_over or self._exhausted)
+        if not is_over and self._state.runs > 1:  # the first run is brief, and has seen little
+            self._start_crash_tests()
         while not self._exhausted and not is_over and self._has_room():
             batch = list(itertools.islice(self._tasks, self._batch_size))
             self._exhausted = len(batch) < self._batch_size
             if batch:
                 self._submit(_Runs(batch))
+        if self._exhausted and not is_over:
+            self._start_crash_tests()
         if not len(self._pool):
             self._start_shrinks(is_over=True)
         if self._exhausted:
@@ -181,7 +191,15 @@ class Coordinator:
     def _with_memory(self, call: _Runs) -> list[Task]:
         if self._runner.in_memory or call.digest:
             return call.tasks
-        return [replace(task, memory=self._ledger.memory.packed((call.lane, self._jobs))) for task in call.tasks]
+        memory = self._ledger.memory.packed((call.lane, self._jobs))
+        images = b""
+        if self._runner.backend == "virtual":
+            images = pickle.dumps(self._ledger.crash_tests.order(self._state.runs))
+        return [replace(task, memory=memory, images=images) for task in call.tasks]
+
+    def _start_crash_tests(self) -> None:
+        while self._has_room() and (job := self._ledger.crash_tests.next_job()):
+            self._pool.submit(job, run_crash_job, job, self._work.code, self._runner, self._work.scratch)
 
     def _start_shrinks(self, *, is_over: bool) -> None:
         while self._has_room():
@@ -222,6 +240,8 @@ class Coordinator:
                     self._finish_shrink(call, result)
                 elif isinstance(call, ExplainJob):
                     self._finish_explanation(call, outcome_of(result))
+                elif isinstance(call, CrashJob):
+                    self._finish_crash_tests(call, result)
                 else:
                     self._finish_runs(call, result)
             except (HarnessFault, UserError) as error:  # a batch that ended at the same time may have found something
@@ -270,6 +290,31 @@ class Coordinator:
             if outcome.explanation.exact and not self._repeat_all and not self._runner.in_memory:
                 with suppress(OSError, UserError):  # its finding may have been merged into another
                     self._repeats.count_as_done(read_environment(Path(job.run)).get("digest", ""))
+
+    def _finish_crash_tests(self, job: CrashJob, result: Callable[[], list[Outcome]]) -> None:
+        """A lost job is tried again. If that keeps happening, its first test is given up."""
+        try:
+            outcomes = result()
+        except (WorkersUnusable, BuildChanged):
+            raise
+        except (Exception, SystemExit) as error:
+            key = job.tests[0].found.situation.key
+            self._lost_tests[key] += 1
+            outcomes = (
+                [Outcome(remark=f"{type(error).__name__}: {error}")] if self._lost_tests[key] > MAX_DEATHS else []
+            )
+            if self._ledger.store.is_full():
+                self._setbacks.note_full_disk()
+        self._add_crash_tests(job, outcomes)
+
+    def _add_crash_tests(self, job: CrashJob, outcomes: list[Outcome]) -> None:
+        rows = [outcome.row for outcome in outcomes if outcome.row]
+        if self._met_full_disk(rows):
+            self._setbacks.note_full_disk()
+            discard_record(rows.pop().directory)
+            outcomes.pop()
+        self._ledger.add_crash_tests(job, outcomes)
+        self._add_rows([Task(row.strategy, row.seed, plan=row.plan) for row in rows], rows)
 
     def _finish_runs(self, call: _Runs, result: Callable[[], list[RunRow]]) -> None:
         try:

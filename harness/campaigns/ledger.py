@@ -1,6 +1,7 @@
 """Everything that a campaign has found and learned. It is committed as it arrives, and published as views."""
 
 import datetime
+import pickle
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -10,6 +11,8 @@ from msgspec.structs import replace
 
 from harness.campaigns.advice import Gaps, advice
 from harness.campaigns.build import BUILD, Build
+from harness.campaigns.crash_images.backlog import LOG, Backlog
+from harness.campaigns.crash_images.job import CrashJob, Outcome
 from harness.campaigns.history import History
 from harness.campaigns.memory import CampaignMemory
 from harness.campaigns.store import CampaignStore
@@ -53,6 +56,7 @@ class Ledger:
         self._page = LivePage(self.store.directory)
         self._committed: CampaignResult | None = None
         self._has_new_files = True
+        self.crash_tests = Backlog(self.memory, self.store.scratch / "images")
         table = self.state.table = summarize(self.memory.sites.table)
         self.state.inherited_cells = table.cells - table.open if table else 0
 
@@ -68,10 +72,20 @@ class Ledger:
                 self._has_new_files |= self.build.add(row.programs)
             if row.learned:
                 self.memory.add(row.learned, task.seed)
+                if row.images:
+                    self.crash_tests.add_run(pickle.loads(row.images))
                 self.state.table = summarize(self.memory.sites.table)
                 self.store.append(EPISODES, self.memory.take_episodes())
             self.skip_seed(task)
             return bool(row.rule) and self.triage.add(task, row)
+
+    def add_crash_tests(self, job: CrashJob, outcomes: Sequence[Outcome]) -> None:
+        """The caller adds their failed runs."""
+        with deferred_interrupts():
+            self.store.append(LOG, self.crash_tests.finish(job, outcomes))
+            self.state.table = summarize(self.memory.sites.table)
+            self.state.processor_s += sum(outcome.processor_s for outcome in outcomes)
+            self.state.processor_s -= sum(outcome.row.processor_s for outcome in outcomes if outcome.row)
 
     def _count_incidents(self) -> int:
         return sum(len(excuse.incidents) for excuse in self.state.excused)

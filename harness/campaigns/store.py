@@ -174,6 +174,8 @@ class CampaignStore:
         label = row.undecided.lower() or "excused"
         if row.rule:
             label = "failure-" + re.sub(r"[^\w.-]", "-", row.rule)[:120]
+        if row.crash_test:  # it has the seed of the run that it came from
+            label += f"-test{row.crash_test}"
         kept = self.directory / f"{label}-{row.seed}"
         while kept in self._inherited:
             kept = kept.with_name(f"{kept.name}.again")

@@ -23,6 +23,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from harness.campaigns.crash_images.source import attempt_with_images
 from harness.campaigns.memory import learned_in, remembering
 from harness.checkers.not_tried import not_tried
 from harness.errors import HarnessFault, UserError
@@ -58,6 +59,8 @@ class Task(msgspec.Struct, frozen=True):
     """What the campaign has learned so far; see ``memory.py``."""
     starts_short: bool = False
     """Whether the run may be shortened while the campaign is young."""
+    images: bytes = b""
+    """A pickled ``ImageOrder``, if the run is to take crash images."""
 
     def make_plan(self) -> Plan:
         return self.plan if self.plan is not None else generate(self.strategy, self.seed, self.frame)
@@ -105,6 +108,10 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     """None if the task ended without a run."""
     refused_calls: tuple[str, ...] = ()
     slots: int = 0
+    images: bytes = b""
+    """A pickled ``Source`` of crash tests."""
+    crash_test: int = 0
+    """If the run is the plan of a crash test: the number of that test."""
 
     def stored(self) -> RunRow:
         return replace(
@@ -125,6 +132,7 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
             not_tried=None,
             refused_calls=(),
             slots=0,
+            images=b"",
         )
 
 
@@ -147,7 +155,8 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
     began_s = _processor_s()
     with nullcontext() if runner.in_memory else remembering(task.memory) as memory:
         plan = fitted(plan, memory, starts_short=task.starts_short) if memory else plan
-        attempt = runner.attempt(plan, scratch, generated=task.generated, limit_s=hang_s)
+        run = functools.partial(runner.attempt, plan, scratch, generated=task.generated, limit_s=hang_s)
+        attempt, images = attempt_with_images(run, task.images) if task.images and plan.storm else (run(), b"")
     if attempt.not_tried is None:  # without a record, every planned fault counts
         attempt = replace(attempt, not_tried=not_tried(plan, plan.faults))
     learned = _learned(attempt) if task.memory and attempt.directory else b""
@@ -156,7 +165,7 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
         shutil.rmtree(attempt.directory, ignore_errors=True)
         attempt = replace(attempt, directory="")
     used_s = _processor_s() - began_s + attempt.backend_processor_s
-    return replace(_row(task, plan, attempt), learned=learned, processor_s=round(used_s, 4))
+    return replace(row_of(task, plan, attempt), learned=learned, images=images, processor_s=round(used_s, 4))
 
 
 def _learned(attempt: Attempt) -> bytes:
@@ -173,7 +182,7 @@ def _processor_s() -> float:
     return time.thread_time() + times.children_user + times.children_system
 
 
-def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
+def row_of(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
     plan = attempt.plan or plan
     faults = [fault for fault in plan.faults if fault.kind != VERIFY]
     planned = dict(Counter(f"{fault.kind} {target_class(fault)}" for fault in faults))
@@ -209,7 +218,7 @@ def _row(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
 
 def undecided_row(task: Task, verdict: Verdict, sentence: str) -> RunRow:
     """The row of a task that ended without a record."""
-    return _row(task, task.make_plan(), Attempt("", _on_one_line(sentence), verdict=verdict))
+    return row_of(task, task.make_plan(), Attempt("", _on_one_line(sentence), verdict=verdict))
 
 
 def _on_one_line(message: str) -> str:
@@ -258,7 +267,7 @@ def run_alone(
         why = f"{type(error).__name__}: {error}"
     plan = task.make_plan()
     if plan.mutant is not None and _can_be_run(replace(plan, mutant=None), hang_s, make):
-        return _row(task, plan, Attempt("harness/worker", why))
+        return row_of(task, plan, Attempt("harness/worker", why))
     raise HarnessFault(
         f"strategy {task.strategy} seed {task.seed} could not be run, even in a process of its own: {why}; this is no "
         f"verdict on the tested code; {LITTLE_MEMORY}"

@@ -96,7 +96,7 @@ class Triage:
 
     def add(self, task: Task, row: RunRow) -> bool:
         """Sort a failed run by each of its symptoms, up to the first unexplained one. Returns whether that is new."""
-        run = FailedTask(replace(task, memory=b""), replace(row, learned=b""))
+        run = FailedTask(replace(task, memory=b""), replace(row, learned=b"", images=b""))
         plan = run.plan()
         attempt = row.attempt or Attempt(row.rule, row.sentence)
         is_spare = False  # whether the record stays on the disk, in case the run becomes the first of another group
@@ -104,7 +104,7 @@ class Triage:
         for member in self._members(run, plan, attempt):
             if self.grouping.explanation(member) in counted:  # a run counts once for each finding
                 continue
-            if not counted:
+            if not counted and not row.crash_test:  # a crash test has ended no run
                 self._blame.add(member.failure.symptom, member.before, plan)
                 self._memory.blame(self._blame.failures_by_feature())
             group = self.grouping.add(member)

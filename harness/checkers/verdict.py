@@ -104,7 +104,7 @@ def assemble(
         duration_ns=case.ended_ns - started,
         healed_ns=_since(started, case.healed_ns),
         reproduce=reproduce,
-        checks=tuple(_check_since(started, check) for check in checks),
+        checks=tuple(check_since(started, check) for check in checks),
         faults=tuple(_fault_since(started, fault) for fault in faults),
         verifications=tuple(_fault_since(started, step) for step in steps if step.kind == VERIFY),
         counts=counts(case),
@@ -156,7 +156,7 @@ def _fault_since(started_ns: int, fault: FaultResult) -> FaultResult:
     return replace(fault, begin_ns=begin_ns, end_ns=end_ns)
 
 
-def _check_since(started_ns: int, check: CheckResult) -> CheckResult:
+def check_since(started_ns: int, check: CheckResult) -> CheckResult:
     """Convert the violations' times. One without a time has 0, and keeps it."""
     violations = (replace(one, time_ns=one.time_ns and max(0, one.time_ns - started_ns)) for one in check.violations)
     return replace(check, violations=tuple(violations))

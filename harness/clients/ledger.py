@@ -55,7 +55,7 @@ class Ledger:
         """The side loads by key. Their operations are recorded but not counted: a node may serve a watch without a quorum."""
         self._node_numbers = node_numbers
         self._record = record
-        self._processes = 0
+        self.processes = 0
         self.counts = {"invoke": 0, "ok": 0, "fail": 0, "info": 0}
         self.changes = 0
         """Successful operations other than reads."""
@@ -75,8 +75,8 @@ class Ledger:
 
     def new_process(self) -> int:
         """An unused process number for the history."""
-        self._processes += 1
-        return FIRST_CLIENT_ADDRESS << CLIENT_SERIAL_BITS | self._processes
+        self.processes += 1
+        return FIRST_CLIENT_ADDRESS << CLIENT_SERIAL_BITS | self.processes
 
     def node_number(self, client: Client) -> int:
         return self._node_numbers[client.node_index % len(self._node_numbers)]

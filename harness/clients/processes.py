@@ -22,6 +22,7 @@ from harness.clients.finale import FINALE_IS_OVER, Finale
 from harness.clients.operator_hooks import Actions, Restarts
 from harness.clients.pollers import POLL_S, LeaderPoller, ReadinessPoller, SetupCall
 from harness.clients.recent_reads import RecentReads
+from harness.clients.resuming import EARLIER_HISTORY, resume
 from harness.clients.rewrites import Rewrites
 from harness.clients.script import Script
 from harness.clients.side_loads import start_side_loads
@@ -30,7 +31,7 @@ from harness.clients.streams import start_streams
 from harness.clients.survey import start_survey
 from harness.clients.verifier import Verifier
 from harness.record import rewrites
-from harness.record.rows import Operation, RowWriter
+from harness.record.rows import Operation, RowWriter, read_rows
 from harness.record.unstarted import NOTE as UNSTARTED
 from harness.systems.awaiting import awaited
 from harness.systems.hooks import CLIENT_IS_WRONG, client_nodes, has_hook
@@ -89,6 +90,10 @@ class _Load:
         match command.split():
             case ["start"] if self._script is not None:
                 self._script.start()
+            case ["continue", serial, started_ns]:
+                self._continue(int(serial), int(started_ns))
+            case ["start"] if self._clients.running:
+                pass
             case ["start"]:
                 self._clients.start()
                 start_survey(self._clients)
@@ -110,6 +115,14 @@ class _Load:
                 self._audit(step)
             case words:
                 self._execute_fault_command(words)
+
+    def _continue(self, serial: int, started_ns: int) -> None:
+        """Go on from a crash image. The load waits until the reads after the crash release it."""
+        history, _ = read_rows(self._writer.path.parents[1] / EARLIER_HISTORY, Operation)
+        resume(self._clients, history, serial)
+        self._clients.hold()
+        self._clients.start()
+        self._clients.started_ns = started_ns
 
     def _audit(self, step: str) -> None:
         """Execute a step of ``runs/audit.py``."""

@@ -16,6 +16,7 @@ import shutil
 import traceback
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
+from contextvars import ContextVar
 from pathlib import Path
 from pkgutil import resolve_name
 from typing import Protocol
@@ -59,6 +60,8 @@ SETTLE_TIMEOUTS = 20
 
 It is twice what leadership may take to settle.
 """
+STEPPER: ContextVar[Callable[[Run], Callable[[int], None]] | None] = ContextVar("stepper", default=None)
+"""Makes a substitute for the ``step`` of a run's backend; see ``crash_images/taking.py``."""
 
 
 class RunOutcome(msgspec.Struct, frozen=True):
@@ -227,7 +230,7 @@ class Run:
         self,
         plan: Plan,
         backend: BackendEntry,
-        procedure: type[Procedure],
+        procedure: Callable[[Run], Procedure],
         directory: Path,
         data: Path,
         faults: RowWriter,
@@ -267,6 +270,8 @@ class Run:
         self._stall_detector = None if backend.deterministic else _stall_detector(self.backend)
         self.scheduler = scheduler_for(plan, self.backend, self.record, adaptive, lambda: self._served.seen, directory)
         self._procedure = procedure(self)
+        stepper = STEPPER.get()
+        self.step_backend = stepper(self) if stepper else self.backend.step
 
     @property
     def interrupted(self) -> bool:
@@ -499,7 +504,8 @@ class Run:
 
     def step(self, longest_ns: int) -> None:
         """Let time pass until the next event, for at most ``longest_ns``."""
-        (self.supervisor or self.backend).step(max(0, longest_ns))
+        step = self.supervisor.step if self.supervisor else self.step_backend
+        step(max(0, longest_ns))
         self.watchdog.beat()
         if self.interrupted and not self._interrupt_seen:
             raise _Interrupted

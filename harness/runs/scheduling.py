@@ -68,7 +68,7 @@ def scheduler_for(
     if plan.storm is not None:
         keep = partial(write_json, directory / SITES)
         known = _KNOWN_SITES.get()
-        return StormScheduler(plan, backend, record, _offer(plan, backend), served, known(), keep)
+        return StormScheduler(plan, backend, record, offer_of(plan, backend), served, known(), keep)
     if adaptive:
         return AdaptiveScheduler(plan, backend, record, served)
     return ChainedScheduler(plan, backend, record)
@@ -158,7 +158,7 @@ def impossible_kinds(system: System, nodes: int, unsupported: Mapping[str, str])
     return why | dict(unsupported)
 
 
-def _offer(plan: Plan, backend: Backend) -> Offer:
+def offer_of(plan: Plan, backend: Backend) -> Offer:
     """What the default strategy, ``storm``, can use on this system and backend."""
     system = system_of(plan)
     unsupported = backend.unsupported_kinds()

@@ -44,6 +44,7 @@ class SupervisedRun(Protocol):
     plan: Plan
     phase: str
     scheduler: ChainedScheduler
+    step_backend: Callable[[int], None]
 
     def note(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> None: ...
 
@@ -135,7 +136,7 @@ class Supervisor:
         """Let time pass, and restart what is due."""
         backend = self._backend
         waits_ns = [node.due_ns - backend.record_ns() for node in self._nodes.values() if node.due_ns is not None]
-        backend.step(max(0, min([longest_ns, *waits_ns])))
+        self._run.step_backend(max(0, min([longest_ns, *waits_ns])))
         for name, node in self._nodes.items():
             if node.due_ns is not None and node.due_ns <= backend.record_ns() and self._run.phase != "stop":
                 self._schedule(node, None)

@@ -9,7 +9,7 @@ from itertools import permutations
 from typing import Any, ClassVar
 
 from harness.workloads.answers import as_integer, wrong_type
-from harness.workloads.workload import Request, Workload
+from harness.workloads.workload import Request, ResumableWorkload
 
 ACCOUNTS = (0, 1, 2, 3, 4)
 MAX_AMOUNT = 5
@@ -30,7 +30,7 @@ Transfer = tuple[int, int, int]
 """Source, target and amount."""
 
 
-class Bank(Workload):
+class Bank(ResumableWorkload):
     name = "bank"
     about = "transfers between five accounts (0 to 4), and reads of all balances"
     needs = ("transfer", "balances")
@@ -126,6 +126,12 @@ class Bank(Workload):
 
     def is_behind(self, request: Request, answer: Any) -> bool:
         return _by_account(answer) != self._expected
+
+    def recall(self, function: str, key: str, value: Any) -> Request:
+        if function == READ.function:
+            return READ
+        self._unanswered += 1
+        return Request(function, None, tuple(value))
 
     def last(self, client: int) -> list[Request]:
         return [READ]

@@ -3,12 +3,12 @@
 from typing import Any, ClassVar
 
 from harness.workloads.answers import as_integer
-from harness.workloads.workload import Request, Workload
+from harness.workloads.workload import Request, ResumableWorkload
 
 KEY = "counter"
 
 
-class Counting(Workload):
+class Counting(ResumableWorkload):
     name = "counter"
     about = "adds small numbers to a counter and reads it"
     needs = ("increment", "count")
@@ -27,6 +27,9 @@ class Counting(Workload):
 
     def can_probe(self) -> bool:
         return True
+
+    def recall(self, function: str, key: str, value: Any) -> Request:
+        return self.last(0)[0] if function == "read" else Request("increment", key, (value,), recorded=function)
 
     def last(self, client: int) -> list[Request]:
         return [Request("count", KEY, recorded="read")]

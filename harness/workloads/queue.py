@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from harness.workloads.workload import Request, Workload
+from harness.workloads.workload import Request, ResumableWorkload
 
 KEY = "queue"
 EXTRA_FINAL_DEQUEUES = 1000
@@ -20,7 +20,7 @@ ENQUEUE_SHARES = (0.75, 0.4)
 """The share of enqueues while filling and while emptying."""
 
 
-class Queueing(Workload):
+class Queueing(ResumableWorkload):
     name = "queue"
     about = "enqueues and dequeues unique values, empties the queue at the end"
     needs = ("enqueue", "dequeue")

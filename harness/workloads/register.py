@@ -10,7 +10,7 @@ from typing import Any, ClassVar, NamedTuple
 from msgspec.structs import replace
 
 from harness.workloads.answers import as_swap
-from harness.workloads.workload import Request, Workload
+from harness.workloads.workload import Request, ResumableWorkload
 
 KEYS = ("r0", "r1", "r2", "r3", "r4")
 """The first keys of a run."""
@@ -43,6 +43,11 @@ def trial_key(number: int) -> str:
     return f"r{FIRST_TRIAL_KEY + number}"
 
 
+def is_trial_key(key: str) -> bool:
+    number = key.removeprefix("r")
+    return number != key and number.isdecimal() and int(number) > FIRST_TRIAL_KEY
+
+
 class _Write(NamedTuple):
     """When a write was sent and acknowledged. The clock is the number of values that ``unique`` has generated."""
 
@@ -50,7 +55,7 @@ class _Write(NamedTuple):
     acknowledged_at: int
 
 
-class Registers(Workload):
+class Registers(ResumableWorkload):
     """Operations on registers.
 
     Settings: ``keys`` is the number of keys in use at a time; a key retires after ``writes`` writes (0: a random
@@ -74,6 +79,7 @@ class Registers(Workload):
         self._writes_left: dict[str, int] = {}
         """Key -> its remaining writes, for every key used so far."""
         self._slots = self.settings.get("keys", len(KEYS))
+        self._first_number = 0
         self._next_number = self._slots
         """The number of the next fresh key. Each slot's first key has the slot's number."""
         self._changed_keys: list[str] = []
@@ -94,7 +100,7 @@ class Registers(Workload):
                 return delete
         slot = int(self.draw() * self._slots)
         function = self.function()
-        key = self._live.get(slot) or self._start_key(slot, number=slot)
+        key = self._live.get(slot) or self._start_key(slot, number=self._first_number + slot)
         if function == "read":
             return Request("read", key)
         self._writes_left[key] -= 1
@@ -209,6 +215,15 @@ class Registers(Workload):
 
     def convert(self, request: Request, answer: Any) -> Any:
         return as_swap(answer) if request.f == "cas" else answer
+
+    def recall(self, function: str, key: str, value: Any) -> Request:
+        self._writes_left.setdefault(key, 0)
+        return Request(function, key, tuple(value)) if function == "cas" else super().recall(function, key, value)
+
+    def skip_to(self, serial: int) -> None:
+        super().skip_to(serial)
+        self._next_number = serial + self._slots
+        self._first_number = serial
 
     def last(self, client: int) -> list[Request]:
         """Read every key, the newest first."""

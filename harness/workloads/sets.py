@@ -3,12 +3,12 @@
 from typing import Any, ClassVar
 
 from harness.workloads.answers import as_list
-from harness.workloads.workload import Request, Workload
+from harness.workloads.workload import Request, ResumableWorkload
 
 KEY = "set"
 
 
-class Sets(Workload):
+class Sets(ResumableWorkload):
     name = "set"
     about = "adds elements to a set and reads all of it"
     needs = ("add", "members")
@@ -26,6 +26,9 @@ class Sets(Workload):
         if self.function() == "members":
             return Request("members", KEY, recorded="read")
         return Request("add", KEY, (self.unique(),))
+
+    def recall(self, function: str, key: str, value: Any) -> Request:
+        return self.last(0)[0] if function == "read" else Request(function, key, (value,))
 
     def last(self, client: int) -> list[Request]:
         return [Request("members", KEY, recorded="read")]

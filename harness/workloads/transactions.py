@@ -3,7 +3,7 @@
 from typing import Any, ClassVar
 
 from harness.workloads.answers import as_rows, wrong_type
-from harness.workloads.workload import Request, Workload
+from harness.workloads.workload import Request, ResumableWorkload
 
 WRITE_ONCE_SHARE = 0.15
 MAX_WRITE_ONCE_KEYS = 500
@@ -14,7 +14,7 @@ def _transaction(steps: list[Any]) -> Request:
     return Request("txn", arguments=(steps,))
 
 
-class _Transactions(Workload):
+class _Transactions(ResumableWorkload):
     """A transaction is a list of steps, such as ``[["append", "list0.0", "7"], ["r", "list3.0", None]]``.
 
     Settings: there are ``keys`` *slots*, each with one key in use. A slot *rotates* to a fresh key after ``writes``
@@ -38,6 +38,18 @@ class _Transactions(Workload):
     def next(self, client: int) -> Request:
         length = self.choose(*range(1, self.settings["steps"] + 1))
         return _transaction([self._step() for _ in range(length)])
+
+    def recall(self, function: str, key: str, value: Any) -> Request:
+        for step_function, written, _ in value:
+            if step_function != "r":
+                self._recall_write(written)
+        return _transaction(value)
+
+    def _recall_write(self, key: str) -> None:
+        self._write_counts[key] = self._write_counts.get(key, 0) + 1
+        for slot, rotations in enumerate(self._rotations):
+            if key == self._key(slot, rotations) and self._write_counts[key] == self.settings["writes"]:
+                self._rotations[slot] += 1
 
     def convert(self, request: Request, answer: Any) -> Any:
         steps = as_rows(answer, "the result of txn", "function", "key", "value")
@@ -116,6 +128,12 @@ class RegisterTransactions(_Transactions):
             keys.append(self._key(unused_slot, rotations=0))
             return ["w", keys[-1], self.unique()]
         return super()._step()
+
+    def _recall_write(self, key: str) -> None:
+        if key == self._key(len(self._rotations) + len(self._write_once_keys), rotations=0):
+            self._write_once_keys.append(key)
+        else:
+            super()._recall_write(key)
 
     def last(self, client: int) -> list[Request]:
         live = [self._key(slot, count) for slot, count in enumerate(self._rotations)]

@@ -286,6 +286,18 @@ class Workload:
         return options[min(int(self.draw() * len(options)), len(options) - 1)]
 
 
+class ResumableWorkload(Workload):
+    """One that can go on from the history of an earlier run; see ``clients/resuming.py``."""
+
+    def recall(self, function: str, key: str, value: Any) -> Request:
+        """The request behind a recorded invocation. The final reads then cover it."""
+        return Request(function, key or None, () if value is None else (value,))
+
+    def skip_to(self, serial: int) -> None:
+        """Number new values and keys from here on."""
+        self._count = serial
+
+
 def ask(client: object, request: Request) -> Any:
     """Call the request's method on a system's client."""
     method = getattr(client, request.f.replace("-", "_"))

@@ -4,10 +4,10 @@ Only the logs, digests, assertions, crashes and recovery are checked.
 """
 
 from harness.workloads.register import KEYS
-from harness.workloads.workload import Request, Workload
+from harness.workloads.workload import Request, ResumableWorkload
 
 
-class WriteOnly(Workload):
+class WriteOnly(ResumableWorkload):
     name = "write-only"
     about = "writes that are never read, so that only logs, digests and crashes are checked"
     needs = ("write",)

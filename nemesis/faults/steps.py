@@ -34,7 +34,11 @@ class Active(msgspec.Struct):
 
     def seed(self) -> int:
         """The next seed from the fault's own random stream."""
-        return below(self.draw, 2**48)
+        return next_seed(self.draw)
+
+
+def next_seed(draw: Draw) -> int:
+    return below(draw, 2**48)
 
 
 class ProcessState(NamedTuple):

@@ -88,6 +88,8 @@ from nemesis.trust import Trust
 from nemesis.verification import PASSED, TIMED_OUT
 
 MEASURED = "failover measured"
+HEAVY_RUN_BYTES = 100_000_000
+"""After this much traffic a run plays no more episodes, because every restart and crash image would pay for the data."""
 
 
 class StormScheduler(LivePlan):
@@ -421,6 +423,8 @@ class StormScheduler(LivePlan):
             has_just_booted = False
             if self._has_too_many_unanswered():
                 self._knowledge.note(SHORTENED)
+                break
+            if self._tracker and self.bytes_sent() > HEAVY_RUN_BYTES:
                 break
 
     def _is_dead(self) -> bool:

@@ -60,7 +60,7 @@ TERMINATION_GRACE_NS = 2 * SECOND  # the scheduler blocks until the exit, which 
 DOWN_NS = 10 * MILLISECOND
 MOST_MISSES = 3  # of a call or a node, after which the table calls it unreached
 SHARPNESS = 3  # the exponent by which its restarts shun power cuts that have ended runs
-ROUTE_SHARE = 0.1  # if elections, or the races of a specification, need time too; otherwise as much as they
+ROUTE_SHARE = 0.05  # if elections, or the races of a specification, need time too; otherwise as much as they
 TABLE_EPISODE_NS = 450 * MILLISECOND  # at least
 TABLE_EPISODE = 0.25  # how much one of its episodes counts towards the length of a run
 

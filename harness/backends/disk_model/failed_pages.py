@@ -4,6 +4,8 @@ Linux marks such a page clean and keeps it in the cache. Its new bytes stay read
 sync writes them, unless the program makes the page dirty again.
 """
 
+from collections.abc import Iterator
+
 from harness.backends.disk_model.ranges import PAGE
 from harness.backends.disk_model.unsynced import END_OF_FILE, Change, restore
 
@@ -17,6 +19,9 @@ class FailedPages:
 
     def __bool__(self) -> bool:
         return bool(self._writes)
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._writes)
 
     def add(self, write: Change) -> None:
         for page in _pages(write.offset, write.end):

@@ -27,7 +27,7 @@ import errno
 import os
 import stat
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from harness.backends.disk_model import corruption, damage, unsynced
@@ -458,6 +458,24 @@ class Volume:
         """Return the regular files, ordered by inode number."""
         by_number = {inode.number: inode for inode in self.top.walk() if stat.S_ISREG(inode.mode)}
         return [by_number[number] for number in sorted(by_number)]
+
+    def recoverable(self) -> list[Inode]:
+        """All that has a name, or may get one back in a power cut."""
+        removed = (entry.inode for change in self._journal.uncommitted for entry in change.before if entry.inode)
+        return list(dict.fromkeys([*self.top.walk(), *removed]))
+
+    def attachments(self) -> dict[str, object]:
+        """The objects that belong to this process, and so are no part of a copy (``copies.py``)."""
+        parts = ("now_ns", "store", "observer", "_backing")
+        return {"volume": self} | {name: getattr(self, name) for name in parts}
+
+    @property
+    def dirty_files(self) -> Iterator[Inode]:
+        return filter(self.risks.has_unsynced_data, self._data.dirty_files)
+
+    @property
+    def has_uncommitted_names(self) -> bool:
+        return bool(self._journal.uncommitted)
 
     def unsynced_totals(self) -> tuple[int, int]:
         """Return the number of bytes and of name changes that a power cut could undo."""

@@ -12,11 +12,11 @@ therefore independent of the step sizes that led there, and a stored plan replay
 import os
 import time
 from collections import deque
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, Self
+from typing import Any, Self, TypeVar
 
 import msgspec
 import psutil
@@ -32,8 +32,19 @@ from harness.backends.virtual.code_sites import CodeSites, forget_line_tables
 from harness.backends.virtual.device_faults import NO_SUCH_FAULT, DeviceFaults, unsupported_kinds
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
-from harness.backends.virtual.messages import BOOT_NS, FOLDERS, PROCESS_ENDED, SCRATCH, Ended, Request, Setup, Stop
-from harness.backends.virtual.nodes import MachineControl
+from harness.backends.virtual.messages import (
+    BOOT_NS,
+    FOLDERS,
+    PROCESS_ENDED,
+    SCRATCH,
+    DiskImage,
+    Ended,
+    Request,
+    Setup,
+    Situation,
+    Stop,
+)
+from harness.backends.virtual.nodes import MachineControl, SavedNode
 from harness.backends.virtual.preparer import Preparer
 from harness.backends.virtual.process_faults import ProcessFaults
 from harness.backends.virtual.stacks.loops import name_place
@@ -62,6 +73,7 @@ from nemesis.sites import operation_of
 from nemesis.triggers import event_of
 
 GRID_NS = 50 * MILLISECOND
+Result = TypeVar("Result")
 
 
 class VirtualBackend:
@@ -102,6 +114,7 @@ class VirtualBackend:
         """The virtual time at the tracer's last reply. ``now_ns`` counts from the start of the load instead."""
         self.started_ns = BOOT_NS
         self._load_started = False
+        self._is_resumed = False
         self._frozen = False
         self._inspection = INSPECTION.get()
         self._stack_reader: StackReader | None = None
@@ -154,6 +167,8 @@ class VirtualBackend:
         self.previous_step = simulation.previous_step
         self.call_at = simulation.call_at
         self.node_calls = simulation.node_calls
+        self.calls_so_far = simulation.calls_so_far
+        self.imaging = simulation.imaging
         self.sync_disks = simulation.sync_disks
 
     @staticmethod
@@ -167,6 +182,28 @@ class VirtualBackend:
     # -- lifecycle ----------------------------------------------------------------------------------------------------
 
     def start(self) -> None:
+        self._start_tracer()
+        for name, evidence in self.restart(first_to_start(self.system, self.cluster)).items():
+            if "error" in evidence:
+                raise BackendError(f"{name} did not start: {evidence['error']}")
+
+    def saved_nodes(self) -> list[SavedNode] | None:
+        """For a crash image. None while a node awaits its replacement, which needs a running cluster."""
+        if any(control.wiped for control in self._controls):
+            return None
+        return [control.saved() for control in self._controls]
+
+    def resume_from(self, disks: Sequence[DiskImage], nodes: list[SavedNode], *, now_ns: int, started_ns: int) -> None:
+        """Instead of ``start``: go on from a crash image, with all nodes down."""
+        self._is_resumed = True
+        self._tracer_ns = now_ns
+        self.started_ns = started_ns
+        self._start_tracer()
+        self.imaging.load(disks)
+        for control, saved in zip(self._controls, nodes, strict=True):
+            control.restore(saved)
+
+    def _start_tracer(self) -> None:
         require_virtual_time()
         if unknown := set(self._inspection.trace) - {*self._roles, "clients"}:
             raise UserError(f"--trace {unknown.pop()}: no such node; this run has {', '.join(self._roles)} and clients")
@@ -184,13 +221,10 @@ class VirtualBackend:
         self._tracer.on_stop = self._on_stop
         self._tracer.name_place = partial(name_place, system=repr(system_used(self.plan)), read=self._read_stacks)
         try:
-            self._tracer.begin(self._setup())
+            self._tracer.begin(self._setup()._replace(now_ns=self._tracer_ns))
         except BaseException:
             self._close_tracer()  # it would never answer
             raise
-        for name, evidence in self.restart(first_to_start(self.system, self.cluster)).items():
-            if "error" in evidence:
-                raise BackendError(f"{name} did not start: {evidence['error']}")
 
     def _setup(self) -> Setup:
         # The network is gentle during start-up. ``start_clock`` applies the plan's settings.
@@ -216,7 +250,7 @@ class VirtualBackend:
 
     def _may_aim_at_reads(self) -> bool:
         events = (event_of(text) for fault in self.plan.faults for text in (fault.trigger, fault.until))
-        return self.plan.storm is not None or "read" in map(operation_of, events)
+        return self.plan.storm is not None or self._is_resumed or "read" in map(operation_of, events)
 
     def _clients_directory(self) -> str:
         """The clients' working directory. A replay from another directory keeps that of the original run."""
@@ -271,7 +305,8 @@ class VirtualBackend:
         try:
             if self._tracer is not None:
                 self._code.write_coverage(self.directory)
-                self._facts = self._preparer.add_facts(self._simulation.finish(str(self.directory / "data")))
+                data = "" if self._is_resumed else str(self.directory / "data")
+                self._facts = self._preparer.add_facts(self._simulation.finish(data))
                 if self._usage:
                     self._facts["usage"] = self._usage
                 self._facts["source_lines"] = msgspec.to_builtins(self._code.source_lines(self.plan))
@@ -310,6 +345,11 @@ class VirtualBackend:
                 return {"a helper of the tracer"}
         return set()
 
+    @property
+    def calls(self) -> int:
+        """The system calls of a run that has ended."""
+        return int(self._facts.get("calls", 0))
+
     def facts(self) -> Mapping[str, Any]:
         if not self._facts:
             return {}
@@ -319,10 +359,11 @@ class VirtualBackend:
     # -- time ---------------------------------------------------------------------------------------------------------
 
     def start_clock(self) -> None:
-        self._code.validate_sites(self.plan)
-        self._simulation.start_clock()
+        if not self._is_resumed:
+            self._code.validate_sites(self.plan)
+            self.started_ns = self._tracer_ns
+        self._simulation.start_clock(self.started_ns)
         self._simulation.network.configure(self.plan.virtual)
-        self.started_ns = self._tracer_ns
         self._load_started = True
         self._note_usage()
 
@@ -338,6 +379,13 @@ class VirtualBackend:
 
     def step(self, longest_ns: int) -> None:
         """Run the programs for at most this long. Returns early after a watched event, an exit, or a poll."""
+        self._step(self._simulation.run, longest_ns)
+
+    def step_with_images(self, longest_ns: int) -> list[Situation]:
+        """Also returns the new situations; see ``imaging``."""
+        return self._step(self._simulation.run_with_images, longest_ns)
+
+    def _step(self, run: Callable[[int, frozenset[str]], Result], longest_ns: int) -> Result:
         next_poll_ns = self._tracer_ns - self._tracer_ns % GRID_NS + GRID_NS
         until_ns = min(self._tracer_ns + longest_ns, next_poll_ns)
         stop_ns = self._inspection.stop_at_ns
@@ -345,9 +393,10 @@ class VirtualBackend:
             if self.now_ns() >= stop_ns:
                 self._freeze()
             until_ns = min(until_ns, self.started_ns + stop_ns)
-        self._simulation.run(until_ns, self._watched)
+        result = run(until_ns, self._watched)
         if self._tracer_ns >= next_poll_ns:
             self._poll_clients()
+        return result
 
     def _wait(self, done: Callable[[], bool], timeout_s: float) -> bool:
         """Let time pass until ``done()`` or the timeout. Triggers do not fire meanwhile."""

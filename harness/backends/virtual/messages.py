@@ -1,11 +1,14 @@
 """The messages between the harness and the tracer process."""
 
 import socket
+from collections import Counter
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from enum import StrEnum
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from harness.backends.disk_model.copies import VolumeCopy
 from harness.backends.lines.java.probes import ProbedClass
 from harness.backends.restored_files import Restoration
 from harness.record.observations import Watch
@@ -83,6 +86,54 @@ class Setup(NamedTuple):
     roles: dict[str, str] = {}  # noqa: RUF012
     trust: dict[str, Trust] = {}  # noqa: RUF012
     """Both are keyed by the node's name. Requests are followed only if ``trust`` is not empty."""
+    now_ns: int = BOOT_NS
+    """A run from a crash image begins at the image's time."""
+
+
+class DiskImage(NamedTuple):
+    volume: VolumeCopy
+    owners: dict[int, tuple[int, ...]]
+    """The user and group of the model's inodes."""
+    boots: int
+
+
+@dataclass
+class ImageOrder:
+    """Which situations a run reports, and for which it copies the disks. The tracer updates its own copy."""
+
+    known: set[str] = field(default_factory=set)
+    """The keys of the situations to leave out."""
+    held: Counter[str] = field(default_factory=Counter)
+    """How many images wait for their tests, by ``Situation.files``."""
+    situations_left: int = 0
+    bytes_left: int = 0
+
+
+class Situation(NamedTuple):
+    """See ``disk/situations.py``."""
+
+    node: str
+    context: str
+    step: str
+    trigger: str
+    time_ns: int
+    keys: tuple[str, ...] = ()
+    """One for each respect in which it is new."""
+    error: str = ""
+    """If set, this is instead the first call that this way of failing fits."""
+    files: str = ""
+    """A hash of the kinds of file that the node has."""
+    has_unsynced_data: bool = False
+    needs_power_cut: bool = False
+    """Whether a kill would leave the same as in the situation before."""
+    leaves_new_file: bool = False
+    reply_ns: int = 0
+    """When the reply that the node has just sent reaches its client."""
+    disks: tuple[DiskImage, ...] = ()
+
+    @property
+    def key(self) -> str:
+        return self.keys[0]
 
 
 class Program(NamedTuple):

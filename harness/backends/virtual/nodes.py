@@ -9,7 +9,7 @@ import os
 import re
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
@@ -89,6 +89,12 @@ class ProgramState:
         self.exit_code = None
 
 
+class SavedNode(NamedTuple):
+    node: Node
+    starts: dict[str, int]
+    """By program."""
+
+
 class MachineControl:
     """Controls the programs and the disk of one node or job.
 
@@ -164,6 +170,14 @@ class MachineControl:
             process.name: self.programs.get(process.name) or ProgramState() for process in described.processes
         }
         return {"incarnation": self.incarnations} | self._start_programs(described, list(self.programs))
+
+    def saved(self) -> SavedNode:
+        return SavedNode(self.node, {name: program.starts for name, program in self.programs.items()})
+
+    def restore(self, saved: SavedNode) -> None:
+        self.node = saved.node
+        self.incarnations = saved.node.incarnation
+        self.programs = {name: ProgramState(starts) for name, starts in saved.starts.items()}
 
     def _prepared_disk(self, described: Incarnation) -> list[Entry] | None:
         first, *others = described.processes

@@ -11,6 +11,7 @@ from harness.backends.virtual.messages import Request
 from harness.backends.virtual.network.links import Network
 from harness.backends.virtual.prepared.capture import Capture
 from harness.backends.virtual.tracer.breakpoints import Breakpoints
+from harness.backends.virtual.tracer.imaging import Imaging
 from harness.backends.virtual.tracer.simulation import Simulation
 from nemesis.links import Links
 
@@ -54,6 +55,13 @@ class RemoteCapture(Remote[Capture]):
     contents = forwarded(Capture.contents)
 
 
+class RemoteImaging(Remote[Imaging]):
+    follow = forwarded(Imaging.follow)
+    begin = forwarded(Imaging.begin)
+    after_reads = forwarded(Imaging.after_reads)
+    load = forwarded(Imaging.load)
+
+
 class RemoteLinks(Remote[Links]):
     add = forwarded(Links.add)
     remove = forwarded(Links.remove)
@@ -74,9 +82,11 @@ class RemoteSimulation(Remote[Simulation]):
         self.network = RemoteNetwork(send)
         self.breakpoints = RemoteBreakpoints(send, _breakpoints)
         self.capture = RemoteCapture(send, _capture)
+        self.imaging = RemoteImaging(send, _imaging)
 
     # Time
     run = forwarded(Simulation.run)
+    run_with_images = forwarded(Simulation.run_with_images)
     start_clock = forwarded(Simulation.start_clock)
     freeze = forwarded(Simulation.freeze)
     finish = forwarded(Simulation.finish)
@@ -116,6 +126,7 @@ class RemoteSimulation(Remote[Simulation]):
     call_at = forwarded(Simulation.call_at)
     traffic = forwarded(Simulation.traffic)
     node_calls = forwarded(Simulation.node_calls)
+    calls_so_far = forwarded(Simulation.calls_so_far)
     usage = forwarded(Simulation.usage)
 
 
@@ -132,6 +143,10 @@ def _network(simulation: Simulation) -> Network:
 
 def _capture(simulation: Simulation) -> Capture:
     return simulation.capture
+
+
+def _imaging(simulation: Simulation) -> Imaging:
+    return simulation.imaging
 
 
 def _links(simulation: Simulation) -> Links:

@@ -143,6 +143,7 @@ class RecordedRunner:
             by_role=next((check.stats["by_role"] for check in results.checks if "by_role" in check.stats), None),
             untested=tuple(f"{kind}: {why}" for kind, why in results.not_tested.items()),
             backend_processor_s=results.environment.get("processor_s", 0.0),
+            calls=results.environment.get("calls", 0),
             symptoms=symptoms,
             concurrent_sites={one.since_ns: trail.concurrent_sites(one.since_ns) for one in symptoms if trail},
             final_cut_ns=next(final_cuts_ns, None),

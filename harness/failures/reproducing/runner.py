@@ -112,6 +112,8 @@ class Attempt(msgspec.Struct, frozen=True):
     """The name of the workload, if the run has failed and that is a specification."""
     wrong_answer_ns: int = 0
     """When a client first saw lost or wrong data, or 0. A checker's proof may use a much later read."""
+    calls: int = 0
+    """The run's system calls, in virtual time."""
 
     @property
     def failures(self) -> tuple[Failure, ...]:

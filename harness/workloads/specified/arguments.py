@@ -77,7 +77,7 @@ class ArgumentChooser:
         self._description = description
         self._examples = examples
         self._draw = draw
-        self._count = 0
+        self.count = 0
         self._follow_ups = FollowUps(draw)
         self._pools: dict[tuple[Any, str, str], _Pool] = {}
         """(key, the later operation, the earlier one) -> pool."""
@@ -179,10 +179,10 @@ class ArgumentChooser:
             raise UserError(f"{operation.place}: {error}; use plain values") from error
 
     def _unique(self, prefix: str, parameter: Parameter) -> Any:
-        self._count += 1
+        self.count += 1
         if parameter.annotation is int:
-            return self._count
-        text = f"{prefix}{self._count:04}"
+            return self.count
+        text = f"{prefix}{self.count:04}"
         return encode(text.encode()) if parameter.annotation is bytes else text
 
     def _guess(self, parameter: Parameter, key: Any) -> Any:

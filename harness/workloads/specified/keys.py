@@ -99,6 +99,13 @@ class KeyChooser:
         number = len(self._all) + 1
         self.add(number if self._are_integers else f"k{number:03}")
 
+    def recall(self, text: str) -> Any:
+        """The key that an earlier run's history spells like this."""
+        if text and self.retire and not self.are_created:
+            while len(self._all) < int(text.removeprefix("k")):
+                self._add_next()
+        return self.uses[text].value if text in self.uses else None
+
     def unused(self) -> Any:
         """A new key that ``for_change`` will not choose. None if the keys are fixed, or the service creates them."""
         if not self.retire or self.are_created:

@@ -100,6 +100,9 @@ class Requests:
         }
         return request_for(name, request.key, request.value | shared)
 
+    def skip_to(self, serial: int) -> None:
+        self._arguments.count = serial
+
     def sent(self, request: Request) -> None:
         self._serial += 1
         use = self.keys.uses.get(str(request.key))

@@ -6,15 +6,15 @@ from functools import cache, cached_property, partial
 from typing import Any, ClassVar
 
 from harness.workloads.answers import UnreadableAnswer
-from harness.workloads.specified.calls import recorded_name
+from harness.workloads.specified.calls import operation_name, recorded_name
 from harness.workloads.specified.decimals import number_types, recorded_decimal
 from harness.workloads.specified.description import Description, Operation
 from harness.workloads.specified.dry_run import find_queries
 from harness.workloads.specified.examples import Examples, examples_for
 from harness.workloads.specified.execution import error_name
-from harness.workloads.specified.requests import LIVE_KEYS, Requests
+from harness.workloads.specified.requests import LIVE_KEYS, Requests, request_for
 from harness.workloads.specified.values import decode, plain, raised
-from harness.workloads.workload import Request, Workload
+from harness.workloads.workload import Request, ResumableWorkload
 from nemesis.draws import choice
 
 SPECIFICATION_ATTRIBUTE = ".specification"
@@ -25,7 +25,7 @@ DELEGATED_SHARE = 0.5
 """The share of the queries that goes to the readers, each of which is pinned to one node."""
 
 
-class SpecifiedWorkload(Workload):
+class SpecifiedWorkload(ResumableWorkload):
     """``workload_of`` derives a subclass for each specification.
 
     Unlike other workloads, it calls the client itself (``invoke`` and ``answer_of``), and is told about every request
@@ -105,6 +105,12 @@ class SpecifiedWorkload(Workload):
             self._connected.add(client)
         elif outcome == "info":
             self._connected.clear()
+
+    def recall(self, function: str, key: str, value: Any) -> Request:
+        return request_for(operation_name(function), self.requests.keys.recall(key), value)
+
+    def skip_to(self, serial: int) -> None:
+        self.requests.skip_to(serial)
 
     def last(self, client: int) -> list[Request]:
         """The final reads. Without queries they are changes, since nothing else can show what the service has kept."""

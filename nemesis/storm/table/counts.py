@@ -11,6 +11,7 @@ from nemesis.call_marks import Mark
 
 MAX_ROWS = 1000
 """The limit on pairs of a context and a step, for programs whose file names cannot be masked."""
+MAX_SITUATIONS = 5000
 THEN_POWER_CUT = "then reads and a power cut"
 
 
@@ -100,6 +101,26 @@ class Trial(msgspec.Struct):
         self.key = ""
 
 
+class Tested(msgspec.Struct, omit_defaults=True):
+    """The tests of one situation; see ``situations.py``."""
+
+    context: str
+    step: str
+    results: dict[str, Counts] = {}
+    """By way."""
+    waiting: list[str] = []
+    """The way of each test that has no result."""
+    is_held: bool = False
+    """Whether the campaign can do those. Otherwise a run must meet the situation again."""
+    failed_runs: dict[str, tuple[int, int]] = {}
+    """For each way that has failed: the seed, and the number of the test."""
+
+    def add(self, way: str, counts: Counts) -> None:
+        self.results[way] = counts.plus(self.results.get(way, Counts()))
+        if way in self.waiting:
+            self.waiting.remove(way)
+
+
 class Table(msgspec.Struct, omit_defaults=True):
     sections: dict[str, Section] = {}
     """By the name of the context."""
@@ -112,10 +133,11 @@ class Table(msgspec.Struct, omit_defaults=True):
     reads_back: bool = False
     """Whether reads and a power cut can follow a strike (``read_back.py``)."""
 
-    # ``add`` does not merge these. A run reports the first, and its campaign sets the second.
+    # ``add`` does not merge these. A run reports the first, and its campaign sets the others.
     trials: list[Trial] = []
     lane: tuple[int, int] = (0, 1)
     """Which of how many simultaneous runs this is. Each begins with its own share of the cells."""
+    situations: dict[str, Tested] = {}
 
     @classmethod
     def of_cell(cls, context: Context, cell: Cell, counts: Counts) -> Table:

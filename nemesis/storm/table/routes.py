@@ -39,7 +39,7 @@ class Route(NamedTuple):
 
 
 def routes_for(scene: Scene) -> dict[str, Route]:
-    """The routes that are possible now, roughly the cheapest first."""
+    """The routes that are possible now, roughly the cheapest first. An action may cost anything."""
     routes = {STEADY: Route(partial(_written, _steady_load))}
     if scene.has(*CRASHES):
         routes[START] = Route(partial(_written, _start), surveys=1 if Trait.APPLICATION in scene.traits else 2)
@@ -59,7 +59,7 @@ def routes_for(scene: Scene) -> dict[str, Route]:
         if name not in routes and stimulus.untested(scene) and not is_spared(scene, name):
             surveys = int(name in SURVEYED_STIMULI)
             routes[name] = Route(partial(_played_alone, stimulus), surveys=surveys, chooses_nodes=True)
-    return routes
+    return dict(sorted(routes.items(), key=lambda item: is_action(item[0])))
 
 
 def is_spared(scene: Scene, route: str) -> bool:

@@ -8,6 +8,7 @@ import msgspec
 from nemesis.aim import FILE_WAYS, REQUEST_WAYS
 from nemesis.storm.table.cells import LARGE_VALUES, REQUESTS, Entry, State, entries
 from nemesis.storm.table.counts import Table
+from nemesis.storm.table.situations import FIRST_START, REPLAYED, ListedCell, all_cells
 
 MAX_NAMED = 100
 
@@ -46,21 +47,31 @@ class TableSummary(msgspec.Struct, frozen=True):
     """How many of the steps are requests to other services."""
     left_out: list[str] = []
     """What none of the cells tests."""
+    crashes: int = 0
+    """How many of the strikes were crash tests."""
+    situations: int = 0
+    """In how many different situations those were."""
+    untested_crashes: int = 0
+    """How many more crashes are known to leave other bytes, or may do so."""
 
 
 def summarize(table: Table) -> TableSummary | None:
     """None if the table has no cell."""
-    listed = entries(table)
+    listed = all_cells(table)
     if not listed:
         return None
     states = [entry.state for entry in listed]
     totals = Counter(states)
     rows = [row for section in table.sections.values() for row in section.rows.values()]
     all_counts = [counts for row in rows for counts in row.ways.values()]
+    all_counts += [counts for tested in table.situations.values() for counts in tested.results.values()]
+    crashed = [tested for tested in table.situations.values() if tested.context != REPLAYED]
+    crashes = [sum(counts.strikes for counts in tested.results.values()) for tested in crashed]
+    live = entries(table)
 
     def named(wanted: State) -> list[NamedCell]:
         found = [entry for entry, state in zip(listed, states, strict=True) if state == wanted]
-        return [NamedCell(entry.cell.step, entry.context.name, entry.cell.way) for entry in found[:MAX_NAMED]]
+        return [NamedCell(entry.cell.step, entry.context, entry.cell.way) for entry in found[:MAX_NAMED]]
 
     return TableSummary(
         steps=len({entry.cell.step for entry in listed}),
@@ -75,25 +86,29 @@ def summarize(table: Table) -> TableSummary | None:
         is_complete=not totals[State.OPEN] and all(table.surveys.values()) and not table.is_truncated,
         always_recovered=all(counts.strikes == counts.passed for counts in (*all_counts, table.pairs)),
         is_truncated=table.is_truncated,
-        faults=table.ways,
+        faults=list(dict.fromkeys([*table.ways, *(entry.cell.way for entry in listed)])),
         strikes=sum(counts.strikes for counts in all_counts),
         misses=sum(counts.missed for counts in all_counts),
         pairs=table.pairs.strikes,
         failed_cells=named(State.FAILED),
         unchecked_cells=named(State.UNCHECKED),
         unreached_cells=named(State.UNREACHED),
-        request_steps=len({entry.cell.step for entry in listed if entry.context.route == REQUESTS}),
-        left_out=list(_left_out(table, listed)),
+        request_steps=len({entry.cell.step for entry in live if entry.context.route == REQUESTS}),
+        left_out=list(_left_out(live, listed)),
+        crashes=sum(crashes),
+        situations=sum(map(bool, crashes)),
+        untested_crashes=sum(len(tested.waiting) for tested in crashed),
     )
 
 
-def _left_out(table: Table, listed: Sequence[Entry]) -> Iterator[str]:
+def _left_out(live: Sequence[Entry], listed: Sequence[ListedCell]) -> Iterator[str]:
     yield "the other calls at these steps"
     yield "steps that the search has not seen"
-    yield "the first start"
-    routes = {entry.context.route for entry in listed}
+    has_first_start = any(entry.context == FIRST_START for entry in listed)
+    yield "errors in the first start" if has_first_start else "the first start"
+    routes = {entry.context.route for entry in live}
     ways: list[str] = []
-    if routes - {REQUESTS}:
+    if any(entry.cell.way in FILE_WAYS for entry in listed):
         ways += FILE_WAYS
         if LARGE_VALUES not in routes:
             yield "large values"

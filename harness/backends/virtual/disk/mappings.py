@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
 
+from harness.backends.disk_model.copies import MappedWrite
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.ranges import PAGE
 from harness.backends.disk_model.unsynced import END_OF_FILE
@@ -73,6 +74,17 @@ class Mappings:
 
     def collect(self, inode: Inode, start: int = 0, end: int = END_OF_FILE) -> None:
         """Record the program's writes to these mapped pages in the disk model."""
+        for write, new in self.changed_pages(inode, start, end):
+            self._volume.note_write(*write, size=inode.size)
+            os.pwrite(self.copies[inode], new, write.offset)
+            self.pages_written += 1
+            if self._machine.disk and self._machine.disk.observer:
+                self._machine.disk.observer.wrote(None, inode, write.offset, new, len(new), inode.size)
+
+    def changed_pages(
+        self, inode: Inode, start: int = 0, end: int = END_OF_FILE
+    ) -> Iterator[tuple[MappedWrite, bytes]]:
+        """The writes that have not been collected, each with its new bytes."""
         copy = self.copies.get(inode)
         if copy is None:
             return
@@ -84,12 +96,7 @@ class Mappings:
                 old = recorded[page_at : page_at + PAGE]
                 new = current[page_at : page_at + PAGE]
                 if old != new:
-                    offset = chunk_at + page_at
-                    self._volume.note_write(inode, offset, len(new), b"" if old == _ZEROS else old, inode.size)
-                    os.pwrite(copy, new, offset)
-                    self.pages_written += 1
-                    if self._machine.disk and self._machine.disk.observer:
-                        self._machine.disk.observer.wrote(None, inode, offset, new, len(new), inode.size)
+                    yield MappedWrite(inode, chunk_at + page_at, len(new), b"" if old == _ZEROS else old), new
 
     def collect_all(self) -> None:
         for inode in self.copies:

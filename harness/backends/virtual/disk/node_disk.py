@@ -40,6 +40,7 @@ from harness.backends.virtual.kernel.waiting import end_short_sleeps
 from harness.ipc.syscalls import RWF_APPEND, RWF_DSYNC, RWF_SYNC
 from harness.record.file_operations import MAX_OPERATIONS, FileOperation
 from nemesis.draws import stream
+from nemesis.faults.messages import CLIENTS
 from nemesis.faults.power import OUT_OF_ORDER
 from nemesis.port import Evidence
 
@@ -103,8 +104,21 @@ class Disk:
         if self.observer is not None:
             self.observer.changed_name(machine.scheduler.thread_in_call(), operation, *paths)
         self.steps.names.observe(operation, *paths)
+        if self.steps.situations is not None:
+            self.steps.situations.after(operation, paths)
         if sites := machine.scheduler.sites.file_operation(machine.number, operation, *paths):
             self.steps.report(FileCall(operation, paths), sites)
+
+    def program_starts(self) -> None:
+        self.volume.program_starts()
+        if self.steps.situations is not None:
+            self.steps.situations.on_restart()
+
+    def sent(self, target: Machine, arrives_ns: int | None) -> None:
+        """The node has sent a message."""
+        self.volume.risks.sent()
+        if self.steps.situations is not None:
+            self.steps.situations.sent(arrives_ns if target.number == CLIENTS else None)
 
     # -- calls at which a fault may be aimed
 

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.disk.file_calls import FileCall
+from harness.backends.virtual.disk.situations import Situations
 from nemesis.aim import StepSighting
 from nemesis.call_marks import Call, Marks
 from nemesis.faults.disk_full import SHORT_WRITE
@@ -44,6 +45,8 @@ class FileSteps:
         self._volume = volume
         self._mapped = mapped
         self.names = FileNames()
+        self.situations: Situations | None = None
+        """Set if the run takes crash images."""
         self._is_counting = False
         self._tallies: dict[str, _Tally] = {}
         self._latest = Call()
@@ -61,13 +64,13 @@ class FileSteps:
     @property
     def are_followed(self) -> bool:
         """If not, frequent calls need not be described."""
-        return self._is_counting or self._sites.watches_calls or self.reads_fail
+        return self._is_counting or self._sites.watches_calls or self.reads_fail or self.situations is not None
 
     def seen(self) -> list[StepSighting]:
         """The steps are named anew, since later calls may have shown which files belong together."""
         merged: dict[str, _Tally] = {}
         for tally in self._tallies.values():
-            total = merged.setdefault(self._step(tally.first), _Tally(tally.first, tally.marks))
+            total = merged.setdefault(self.name(tally.first), _Tally(tally.first, tally.marks))
             total.times += tally.times
             total.ways += tally.ways
         self._is_counting = True
@@ -77,7 +80,7 @@ class FileSteps:
             for step, total in merged.items()
         ]
 
-    def _step(self, call: FileCall) -> str:
+    def name(self, call: FileCall) -> str:
         paths = map(self._sites.without_secrets, call.paths)
         return f"{FILE}{call.operation} {RENAMED_TO.join(map(self.names.name, paths))}"
 
@@ -87,7 +90,8 @@ class FileSteps:
             self._count(call)
         events = self._sites.file_call(self._node, call.moments(), call.operation, call.paths)
         self.report(call, events)
-        return bool(events)
+        awaits_image = self.situations is not None and self.situations.before(call)
+        return bool(events) or awaits_image
 
     def report(self, call: FileCall, events: list[str]) -> None:
         for event in events:
@@ -95,7 +99,7 @@ class FileSteps:
             self._report(self._node, event)
 
     def _count(self, call: FileCall) -> None:
-        step = self._step(call)
+        step = self.name(call)
         self.previous, self._latest = self._latest, Call(step, call.length)
         if step not in self._tallies:
             if len(self._tallies) >= SIGHTINGS_MAX:

@@ -409,7 +409,7 @@ class TcpSocket(InetSocket):
         else:
             self.transmitter.send(data)
         if machine.disk is not None:
-            machine.disk.volume.risks.sent()
+            machine.disk.sent(self.target, self.transmitter.last_arrival_ns if self.transmitter.is_idle() else None)
         if "sent" in scheduler.watched:
             scheduler.report(machine.number, "sent")
         if self.window.in_flight_bytes >= self.window.size_bytes and self.state == OPEN and not self.window.plugged:

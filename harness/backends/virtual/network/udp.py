@@ -130,7 +130,7 @@ class UdpSocket(InetSocket):
         arrives_ns = scheduler.now + min(delays) if delays else None
         network.record_message(scheduler.now, arrives_ns, machine, target, data)
         if machine.disk is not None:
-            machine.disk.volume.risks.sent()
+            machine.disk.sent(target, arrives_ns)
         scheduler.report(machine.number, "sent")
         return len(data)
 

@@ -40,6 +40,7 @@ from harness.backends.virtual.messages import (
     LoopingThread,
     Program,
     Setup,
+    Situation,
 )
 from harness.backends.virtual.network.links import Address, Network
 from harness.backends.virtual.observing.log import ObservationLog
@@ -57,6 +58,7 @@ from harness.backends.virtual.tracer.call_printer import CallPrinter
 from harness.backends.virtual.tracer.children import children_of
 from harness.backends.virtual.tracer.client_starter import ClientStarter
 from harness.backends.virtual.tracer.debugging import freeze
+from harness.backends.virtual.tracer.imaging import Imaging
 from harness.backends.virtual.tracer.instructions import Instructions
 from harness.backends.virtual.tracer.interleaving import interleave
 from harness.backends.virtual.tracer.loop_place import describe_looping, locate_loop
@@ -108,6 +110,7 @@ class Simulation:
         pages = ClockPages(CLOCK)
         instructions = Instructions()
         self.scheduler = Scheduler(setup.seed)
+        self.scheduler.now = setup.now_ns
         self.supervisor = Supervisor(self.scheduler, CallLog(self.directory), pages, instructions)
         self.supervisor.on_end = self._on_end
         self.network = Network(self.scheduler, self.directory)
@@ -155,6 +158,7 @@ class Simulation:
             machine.disk = Disk(machine, home, FOLDERS / machine.name, monitor_misses)
             machine.interfaces = box.interfaces
             machine.calls_per_turn = calls_per_turn
+        self.imaging = Imaging(self.scheduler, [self.disk(machine.number) for machine in self.nodes])
         self.stops = Stops(setup.watch.stacks if setup.watch else (), self.scheduler, self.supervisor.log)
         if setup.watch is not None:
             self._observe(ObservationLog(self.directory, setup.watch, self.scheduler, self._previews, self.stops))
@@ -201,6 +205,8 @@ class Simulation:
             check_at_ns = scheduler.now - scheduler.now % CHECK_EVERY_NS + step_ns
             try:
                 scheduler.run(min(until_ns, check_at_ns))
+                while self.imaging.copy_disks():
+                    scheduler.run(min(until_ns, check_at_ns))
                 self.stops.finish_dumps()
             except Looping as looping:
                 self._end_loop(looping)
@@ -214,6 +220,12 @@ class Simulation:
         if len(self.supervisor.log.rows) > FLUSH_ROWS:
             self.supervisor.log.flush()
             self.network.flush()
+
+    def run_with_images(self, until_ns: int, watched: frozenset[str]) -> list[Situation]:
+        self.imaging.set_active(True)
+        self.run(until_ns, watched)
+        self.imaging.set_active(False)
+        return self.imaging.take()
 
     def _end_loop(self, looping: Looping) -> None:
         """Kill the node, so that the rest of the cluster can go on, and report the loop with its end.
@@ -242,9 +254,9 @@ class Simulation:
         if self.supervisor.watchdog.was_stopped:
             raise Disturbed("the run's processes were stopped and continued from outside")
 
-    def start_clock(self) -> None:
+    def start_clock(self, started_ns: int | None = None) -> None:
         self.supervisor.watchdog.load_has_begun = True
-        self._started_ns = self.scheduler.now
+        self._started_ns = started_ns or self.scheduler.now
         open_logs = [program.log for program in self._running.values()]
         for log in self._closed_logs + open_logs:
             log.started_ns = self._started_ns
@@ -278,7 +290,7 @@ class Simulation:
         box = self._boxes[node]
         machine.powered = True
         self._add_secrets(secrets_of_program(program.command, program.environment))
-        self.disk(node).volume.program_starts()
+        self.disk(node).program_starts()
         if machine.observer is not None and not machine.processes:
             machine.observer.starts()
         self._execs.node_started(machine, box, program)
@@ -561,6 +573,9 @@ class Simulation:
     def node_calls(self) -> int:
         """How many system calls the living threads of the nodes have made."""
         return sum(thread.calls for node in self.nodes for thread in node.threads())
+
+    def calls_so_far(self) -> int:
+        return sum(machine.usage.calls for machine in (*self.nodes, self.clients))
 
     def usage(self) -> dict[str, int]:
         """What the nodes have written so far, and the memory that they hold now."""

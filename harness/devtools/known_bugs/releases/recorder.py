@@ -30,6 +30,8 @@ STOPPED = "STOPPED"
 GRACE_S = 30.0
 """Processor time that a campaign may use without counting it, such as that of its start."""
 POLL_S = 2.0
+CRASH_TEST_OFFSET = 10**9
+"""The plan of a crash test has the seed of an earlier run, so the journal puts the test's number in front."""
 
 
 class EndedRun(msgspec.Struct, frozen=True):
@@ -91,16 +93,17 @@ def record(directory: Path, budget_s: float, deadline: float, arguments: list[st
 
     def add(ledger: Ledger, task: Task, row: RunRow) -> bool:
         nonlocal is_stopping
+        seed = row.seed + CRASH_TEST_OFFSET * getattr(row, "crash_test", 0)
         if row.rule:
             without_disks = shutil.ignore_patterns("data")
-            shutil.copytree(row.directory, failed_run(directory, row.seed), ignore=without_disks, dirs_exist_ok=True)
+            shutil.copytree(row.directory, failed_run(directory, seed), ignore=without_disks, dirs_exist_ok=True)
         is_new = add_to_ledger(ledger, task, row)
 
         verdict = "FAIL" if row.rule else row.undecided or "PASS"
         at_s = round(earlier_s + ledger.state.processor_s, 1)
         programs = tuple(sorted(row.programs.keys() - opened))
         opened.update(programs)
-        state_file.append(directory / JOURNAL, EndedRun(row.seed, verdict, at_s, programs))
+        state_file.append(directory / JOURNAL, EndedRun(seed, verdict, at_s, programs))
 
         is_over = at_s >= budget_s or time.monotonic() >= deadline
         if is_over and not is_stopping:

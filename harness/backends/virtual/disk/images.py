@@ -1,0 +1,42 @@
+"""Saves a node's disk for a crash image, and loads it in another run."""
+
+import stat
+
+from harness.backends.disk_model import copies
+from harness.backends.disk_model.volume import Volume
+from harness.backends.virtual.disk.node_disk import Disk
+from harness.backends.virtual.kernel.identity import Owner
+from harness.backends.virtual.messages import DiskImage
+from nemesis.port import Evidence
+
+
+def save(disk: Disk) -> DiskImage:
+    owners = {}
+    for (device, number), owner in disk.machine.file_metadata.owners.items():
+        if device == disk.device and (inode := disk.mirror.inode(number)):
+            owners[inode.number] = tuple(owner)
+    mapped_writes = (write for inode in disk.mappings.copies for write, _ in disk.mappings.changed_pages(inode))
+    return DiskImage(copies.copy_of(disk.volume, mapped_writes), owners, disk.machine.boots)
+
+
+def load(disk: Disk, image: DiskImage) -> None:
+    """The disk must be unused. Afterwards it is as if the node had just been killed."""
+
+    def restore(volume: Volume) -> Evidence:
+        copies.restore(image.volume, volume)
+        return {}
+
+    disk.mirror.rebuild_after(restore)
+    disk.mirror.files.chmod(stat.S_IMODE(disk.volume.top.mode))
+    real_numbers = {inode: number for number, inode in disk.mirror.inodes.items()}
+    for inode in disk.volume.recoverable():
+        if stat.S_ISREG(inode.mode):
+            path = disk.volume.path(inode)
+            path.chmod(stat.S_IMODE(inode.mode))
+            real_numbers[inode] = path.stat().st_ino
+        if inode.number in image.owners and inode in real_numbers:
+            disk.machine.file_metadata.owners[disk.device, real_numbers[inode]] = Owner(*image.owners[inode.number])
+        if inode.failed_pages:
+            disk.cache.failed.append(inode)
+    disk.machine.boots = image.boots
+    disk.evict_closed_files()

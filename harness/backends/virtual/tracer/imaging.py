@@ -1,0 +1,93 @@
+"""Copies all disks when a node is in a new situation (``disk/situations.py``).
+
+The node stops exactly where a trigger would stop it. That takes no virtual time, and the harness does not act then.
+"""
+
+from collections.abc import Callable, Sequence
+
+from harness.backends.disk_model.copies import stored_bytes
+from harness.backends.virtual.disk import images
+from harness.backends.virtual.disk.node_disk import Disk
+from harness.backends.virtual.disk.situations import Situations
+from harness.backends.virtual.kernel.scheduler import Scheduler
+from harness.backends.virtual.messages import DiskImage, ImageOrder, Situation
+
+_STOP = (0, "new situation")
+"""This event never leaves the tracer."""
+
+
+class Imaging:
+    def __init__(self, scheduler: Scheduler, disks: Sequence[Disk]) -> None:
+        self._scheduler = scheduler
+        self._disks = disks
+        self._followed: list[Situations] = []
+        self._order = ImageOrder()
+        self._stopped_at: list[Situation] = []
+        self._found: list[Situation] = []
+
+    def follow(self, order: ImageOrder) -> None:
+        self._order = order
+        for disk in self._disks:
+            machine = disk.machine
+            if not machine.trust.trusted:
+                mapped = disk.mappings.copies
+                situations = Situations(machine.name, machine.role, disk.volume, mapped, disk.steps.name, self._report)
+                disk.steps.situations = situations
+                self._followed.append(situations)
+
+    def begin(self, context: str) -> None:
+        for situations in self._followed:
+            situations.begin(context)
+
+    def set_active(self, is_active: bool) -> None:
+        for situations in self._followed:
+            situations.is_active = is_active
+
+    def after_reads(self, event: str) -> list[Situation]:
+        for situations in self._followed:
+            situations.after_reads(event)
+        self.copy_disks()
+        return self.take()
+
+    def load(self, disks: Sequence[DiskImage]) -> None:
+        for disk, image in zip(self._disks, disks, strict=True):
+            images.load(disk, image)
+
+    def _report(self, keys: Sequence[str], describe: Callable[[], Situation]) -> bool:
+        order = self._order
+        if order.known.issuperset(keys) or not order.situations_left:
+            return False
+        order.situations_left -= 1
+        situation = describe()._replace(keys=tuple(key for key in keys if key not in order.known))
+        order.known.update(keys)
+        if situation.error:
+            self._found.append(situation)
+        else:
+            self._stopped_at.append(situation)
+            self._scheduler.events.append(_STOP)
+        return True
+
+    def copy_disks(self) -> bool:
+        """Call this when the scheduler has returned. Returns whether it has stopped only for an image."""
+        if not self._stopped_at:
+            return False
+        for situation in self._stopped_at:
+            disks = tuple(map(images.save, self._disks)) if self._take_room(situation) else ()
+            self._found.append(situation._replace(disks=disks, time_ns=self._scheduler.now))
+            self._scheduler.events.remove(_STOP)
+        self._stopped_at.clear()
+        return not self._scheduler.events
+
+    def _take_room(self, situation: Situation) -> bool:
+        """The more images a set of files has, the more room it must leave to rarer ones."""
+        order = self._order
+        size = sum(stored_bytes(disk.volume) for disk in self._disks)
+        if size * (2 + order.held[situation.files]) > order.bytes_left:
+            return False
+        order.bytes_left -= size
+        order.held[situation.files] += 1
+        return True
+
+    def take(self) -> list[Situation]:
+        found, self._found = self._found, []
+        return found

@@ -1,0 +1,107 @@
+"""Runs a crash's plan from its image on: the nodes start on the disks, and the run ends as any other does.
+
+So the clients read back, write, compare the replicas, cut the power, and read again.
+"""
+
+import pickle
+from functools import partial
+from pathlib import Path
+from typing import cast
+
+from msgspec.structs import replace
+
+from harness.backends.registry import BACKENDS
+from harness.backends.virtual.backend import VirtualBackend
+from harness.checkers.blackbox import assertions, consistency, crashes, eventually, log_agreement, lost_writes, recovery
+from harness.checkers.case import Case
+from harness.checkers.registry import entries, run_all
+from harness.checkers.verdict import check_since
+from harness.record.results import CheckResult, Verdict
+from harness.record.rows import RecordedRun, RowWriter
+from harness.runs.black_box import CLIENTS_START_NS, BlackBoxProcedure
+from harness.runs.crash_images.earlier_record import Record, write_past
+from harness.runs.crash_images.plans import Variant, plan_for
+from harness.runs.crash_images.taking import Found, Image
+from harness.runs.run import Run
+from nemesis.chained_scheduler import ChainedScheduler
+from nemesis.damage import minority_of
+from nemesis.plan import MILLISECOND
+from nemesis.port import Evidence
+
+CHECKS = entries((lost_writes, consistency, eventually, log_agreement, assertions, crashes, recovery))
+"""The others need the whole record of a run."""
+LEAST_NS = 150 * MILLISECOND
+
+
+class _Scheduler(ChainedScheduler):
+    """Begins with the crash, which has the index ``first``. The earlier faults are over."""
+
+    def __init__(self, run: Run, first: int, node: int) -> None:
+        super().__init__(run.plan, run.backend, run.record)
+        self._first = first
+        self._node = node
+        self._due.clear()
+        self._windows.clear()
+        self._triggers = self._new_triggers({})
+
+    def start(self) -> None:
+        for index in range(self._first + 1, len(self.plan.faults)):
+            self._arm(index)
+        self._begin(self._first, self.backend.now_ns(), self._node)
+
+
+class _Procedure(BlackBoxProcedure):
+    def __init__(self, found: Found, record: Record, run: Run) -> None:
+        self._image: Image = pickle.loads(found.image)
+        self._record = record
+        self._node = found.moment.node
+        self._crash_ns = found.situation.time_ns
+        run.scheduler = _Scheduler(run, len(found.moment.kept), run.names.index(found.moment.node))
+        super().__init__(run)
+
+    def start(self) -> None:
+        record = self._record
+        backend = cast(VirtualBackend, self._backend)
+        backend.clients.adopt_state(record.setup_state)
+        backend.resume_from(self._image.disks, self._image.nodes, now_ns=self._crash_ns, started_ns=record.started_ns)
+        self._run.scheduler.verification.resume(self._image.past)
+        self._adopt_workload(record.workload, offered=set())
+        self._has_finale = False
+        backend.start_clients(record.workload)
+        backend.send_to_clients(f"continue {record.serial} {record.started_ns}")
+        self._run.wait_until(backend.clients.has_reported, CLIENTS_START_NS)
+
+    def should_record(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
+        """The earlier record has these notes."""
+        return kind not in ("workload", "load") and super().should_record(kind, names, evidence)
+
+
+class _BriefProcedure(_Procedure):
+    """Starts are most of a cluster's cost, so only the image's own node restarts at the end, and reads follow that."""
+
+    def _final_victims(self) -> dict[int, str]:
+        return {self._run.names.index(self._node): self._node}
+
+    def verify(self) -> bool:
+        return not self._final_fault and super().verify()
+
+
+def run_from_image(found: Found, variant: Variant, record: Record, directory: Path) -> tuple[list[CheckResult], int]:
+    """Returns the results of the checks, and the run's system calls."""
+    plan = replace(plan_for(found.moment, variant), duration_ns=found.moment.time_ns + LEAST_NS)
+    plan = replace(plan, virtual=replace(plan.virtual, split_share=0.0, socket_buffer_bytes=0, lazy_threads=True))
+    write_past(record, found.situation, found.moment, directory)
+    faults = RowWriter(directory / "faults" / "nemesis.rows")
+    try:
+        is_brief = minority_of(plan.cluster.nodes) and not variant.repeats_work
+        procedure = partial(_BriefProcedure if is_brief else _Procedure, found, record)
+        run = Run(plan, BACKENDS["virtual"], procedure, directory, directory / "data", faults, None, adaptive=False)
+        run.execute()
+    finally:
+        faults.close()
+    if run.interrupted:
+        raise KeyboardInterrupt
+    if not run.on_track:
+        return [CheckResult("harness", Verdict.ERROR, "; ".join(run.errors) or "the run was ended")], 0
+    results = run_all(CHECKS, Case(RecordedRun(directory), plan))
+    return [check_since(record.started_ns, result) for result in results], cast(VirtualBackend, run.backend).calls

@@ -1,0 +1,109 @@
+/* careless [MISTAKE]: registers in a log of fixed records, which the request "c" rewrites. Each mistake needs a crash. */
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { MOST_KEYS = 20000, MOST_CLIENTS = 500 };
+struct record { char key[16], value[16]; };
+
+static struct record records[MOST_KEYS];
+static int keys, log_file, folder;
+static const char *mistake = "";
+
+static int makes(const char *name) { return strcmp(mistake, name) == 0; }
+
+static long must(long result) {
+    if (result < 0) {
+        perror("disk");
+        exit(1);
+    }
+    return result;
+}
+
+static struct record *record_of(const char *key) {
+    for (int index = 0; index < keys; index++)
+        if (strcmp(records[index].key, key) == 0) return &records[index];
+    strcpy(records[keys].key, key);
+    return &records[keys++];
+}
+
+static void check_format(void) {
+    char mark;
+    int is_new = access("format", F_OK) != 0;
+    int file = must(open("format", O_RDWR | O_CREAT, 0600));
+    if (is_new || !makes("first-start")) must(write(file, "1", 1));
+    must(fsync(file));
+    if (must(pread(file, &mark, 1, 0)) != 1) {
+        puts("error: unknown format");
+        exit(1);
+    }
+}
+
+static void recover(void) {
+    struct record record;
+    long length;
+    log_file = must(open("log", O_RDWR | O_CREAT | O_APPEND, 0600));
+    while ((length = must(read(log_file, &record, sizeof record))) == sizeof record) *record_of(record.key) = record;
+    if (length) must(ftruncate(log_file, lseek(log_file, 0, SEEK_END) - length));
+    if (!makes("unsynced-recovery")) must(fsync(log_file));
+    must(fsync(folder));
+}
+
+static void compact(void) {
+    int flags = O_RDWR | O_CREAT | O_APPEND | (makes("leftover") ? O_EXCL : O_TRUNC);
+    int file = must(open("next", flags, 0600));
+    must(write(file, records, keys * sizeof *records));
+    must(fsync(file));
+    if (makes("remove-first")) must(unlink("log"));
+    must(rename("next", "log"));
+    must(fsync(folder));
+    close(log_file);
+    log_file = file;
+}
+
+static void answer(int client, const char *request) {
+    struct record given = {0};
+    sscanf(request + 1, "%15s %15s", given.key, given.value);
+    if (*request == 'c') compact();
+    if (*request == 'w') {
+        must(write(log_file, &given, sizeof given));
+        if (!makes("early-reply")) must(fsync(log_file));
+        *record_of(given.key) = given;
+    }
+    dprintf(client, "%s\n", record_of(given.key)->value);
+    if (makes("early-reply")) must(fsync(log_file));
+}
+
+int main(int count, char **arguments) {
+    if (count > 1) mistake = arguments[1];
+    signal(SIGPIPE, SIG_IGN);
+    folder = must(open(".", O_RDONLY));
+    check_format();
+    recover();
+
+    static struct pollfd sockets[MOST_CLIENTS];
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(7000)};
+    int listener = socket(AF_INET, SOCK_STREAM, 0), open_sockets = 1;
+    setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &open_sockets, sizeof open_sockets);
+    must(bind(listener, (struct sockaddr *)&address, sizeof address));
+    listen(listener, MOST_CLIENTS);
+    sockets[0] = (struct pollfd){listener, POLLIN};
+    while (poll(sockets, open_sockets, -1) >= 0) {
+        for (int index = open_sockets - 1; index > 0; index--) {
+            char request[41] = {0};
+            if (!sockets[index].revents) continue;
+            if (recv(sockets[index].fd, request, 40, MSG_WAITALL) == 40) {
+                answer(sockets[index].fd, request);
+            } else {
+                close(sockets[index].fd);
+                sockets[index] = sockets[--open_sockets];
+            }
+        }
+        if (sockets[0].revents) sockets[open_sockets++] = (struct pollfd){accept(listener, NULL, NULL), POLLIN};
+    }
+}

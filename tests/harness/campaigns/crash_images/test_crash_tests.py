@@ -1,0 +1,142 @@
+"""Crash images of a real program. Their run has no crash of its own, so only they can find its mistakes."""
+
+import json
+import pickle
+import shutil
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+import harness
+from harness.campaigns.crash_images import job as jobs
+from harness.campaigns.crash_images.backlog import LOG, Backlog
+from harness.campaigns.crash_images.source import source_of
+from harness.campaigns.memory import CampaignMemory
+from harness.failures.reproducing.runner import runner_for
+from harness.runs.crash_images.plans import plan_for
+from harness.runs.crash_images.taking import Harvest, taking_images
+from nemesis.faults import Fault
+from nemesis.plan import MILLISECOND, SECOND, load_plan
+from nemesis.storm.table.cells import State
+from nemesis.storm.table.situations import FIRST_START, REPLAYED, all_cells
+from nemesis.storm.table.summary import summarize
+
+pytestmark = pytest.mark.slow
+RUNNER = runner_for("virtual")
+CRASHES = ("kill", "power-lost", "power-torn")
+COMPACTION = Fault("action", "all", at_ns=600 * MILLISECOND, duration_ns=200 * MILLISECOND, params={"name": "compact"})
+
+
+@pytest.fixture(scope="module")
+def system(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("careless")
+    subprocess.run(["cc", "-s", "-o", folder / "careless", Path(__file__).with_name("careless.c")], check=True)
+    return shutil.copy(Path(__file__).with_name("careless.py"), folder)
+
+
+@pytest.fixture(scope="module")
+def plan(system, tmp_path_factory):
+    store = tmp_path_factory.mktemp("store")
+    run = harness.run(system, backend="virtual", strategy="calm", duration="1s", rate=40, seed=1, store=store)
+    compaction = replace(COMPACTION, from_ns=COMPACTION.at_ns, scenario="1: compact")
+    return replace(
+        load_plan(run.directory / "plan.json"), faults=(compaction,), duration_ns=SECOND, final_power_cut=True
+    )
+
+
+class Campaign:
+    """One run with its crash tests."""
+
+    def __init__(self, plan, scratch, mistake="correct", ways=CRASHES):
+        self.plan = replace(plan, system=replace(plan.system, arguments=(mistake,)))
+        self.scratch = scratch
+        self.memory = CampaignMemory()
+        self.backlog = Backlog(self.memory, scratch / "images")
+        harvest = Harvest(self.backlog.order(0), ways)
+        with taking_images(harvest):
+            self.run = RUNNER.attempt(self.plan, scratch)
+        self.source = source_of(harvest, Path(self.run.directory))
+        self.backlog.add_run(replace(self.source, calls=10**9))
+
+    def outcomes(self):
+        while job := self.backlog.next_job():
+            outcomes = jobs.run_crash_job(job, "", RUNNER, self.scratch)
+            self.backlog.finish(job, outcomes)
+            yield from zip(job.tests, outcomes, strict=False)
+
+
+def test_images_leave_the_run_as_it_is_and_their_plans_strike_at_the_same_moment(plan, tmp_path):
+    campaign = Campaign(plan, tmp_path)
+    assert RUNNER.attempt(campaign.plan, tmp_path).digest == campaign.run.digest
+    with_images = [found for found in campaign.source.found if found.image]
+    assert len(with_images) >= 4
+    for found in with_images:
+        attempt = RUNNER.attempt(plan_for(found.moment, found.variants[-1]), tmp_path)
+        assert attempt.begun[len(found.moment.kept)].time_ns == found.moment.time_ns, found.situation
+
+
+def test_correct_store_passes_every_test_and_the_summary_counts_them(plan, tmp_path):
+    campaign = Campaign(plan, tmp_path)
+    assert not summarize(campaign.memory.sites.table).is_complete
+    outcomes = list(campaign.outcomes())
+    assert {outcome.state for _, outcome in outcomes} == {State.PASSED}
+    assert {test.found.moment.episode for test, outcome in outcomes if outcome.ran_plan} == {FIRST_START}
+    assert "file:truncate log" in {test.found.situation.step for test, _ in outcomes}  # only a recovery takes it
+    summary = summarize(campaign.memory.sites.table)
+    assert (summary.is_complete, summary.crashes, summary.untested_crashes) == (True, len(outcomes), 0)
+    assert not any((tmp_path / "images").iterdir())
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize(
+    ("mistake", "place"),
+    [
+        ("first-start", "format"),
+        ("remove-first", "remove log"),
+        ("early-reply", "send-unsynced log"),
+        ("unsynced-recovery", "send-unsynced log"),
+        ("leftover", "next"),
+    ],
+)
+def test_mistake_is_found_at_its_step_by_a_plan_that_replays(plan, tmp_path, mistake, place):
+    campaign = Campaign(plan, tmp_path, mistake)
+    test, row = next((test, outcome.row) for test, outcome in campaign.outcomes() if outcome.row)
+    assert test.found.situation.step.endswith(place)
+    again = RUNNER.attempt(row.plan, tmp_path)
+    assert (again.rule, again.digest) == (row.rule, row.digest)
+
+
+def test_failure_of_an_image_is_not_reported_if_its_plan_passes(plan, tmp_path):
+    campaign = Campaign(plan, tmp_path)
+    job = campaign.backlog.next_job()
+    test = max(job.tests, key=lambda test: test.found.moment.time_ns)
+    image = pickle.loads(test.found.image)
+    image.disks[0].volume.contents.clear()
+    job = replace(job, tests=[test._replace(found=replace(test.found, image=pickle.dumps(image)))])
+    with ThreadPoolExecutor(1) as threads:  # as on a Dask worker
+        (outcome,) = threads.submit(jobs.run_crash_job, job, "", RUNNER, None).result()
+    assert (outcome.remark, outcome.ran_plan) == ("durability: FAIL", True)
+    assert (outcome.state, outcome.row) == (State.PASSED, None)
+
+
+@pytest.mark.nightly
+def test_step_that_only_a_recovery_takes_gets_an_error_by_replay(plan, tmp_path):
+    campaign = Campaign(plan, tmp_path, ways=("power-torn", "eio-once"))
+    list(campaign.outcomes())
+    states = {one.cell: one.state for one in all_cells(campaign.memory.sites.table) if one.context == REPLAYED}
+    assert states["file:truncate log", "eio-once"] == State.PASSED
+
+
+def test_continued_campaign_goes_on_with_the_crashes_that_are_left(system, tmp_path):
+    options = {"runs": 1, "store": tmp_path}
+    first = harness.simulate(system, duration="1s", faults="kill,power", **options)
+    second = harness.simulate(resume=first.directory, **options)
+    logs = [Path(result.directory, LOG).read_text().splitlines() for result in (first, second)]
+    assert first.table.untested_crashes and all(logs)
+    assert second.table.crashes == len(logs[0]) + len(logs[1])
+    before, after = ({(test["situation"], test["fault"]) for test in map(json.loads, log)} for log in logs)
+    assert len(after - before) > len(after & before)
+    assert not list(tmp_path.rglob("images"))
