@@ -39,10 +39,12 @@ NIGHTLY_TESTS = $(BIN)/pytest -v --durations 40 -n $(JOBS) --dist worksteal -m n
 SIMULATE = $(BIN)/torture simulate --jobs $(JOBS) --seed "$$(date +%s)"
 # How long each of the special searches of the built-in Paxos lasts. Every night has new seeds.
 SOAK ?= 5m
-RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state store/nightly/real-bugs.jsonl
-SOUND_STORES := sqlite sqlite_wal
-NIGHTLY_PARTS := starts oldest newest toolchains tests hunt accidents guides library etcd real-bugs search findings planted-bugs mutation \
-	paxos paxos-sizes paxos-together paxos-heavy paxos-short tables buggy-releases random-faults newest-releases
+SCORES := store/nightly/real-bugs.jsonl
+RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state $(SCORES)
+# The newest ovsdb-server and PySyncObj soon fail with known bugs, so they cannot show a false alarm.
+SOUND_RELEASES := etcd-3.5.30,redis-8.8.0,nats-2.15.1
+NIGHTLY_PARTS := starts oldest newest toolchains tests hunt accidents guides library etcd real-bugs search planted-bugs mutation \
+	paxos paxos-sizes paxos-together paxos-heavy paxos-short tables applications buggy-releases newest-releases
 NIGHTLY_TARGETS := $(addprefix nightly-,$(NIGHTLY_PARTS))
 
 # Container images often set this. The tests start hundreds of Python processes, which would each compile what they import.
@@ -171,12 +173,10 @@ nightly-etcd: servers
 nightly-real-bugs: servers
 	@$(BIN)/python -m harness.devtools.known_bugs.releases.written_plans
 
+# docs/reference/measured.md has the figures from which the floors of the parts come.
 nightly-search:
 	@rm -rf store/nightly/search
-	@$(BIN)/python -m benchmarks.search compare --before $(EARLIER_SEARCH) --at-least 2 --out store/nightly/search
-
-nightly-findings: servers
-	@$(BIN)/python -m benchmarks.search findings etcd-paused-leader etcd-compaction-crash --trials 3 --limit 600
+	@$(BIN)/python -m benchmarks.search compare --before $(EARLIER_SEARCH) --at-least 0.25 --out store/nightly/search
 
 nightly-planted-bugs:
 	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS) --ids "$$($(BIN)/python -m harness.devtools.kill_matrix.turns)"
@@ -200,17 +200,18 @@ nightly-paxos-short:
 	@$(SIMULATE) --for $(SOAK) $(SHORT)
 
 nightly-tables:
-	@$(BIN)/python -m benchmarks.stores $(SOUND_STORES)
+	@$(BIN)/python -m benchmarks.stores --floor 80 sqlite sqlite_wal sqlite_no_journal
 
-# These three measure the search for docs/reference/measured.md. They fail only if a release cannot be tested.
+nightly-applications: servers
+	@$(BIN)/python -m benchmarks.applications --floor 6
+
 nightly-buggy-releases:
 	@$(RELEASES) --set-aside
-
-nightly-random-faults:
-	@$(RELEASES) --set-aside --strategy fast_uniform
+	@$(BIN)/python -m benchmarks.search floor $(SCORES) --bugs 3
 
 nightly-newest-releases:
-	@$(RELEASES) --ids newest
+	@$(RELEASES) --ids $(SOUND_RELEASES)
+	@$(BIN)/python -m benchmarks.search floor $(SCORES) --passing 2
 
 power: set-up ## compare how fast the default strategy and a Jepsen-style nemesis find planted bugs (about two hours)
 	@$(BIN)/torture matrix --power --budget 100 --trials 2 --jobs $(JOBS) --state store/power.jsonl

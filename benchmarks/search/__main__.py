@@ -14,6 +14,7 @@ from benchmarks.search import tables
 from benchmarks.search.ablations import ABLATIONS, copy_without
 from benchmarks.search.campaigns import read_runs, run_campaign, tree_of
 from benchmarks.search.findings import planted, row_and_control, time_to_finding
+from benchmarks.search.floors import floor
 from benchmarks.search.rates import mean_ratio
 from benchmarks.search.releases import releases
 from harness.devtools.revisions import run_python
@@ -29,6 +30,7 @@ def main() -> None:
     pass
 
 
+main.add_command(floor)
 main.add_command(releases)
 
 
@@ -40,7 +42,7 @@ main.add_command(releases)
 @click.option("--without", multiple=True, type=MECHANISM, help="Switch this mechanism off on the side --after.")
 @click.option("--minutes", default=10.0, show_default=True, help="Each side runs on one core for this long.")
 @click.option("--seed", default=10_000, show_default=True)
-@click.option("--at-least", type=float, help="Fail if the ratio of the rarest third is clearly below this.")
+@click.option("--at-least", type=float, help="Fail unless the intervals of both mean ratios lie above this.")
 @click.option("--out", type=click.Path(path_type=Path), help="Keep the campaigns in this new directory.")
 def compare(
     without: tuple[str, ...], minutes: float, seed: int, at_least: float | None, out: Path | None, **sides: str
@@ -67,8 +69,9 @@ def compare(
             list(threads.map(run_side, trees, (seed, seed + campaigns * SEEDS_APART)))
         before, after = read_runs(directory / "before"), read_runs(directory / "after")
     click.echo(tables.comparison(before, after))
-    if at_least is not None and mean_ratio(before, after, tables.RAREST).high < at_least:
-        raise click.ClickException(f"the rarest bugs are triggered less than {at_least:g} times as often as before")
+    for name, bugs in tables.GROUPS.items():
+        if at_least is not None and mean_ratio(before, after, bugs).low < at_least:
+            raise click.ClickException(f"{name} may be triggered less than {at_least:g} times as often as before")
 
 
 @main.command()

@@ -16,20 +16,21 @@ RAREST = (
 
 Choosing them anew from a comparison's own runs would pick those with bad luck, and so exaggerate any gain.
 """
+OTHERS = tuple(bug for bug in BUGS if bug not in RAREST)
+GROUPS = {"the rarest third": RAREST, "the others": OTHERS}
 BUGS_NAMED = 2
 
 
 def comparison(before: Sequence[Run], after: Sequence[Run]) -> str:
     first, second = Tally(before), Tally(after)
-    others = [bug for bug in BUGS if bug not in RAREST]
-    rows = [(bug, first.rate(bug), second.rate(bug), ratio(first, second, bug)) for bug in (*RAREST, *others)]
+    rows = [(bug, first.rate(bug), second.rate(bug), ratio(first, second, bug)) for bug in (*RAREST, *OTHERS)]
     lines = [
         f"Triggers per processor minute, from {first.minutes:.1f} and {second.minutes:.1f} minutes, with 95 % intervals.",
         "",
         markdown_table(("bug", "before", "after", "ratio"), rows),
         "",
     ]
-    for name, bugs in {"the rarest third": RAREST, "the others": others}.items():
+    for name, bugs in GROUPS.items():
         mean = mean_ratio(before, after, bugs)
         verdict = "no difference shown"
         if mean.low > 1 or mean.high < 1:

@@ -21,7 +21,9 @@ def keep_record(run: Recording) -> None:
     lines = [(line.time_ns, line.node, line.text) for line in run.logs]
     cuts = [(fault.start_ns, node) for fault in run.faults if fault.kind == "power" for node in fault.nodes]
     record = {"lines": lines, "power_cuts": cuts, "episodes": [(time_ns, name) for name, time_ns in starts_ns.items()]}
-    Path(os.environ[RECORDS], f"{plan['seed']}.json").write_text(json.dumps(record))
+    file = Path(os.environ[RECORDS], f"{plan['seed']}.json")
+    if not file.exists():  # a crash test may replay the beginning of a run, under the same seed
+        file.write_text(json.dumps(record))
 
 
 class WitnessedRaft(raft_kv.RaftKv):

@@ -1,6 +1,7 @@
 """``python -m benchmarks.stores STORE …``: search each store until its table is complete, and print what that took.
 
-It fails if a run breaks a rule, or if a table stays incomplete. The campaigns are kept in store/tables/.
+It fails if a run breaks a rule, or if a table stays incomplete. Only sqlite_no_journal must break a rule.
+The campaigns are kept in store/tables/.
 """
 
 import json
@@ -8,13 +9,14 @@ import shutil
 import subprocess
 import sys
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import click
 
 from benchmarks.children import ROOT, Children
-from benchmarks.stores.system import Store
+from benchmarks.stores.system import UNSAFE, Store
 
 OPTIONS = (
     "--system=benchmarks/stores/system.py",
@@ -37,7 +39,7 @@ def read_summary(directory: Path) -> dict[str, Any]:
 
 
 def search(store: str, directory: Path) -> dict[str, Any]:
-    """Return the first summary whose table is complete, or else the last one."""
+    """Return the first summary with a failure or a complete table, or else the last one."""
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir(parents=True)
     command = [sys.executable, "-m", "harness", "simulate", *OPTIONS, f"--set=store={store}", f"--store={directory}"]
@@ -45,7 +47,7 @@ def search(store: str, directory: Path) -> dict[str, Any]:
         campaign = children.start(command, directory / "campaign.err", stdout=subprocess.DEVNULL)
         while campaign.poll() is None:
             summary = read_summary(directory)
-            if summary and summary["table"]["is_complete"]:
+            if summary and (summary["failures"] or summary["table"]["is_complete"]):
                 campaign.terminate()
                 campaign.wait()
                 return summary
@@ -53,9 +55,22 @@ def search(store: str, directory: Path) -> dict[str, Any]:
     return read_summary(directory)
 
 
+def problems_of(store: str, summary: dict[str, Any], floor: int) -> Iterator[str]:
+    if store == UNSAFE:
+        if not summary["failures"]:
+            yield "is unsafe, but the search found nothing"
+    elif summary["failures"]:
+        yield "broke a rule"
+    elif not summary["table"]["is_complete"]:
+        yield "has an incomplete table"
+    elif summary["table"]["filled"] < floor:
+        yield f"filled fewer than {floor} cells"
+
+
 @click.command(help=__doc__)
 @click.argument("stores", nargs=-1, required=True, type=click.Choice(Store.settings["store"]))
-def main(stores: tuple[str, ...]) -> None:
+@click.option("--floor", default=1, show_default=True, help="Fail if a sound store fills fewer cells.")
+def main(stores: tuple[str, ...], floor: int) -> None:
     problems = []
     for store in stores:
         directory = ROOT / "store/tables" / store
@@ -66,10 +81,7 @@ def main(stores: tuple[str, ...]) -> None:
         table = summary["table"]
         cells = f"{table['filled']} of {table['cells']} cells at {table['steps']} steps"
         click.echo(f"{store}: {cells}, in {summary['processor_s']:.0f} processor seconds")
-        if summary["failures"]:
-            problems.append(f"{store} broke a rule; see {directory}")
-        if not table["is_complete"]:
-            problems.append(f"the table of {store} is incomplete; see {directory}")
+        problems += [f"{store} {problem}; see {directory}" for problem in problems_of(store, summary, floor)]
     if problems:
         raise click.ClickException("\n".join(problems))
 

@@ -51,6 +51,12 @@ class Sqlite(SqliteWal):
     checkpoint_statement = "VACUUM"
 
 
+class SqliteNoJournal(Sqlite):
+    """Unsafe on purpose. It syncs each commit, so only a fault in the middle of one can corrupt the database."""
+
+    journal_mode = "MEMORY"
+
+
 class Turso(SqlStore):
     def connect(self):
         return import_module("turso").connect("store", isolation_level=None)  # it syncs each commit by default
@@ -118,6 +124,7 @@ class Lmdb:
 ENGINES = {
     "sqlite": Sqlite,
     "sqlite_wal": SqliteWal,
+    "sqlite_no_journal": SqliteNoJournal,
     "lmdb": Lmdb,
     "rocksdict": RocksDb,
     "duckdb": DuckDb,

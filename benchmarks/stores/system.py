@@ -17,7 +17,8 @@ SERVER = Path(__file__).resolve().with_name("server.py")
 INSTALLED = SERVER.parents[2] / "build/lib/python"
 """Virtual time uses cached bytecode only below a directory lib/python, and each restart would compile without it."""
 PORT = 7400
-WITH_PYTHON = ("sqlite", "sqlite_wal")
+UNSAFE = "sqlite_no_journal"
+WITH_PYTHON = ("sqlite", "sqlite_wal", UNSAFE)
 NEWEST = ("lmdb-3.0.0", "rocksdict-0.3.29", "duckdb-2.0.1", "pyturso-0.8.4")
 WITH_KNOWN_BUGS = ("rocksdict-0.3.23", "duckdb-1.1.3", "pyturso-0.4.3")
 FATAL_ERRORS = (

@@ -15,7 +15,6 @@ INTRODUCTION = """\
 ```sh
 torture matrix --systems --releases --write                      # ten processor minutes for each release
 torture matrix --systems --releases --revision 59b63bc1          # another version of the harness
-torture matrix --systems --releases --strategy fast_uniform      # plain random faults
 torture matrix --systems --releases --ids etcd-3.4.3 --budget 120 --state store/try.jsonl
 ```
 

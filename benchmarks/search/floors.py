@@ -1,0 +1,39 @@
+"""Floors for the scores that `torture matrix --systems --releases --state FILE` has recorded for this source."""
+
+from pathlib import Path
+
+import click
+
+from harness.devtools.known_bugs.releases.catalogue import bugs_in_view, bugs_set_aside, read_releases
+from harness.devtools.known_bugs.releases.side import Side
+from harness.devtools.known_bugs.releases.tables import is_found
+from harness.devtools.known_bugs.state import Score, read_lines
+from harness.runs.system_plan import DEFAULT_STRATEGY
+
+
+def current_scores(file: Path) -> list[Score]:
+    """The latest score of each release. The file also holds those of earlier nights, which must not count."""
+    side = Side.of(None, DEFAULT_STRATEGY)
+    scores = (line for line in read_lines(file) if isinstance(line, Score))
+    latest = {score.row: score for score in scores if score.side == (side.code, side.strategy)}
+    return list(latest.values())
+
+
+@click.command()
+@click.argument("file", type=click.Path(exists=True, dir_okay=False, path_type=Path))
+@click.option("--bugs", default=0, help="Fail if fewer known bugs were found and confirmed.")
+@click.option("--passing", default=0, help="Fail if fewer of the newest releases passed.")
+def floor(file: Path, bugs: int, passing: int) -> None:
+    """Check the scores that `torture matrix --systems --releases --state FILE` has recorded."""
+    scores = current_scores(file)
+    known = (*bugs_in_view(), *bugs_set_aside())
+    found = {bug.id for bug in known for score in scores if is_found(bug, score)}
+    if len(found) < bugs:
+        raise click.ClickException(f"known bugs found: {len(found)}, but the floor is {bugs}")
+    passed = [score for score in scores if read_releases()[score.row].newest and _has_passed(score)]
+    if len(passed) < passing:
+        raise click.ClickException(f"newest releases that passed: {len(passed)}, but the floor is {passing}")
+
+
+def _has_passed(score: Score) -> bool:
+    return score.verdicts.keys() - {"INCONCLUSIVE"} == {"PASS"}
