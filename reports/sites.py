@@ -19,8 +19,8 @@ MAX_COLUMNS = 9
 """Less frequent fault kinds share one column."""
 OTHER_KINDS = "other"
 CURVES = {
-    "sites": "sites known",
-    "pairs": "pairs of site and fault tried",
+    "sites": "steps",
+    "pairs": "combinations of step and fault",
     "lines_stalled": "lines stalled",
     "lines_covered": "lines covered",
 }
@@ -90,7 +90,8 @@ class SearchSummary:
 
     @property
     def sentence(self) -> str:
-        parts = [f"{count(self.episodes, 'episode')} struck {self.struck:,} of {len(self.rows):,} learned sites"]
+        scenarios = count(self.episodes, "fault scenario")
+        parts = [f"{scenarios} hit {self.struck:,} of {count(len(self.rows), 'known step')}"]
         if self.lines_known:
             parts.append(f" and stalled {self.lines_stalled:,} of {self.lines_known:,} source lines")
         if self.risks:

@@ -30,7 +30,7 @@ class RetestReport:
         elif not self._has_listed_files:  # they are known only once a run has opened them
             self._has_listed_files = True
             self._list_files(tested)
-        detail = f"{so_far.plan}: {so_far.reached} of {so_far.variations} variations reached the sites"
+        detail = f"{so_far.plan}: {so_far.reached} of {so_far.variations} variations reached the steps"
         expected = self._retest.expected_runs(self._max_runs)
         self._listener.work_progress(Work("retesting", so_far.variations, expected, "variations", detail))
 

@@ -73,12 +73,12 @@ def advice(gaps: Gaps, memory: Memory) -> str:
 
 
 def _applicable(gaps: Gaps, memory: Memory) -> Iterator[str]:
-    episodes = count(memory.episodes, "episode")
+    episodes = count(memory.episodes, "fault scenario")
     missed = never_seen(memory)
     no_snapshot = any(effect.startswith(PERIODIC_WORK.effect) for effect in missed)
     no_transfer = any(effect.startswith(STATE_TRANSFER.effect) for effect in missed)
     file_strikes = sum(sum(kinds.values()) for site, kinds in memory.strikes.items() if site.startswith(FILE))
-    at_files = f"{count(file_strikes, 'fault')} struck at file operations"
+    at_files = f"{count(file_strikes, 'fault')} hit file operations"
 
     if no_transfer and gaps.replace:
         yield f"define `replace()`, so that an empty node must fetch the state; {episodes} saw no state transfer"

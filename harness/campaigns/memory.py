@@ -75,7 +75,7 @@ class CampaignMemory:
             search = Search()
         if sites is None:
             if any(step.episodes for step in search.progress):
-                note_loss(f"{SITES} is missing or damaged, so the search learns the program's sites again")
+                note_loss(f"{SITES} is missing or damaged, so the search learns the program's steps again")
             sites = Memory()
         memory = cls(search)
         # The bugs that the earlier campaign avoided may be fixed by now.

@@ -138,7 +138,7 @@ class Retest:
         if packed:
             size += f" in {sum(runs)} runs"
         if not measured.variations:
-            return f"{odds.UNMEASURED_REACHED} variations that reach the sites; the plan has no measured failure rate"
+            return f"{odds.UNMEASURED_REACHED} variations that reach the steps; the plan has no measured failure rate"
         rate = f"{measured.failed} of {count(measured.variations, 'variation')}"
         chance = odds.expected_chance(measured, runs)
         if chance <= HIGHEST_CHANCE:
@@ -271,7 +271,7 @@ class Retest:
     def _tally(self) -> str:
         result = self.result
         packed = f" in {result.runs} runs" if result.runs < result.variations else ""
-        return f"0 of {count(result.variations, 'variation')}{packed} failed; {result.reached} reached the same sites."
+        return f"0 of {count(result.variations, 'variation')}{packed} failed; {result.reached} reached the same steps."
 
     def _passing_conclusion(self) -> tuple[Verdict, str]:
         changes = self._changes
@@ -299,7 +299,7 @@ class Retest:
             advice = "That could be luck: raise --runs, or shrink the plan again so that it fails more often."
             return Verdict.INCONCLUSIVE, f"{text} {advice}"
         missed = "; ".join(f"{what} ({runs})" for what, runs in Counter(result.not_reached).most_common(3))
-        advice = "" if self._measured.variations else " A plan from `torture shrink` has fewer sites to reach."
+        advice = "" if self._measured.variations else " A plan from `torture shrink` has fewer steps to reach."
         return Verdict.INCONCLUSIVE, f"{text} Not reached: {missed}.{advice}"
 
 

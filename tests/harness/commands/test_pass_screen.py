@@ -1,19 +1,24 @@
 """On a terminal, a pass fits one screen and keeps its warnings."""
 
 import random
+import re
 import sys
 
 import click
+import msgspec
 import pytest
 from msgspec.structs import replace
 
+from harness.campaigns.advice import Gaps, advice
 from harness.campaigns.tally import CampaignResult
 from harness.commands.campaign_output import print_campaign
 from harness.commands.one_screen import ROWS
 from harness.commands.run_output import print_verdict
 from harness.record.excuses import RULES, Excuse
 from harness.record.results import CheckResult, Verdict
+from harness.record.search_files import SITES
 from nemesis.faults import KINDS
+from nemesis.storm.memory import Memory
 from tests.harness.checkers.test_not_tried import run_with_torn_writes
 
 COLUMNS = 100
@@ -98,3 +103,15 @@ def test_shared_name_is_not_used_if_one_of_its_faults_was_tried(screen, results,
     one = replace(results, not_tried=("sync_error",))
     assert "disk error" in screen(print_verdict, both, tmp_path, [])
     assert "disk error" not in screen(print_verdict, one, tmp_path, [])
+
+
+def test_summary_of_a_campaign_needs_no_terms_of_the_search(screen, tmp_path, capsys):
+    memory = Memory(episodes=500, strikes={"file:sync log": {"kill": 3}})
+    (tmp_path / SITES).write_bytes(msgspec.json.encode(memory))
+    hint = advice(Gaps(digest=True), memory)
+    result = CampaignResult(5, 900, 400, 0, 1, 2.0, False, [], {}, str(tmp_path), advice=hint)
+    print_campaign(result, [])
+    text = capsys.readouterr().out + screen(print_campaign, result, [])
+    assert "search:" in text
+    assert "to find more" in text
+    assert re.findall(r"\b(?:site|episode|strike|struck|route|context)s?\b", text) == []
