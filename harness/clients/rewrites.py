@@ -2,6 +2,13 @@
 
 The load keeps moving on to fresh keys, so it would never notice. A few workers share the keys. Each offers its key to
 the nodes in turn, until one accepts a change or the recovery time is over.
+
+* It tries up to 300 keys, and starts no further one after `recovery_s`.
+* Keys that kept failing while others worked come first. They are also tried before the final power cut, which could
+  free them.
+* Each change is read back. If reads may lag, or an invariant checks the history, only its acceptance is checked, and it
+  is left out of the history.
+* The step is skipped after a fault in `read_only_after`, and for registers with `writes=N`.
 """
 
 import threading

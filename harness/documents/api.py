@@ -71,6 +71,9 @@ RECORDS = (
     LogLine,
 )
 MAIN_MEMBERS: dict[type, str] = {
+    Image: "name volumes user entrypoint cmd env mounts healthcheck",
+    Service: "name role once depends_on restart",
+    Bundle: "description contents",
     InjectedFault: "kind nodes start_ns end_ns hit(node)",
     CampaignResult: "verdict sentence runs failures findings failed_runs violations excused not_tried directory report",
     ReplayResult: "verdict tries reproduced violations exact directory exit_code",
@@ -80,6 +83,20 @@ MAIN_MEMBERS: dict[type, str] = {
     PlanRetest: "plan verdict sentence chance run",
 }
 """The members of large results that the page describes. It names the others, which are just as public."""
+TOPICS = {
+    "[Larger deployments and first starts](your-system.md)": "cluster_sizes client_roles test_first_boot child_faults",
+    "[Applications](applications.md)": "trusted",
+    "[Boxes](boxes.md)": "isolated shared_directories refuses_root",
+    "[Virtual time](virtual.md)": "start_date memory_mb processor_s processors whole_messages",
+    "[The disk](disk.md)": "disk_mb storage_promises corruptions",
+    "[Workloads](workloads.md)": "complete_watches workload_settings",
+    "[Consistency](consistency.md)": "consistency",
+    "[Checkers](checkers.md)": "expected_errors agreement never_decreases never_decreases_until_restart checkers",
+    "[Recovery](verdicts.md#recovery)": "read_only_after",
+    "[Availability](availability.md)": "quorum_sizes",
+    "[Coverage](coverage.md)": "include_code exclude_code",
+}
+"""The attributes of ``System`` that another page describes."""
 
 
 def reference() -> str:
@@ -92,11 +109,24 @@ def reference() -> str:
         markdown_table(("name", "purpose"), ((f"`{name}`", about) for name, about in CLASSES.items())),
         "## System",
         "Derive your class from `System`. It needs `command` or `image`, and `connect` or `client_command`.",
-        markdown_table(("attribute", "default", "meaning"), _attributes(System)),
+        *_system_attributes(),
         markdown_table(("method", "meaning"), _methods(System)),
         *map(_record, RECORDS),
     ]
     return "\n\n".join(part.strip() for part in parts) + "\n"
+
+
+def _system_attributes() -> Iterator[str]:
+    rows = {row[0]: row for row in _attributes(System)}
+    links = []
+    for page, attributes in TOPICS.items():
+        names = [f"`{name}`" for name in attributes.split()]
+        links.append(f"* {page}: {', '.join(names)}")
+        for name in names:
+            del rows[name]
+    yield markdown_table(("attribute", "default", "meaning"), rows.values())
+    yield "The other attributes are described with their topics, and in `harness/systems/system.py`:"
+    yield "\n".join(links)
 
 
 def _record(kind: type) -> str:

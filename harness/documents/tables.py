@@ -27,7 +27,7 @@ from nemesis.faults import KINDS, TARGETS
 from nemesis.faults.fault import Fault
 from nemesis.plan import Costs, Plan
 from nemesis.steps import Step
-from nemesis.triggers import WATCHABLE
+from nemesis.triggers import BLACK_BOX_EVENTS, WATCHABLE
 
 _MARKERS = re.compile(r"(?P<begin><!-- table: (?P<name>[a-z ]+) -->\n).*?(?P<end><!-- end of table -->)", re.DOTALL)
 Row = Sequence[str]
@@ -65,7 +65,10 @@ def fill(text: str) -> str:
 
 
 def events() -> str:
-    return markdown_table(("event", "happens when"), ((f"`{name}`", about) for name, about in WATCHABLE.items()))
+    rows = ((f"`{name}`", about) for name, about in WATCHABLE.items() if name in BLACK_BOX_EVENTS)
+    table = markdown_table(("event", "happens when"), rows)
+    others = ", ".join(f"`{name}`" for name in WATCHABLE if name not in BLACK_BOX_EVENTS)
+    return f"{table}\n`nemesis/triggers.py` describes the events that only the built-in Paxos has: {others}.\n"
 
 
 def faults() -> str:

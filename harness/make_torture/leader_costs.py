@@ -1,6 +1,15 @@
 """The cost to the clients of a kill, a pause and a stutter of the leader, from the record of a run.
 
 A fault gets figures only if the record shows that it hit the node that led at that moment, and that no other fault was active.
+
+Otherwise it gets one of these warnings:
+
+* `missed the leader`: According to the nodes' traces, another node led at that moment, or none did.
+* `not alone`: Another fault was active, for example because a restart was slow.
+* `no effect`: The process was not seen to die or to stop.
+* `too short`: The stops of the stutter add up to less than an election timeout.
+* `not planned`, `not reached`: The plan has no such fault, or the run ended before the fault did.
+* `no requests`: No client sent a request during the fault.
 """
 
 from __future__ import annotations

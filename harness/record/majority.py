@@ -5,6 +5,20 @@ or through other running nodes, and if requests can reach them and replies can r
 proposer must be among them, and a learner must hear them. A system file can declare other ``quorum_sizes``.
 
 Only what the harness did counts. A node that is slow, is starting up or has crashed by itself is the system's own doing.
+
+How each fault counts:
+
+* `kill`, `power`, `pause`, `terminate`, `upgrade`: The node is down, even if only one of its processes was hit. It
+  counts again as soon as it is restarted or resumed.
+* `partition`, `withhold`: Exactly the affected directions of the affected links are cut.
+* `drop` with probability 1; `delay` of at least the operation timeout: The same, unless the fault has a `limit`.
+* `client_partition`, `client_pause`: The node is cut off from the clients.
+* `disk_full`; `io_error` without a limit: The node cannot vote.
+* `wipe`, `corrupt`: The node is down. A node of the built-in Paxos that has lost its memory then cannot vote until it
+  is readmitted.
+* any disk fault that the node exits on: The node is down until the harness restarts it.
+* `members`: The voters change when the first replica learns of the change.
+* all others: Nothing: slow nodes, lossy links and wrong clocks leave a majority.
 """
 
 from bisect import bisect_right

@@ -13,4 +13,7 @@
     unsynced.py      which unsynced bytes of a file survive a power cut
 
 A sync gives the guarantees of ext4 and xfs (see ``volume.py``).
+
+`pytest -m slow tests/harness/backends/boxes/disk` cuts the power of etcd, PostgreSQL, Redis and SQLite. With their
+durable settings, they keep every acknowledged write.
 """

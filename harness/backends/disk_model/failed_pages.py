@@ -2,6 +2,16 @@
 
 Linux marks such a page clean and keeps it in the cache. Its new bytes stay readable until it is evicted, but no later
 sync writes them, unless the program makes the page dirty again.
+
+Sources:
+
+* Linux's VFS documentation, "Handling errors during writeback": every descriptor that was open gets the error once, and
+  its next sync succeeds.
+* Rebello et al., "Can Applications Recover from fsync Failures?" (USENIX ATC 2020), and its CuttleFS
+  (https://github.com/WiscADSL/cuttlefs): ext4 in ordered mode and xfs behave as above. Not modelled: btrfs reverts to
+  the old content at once, and ext4 with ``data=journal`` reports the error one sync late.
+* Linux 5.19, "iomap: don't invalidate folios after writeback errors": before that version, xfs dropped the pages at
+  once. The model drops them no sooner than at the last close.
 """
 
 from collections.abc import Iterator

@@ -6,6 +6,21 @@
 4. What the plug-in's *witness* reads from the system's own evidence, which may be ``unknown``.
 
 Times use the record's clock, except in the arguments and results of ``attribute``.
+
+The slowing faults are `delay`, `drop`, `reorder`, `throttle`, `slow_sync`, `stutter` and `hog`. Even a healthy request
+takes time, so a phase `unknown` or `finding_leader` of under 20 ms joins its avoidable neighbour. Real processes of
+earlier releases did not record their pre-votes, so there `noticing` lasts until phase 1.
+
+The evidence for a stall of the host:
+
+* A thread of the harness woke 50 ms late. Recorded for every system.
+* The kernel kept a process waiting for a processor for 20 ms. Recorded for the built-in Paxos. Condition: It was the
+  leader, a node that the majority needed, the message proxy or the clients.
+* A write or sync took 20 ms, beyond any injected delay and its size at 50 MB/s. Recorded for the built-in Paxos.
+  Condition: It was the leader, or a node that the majority needed.
+
+Nothing counts during a `hog`. While the cluster is replacing its leader or is slowed by a fault, only stalls of over
+100 ms count.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

@@ -4,6 +4,11 @@ The fault log divides a run into *phases*, in each of which the same faults are 
 first one that had the same faults, so a lasting limit such as a throttle is part of both. The comparison begins once
 the backlog could have drained and a grace period has passed. Operations count at the time when they were due, and
 their latency includes the wait for a free client.
+
+The simulator confirms a violation with a control run that has a quarter more load and no short fault. That run must
+serve well, which rules out a cluster that has no capacity to spare, or that slows down anyway. The rule applies to
+plans with `timing.adaptive` that last at least 40 election timeouts. Their lasting faults must be a `throttle`, `delay`
+or `slow_sync` of all nodes.
 """
 
 from bisect import bisect_left

@@ -4,6 +4,10 @@ A bug's mean is the total number of events divided by the number of detections (
 for a memoryless search. If the nemesis never found the bug, one kill is assumed, so the ratio nemesis / portfolio is a
 lower bound. The result is the geometric mean of the ratios, with a bootstrap interval. If any ratio is a lower bound,
 so are the mean and its interval.
+
+The nemesis injects one kill, pause or partition at a time, at least five election timeouts apart, and cuts no power. So
+it has fewer kinds of fault, and the ratio does not measure their timing alone. It is measured with the default
+strategy's random clusters and loads, and again with one typical cluster and load.
 """
 
 import math

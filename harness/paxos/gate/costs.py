@@ -1,4 +1,26 @@
-"""Measures the cost scenarios in both revisions. ``harness.regression.driver`` decides how often."""
+"""Measures the cost scenarios in both revisions. ``harness.regression.driver`` decides how often.
+
+The costs, with their tolerances:
+
+* syncs per command (5 %): of files and of the directory
+* bytes written, bytes read per command (5 %, 10 %): on the disk
+* messages, bytes sent per command (3 %, 5 %): those of clients included
+* work per command (10 %): statements run in nodes and clients. A turn of a comprehension counts as one, and so do four
+  elements that `min`, `sorted`, `in` or the like go through.
+* bytes allocated per command (15 %): the most new memory that each step of a node holds at once
+* sleeps per command (10 %): calls of `time.sleep`
+* memory kept (15 %): the mean size of all that nodes, clients and modules can reach
+* memory growth (25 % or 2 kB): for each attribute, how far its smallest size late in the run exceeds its largest size
+  early in it
+* disk used (15 %): the mean size of all files
+* median, mean latency (5 %, 8 %): in virtual time, from the scheduled start
+* replica lag (20 % or 1 ms): the mean time since another replica applied the slot that this one needs next
+* longest wait for a success (20 % or 10 ms): between two successful operations
+* wait after a fault (20 % or 15 ms): the mean time from its end to the next success
+* operations lost (10 % or 1 point): the share that did not succeed
+* relative processor time (40 %): of the nodes for each command, as a multiple of a fixed piece of work that runs
+  between their steps. It is the one cost that is not exact, and catches a long C call that allocates nothing.
+"""
 
 import time
 from collections.abc import Iterable, Iterator, Sequence

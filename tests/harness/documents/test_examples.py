@@ -18,6 +18,7 @@ MARKS = {
     "maelstrom.md": [pytest.mark.slow],
     "plans.md": [pytest.mark.slow],
     "clients.md": [pytest.mark.slow],
+    "mutants.md": [pytest.mark.slow],
     "paxos.md": [pytest.mark.slow],
 }
 PAGES = [path for path in sorted(DOCS.rglob("*.md")) if "<!-- tested -->" in path.read_text(encoding="utf-8")]

@@ -28,7 +28,8 @@ The time is the campaign's processor time at the end of that run.
 Bugs that break the same rule are told apart by their *signs*: traces in the run, such as a member that is behind after
 an interrupted compaction.
 A bug counts once, in any release before the fixed one, unless it is known to be younger than that release.
-Scores up to `e597d581` looked for it only in the release under which it is listed.
+Scores of version 0.6.0, such as those of `d7b1667e` and `342244c5`, come from a search without crash images,
+and looked for a bug only in the release under which it is listed.
 To rank two searches, [compare them side by side](../internals/search.md#measuring-a-change).
 
 The retest is only two runs of a plan that is not shrunk, and the fixed release has many other fixes too.
@@ -62,7 +63,7 @@ def sections(scores: Sequence[Score]) -> list[str]:
     about = (
         "A failure that matches no listed bug is another bug, a documented limitation or a false alarm. "
         "`--ids newest` searches the newest release of each program for those. "
-        "This table has the latest campaign of the default search on each release."
+        "`docs/real-bugs.jsonl` also has those of the older releases."
     )
     blocks += ["### Other failures", about]
     if sides:
@@ -160,8 +161,7 @@ def _runs(score: Score) -> str:
 def _campaign_rows(scores: Sequence[Score]) -> Iterator[tuple[str, ...]]:
     latest = {score.row: score for score in scores if score.strategy == DEFAULT_STRATEGY}
     for release in read_releases().values():
-        label = f"{release.id} (newest)" if release.newest else release.id
-        if score := latest.get(release.id):
+        if release.newest and (score := latest.get(release.id)):
             # A title quotes the program's output, which must not become markup.
             others = "; ".join(f"`{other.title.replace('`', '')}` ({other.runs})" for other in score.unmatched)
-            yield label, ", ".join(score.settings) or "defaults", score.measured_by, _runs(score), others or "none"
+            yield release.id, ", ".join(score.settings) or "defaults", score.measured_by, _runs(score), others or "none"

@@ -3,6 +3,7 @@
 Most missing syncs do harm only if the power fails within a few milliseconds. So when the agent sends a message that
 relies on its disk, its log is sometimes recovered from a copy of what the sync ledger lists as durable. That happens
 for the first message of each type after a start, after a change of a file name, and after a few seconds.
+They take at most 0.5 % of an agent's time.
 """
 
 import time

@@ -106,7 +106,7 @@ class Expected:
         """Name -> file, after each change of names."""
         self.durable_tree = 0
         self.versions: dict[int, list[bytes]] = {}
-        """Of each file since its last sync, that one first."""
+        """The versions of each file since its last sync, beginning with the synced one."""
         self.changed: dict[int, int] = {}
         """File -> how many changes of names there were when it changed last."""
 
