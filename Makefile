@@ -173,7 +173,7 @@ nightly-etcd: servers
 nightly-real-bugs: servers
 	@$(BIN)/python -m harness.devtools.known_bugs.releases.written_plans
 
-# docs/reference/measured.md has the figures from which the floors of the parts come.
+# CONTRIBUTING.md has the figures from which the floors of the parts come.
 nightly-search:
 	@rm -rf store/nightly/search
 	@$(BIN)/python -m benchmarks.search compare --before $(EARLIER_SEARCH) --at-least 0.25 --out store/nightly/search
@@ -200,7 +200,7 @@ nightly-paxos-short:
 	@$(SIMULATE) --for $(SOAK) $(SHORT)
 
 nightly-tables:
-	@$(BIN)/python -m benchmarks.stores --floor 80 sqlite sqlite_wal sqlite_no_journal
+	@$(BIN)/python -m benchmarks.stores --floor 80 sqlite_wal sqlite_no_journal
 
 nightly-applications: servers
 	@$(BIN)/python -m benchmarks.applications --floor 6

@@ -18,7 +18,7 @@ LEGEND = {
     State.PASSED: ("✓", "recovered"),
     State.FAILED: ("✗", "failed"),
     State.SUSPECT: ("~", "failed, perhaps for another reason"),
-    State.UNCHECKED: ("?", "struck, but not verified"),
+    State.UNCHECKED: ("?", "injected, but not verified"),
     State.UNREACHED: ("∅", "not reached"),
     State.OPEN: ("·", "not tried yet"),
 }

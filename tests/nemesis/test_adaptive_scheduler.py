@@ -78,7 +78,7 @@ class Run:
         return self.conductor.plan.faults
 
     def evidence(self, index: int) -> Evidence:
-        """Of the last try."""
+        """The evidence of the fault's last attempt."""
         joint: Evidence = {}
         for row in self.rows:
             if row[2] == index:

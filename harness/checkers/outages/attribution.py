@@ -13,11 +13,9 @@ earlier releases did not record their pre-votes, so there `noticing` lasts until
 
 The evidence for a stall of the host:
 
-* A thread of the harness woke 50 ms late. Recorded for every system.
-* The kernel kept a process waiting for a processor for 20 ms. Recorded for the built-in Paxos. Condition: It was the
-  leader, a node that the majority needed, the message proxy or the clients.
-* A write or sync took 20 ms, beyond any injected delay and its size at 50 MB/s. Recorded for the built-in Paxos.
-  Condition: It was the leader, or a node that the majority needed.
+* For every system: a thread of the harness woke 50 ms late.
+* For the built-in Paxos: the leader, a node that the majority needed, the proxy or the clients waited 20 ms for a
+  processor. Or a write or sync of such a node took 20 ms, beyond any injected delay and its size at 50 MB/s.
 
 Nothing counts during a `hog`. While the cluster is replacing its leader or is slowed by a fault, only stalls of over
 100 ms count.

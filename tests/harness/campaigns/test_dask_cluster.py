@@ -203,7 +203,7 @@ class Silent(Executor):
 
 
 class Client:
-    """Of a cluster that has one worker when it is asked first, and then none."""
+    """The client of a cluster that reports one worker at first, and then none."""
 
     def __init__(self, *_: object, **__: object) -> None:
         self.asked = 0

@@ -82,7 +82,7 @@ def test_correct_system_passes_every_workload(name: str) -> None:
 
 @pytest.mark.parametrize("name", [name for name in CHECKED if name not in ("bank", "lock", "echo")])
 def test_system_that_loses_data_is_detected(name: str) -> None:
-    """Of a bank the total stays; a lock that is always wanted is held before and after; an echo needs no memory."""
+    """Three workloads cannot show a loss: a bank keeps its total, a contended lock stays held, and echo is stateless."""
     assert any(verdict(name, run(name, count, forgets_at=count // 2)) is False for count in (400, 404, 408, 412))
 
 

@@ -128,7 +128,7 @@ def test_byte_order_mark_is_ignored(tmp_path: Path) -> None:
 
 
 def test_edn_fast_path_agrees_with_the_full_parser(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Of several shapes, with strings, vectors, tags, brackets around and lines that are not plain among them."""
+    """The histories include strings, vectors, tags, enclosing brackets, and lines that need the full parser."""
     lines = [
         "[{:type :invoke, :f :read, :value nil, :process 0, :time 1, :index 0}",
         " {:process 1 :type :invoke :f :write :value [1 [2 nil]]}",

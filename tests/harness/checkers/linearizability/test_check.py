@@ -433,7 +433,7 @@ def test_budget_exhausted_at_the_last_event_is_reported(monkeypatch: pytest.Monk
 
 @pytest.mark.slow
 def test_stale_read_under_high_concurrency_is_found_without_deep_backtracking(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Of clients that never pause: something is always in flight, and so the search could go back to the very start."""
+    """The clients never pause. A call is always in flight, so the search could backtrack to the start."""
     draw = random.Random(0)
     ops: list[Op] = []
     values: list[Any] = [None]

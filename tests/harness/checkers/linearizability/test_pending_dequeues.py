@@ -12,7 +12,7 @@ from harness.checkers.linearizability.queue_models import FifoQueue, UnorderedQu
 
 
 def queueing(seed: int, count: int, clients: int, unanswered: float, spoilt: bool = False) -> History:
-    """Of a queue that keeps the order; each operation takes effect somewhere between its call and its return."""
+    """A history of a FIFO queue. Each operation takes effect somewhere between its call and its return."""
     draw = random.Random(seed)
     queue: list[int] = []
     free = [0] * clients
