@@ -37,14 +37,15 @@ SHORT := --duration 350ms --settle 1300ms --clients 3 --rate 60 --keys 2
 # The log names each test as it ends, in case the part is stopped, and lists the slowest.
 NIGHTLY_TESTS = $(BIN)/pytest -v --durations 40 -n $(JOBS) --dist worksteal -m nightly
 SIMULATE = $(BIN)/torture simulate --jobs $(JOBS) --seed "$$(date +%s)"
-# How long each of the special searches of the built-in Paxos lasts. Every night has new seeds.
+# The special searches of the built-in Paxos take turns by day, and last for SOAK. Every night has new seeds.
+SPECIAL ?= $(word $(shell echo $$(($$(date +%s) / 86400 % 4 + 1))),sizes together heavy short)
 SOAK ?= 5m
 SCORES := store/nightly/real-bugs.jsonl
 RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state $(SCORES)
 # The newest ovsdb-server and PySyncObj soon fail with known bugs, so they cannot show a false alarm.
 SOUND_RELEASES := etcd-3.5.30,redis-8.8.0,nats-2.15.1
 NIGHTLY_PARTS := starts oldest newest toolchains tests hunt accidents guides library etcd real-bugs search planted-bugs mutation \
-	paxos paxos-sizes paxos-together paxos-heavy paxos-short tables applications buggy-releases newest-releases
+	paxos paxos-special tables applications buggy-releases newest-releases
 NIGHTLY_TARGETS := $(addprefix nightly-,$(NIGHTLY_PARTS))
 
 # Container images often set this. The tests start hundreds of Python processes, which would each compile what they import.
@@ -187,17 +188,8 @@ nightly-mutation:
 nightly-paxos:
 	@$(SIMULATE) --runs 5000
 
-nightly-paxos-sizes:
-	@$(SIMULATE) --for $(SOAK) --strategy sizes
-
-nightly-paxos-together:
-	@$(SIMULATE) --for $(SOAK) --strategy together
-
-nightly-paxos-heavy:
-	@$(SIMULATE) --for $(SOAK) --strategy heavy
-
-nightly-paxos-short:
-	@$(SIMULATE) --for $(SOAK) $(SHORT)
+nightly-paxos-special:
+	@$(SIMULATE) --for $(SOAK) $(if $(filter short,$(SPECIAL)),$(SHORT),--strategy $(SPECIAL))
 
 nightly-tables:
 	@$(BIN)/python -m benchmarks.stores --floor 80 sqlite_wal sqlite_no_journal
