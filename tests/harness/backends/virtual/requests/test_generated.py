@@ -25,7 +25,7 @@ def sabotaged():
     for bug in BUGS:
         draw = random.Random(bug)
         cheap = draw.choice(CHEAP_DESIGNS)
-        yield case(bug, cheap, is_nightly=bug == "recovers-in-two-steps")  # its cells come last
+        yield case(bug, cheap, is_nightly=bug != "hangs-after-reset")  # a loss shows only after a whole run
         for design in draw.sample([design for design in ALL_DESIGNS if design != cheap], 2):
             yield case(bug, design, is_nightly=True)
 
@@ -34,7 +34,6 @@ def campaign_result(store):
     return json.loads((store / "campaign/latest/campaign.json").read_text())
 
 
-@pytest.mark.sampled
 @pytest.mark.parametrize("options", list(sabotaged()))
 def test_worker_with_a_bug_fails(search, tmp_path, options):
     code, _ = search(STACK, f"--runs 3 {options}")
