@@ -110,7 +110,7 @@ def cell_of(fault: Fault) -> Cell | None:
     """The cell of a fault that is aimed at one call."""
     event = event_of(fault.trigger)
     step = step_of(event)
-    if step.startswith(REQUEST) and not fault.after_ns:
+    if step.startswith(REQUEST) and (not fault.after_ns or fault.kind == WAYS[SIGTERM].kind):
         return _request_cell(fault, event)
     if fault.after_ns or not step.startswith(FILE) or risk_of(step) or split_anchor(step)[1]:
         return None

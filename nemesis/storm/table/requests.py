@@ -92,7 +92,17 @@ def _cost(scene: Scene, entry: Entry) -> float:
 
 
 def episodes_for(scene: Scene, entry: Entry) -> list[Move]:
-    return [_strike(scene, entry, rival) for rival in _rivals(scene, entry)]
+    moves = [_strike(scene, entry, rival) for rival in _rivals(scene, entry)]
+    if entry.cell.way == SIGTERM and is_background(entry) and is_frequent(entry) and not entry.context.causes:
+        moves.append(_delayed(_strike(scene, entry, rival="")))
+    return moves
+
+
+def _delayed(move: Move) -> Move:
+    """A signal that comes with the reply finds the job not yet begun. A little later, it interrupts the job."""
+    signal, *load = move.episode.faults
+    faults = (replace(signal, after_ns=AFTER_HOLD_NS), *load)
+    return Move(replace(move.episode, faults=faults), move.visit)
 
 
 def pair(scene: Scene, cells: Sequence[Entry]) -> Move | None:
