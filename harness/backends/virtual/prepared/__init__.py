@@ -5,4 +5,8 @@ capture.py   the tracer's side: what the node has read, and whether it has chang
 contents.py  copies a disk's files out of one tracer and into another
 
 A run gets its disk in this way even if the cache is empty, so that its digest does not depend on the cache.
+
+Each run initialises the disk itself if the preparation fails, contacts another node, exceeds 512 MB, or leaves a
+process or a file outside the disk. File times are not kept, and a file that is only checked with `access()` is not
+tracked.
 """

@@ -1,6 +1,6 @@
 """The protocol without planted bugs survives short schedules of the whole portfolio, in both deployments.
 
-One in a hundred is run twice, and must give the same digest. `make nightly PARTS=paxos-short` runs many more such
+One in a hundred is run twice, and must give the same digest. The nightly part `paxos-special` runs many more such
 schedules, under new seeds.
 """
 
