@@ -221,7 +221,7 @@ class VirtualBackend:
         self._tracer.on_stop = self._on_stop
         self._tracer.name_place = partial(name_place, system=repr(system_used(self.plan)), read=self._read_stacks)
         try:
-            self._tracer.begin(self._setup()._replace(now_ns=self._tracer_ns))
+            self._tracer.begin(self._resumed_setup() if self._is_resumed else self._setup())
         except BaseException:
             self._close_tracer()  # it would never answer
             raise
@@ -247,6 +247,10 @@ class VirtualBackend:
             roles={node.name: node.role for node in self.cluster.nodes},
             trust=trust_in(self.system, self.cluster),
         )
+
+    def _resumed_setup(self) -> Setup:
+        """With the run's own seed, the programs would draw the same random ids as in their first start."""
+        return self._setup()._replace(seed=self.plan.seed + self._tracer_ns, now_ns=self._tracer_ns)
 
     def _may_aim_at_reads(self) -> bool:
         events = (event_of(text) for fault in self.plan.faults for text in (fault.trigger, fault.until))

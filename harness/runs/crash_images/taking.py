@@ -181,8 +181,10 @@ class _Taker:
     def _add(self, situation: Situation) -> None:
         moment = self._moment(situation)
         is_first_start = moment.episode == FIRST_START
+        if is_first_start and (situation.error or situation.reply_ns):  # a plan has only crashes then, and no client
+            return
         nodes = self._backend.saved_nodes()
-        if nodes is None or situation.node not in self._run.names or (situation.error and is_first_start):
+        if nodes is None or situation.node not in self._run.names:
             return
         number = self._run.names.index(situation.node)
         disk = situation.disks[number].volume if situation.disks else None

@@ -44,6 +44,17 @@ static void check_format(void) {
     }
 }
 
+/* Like a server that makes request ids of a random number, it needs a new one at each start. */
+static void check_session(void) {
+    long session, earlier = 0;
+    int file = must(open("format", O_RDWR));
+    getentropy(&session, sizeof session);
+    must(pread(file, &earlier, sizeof earlier, 1));
+    if (session == earlier) abort();
+    if (!earlier) must(pwrite(file, &session, sizeof session, 1));
+    must(fsync(file));
+}
+
 static void recover(void) {
     struct record record;
     long length;
@@ -84,6 +95,7 @@ int main(int count, char **arguments) {
     signal(SIGPIPE, SIG_IGN);
     folder = must(open(".", O_RDONLY));
     check_format();
+    check_session();
     recover();
 
     static struct pollfd sockets[MOST_CLIENTS];
