@@ -29,7 +29,9 @@ def test_tcp_backoff_is_not_charged_to_the_system(kind, fault_s, pause_s, given_
         send_to_clients=lambda _: None,
         client_report=lambda: {"verification": {"number": 1, "missing": [("write", 0)]}},
     )
-    verification = Verification(SimpleNamespace(backend=backend, damaged=set(), client_links=False), 20 * SECOND)
+    verification = Verification(
+        SimpleNamespace(backend=backend, damaged=set(), client_links=False, returning=set()), 20 * SECOND
+    )
     fault = SimpleNamespace(
         fault=SimpleNamespace(kind=kind), params={}, targets=[0], names=["n1"], begun_ns=0, evidence={}
     )
@@ -50,7 +52,9 @@ class Cluster:
         self.outcomes = {}
         self.progress = {"stage": "done"}
         self.order = Order(0, [], [], {}, None)
-        nodes = SimpleNamespace(backend=self, damaged=set(damaged), client_links=False, names=lambda _: ["n"])
+        nodes = SimpleNamespace(
+            backend=self, damaged=set(damaged), client_links=False, returning=set(), names=lambda _: ["n"]
+        )
         self.verification = Verification(nodes, SECOND)
         self.verification.is_strict = True
         self.verification.removed.undoes = {"add": "remove"}

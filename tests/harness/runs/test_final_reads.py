@@ -39,6 +39,7 @@ def test_final_reads_do_not_wait_for_a_node_that_has_exited(up: bool, ends_early
         return done(), {}
 
     run = SimpleNamespace(plan=Plan(), wait_for_recovery=wait, ends_early=ends_early, names=("n1", "n2"))
+    run.scheduler = SimpleNamespace(nodes=SimpleNamespace(returning=set()))
     backend = SimpleNamespace(
         agents=lambda: [SimpleNamespace(name="n1", up=True), SimpleNamespace(name="n2", up=up)],
         clients=SimpleNamespace(final_reads=lambda: {"n1": "answered", "n2": "no connection"}),

@@ -99,14 +99,13 @@ def test_services_become_roles_with_images(project, encoding):
         ),
         "proxy": Image("shop-proxy", working_dir="/app"),
     }
-    assert system.services[0] == Service("a", hostname="first", aliases=["seed"], address="172.1.1.1")
+    assert system.services[0] == Service("a", hostname="first", aliases=["seed"], address="172.1.1.1", restart="always")
 
 
 def test_unsupported_compose_features_are_listed(project):
     notes = init(project, COMPOSE)[1]["not_translated"]
     for start in (
         "models",
-        "a, b: restart",
         "separate networks",
         "a: the host's directory at /data",
         "a: the mount at /etc/gone.conf",
