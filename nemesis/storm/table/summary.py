@@ -94,18 +94,20 @@ def summarize(table: Table) -> TableSummary | None:
         unchecked_cells=named(State.UNCHECKED),
         unreached_cells=named(State.UNREACHED),
         request_steps=len({entry.cell.step for entry in live if entry.context.route == REQUESTS}),
-        left_out=list(_left_out(live, listed)),
+        left_out=list(_left_out(live, listed, has_crash_tests=any(crashes))),
         crashes=sum(crashes),
         situations=sum(map(bool, crashes)),
         untested_crashes=sum(len(tested.waiting) for tested in crashed),
     )
 
 
-def _left_out(live: Sequence[Entry], listed: Sequence[ListedCell]) -> Iterator[str]:
+def _left_out(live: Sequence[Entry], listed: Sequence[ListedCell], *, has_crash_tests: bool) -> Iterator[str]:
     yield "the other calls at these steps"
     yield "steps that the search has not seen"
     has_first_start = any(entry.context == FIRST_START for entry in listed)
     yield "errors in the first start" if has_first_start else "the first start"
+    if has_crash_tests:
+        yield "some older keys after each crash"
     routes = {entry.context.route for entry in live}
     ways: list[str] = []
     if any(entry.cell.way in FILE_WAYS for entry in listed):
