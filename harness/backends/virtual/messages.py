@@ -104,7 +104,7 @@ class ImageOrder:
     known: set[str] = field(default_factory=set)
     """The keys of the situations to leave out."""
     held: Counter[str] = field(default_factory=Counter)
-    """How many images wait for their tests, by ``Situation.files``."""
+    """How many images wait for their tests, by ``Situation.shares``."""
     situations_left: int = 0
     bytes_left: int = 0
 
@@ -134,6 +134,11 @@ class Situation(NamedTuple):
     @property
     def key(self) -> str:
         return self.keys[0]
+
+    @property
+    def shares(self) -> tuple[str, str]:
+        """The two shares of the disk space that its image counts towards."""
+        return self.files, f"{self.files} {self.step}"
 
 
 class Program(NamedTuple):

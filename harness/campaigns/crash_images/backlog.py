@@ -94,7 +94,7 @@ class Backlog:
         return self._order_without(known)
 
     def _order_without(self, known: set[str]) -> ImageOrder:
-        held = Counter(one.found.situation.files for one in self._waiting.values() if one.image)
+        held = Counter(share for one in self._waiting.values() if one.image for share in one.found.situation.shares)
         return ImageOrder(known, held, MAX_SITUATIONS, min(RUN_BYTES, self._shelf.free_bytes // 2))
 
     def add_run(self, source: Source) -> None:

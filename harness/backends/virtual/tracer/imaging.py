@@ -12,6 +12,9 @@ from harness.backends.virtual.disk.situations import Situations
 from harness.backends.virtual.kernel.scheduler import Scheduler
 from harness.backends.virtual.messages import DiskImage, ImageOrder, Situation
 
+FILES_BYTES = 24 << 20
+STEP_BYTES = 2 << 20
+"""The share of one set of files, and of one step with them. Common situations must leave room for rare ones."""
 _STOP = (0, "new situation")
 """This event never leaves the tracer."""
 
@@ -79,13 +82,15 @@ class Imaging:
         return not self._scheduler.events
 
     def _take_room(self, situation: Situation) -> bool:
-        """The more images a set of files has, the more room it must leave to rarer ones."""
+        """Later runs take the images that are left out here, once tests have made room."""
         order = self._order
         size = sum(stored_bytes(disk.volume) for disk in self._disks)
-        if size * (2 + order.held[situation.files]) > order.bytes_left:
+        files, step = situation.shares
+        has_enough = size * order.held[files] > FILES_BYTES or size * order.held[step] > STEP_BYTES
+        if has_enough or 2 * size > order.bytes_left:
             return False
         order.bytes_left -= size
-        order.held[situation.files] += 1
+        order.held.update(situation.shares)
         return True
 
     def take(self) -> list[Situation]:
