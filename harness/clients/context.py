@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from harness.clients.caller import close
+from harness.clients.deferred_api import defer_api_functions
 from harness.clients.external import ClientPrograms
 from harness.systems.awaiting import awaited
 from harness.systems.hooks import has_hook, specifications_of
@@ -35,6 +36,7 @@ def call_in_context(channel: SeqQueue, context: Context, function: Callable[...,
     """The entry point of a client-side process: store ``context``, and then call ``function``."""
     global _context
     _context = context
+    defer_api_functions()
     function(channel, *arguments)
 
 
