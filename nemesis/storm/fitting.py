@@ -12,6 +12,8 @@ from nemesis.storm import tuning
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import Memory
 
+LONGEST_REST_NS = 60 * SECOND
+
 
 def fitted(plan: Plan, memory: Memory, *, starts_short: bool) -> Plan:
     """The plan for a campaign's next run.
@@ -88,3 +90,15 @@ def note_load(knowledge: Knowledge, throughput: Throughput, offered: float, *, h
 
 def note_saturation(knowledge: Knowledge, throughput: Throughput) -> None:
     knowledge.add(Memory(capacities=[max(int(throughput.per_second), tuning.LOWEST_CAPACITY)]))
+
+
+def rest_ns(knowledge: Knowledge, recent: Throughput) -> int:
+    """How much longer an application's workers need for the recent calls.
+
+    However low the rates are, each episode sends its first calls and those of its verification. Only a rest between
+    the episodes keeps their sum within the capacity.
+    """
+    if knowledge.capacity is None:
+        return 0
+    needed_ns = recent.invoked * SECOND // knowledge.capacity
+    return min(max(0, needed_ns - recent.length_ns), LONGEST_REST_NS)

@@ -39,7 +39,7 @@ from nemesis.storm.dice import Dice
 from nemesis.storm.effects import NEW_LEADER, PROMOTED, REPLACED, is_hopeless
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
 from nemesis.storm.features import avoided_features, kinds_of, offer_without
-from nemesis.storm.fitting import Throughput, note_load, note_saturation, starts_slowly
+from nemesis.storm.fitting import Throughput, note_load, note_saturation, rest_ns, starts_slowly
 from nemesis.storm.forming import forming_faults
 from nemesis.storm.kinds import (
     ACTION,
@@ -119,6 +119,8 @@ class StormScheduler(LivePlan):
         """None unless the system has trusted services."""
         self._waits_ns = 0
         """The planned length of the application's episodes. They wait for timeouts and timers, which extends the run."""
+        self._last_rest: tuple[int, dict[str, int]] = (0, {})
+        """When the workers' latest rest ended, and the clients' totals at that time."""
         self._avoided = avoided_features(self._knowledge.known, keeps_kinds=bool(self._storm.kinds))
         offer = self._offer = self._switch_features_off(offer)
         self._has_lost_member = False
@@ -381,6 +383,8 @@ class StormScheduler(LivePlan):
         share = 1 if is_plain else EVENLY
 
         def play(scene: Scene, move: Move) -> Outcome:
+            if self._storm.fits_rate and any(fault.kind != "surge" for fault in move.episode.faults):
+                yield from self._let_workers_catch_up()
             self._waits_ns += sum(fault.duration_ns for fault in move.episode.faults)
             yield from self._play(scene, move.episode, counts=False, visit=move.visit)
             return self._verified
@@ -399,6 +403,15 @@ class StormScheduler(LivePlan):
         if self._verified:
             self._extending = True
             yield from search.disturb_dependencies()
+
+    def _let_workers_catch_up(self) -> Steps:
+        since_ns, totals = self._last_rest
+        recent = Throughput.between(totals, self.totals(), self.now_ns - since_ns)
+        if length_ns := rest_ns(self._knowledge, recent):
+            self._waits_ns += length_ns
+            until_ns = self.now_ns + length_ns
+            yield lambda: self.now_ns >= until_ns
+        self._last_rest = (self.now_ns, dict(self.totals()))
 
     def _survey_files(self) -> Steps:
         """Most applications have none, and their table is then complete without another run."""

@@ -10,7 +10,7 @@ from nemesis.faults.clients import READ_BACK
 from nemesis.plan import MILLISECOND, SECOND, Storm, Workload
 from nemesis.sites import SiteWatcher
 from nemesis.storm.effects import never_seen
-from nemesis.storm.fitting import Throughput, fitted, note_load
+from nemesis.storm.fitting import Throughput, fitted, note_load, rest_ns
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.memory import Memory
@@ -274,6 +274,12 @@ def test_load_falls_after_a_surge_has_swamped_the_system_and_rises_again():
     assert {fault.params["per_second"] <= 30 for fault in faults if fault.kind == "surge"} == {True}
     note_load(knowledge, Throughput(invoked=90, answered=90, unknown=0, length_ns=3 * SECOND), knowledge.surge_rate)
     assert knowledge.capacity > 30
+
+
+@pytest.mark.parametrize(("capacities", "rest_s"), [([], 0), ([1], 10), ([2], 4), ([30], 0)])
+def test_slow_workers_get_the_time_that_the_recent_calls_need(capacities, rest_s):
+    recent = Throughput(invoked=12, answered=12, unknown=0, length_ns=2 * SECOND)
+    assert rest_ns(Knowledge(Memory(capacities=capacities)), recent) == rest_s * SECOND
 
 
 def test_first_runs_of_a_campaign_are_short():

@@ -18,6 +18,7 @@ from harness.checkers.recording import seconds
 from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from nemesis.deadline import STARVED
+from nemesis.plan import Plan
 
 NAME = "eventually"
 ABOUT = "Reads that may lag become right within the recovery time, without the help of a restart."
@@ -49,7 +50,7 @@ def check(case: Case) -> CheckResult | None:
         return conclude(NAME, ABOUT, case, (), [], why, coverage=Coverage(0, len(waits), UNIT, why=why, optional=True))
     longest_ns = max(wait.took_ns for wait in right)
     summary = f"the reads were right within {seconds(longest_ns)} of the last change, and needed no restart"
-    late = [_lateness(wait) for wait in right if wait.series.is_extended]
+    late = [_lateness(case.plan, wait) for wait in right if wait.series.is_extended]
     coverage = Coverage(len(right), len(waits), UNIT)
     return conclude(NAME, ABOUT, case, ("history",), [], summary, {"longest_wait_ns": longest_ns}, coverage, late)
 
@@ -66,10 +67,17 @@ def _waits(case: Case) -> list[_Wait]:
     return waits
 
 
-def _lateness(wait: _Wait) -> Excuse:
+def backlog_advice(plan: Plan) -> str:
+    """The search's solo calls replace the usual load, and ``--rate`` does not govern them."""
+    if any(fault.scenario and fault.params.get("solo") for fault in plan.faults):
+        return "the search's own calls and faults added to this backlog, and a campaign's later runs send less"
+    return "lower --rate, or raise recovery_s"
+
+
+def _lateness(plan: Plan, wait: _Wait) -> Excuse:
     text = (
         f"the reads were right only {seconds(wait.took_ns)} after the last change, but the time for recovery is "
-        f"{seconds(wait.series.limit_ns)}; lower --rate, or raise recovery_s"
+        f"{seconds(wait.series.limit_ns)}; {backlog_advice(plan)}"
     )
     return Excuse("outage/late", text)
 
