@@ -209,6 +209,11 @@ class Trail:
     def _successor_at(self, time_ns: int) -> Op | None:
         return next((op for op in self._successors if op.start_ns <= time_ns), None)
 
+    def _was_key_empty(self) -> bool:
+        """Whether the wrong answer is a read that found nothing, which no other write can explain."""
+        answer = self._subject.answer
+        return answer is not None and (answer.f, answer.key, answer.result) == ("read", self._write.key, None)
+
     def _is_loss(self, change: CopyChange, call: FileCall | None) -> bool:
         """A program may drop a value that a later write has replaced."""
         is_rightful = call is not None and call.operation != "sync" and self._successor_at(change.time_ns) is not None
@@ -235,8 +240,9 @@ class Trail:
         elif changes and changes[-1][0].state is Copy.ABSENT and node in self._wrong_nodes():
             change, call = changes[-1]
             text = f"no longer had {self._value} in {change.path}"
-            if self._subject.older_value is None:  # otherwise the node is known to have an older value instead
-                text += "; a later write may rightly have replaced it"
+            has_older_value = self._subject.older_value is not None
+            if not has_older_value and not self._was_key_empty():
+                text += "; another write may rightly have replaced it"
             yield Clue(LIKELY, Event(change.time_ns, node, text, "disk"), call)
 
     def _weakenings(self, changes: list[Change]) -> Iterator[Clue]:
@@ -299,11 +305,12 @@ class Trail:
         was_dropped = any(
             change.state is Copy.ABSENT and not self._is_loss(change, call) for change, call in self._changes
         )
-        if successor is not None and was_dropped:
+        if successor is not None and was_dropped and not self._was_key_empty():
             if self._subject.older_value is not None and opening:
                 return opening
-            later = f"A later request, `{successor}` at {seconds(successor.start_ns)}, may rightly have replaced it."
-            return f"{opening} {later}".lstrip()
+            order = "later" if successor.start_ns >= write.time_ns else "concurrent"
+            request = f"A {order} request, `{successor}` at {seconds(successor.start_ns)}"
+            return f"{opening} {request}, may rightly have replaced it.".lstrip()
         if is_acknowledged and at_failure == self._census(write.time_ns):
             return f"{opening[:-1]}. That was still so at {seconds(until_ns)}."
         is_ambiguous = any(change.time_ns >= self._quoted_ns and change.state for change, _ in self._changes)

@@ -207,7 +207,7 @@ def test_reads_with_a_write_between_them_are_no_difference():
 
 
 def test_value_that_a_later_write_has_replaced_is_not_called_lost():
-    def trail(*later):
+    def trail(*later, answer=None):
         first = op("write", "n1", 100, "v0001")
         observations = [
             on_disk(101, FileCall, "write", "db", size=5, asked=5),
@@ -217,7 +217,7 @@ def test_value_that_a_later_write_has_replaced_is_not_called_lost():
         ]
         writes = {one.value: one for one in (first, *later)}
         clues = Clues()
-        follow_values(scene_of(observations, values={"v0001": first}, writes=writes), clues)
+        follow_values(scene_of(observations, values={"v0001": first}, writes=writes, answer=answer), clues)
         return " ".join([*clues.summary, *(clue.event.text for clue in clues.lines)])
 
     replaced = trail(op("write", "n1", 300, "v0002"))
@@ -225,6 +225,8 @@ def test_value_that_a_later_write_has_replaced_is_not_called_lost():
     assert "overwrote" not in replaced
     assert "not found on any disk" not in replaced
     assert "overwrote v0001 in db" in trail()
+    assert "A concurrent request" in trail(op("write", "n1", 99, "v0002"))
+    assert "rightly" not in trail(op("write", "n1", 300, "v0002"), answer=op("read", "n1", 400))
 
 
 def test_fault_counts_by_what_it_has_acted_on_not_by_its_age():
