@@ -87,7 +87,7 @@ def _results(table: TableSummary) -> Iterator[str]:
     if table.crashes or table.untested_crashes:
         yield f"{table.crashes:,} of {table.crashes + table.untested_crashes:,} crashes were tested"
     if table.always_recovered and table.strikes:
-        yield f"it recovered from {count(table.strikes + table.pairs, 'fault')}"
+        yield _recoveries(table)
     for state, (_, meaning) in LEGEND.items():
         if state not in (State.PASSED, State.OPEN) and (number := getattr(table, state)):
             yield f"{number:,} {meaning}"
@@ -99,6 +99,14 @@ def _results(table: TableSummary) -> Iterator[str]:
         yield "--continue goes on with it"
     else:
         yield "none is left to try, but --continue looks for further steps on the disk"
+
+
+def _recoveries(table: TableSummary) -> str:
+    faults = table.strikes + table.pairs
+    if not table.crashes:
+        return f"it recovered from {count(faults, 'fault')}"
+    others = faults - table.crashes
+    return f"it recovered from these and from {count(others, 'other fault')}" if others else "it recovered from these"
 
 
 def _listed(faults: Sequence[str]) -> str:

@@ -13,6 +13,7 @@ from nemesis.disk_risks import RISKS, risk_of
 from nemesis.sites import CODE, FILE
 from nemesis.storm.effects import never_seen, settings_found
 from nemesis.storm.memory import FRESH, STEADY, Memory
+from nemesis.storm.table.cells import REQUESTS, entries
 from reports.wording import count
 
 MAX_COLUMNS = 9
@@ -23,6 +24,12 @@ CURVES = {
     "pairs": "combinations of step and fault",
     "lines_stalled": "lines stalled",
     "lines_covered": "lines covered",
+}
+SINGULARS = {
+    "steps": "step",
+    "combinations of step and fault": "combination of step and fault",
+    "lines stalled": "line stalled",
+    "lines covered": "line covered",
 }
 WIDTH = 200
 HEIGHT = 60
@@ -63,6 +70,10 @@ class Curve:
     points: str
     """The ``points`` attribute of an SVG polyline."""
 
+    @property
+    def growth(self) -> str:
+        return f"{self.recent:,} {SINGULARS[self.name] if self.recent == 1 else self.name}"
+
 
 @dataclass(frozen=True)
 class SearchSummary:
@@ -83,6 +94,9 @@ class SearchSummary:
     """The effects that it has tried to cause in vain."""
     avoided: tuple[tuple[str, int], ...] = ()
     """Each feature that runs have left out because of a finding, with the number of those runs."""
+    requests_known: int = 0
+    """The steps that are requests to other services. The table has them, and ``rows`` does not."""
+    requests_struck: int = 0
 
     @property
     def struck(self) -> int:
@@ -91,13 +105,17 @@ class SearchSummary:
     @property
     def sentence(self) -> str:
         scenarios = count(self.episodes, "fault scenario")
-        parts = [f"{scenarios} hit {self.struck:,} of {count(len(self.rows), 'known step')}"]
+        parts = [f"{scenarios} hit "]
+        if self.requests_known:
+            parts.append(f"{self.requests_struck:,} of the table's {count(self.requests_known, 'request')} and ")
+        steps = count(len(self.rows), "other known step" if self.requests_known else "known step")
+        parts.append(f"{self.struck:,} of {steps}")
         if self.lines_known:
             parts.append(f" and stalled {self.lines_stalled:,} of {self.lines_known:,} source lines")
         if self.risks:
             noun = "state" if len(self.risks) == 1 else "states"
             parts.append(f"; {len(self.risks):,} risky disk {noun}")
-        added = [f"{curve.recent:,} {curve.name}" for curve in self.curves if curve.recent]
+        added = [curve.growth for curve in self.curves if curve.recent]
         if added:
             parts.append(f"; the last quarter of the runs added {', '.join(added)}")
         elif self.curves:
@@ -118,6 +136,7 @@ def reached(directory: Path) -> SearchSummary | None:
     columns, rows = _table(memory)
     lines = {site for site in memory.all_sites() if site.startswith(CODE)}
     chosen = {name: tally.played for name, tally in memory.scenarios.items() if tally.played}
+    requests = [entry for entry in entries(memory.table) if entry.context.route == REQUESTS]
     return SearchSummary(
         episodes=memory.episodes,
         columns=columns,
@@ -134,6 +153,8 @@ def reached(directory: Path) -> SearchSummary | None:
         settings=tuple(settings_found(memory)),
         avoided=tuple(Counter(memory.runs_without).most_common()),
         never_seen=tuple(never_seen(memory)),
+        requests_known=len({entry.cell.step for entry in requests}),
+        requests_struck=len({entry.cell.step for entry in requests if entry.counts.strikes}),
     )
 
 

@@ -22,7 +22,7 @@ from harness.commands.run_output import (
     print_note,
 )
 from harness.commands.wrapping import terminal_columns, wrapped, wrapped_step
-from harness.findings.finding import NEW, NOT_CONFIRMED
+from harness.findings.finding import NEW, NOT_CONFIRMED, STEP_IS_GONE
 from harness.record.results import Verdict
 from nemesis.strategies.names import descriptive
 from reports.caveats import caveats_of
@@ -104,15 +104,9 @@ def _print_details(result: CampaignResult, next_command: str) -> None:
     caveats = caveats_of(result)
     print_limits(caveats)
     _print_findings(result, next_command)
-    mean_processor_s = result.processor_s / max(1, result.runs + result.reruns)
-    repeats_note = ", repeats included" if result.reruns else ""
-    findings_s = result.findings_processor_s
-    findings_note = f"; {findings_s:.1f} s to shrink and explain" if findings_s else ""
-    total_s = result.processor_s + findings_s
     print_note(
         f"{result.system} on backend {result.backend}: {count(result.commands, 'successful operation')} in "
-        f"{result.wall_s:.1f} s, runs: {pace(result.runs, result.wall_s)}, processor time: {total_s:.1f} s"
-        f" ({mean_processor_s:.2f} s a run{repeats_note}{findings_note})"
+        f"{result.wall_s:.1f} s, runs: {pace(result.runs, result.wall_s)}, processor time: {_processor_time(result)}"
     )
     for line in table_lines(result.table) if result.table else ():
         print_note(line)
@@ -134,6 +128,19 @@ def _print_details(result: CampaignResult, next_command: str) -> None:
         click.echo(f"          torture report {shlex.quote(group.directory)}")
     if result.trouble:
         click.echo(wrapped("  ended early: ", result.trouble))
+
+
+def _processor_time(result: CampaignResult) -> str:
+    if not result.runs:
+        return "not measured"  # a run reports it at its end
+    if result.table and result.table.crashes:
+        runs_note = "crash tests included"
+    else:
+        repeats_note = ", repeats included" if result.reruns else ""
+        runs_note = f"{result.processor_s / (result.runs + result.reruns):.2f} s a run{repeats_note}"
+    findings_s = result.findings_processor_s
+    findings_note = f"; {findings_s:.1f} s to shrink and explain" if findings_s else ""
+    return f"{result.processor_s + findings_s:.1f} s ({runs_note}{findings_note})"
 
 
 def _disturbances(result: CampaignResult) -> list[str]:
@@ -163,7 +170,7 @@ def _print_findings(result: CampaignResult, next_command: str) -> None:
     for finding in result.earlier_findings[:MAX_FINDINGS_SHOWN]:
         print_styled(wrapped(f"  {finding.label:<6} ", printed(finding.title, MAX_SENTENCE)), bold=True)
         click.echo(wrapped(indent, printed(description(finding), MAX_SENTENCE)))
-        if finding.state == NOT_CONFIRMED and finding.plan:
+        if finding.state == NOT_CONFIRMED and finding.plan and STEP_IS_GONE not in finding.retest:
             click.echo(indent + shown(finding.command, MAX_SENTENCE))
     for name in result.absent:
         print_note(f"known, but not seen: {name}")

@@ -22,6 +22,11 @@ SYMPTOM_FILE = "symptom.json"
 """In a kept run that has several symptoms: the one that it was kept for."""
 NOT_SHRUNK = " It could not be shrunk: "
 """In a finding's sentence, this comes before the error that ended its shrinking."""
+STEP_IS_GONE = (
+    "If your fix has removed the step, no retest can confirm it: a campaign (`torture simulate`) tests the crashes "
+    "and other faults at the steps that remain. If you have only renamed it, edit the plan."
+)
+"""In the sentence of a retest whose variations have all missed a step."""
 
 
 class Finding(msgspec.Struct):

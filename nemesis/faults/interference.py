@@ -174,5 +174,5 @@ SEVER = Kind(
     },
     steps=Sever(),
     traits=Trait.RESETS_PEERS | Trait.DELAYS_MESSAGES,
-    words=Words("a connection to {who} broke amid a message", noun="broken connection", plain_noun="truncated message"),
+    words=Words("a connection to {who} broke amid a message", noun="truncated message"),
 )

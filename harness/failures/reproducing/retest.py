@@ -17,6 +17,7 @@ from harness.failures.reproducing.odds import HIGHEST_CHANCE, LEAST_REACHED, Run
 from harness.failures.reproducing.packing import Pack, can_pack, pack_of
 from harness.failures.reproducing.runner import Attempt, Tactics, discard_record
 from harness.failures.reproducing.trials import Trials, missed_faults
+from harness.findings.finding import STEP_IS_GONE
 from harness.findings.signature import Signature
 from harness.findings.symptoms import Failure, are_wrong_data, is_similar, title
 from harness.record.results import EXIT_CODES, Verdict, worst
@@ -300,7 +301,14 @@ class Retest:
             return Verdict.INCONCLUSIVE, f"{text} {advice}"
         missed = "; ".join(f"{what} ({runs})" for what, runs in Counter(result.not_reached).most_common(3))
         advice = "" if self._measured.variations else " A plan from `torture shrink` has fewer steps to reach."
+        if self._always_misses_a_step():
+            advice += f" {STEP_IS_GONE}"
         return Verdict.INCONCLUSIVE, f"{text} Not reached: {missed}.{advice}"
+
+    def _always_misses_a_step(self) -> bool:
+        result = self.result
+        steps = (f"`{event_of(fault.trigger)}`" for fault in self._plan.faults)
+        return not result.reached and any(step in result.not_reached for step in steps)
 
 
 def _not_reached(plan: Plan, attempt: Attempt) -> list[str]:

@@ -185,6 +185,7 @@ def test_retest_needs_more_variations_for_a_rarer_bug(anchored, tmp_path):
 def test_retest_names_the_site_that_was_not_reached(anchored, tmp_path):
     result = retest(anchored, BugModel(has_site=False), tmp_path)
     assert (result.verdict, list(result.not_reached)) == ("INCONCLUSIVE", [f"`{SITE}`"])
+    assert "If your fix has removed the step" in result.sentence
 
 
 def test_retest_does_not_pass_over_another_failure_unless_it_is_known(anchored, tmp_path):
