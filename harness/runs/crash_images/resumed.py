@@ -6,12 +6,11 @@ So the clients read back, write, compare the replicas, cut the power, and read a
 import pickle
 from functools import partial
 from pathlib import Path
-from typing import cast
+from typing import TYPE_CHECKING, cast
 
 from msgspec.structs import replace
 
 from harness.backends.registry import BACKENDS
-from harness.backends.virtual.backend import VirtualBackend
 from harness.checkers.blackbox import assertions, consistency, crashes, eventually, log_agreement, lost_writes, recovery
 from harness.checkers.case import Case
 from harness.checkers.registry import entries, run_all
@@ -27,6 +26,9 @@ from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.damage import minority_of
 from nemesis.plan import MILLISECOND
 from nemesis.port import Evidence
+
+if TYPE_CHECKING:  # the backend can be imported only on Linux
+    from harness.backends.virtual.backend import VirtualBackend
 
 CHECKS = entries((lost_writes, consistency, eventually, log_agreement, assertions, crashes, recovery))
 """The others need the whole record of a run."""
@@ -61,7 +63,7 @@ class _Procedure(BlackBoxProcedure):
 
     def start(self) -> None:
         record = self._record
-        backend = cast(VirtualBackend, self._backend)
+        backend = cast("VirtualBackend", self._backend)
         backend.clients.adopt_state(record.setup_state)
         backend.resume_from(self._image.disks, self._image.nodes, now_ns=self._crash_ns, started_ns=record.started_ns)
         self._run.scheduler.verification.resume(self._image.past)
@@ -104,4 +106,4 @@ def run_from_image(found: Found, variant: Variant, record: Record, directory: Pa
     if not run.on_track:
         return [CheckResult("harness", Verdict.ERROR, "; ".join(run.errors) or "the run was ended")], 0
     results = run_all(CHECKS, Case(RecordedRun(directory), plan))
-    return [check_since(record.started_ns, result) for result in results], cast(VirtualBackend, run.backend).calls
+    return [check_since(record.started_ns, result) for result in results], cast("VirtualBackend", run.backend).calls

@@ -5,14 +5,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
-from typing import NamedTuple, cast
+from typing import TYPE_CHECKING, NamedTuple, cast
 
 import msgspec
 from msgspec.structs import replace
 
-from harness.backends.virtual.backend import VirtualBackend
 from harness.backends.virtual.messages import DiskImage, ImageOrder, Situation
-from harness.backends.virtual.nodes import SavedNode
 from harness.runs.crash_images.plans import Moment, Variant
 from harness.runs.crash_images.variants import REORDERING, variants_of
 from harness.runs.run import STEPPER, Run
@@ -27,12 +25,16 @@ from nemesis.storm.table.situations import FIRST_START
 from nemesis.triggers import ENDED, FAULT
 from nemesis.verification import Past
 
+if TYPE_CHECKING:  # the backend can be imported only on Linux
+    from harness.backends.virtual.backend import VirtualBackend
+    from harness.backends.virtual.nodes import SavedNode
+
 LOAD = "load"
 
 
 class Image(NamedTuple):
     disks: tuple[DiskImage, ...]
-    nodes: list[SavedNode]
+    nodes: list["SavedNode"]
     past: Past
 
 
@@ -80,7 +82,7 @@ class _Taker:
     def __init__(self, harvest: Harvest, run: Run) -> None:
         self._harvest = harvest
         self._run = run
-        self._backend = cast(VirtualBackend, run.backend)
+        self._backend = cast("VirtualBackend", run.backend)
         self._offer = offer_of(run.plan, run.backend)
         self._episode: tuple[str, int] | None = None
         """Its name, and when it began."""
