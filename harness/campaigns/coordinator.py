@@ -167,7 +167,7 @@ class Coordinator:
         if not is_over and self._state.runs > 1:  # the first run is brief, and has seen little
             self._start_crash_tests()
         while not self._exhausted and not is_over and self._has_room():
-            batch = list(itertools.islice(self._tasks, self._batch_size))
+            batch = [] if self._has_all_runs() else list(itertools.islice(self._tasks, self._batch_size))
             self._exhausted = len(batch) < self._batch_size
             if batch:
                 self._submit(_Runs(batch))
@@ -197,7 +197,17 @@ class Coordinator:
             images = pickle.dumps(self._ledger.crash_tests.order(self._state.runs))
         return [replace(task, memory=memory, images=images) for task in call.tasks]
 
+    def _has_all_runs(self) -> bool:
+        """A failed crash test counts as a run."""
+        if self._runner.in_memory or self._state.max_runs is None:
+            return False
+        ongoing = sum(isinstance(call, _Runs) and not call.digest for call in (*self._pool.pending(), *self._queued))
+        return self._state.runs + ongoing >= self._state.max_runs
+
     def _start_crash_tests(self) -> None:
+        """Only the campaign's first finding may exceed its number of runs."""
+        if self._has_all_runs() and (self._state.failures or self._state.findings):
+            return
         while self._has_room() and (job := self._ledger.crash_tests.next_job()):
             self._pool.submit(job, run_crash_job, job, self._work.code, self._runner, self._work.scratch)
 

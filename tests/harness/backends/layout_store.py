@@ -172,6 +172,7 @@ else:
     from harness import System
 
     class LayoutStore(System):
+        max_value_bytes = 0  # a state must fit into one page
         nodes = 1
         recovery_s = 3
         failover_s = 2

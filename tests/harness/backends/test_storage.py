@@ -5,8 +5,10 @@ from pathlib import Path
 
 import pytest
 
+import harness
 from harness.backends.probe.abilities import abilities, why_no_virtual_time
 from harness.errors import UserError
+from harness.record.results import read_results
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions, plan_for
@@ -56,7 +58,9 @@ def cuts_during_syncs(node, duration="20ms", times=4):
 
 @pytest.mark.slow
 def test_the_default_search_finds_a_missing_barrier(tmp_path):
-    results = search("pointer", tmp_path, seconds=10)
+    options = {"duration": "4s", "jobs": 1, "fail_fast": True, "explain": False, "shrink_for": 0}
+    campaign = harness.simulate(f"{STORE} pointer", nodes=1, keys=3, seed=1, runs=6, store=tmp_path, **options)
+    results = read_results(Path(campaign.clusters[0].directory))
     assert "crash/cannot-restart" in rules(results), results.sentence
     assert reordered_nodes(results) == {"n1"}
 
