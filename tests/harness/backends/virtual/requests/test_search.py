@@ -59,6 +59,7 @@ def test_mistyped_request_in_a_plan_gets_the_real_names(search, tmp_path, capsys
     assert "INCR count:?" in capsys.readouterr().out
 
 
+@pytest.mark.nightly
 def test_lost_update_is_shrunk_and_drawn_side_by_side(search, tmp_path):
     search(STACK, "--runs 1 --rate 2 --faults hold --set bug=race")
     [failure] = (tmp_path / "campaign/latest").glob("failure-*")
