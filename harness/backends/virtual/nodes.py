@@ -92,7 +92,7 @@ class ProgramState:
 class SavedNode(NamedTuple):
     node: Node
     starts: dict[str, int]
-    """By program."""
+    """How often each program has been started."""
 
 
 class MachineControl:

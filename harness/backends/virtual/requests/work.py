@@ -37,7 +37,7 @@ class Operation:
     seq: int
     """These two identify it in the history."""
     words: frozenset[bytes] = frozenset()
-    """Those of its arguments."""
+    """The words in the arguments of the operation."""
     has_ended: bool = False
     has_overlapped: bool = False
     """Its requests may then be those of a contention, or belong to the other operation."""
