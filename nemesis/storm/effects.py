@@ -75,8 +75,8 @@ def transfer_announcements(knowledge: Knowledge, stimulus: str) -> tuple[list[st
 
 
 def _replaces_state(knowledge: Knowledge, site: str) -> bool:
-    """Whether the site has to do with snapshots, and is no part of every recovery."""
-    if not (changes_directory(site) or _is_message(site, STATE_WORDS)) or _is_usual(knowledge, NODE_RESTART, site):
+    """A log line about a snapshot proves nothing, because a node that restarts may load its own."""
+    if not changes_directory(site) or _is_usual(knowledge, NODE_RESTART, site):
         return False
     recovery = aftermath("kill")
     return site not in knowledge.sites_in(recovery) or knowledge.reliability(recovery, site) < tuning.SOMETIMES

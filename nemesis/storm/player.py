@@ -31,7 +31,7 @@ from nemesis.storm.follow_ups import depend_on_its_disk
 from nemesis.storm.kinds import ACTION, CRASHES, OUTAGES, STALL
 from nemesis.storm.ladders import LADDERS
 from nemesis.storm.live_plan import LivePlan
-from nemesis.storm.memory import LEADING, STALL_AND_CRASH, SUBJECT, SUCCESSOR, Memory, aftermath
+from nemesis.storm.memory import LEADING, STALL_AND_CRASH, SUBJECT, SUCCESSOR, TRANSFER, Memory, aftermath
 from nemesis.storm.outcome import Outcome, learn, record_of
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
@@ -226,6 +226,8 @@ class Player:
             self._outcome.took_effect = self._outcome.aimed_strikes > 0
         attempt = episode.opening.attempt
         if attempt is None:
+            if episode.stimulus == TRANSFER and Trait.SWEPT in episode.traits:
+                self.had_effect = effects.had_transfer(self._knowledge, visitors, self.subject, struck=struck)
             return
         worked = effects.had_effect(self._knowledge, attempt, visitors, self.subject, struck=struck)
         self.had_effect = worked

@@ -291,7 +291,7 @@ def state_transfer(script: Script) -> Opening:
 def _restarts_peers(scene: Scene) -> bool:
     """A leader may keep thousands of entries behind its snapshot, but only in its memory. A restart drops those."""
     is_out_of_reach = STATE_TRANSFER.sufficient_ns(scene.knowledge) is None
-    return Trait.STAYS_UP in scene.traits and is_out_of_reach and scene.has("kill")
+    return Trait.SWEPT in scene.traits and is_out_of_reach and scene.has("kill")
 
 
 def _stays_up(scene: Scene, length_ns: int) -> bool:

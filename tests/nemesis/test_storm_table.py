@@ -15,6 +15,8 @@ from nemesis.plan import SECOND, Storm, validate
 from nemesis.sites import file_site
 from nemesis.storm import forgetting
 from nemesis.storm.kinds import ERRORS
+from nemesis.storm.knowledge import Knowledge
+from nemesis.storm.ladders import STATE_TRANSFER
 from nemesis.storm.memory import ELSEWHERE, STEADY, Memory
 from nemesis.storm.offer import Offer
 from nemesis.storm.outcome import Outcome
@@ -413,3 +415,34 @@ def test_program_without_files_gets_no_disk_errors():
             pass
 
     assert parts_and_kinds(InMemory).isdisjoint(ERRORS)
+
+
+class Reloading(Receiving):
+    """It never needs a transfer, but each start leaves signs like those of one."""
+
+    def __init__(self, first_snapshot):
+        super().__init__()
+        self.needed_ns = 10**6 * SECOND
+        self.first_snapshot = first_snapshot
+        self.starts = 0
+        self.starting = []
+
+    def restart(self, agents):
+        self.starting += agents
+        self.starts += 1
+        return super().restart(agents)
+
+    def _tick(self, scheduler):
+        super()._tick(scheduler)
+        while self.starting:
+            node = self.starting.pop()
+            self._reach(scheduler, node, self.sites.file_operation(node, "create", "lock"))
+            if self.starts > self.first_snapshot:
+                self._reach(scheduler, node, self.sites.log_lines(node, b"loaded the snapshot"))
+
+
+@pytest.mark.parametrize("first_snapshot", range(6))
+def test_restart_is_not_taken_for_a_transfer(first_snapshot):
+    _, learned = play(Reloading(first_snapshot), Memory(), first_snapshot, kinds=("io_error", "kill", "surge"))
+    assert STATE_TRANSFER.tried(Knowledge(learned))
+    assert not STATE_TRANSFER.all_successes(Knowledge(learned))

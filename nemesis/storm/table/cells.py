@@ -213,7 +213,9 @@ def _included_routes(context: Context) -> tuple[str, ...]:
         return ()
     if context.route in (SHUTDOWN, TRANSFER, JOIN):
         return STEADY, START
-    return (STEADY, SURGE) if context.route in (QUIET, ELECTION) else (STEADY,)
+    if context.route == ELECTION:  # the old leader may have crashed
+        return STEADY, SURGE, START
+    return (STEADY, SURGE) if context.route == QUIET else (STEADY,)
 
 
 def _is_under_load(entry: Entry) -> bool:

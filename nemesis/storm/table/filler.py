@@ -15,7 +15,7 @@ from nemesis.storm.composer import alone
 from nemesis.storm.episode import AIMED, FOLLOW_UP, Episode
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.live_plan import LivePlan
-from nemesis.storm.memory import STEADY, SURGE, Memory, Tally
+from nemesis.storm.memory import STEADY, SURGE, TRANSFER, Memory, Tally
 from nemesis.storm.offer import Offer
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
@@ -183,18 +183,26 @@ class Filler:
     def _survey(self, route: str) -> Move:
         scene = self._scene
         is_new_stimulus = route in routes.SURVEYED_STIMULI and route not in scene.knowledge.known.observed
-        if is_new_stimulus or self._routes[route].chooses_nodes:  # the scenarios learn from it too
-            scene.knowledge.note_scenario(route, Tally(tries=1))
-            episode = replace(
-                alone(stimuli_for(scene)[route], scene.having(Trait.PLAIN, Trait.UNDISTURBED)), scenario=route
-            )
-            return Move(episode, self.visit_of(episode))
+        if is_new_stimulus or self._routes[route].chooses_nodes:
+            return self._survey_stimulus(route)
         scene.knowledge.add(Memory(table=Table(surveys={route: 1})))
         if routes.is_action(route):
             return self._survey_action(route)
         episode = self._routes[route].build(scene, self._members)
         episode = replace(episode, parts=(SURVEY, route), scenario=TABLE, traits=(Trait.SURVEYS,))
         return Move(episode, Visit(self._contexts(route), [self._nodes[node] for node in self._members]))
+
+    def _survey_stimulus(self, name: str) -> Move:
+        """The scenarios learn from it too. Without those that come before it, a restart could pass for a transfer."""
+        scene = self._scene.having(Trait.PLAIN, Trait.UNDISTURBED)
+        stimuli = stimuli_for(scene)
+        untried = (one for one in stimuli[name].after if one in stimuli and not scene.knowledge.tally(one).tries)
+        name = next(untried, name)
+        if name == TRANSFER and self._table.surveys.get(name):  # the first absence was too short
+            scene = scene.having(Trait.SWEPT)
+        scene.knowledge.note_scenario(name, Tally(tries=1))
+        episode = replace(alone(stimuli[name], scene), scenario=name)
+        return Move(episode, self.visit_of(episode))
 
     def _survey_action(self, route: str) -> Move:
         """It runs on one node, as the scenario of that name does, so that the scenarios learn its sites and cost."""
