@@ -1,7 +1,7 @@
 """The crash tests that a campaign has yet to do, and their order.
 
-The next test is the cheapest one whose step and files have had the least time. All costs are in system calls, so that
-a campaign repeats exactly.
+The next test is the one least like those already done, for its cost. All costs are in system calls, so that a
+campaign repeats exactly.
 """
 
 import math
@@ -21,6 +21,7 @@ from harness.campaigns.memory import CampaignMemory
 from harness.runs.crash_images.plans import Variant
 from harness.runs.crash_images.taking import Found
 from nemesis.aim import Cell
+from nemesis.sites import operation_of
 from nemesis.storm.table.cells import State, entries
 from nemesis.storm.table.counts import MAX_SITUATIONS, Counts, Table, Tested
 from nemesis.storm.table.situations import REPLAYED
@@ -30,9 +31,9 @@ RUN_BYTES = 256 << 20
 """The images of one run, or of one job."""
 RETAKES = 16
 """When nothing waits, each run may take new images of this many old situations, which then hold other data."""
-CLUSTER_FACTOR = 2
+CLUSTER_FACTOR = 0.5
 SINGLE_NODE_FACTOR = 4
-"""The tests' calls for each call of a run. A run's calls cost about twice as much, because it also follows source lines."""
+"""The tests' calls for each call of a run. A cluster needs most of the time for its scenarios."""
 TESTS_PER_JOB = 8
 OVERHEAD_CALLS = 1000
 """Setting up and checking any run costs about as much."""
@@ -66,7 +67,9 @@ class Backlog:
         """By the key of the situation, as in ``Table.situations``."""
         self._errors: dict[str, Found] = {}
         """How to fail each step, in case no live run reaches it."""
-        self._spent: Counter[object] = Counter()
+        self._turns: Counter[object] = Counter()
+        """How many tests have had each of the ``_features``."""
+        self._has_cluster = False
         self._reported: list[Reported] = []
         self._ways: tuple[str, ...] = ()
         self._test_calls = OVERHEAD_CALLS
@@ -100,7 +103,9 @@ class Backlog:
     def add_run(self, source: Source) -> None:
         if not self._waiting:
             self._credit = min(self._credit, 0)
-        self._credit += (CLUSTER_FACTOR if source.nodes > 1 else SINGLE_NODE_FACTOR) * (source.calls + OVERHEAD_CALLS)
+        self._has_cluster |= source.nodes > 1
+        factor = CLUSTER_FACTOR if self._has_cluster else SINGLE_NODE_FACTOR
+        self._credit += round(factor * (source.calls + OVERHEAD_CALLS))
         self._ways = source.ways
         self._test_calls = OVERHEAD_CALLS + 2 * source.start_calls
         self._add(source, may_repeat=not self._waiting)
@@ -202,7 +207,7 @@ class Backlog:
         return CrashJob(tests, self._order_without(known | self._errors.keys()), self._ways, list(self._reported))
 
     def _rank(self, waiting: _Waiting, variant: Variant) -> float:
-        turns = (1 + self._spent[feature] / self._test_calls for feature in _features(waiting.found, variant))
+        turns = (1 + self._turns[feature] for feature in _features(waiting.found, variant))
         return self._cost(waiting, variant) * math.prod(turns)
 
     def _cost(self, waiting: _Waiting, variant: Variant) -> int:
@@ -214,14 +219,10 @@ class Backlog:
         record = self._shelf.get(waiting.record)
         found = replace(waiting.found, image=self._shelf.get(waiting.image) if record else b"")
         test = CrashTest(self._started, found, variant, record, self._cost(waiting, variant))
-        self._charge(test, test.estimated_calls)
+        self._credit -= test.estimated_calls
+        self._turns.update(_features(found, variant))
         self._running[test.number] = test
         return test
-
-    def _charge(self, test: CrashTest, calls: int) -> None:
-        self._credit -= calls
-        for feature in _features(test.found, test.variant):
-            self._spent[feature] += calls
 
     def finish(self, job: CrashJob, outcomes: Sequence[Outcome]) -> bytes:
         """The tests without an outcome wait again. Returns the lines for ``LOG``."""
@@ -234,7 +235,8 @@ class Backlog:
 
     def _put_back(self, test: CrashTest) -> None:
         del self._running[test.number]
-        self._charge(test, -test.estimated_calls)
+        self._credit += test.estimated_calls
+        self._turns.subtract(_features(test.found, test.variant))
         found = test.found
         if found.situation.key not in self._waiting:
             files = self._shelf.put(found.image), self._shelf.put(test.record)
@@ -247,7 +249,7 @@ class Backlog:
         way = test.variant.way
         seed = test.found.moment.plan.seed
         size_calls = len(test.found.image) // BYTES_PER_CALL
-        self._charge(test, OVERHEAD_CALLS + size_calls + outcome.calls - test.estimated_calls)
+        self._credit -= OVERHEAD_CALLS + size_calls + outcome.calls - test.estimated_calls
         if tested := self._table.situations.get(situation.key):
             tested.add(way, _COUNTS[outcome.state])
             if outcome.state == State.FAILED:
@@ -277,7 +279,9 @@ def _calls_to_crash(found: Found) -> int:
 
 
 def _features(found: Found, variant: Variant) -> Iterator[object]:
+    """The respects in which tests are alike. A rare operation, such as a rename, thus comes early."""
     situation = found.situation
+    yield operation_of(situation.step)
     yield situation.files
     yield situation.context, situation.step
     yield situation.files, situation.step

@@ -168,6 +168,9 @@ class _Tester:
         outcome.state = _state_without_failure(attempt) if has_struck else State.UNREACHED
         if attempt.verdict is not Verdict.PASS:
             outcome.remark = attempt.sentence
+        # The failure may depend on timing. After a reply, though, only the plan knows what the client has received.
+        if outcome.state == State.PASSED and outcome.reported and not test.found.situation.reply_ns:
+            outcome.state = State.UNCHECKED
 
 
 def _state_without_failure(attempt: Attempt) -> State:

@@ -77,6 +77,20 @@ class _Procedure(BlackBoxProcedure):
         """The earlier record has these notes."""
         return kind not in ("workload", "load") and super().should_record(kind, names, evidence)
 
+    def before_load_stops(self) -> None:
+        if not _has_failed(self._run):
+            super().before_load_stops()
+
+    def read_back(self) -> None:
+        if not _has_failed(self._run):
+            super().read_back()
+
+
+def _has_failed(run: Run) -> bool:
+    """The plan will then run, so the image need not wait for a stuck node's reads. A damaged node may be excused."""
+    nodes = run.scheduler.nodes
+    return bool(run.scheduler.verification.failed) and not nodes.damaged and not nodes.reordered
+
 
 class _BriefProcedure(_Procedure):
     """Starts are most of a cluster's cost, so only the image's own node restarts at the end, and reads follow that."""
@@ -106,4 +120,6 @@ def run_from_image(found: Found, variant: Variant, record: Record, directory: Pa
     if not run.on_track:
         return [CheckResult("harness", Verdict.ERROR, "; ".join(run.errors) or "the run was ended")], 0
     results = run_all(CHECKS, Case(RecordedRun(directory), plan))
+    if _has_failed(run) and all(result.verdict is not Verdict.FAIL for result in results):
+        results = [CheckResult("verification", Verdict.ERROR, "it has failed, and the reads were left out")]
     return [check_since(record.started_ns, result) for result in results], cast("VirtualBackend", run.backend).calls

@@ -1,7 +1,7 @@
 """Notices when a node is in a situation that the campaign has not seen, and which trigger would stop it there.
 
-There is a *situation* after each change of the disk, before a sync of several writes, and after a reply while data is
-unsynced. It is new if its step has not been seen with one of these:
+There is a *situation* after each change of the disk, after a reply while data is unsynced, and at the end of a series
+of writes: before its sync, or before a rename. It is new if its step has not been seen with one of these:
 
 * the kinds of file in which the node has data;
 * what the node is doing, its previous step, and what is unsynced.
@@ -66,6 +66,8 @@ class Situations:
         self._unsynced_at_send = ""
         self._in_series: dict[str, bool] = {}
         """For each file: whether its latest two steps were the same."""
+        self._written: Counter[str] = Counter()
+        """The writes to each file since the latest change of a name."""
         self._is_recovering = False
         """From a restart to the first reply."""
 
@@ -91,8 +93,13 @@ class Situations:
         for way in call.ways(has_unsynced_data=False):
             if FILE_WAYS[way].moment != AFTER:
                 self._offer_error(step, way)
-        is_at_risk = call.inode in self._mapped or self._in_series.get(_file_of(step), False)
-        return call.operation == "sync" and is_at_risk and self._offer(step, BEFORE + step)
+        return self._ends_series(call, step) and self._offer(step, BEFORE + step)
+
+    def _ends_series(self, call: FileCall, step: str) -> bool:
+        """Only the first writes of a series are new situations, but the last one may complete a record."""
+        if call.operation == "rename":
+            return any(writes > 1 for path, writes in self._written.items() if path != call.paths[0])
+        return call.operation == "sync" and (call.inode in self._mapped or self._in_series.get(_file_of(step), False))
 
     def after(self, operation: str, paths: tuple[str, ...]) -> None:
         is_first_data = operation == "write" and _kind_at(paths[0]) not in (self._files or ())
@@ -114,6 +121,9 @@ class Situations:
         self._previous[file] = step
         if operation in _NAME_CHANGES:
             self._previous[""] = step
+            self._written.clear()
+        elif operation == "write":
+            self._written[paths[0]] += 1
 
     def sent(self, reaches_client_ns: int | None) -> None:
         step, self._unsynced_at_send = self._unsynced_at_send, ""

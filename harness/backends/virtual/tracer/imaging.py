@@ -34,7 +34,9 @@ class Imaging:
             machine = disk.machine
             if not machine.trust.trusted:
                 mapped = disk.mappings.copies
-                situations = Situations(machine.name, machine.role, disk.volume, mapped, disk.steps.name, self._report)
+                # A single node runs other code, and has no peer that could repair it.
+                role = machine.role if len(self._disks) > 1 else "alone"
+                situations = Situations(machine.name, role, disk.volume, mapped, disk.steps.name, self._report)
                 disk.steps.situations = situations
                 self._followed.append(situations)
 

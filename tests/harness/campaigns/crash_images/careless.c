@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MOST_KEYS = 20000, MOST_CLIENTS = 500 };
+enum { MOST_KEYS = 20000, MOST_CLIENTS = 500, STAGES = 6 };
 struct record { char key[16], value[16]; };
 
 static struct record records[MOST_KEYS];
@@ -55,6 +55,21 @@ static void check_session(void) {
     must(fsync(file));
 }
 
+/* A compaction notes its stages. The mistake needs the last note, and the rename still undone. */
+static void note_stages(void) {
+    int file = must(open("stages", O_WRONLY | O_CREAT | O_TRUNC, 0600));
+    for (int stage = 0; stage < STAGES; stage++) {
+        must(write(file, "+", 1));
+        must(fsync(file));
+    }
+    close(file);
+}
+
+static void check_stages(void) {
+    int file = open("stages", O_RDONLY);
+    if (lseek(file, 0, SEEK_END) == STAGES && access("next", F_OK) == 0) abort();
+}
+
 static void recover(void) {
     struct record record;
     long length;
@@ -70,6 +85,7 @@ static void compact(void) {
     int file = must(open("next", flags, 0600));
     must(write(file, records, keys * sizeof *records));
     must(fsync(file));
+    if (makes("last-stage")) note_stages();
     if (makes("remove-first")) must(unlink("log"));
     must(rename("next", "log"));
     must(fsync(folder));
@@ -96,6 +112,7 @@ int main(int count, char **arguments) {
     folder = must(open(".", O_RDONLY));
     check_format();
     check_session();
+    if (makes("last-stage")) check_stages();
     recover();
 
     static struct pollfd sockets[MOST_CLIENTS];

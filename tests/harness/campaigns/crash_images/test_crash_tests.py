@@ -99,6 +99,7 @@ def test_correct_store_passes_every_test_and_the_summary_counts_them(plan, tmp_p
         ("early-reply", "send-unsynced log"),
         ("unsynced-recovery", "send-unsynced log"),
         ("leftover", "next"),
+        ("last-stage", "rename next -> log"),
     ],
 )
 def test_mistake_is_found_at_its_step_by_a_plan_that_replays(plan, tmp_path, mistake, place):
@@ -109,17 +110,18 @@ def test_mistake_is_found_at_its_step_by_a_plan_that_replays(plan, tmp_path, mis
     assert (again.rule, again.digest) == (row.rule, row.digest)
 
 
-def test_failure_of_an_image_is_not_reported_if_its_plan_passes(plan, tmp_path):
+def test_failure_of_an_image_is_neither_reported_nor_a_pass_if_its_plan_passes(plan, tmp_path):
     campaign = Campaign(plan, tmp_path)
     job = campaign.backlog.next_job()
-    test = max(job.tests, key=lambda test: test.found.moment.time_ns)
+    at_calls = [test for test in job.tests if not test.found.situation.reply_ns]
+    test = max(at_calls, key=lambda test: test.found.moment.time_ns)
     image = pickle.loads(test.found.image)
     image.disks[0].volume.contents.clear()
     job = replace(job, tests=[test._replace(found=replace(test.found, image=pickle.dumps(image)))])
     with ThreadPoolExecutor(1) as threads:  # as on a Dask worker
         (outcome,) = threads.submit(jobs.run_crash_job, job, "", RUNNER, None).result()
     assert (outcome.remark, outcome.ran_plan) == ("durability: FAIL", True)
-    assert (outcome.state, outcome.row) == (State.PASSED, None)
+    assert (outcome.state, outcome.row) == (State.UNCHECKED, None)
 
 
 @pytest.mark.nightly
