@@ -131,6 +131,8 @@ class Process:
         self.parent = parent
         self.program = program
         """Name of the node's program that this process is, or descends from."""
+        self.is_launcher = parent is None
+        """Until its first exec, a process that the tracer has forked has the tracer's code."""
         self.from_hook = program.startswith(EXEC_PREFIX)
         machine.supervisor.owners[pid] = machine
         self.threads: list[Thread] = []

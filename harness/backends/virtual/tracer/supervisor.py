@@ -229,6 +229,7 @@ class Supervisor:
                 self._forget(other)
         thread.tid = process.pid  # exec makes its caller the main thread
         process.threads = [thread]
+        process.is_launcher = False
         process.shortcuts.clear()  # its memory is gone
         process.forget_descriptors(list(process.files))
         process.signal_files.clear()
@@ -269,7 +270,7 @@ class Supervisor:
         if len(process.threads) > 1:
             fds = sorted(map(int, os.listdir(f"/proc/{process.threads[0].tid}/fd")))  # noqa: PTH208
             process.last_files = [own_fd for own_fd in map(process.borrow, fds) if own_fd >= 0]
-        is_harness_code = not process.machine.is_node and process.parent is None
+        is_harness_code = process.is_launcher or (not process.machine.is_node and process.parent is None)
         if not process.machine.image and not is_harness_code:
             for line in Path(f"/proc/{process.threads[0].tid}/maps").read_bytes().splitlines():
                 if b" r-xp " in line and b"/" in line:

@@ -339,3 +339,13 @@ def test_replay_divergence_after_a_busy_loop_names_the_spinning_thread(tmp_path)
         rows = [(0, 0, 77, call_log.SPIN, 5), (1, 0, 8, call_log.DATA, checksum)]
         (tmp_path / name / call_log.FILE).write_bytes(b"".join(call_log.ROW.pack(*row) for row in rows))
     assert "Thread 77" in first_difference(tmp_path / "first", tmp_path / "second")
+
+
+def test_node_that_is_killed_before_its_exec_adds_no_program(cluster):
+    cluster.start_command(0, ("true",))
+    cluster.simulation.kill(0)
+    cluster.start_command(1, ("true",))
+    cluster.finish(1)
+    programs = cluster.simulation.finish("")["programs"]
+    assert any(program.endswith("/true") for program in programs)
+    assert not any("python" in program for program in programs)
