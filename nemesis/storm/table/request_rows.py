@@ -6,6 +6,7 @@ start do, has that cell as its cause. Any other is listed as not reached, until 
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
 
 from nemesis.aim import REQUEST_WAYS, Cell
 from nemesis.request_steps import ANY, BACKGROUND, RequestSighting, RequestStep
@@ -156,10 +157,15 @@ def _background_steps(sightings: Sequence[RequestSighting]) -> Iterator[RequestS
 
 
 def _is_row_of(entry: Entry, sighting: RequestSighting) -> bool:
+    return _covers(entry.cell.step, sighting.step, sighting.is_reaction)
+
+
+@lru_cache(maxsize=16384)
+def _covers(row: str, seen: RequestStep, is_reaction: bool) -> bool:
     """Each operation handles its own errors. Otherwise the name decides, since overlapping work is hard to tell apart."""
-    step = RequestStep.parse(entry.cell.step)
-    operation = step.operation if sighting.is_reaction else ANY
-    return RequestStep(operation, ANY, step.name).covers(sighting.step)
+    step = RequestStep.parse(row)
+    operation = step.operation if is_reaction else ANY
+    return RequestStep(operation, ANY, step.name).covers(seen)
 
 
 def _is_plain(entry: Entry) -> bool:

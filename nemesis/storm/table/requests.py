@@ -85,7 +85,8 @@ def _cost(scene: Scene, entry: Entry) -> float:
         is_housekeeping = any(offer.roles[node] == entry.context.role for node in offer.client_nodes)
         drawbacks += [is_housekeeping, not is_frequent(entry)]
     else:
-        drawbacks.append(_operation(entry) not in offer.changes)
+        is_rare = entry.counts.calls <= entry.counts.seen  # a timer's request may have fallen into the operation
+        drawbacks += [_operation(entry) not in offer.changes, is_rare and not entry.context.causes]
     drawbacks.append(bool(entry.context.causes))
     is_slow = entry.cell.way in (SIGTERM, FREEZE)
     return (1 + is_slow) * 5.0 ** sum(drawbacks)
