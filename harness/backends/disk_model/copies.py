@@ -33,6 +33,7 @@ class VolumeCopy(NamedTuple):
     """A pickle. It never outlives the campaign that has made it."""
     contents: dict[int, Blocks]
     """By inode number. This includes the removed files that a power cut may bring back."""
+    unsynced_bytes: int
 
     @property
     def size(self) -> int:
@@ -69,7 +70,9 @@ def copy_of(volume: Volume, mapped_writes: Iterable[MappedWrite] = ()) -> Volume
     """It changes nothing, so a run is the same with and without copies."""
     model = io.BytesIO()
     _Saver(model, volume).dump((vars(volume), list(mapped_writes)))
-    return VolumeCopy(model.getvalue(), {int(path.name): dict(_blocks(path)) for path in volume.store.iterdir()})
+    contents = {int(path.name): dict(_blocks(path)) for path in volume.store.iterdir()}
+    unsynced_bytes = sum(change.length for inode in volume.dirty_files for change in inode.unsynced)
+    return VolumeCopy(model.getvalue(), contents, unsynced_bytes)
 
 
 def _blocks(path: Path) -> Iterator[tuple[int, bytes]]:

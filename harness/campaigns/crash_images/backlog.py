@@ -250,6 +250,8 @@ class Backlog:
         seed = test.found.moment.plan.seed
         size_calls = len(test.found.image) // BYTES_PER_CALL
         self._credit -= OVERHEAD_CALLS + size_calls + outcome.calls - test.estimated_calls
+        if outcome.state in (State.SUSPECT, State.UNCHECKED):  # similar tests may wait for the same outage
+            self._turns[situation.files] += outcome.calls // test.estimated_calls
         if tested := self._table.situations.get(situation.key):
             tested.add(way, _COUNTS[outcome.state])
             if outcome.state == State.FAILED:

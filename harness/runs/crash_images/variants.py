@@ -22,6 +22,8 @@ TORN = "power-torn"
 REORDERING = tuple(f"power-{mode}" for mode in REORDERING_MODES)
 DRAWS = 4
 """How often a random cut is drawn to get other bytes. Most orders of writes are harmless, so ``reordered`` keeps all."""
+MAX_COMPARED_BYTES = 4 << 20
+"""With more unsynced data, comparing the cuts would cost more than testing them."""
 
 
 def variants_of(
@@ -32,7 +34,7 @@ def variants_of(
         return [Variant(situation.error)] if situation.error in allowed else []
     cuts = [way for way in _possible_cuts(situation) if way in allowed]
     variants = [Variant(way) for way in cuts]
-    if disk and cuts:
+    if disk and cuts and disk.unsynced_bytes <= MAX_COMPARED_BYTES:
         with suppress(OSError), memory_directory() as scratch:  # a container may have little shared memory
             variants = list(_distinct(cuts, moment, disk, situation.time_ns, scratch))
     if situation.needs_power_cut:

@@ -27,6 +27,8 @@ class Imaging:
         self._order = ImageOrder()
         self._stopped_at: list[Situation] = []
         self._found: list[Situation] = []
+        self._zero_bytes = 0
+        """What the latest image has left out. A copy of a preallocated log is mostly zeros."""
 
     def follow(self, order: ImageOrder) -> None:
         self._order = order
@@ -77,23 +79,26 @@ class Imaging:
         if not self._stopped_at:
             return False
         for situation in self._stopped_at:
-            disks = tuple(map(images.save, self._disks)) if self._take_room(situation) else ()
+            disks = self._copy_if_room(situation)
             self._found.append(situation._replace(disks=disks, time_ns=self._scheduler.now))
             self._scheduler.events.remove(_STOP)
         self._stopped_at.clear()
         return not self._scheduler.events
 
-    def _take_room(self, situation: Situation) -> bool:
+    def _copy_if_room(self, situation: Situation) -> tuple[DiskImage, ...]:
         """Later runs take the images that are left out here, once tests have made room."""
         order = self._order
         size = sum(stored_bytes(disk.volume) for disk in self._disks)
         files, step = situation.shares
-        has_enough = size * order.held[files] > FILES_BYTES or size * order.held[step] > STEP_BYTES
+        has_enough = (size - self._zero_bytes) * order.held[files] > FILES_BYTES or size * order.held[step] > STEP_BYTES
         if has_enough or 2 * size > order.bytes_left:
-            return False
-        order.bytes_left -= size
+            return ()
+        disks = tuple(map(images.save, self._disks))
+        copied = sum(disk.volume.size for disk in disks)
+        self._zero_bytes = max(0, size - copied)
+        order.bytes_left -= copied
         order.held.update(situation.shares)
-        return True
+        return disks
 
     def take(self) -> list[Situation]:
         found, self._found = self._found, []
