@@ -46,7 +46,7 @@ LIBRARIES = {
     "pgboss": Library(
         "timgit/pg-boss/issues/421",
         "abandoned",
-        {"buggy": "pg-boss@9.0.3 ioredis@5", "fixed": "pg-boss@10 ioredis@5"},
+        {"buggy": "pg-boss@9.0.3 ioredis@5", "fixed": "pg-boss@12.40.0 ioredis@5"},
         ("redis", "postgres"),
         is_javascript=True,
     ),

@@ -1,10 +1,13 @@
 // Each letter is a job of pg-boss that takes half a second.
 const { setTimeout: sleep } = require("timers/promises");
-const PgBoss = require("pg-boss");
+const library = require("pg-boss");
 const Redis = require("ioredis");
 
 const redis = new Redis({ host: process.env.REDIS_ADDRESS });
-const boss = new PgBoss({ host: process.env.POSTGRES_ADDRESS, user: "mail", database: "postgres", maintenanceIntervalSeconds: 3 });
+// Version 12 has a named export, and other timers for expired jobs.
+const PgBoss = library.PgBoss ?? library;
+const timers = library.PgBoss ? { superviseIntervalSeconds: 3, monitorIntervalSeconds: 3 } : { maintenanceIntervalSeconds: 3 };
+const boss = new PgBoss({ host: process.env.POSTGRES_ADDRESS, user: "mail", database: "postgres", ...timers });
 for (const client of [redis, boss]) {
   client.on("error", (error) => console.log(error.message));
 }
