@@ -638,8 +638,11 @@ class TcpSocket(InetSocket):
                 self.traffic.received_ns = self.machine.scheduler.now
             self._received.unread.append(segment)
             self._received.deliver()
+        elif segment == RESET and self.state == CONNECTING:
+            self.machine.usage.note_failed_connection()
+            self.fail(errno.ECONNREFUSED)
         elif segment == RESET:
-            self.fail(errno.ECONNREFUSED if self.state == CONNECTING else errno.ECONNRESET)
+            self.fail(errno.ECONNRESET)
         elif segment == SYN_ACK:
             self.traffic.has_opened = True
             self.state = OPEN

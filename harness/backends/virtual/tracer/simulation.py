@@ -391,7 +391,8 @@ class Simulation:
         """The refused calls that may have caused the program's exit. Adds the others to ``_survived``."""
         suspects = []
         for call, calls_before in machine.usage.refused.items():
-            if was_killed or machine.usage.non_print_calls - calls_before >= RECENT_CALLS:
+            has_later_cause = was_killed or machine.usage.failed_connection > calls_before
+            if has_later_cause or machine.usage.non_print_calls - calls_before >= RECENT_CALLS:
                 self._survived.add((machine, name, call))
             elif (machine, name, call) not in self._survived:
                 suspects.append(call)

@@ -293,6 +293,15 @@ def test_refused_call_that_a_program_has_survived_does_not_explain_its_exit_afte
     assert cluster.refused == ["io_uring_setup", "perf_event_open"]
 
 
+def test_refused_call_explains_no_exit_that_follows_a_refused_connection(cluster):
+    probe = f"libc.syscall({x86_64.NUMBERS['io_uring_setup']}, 0, 0)"
+    connect = "assert socket.socket().connect_ex(('10.77.0.2', 5432))"
+    cluster.run(0, "execute", probe, connect)
+    assert cluster.refused == []
+    cluster.run(1, "execute", connect, probe)
+    assert cluster.refused == ["io_uring_setup"]
+
+
 def test_program_that_was_killed_soon_after_a_refused_call_has_survived_it(cluster):
     probe = f"libc.syscall({x86_64.NUMBERS['perf_event_open']}, 0, 0)"
     cluster.start(0, "execute", probe, "time.sleep(60)")
