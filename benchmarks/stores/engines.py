@@ -3,7 +3,9 @@
 The stores are imported late, because only the one under test is installed.
 """
 
+import os
 from importlib import import_module
+from pathlib import Path
 
 
 class SqlStore:
@@ -36,10 +38,19 @@ class SqlStore:
         self.connection.close()
 
 
+def sync_existing_files():
+    """After a kill, SQLite serves a commit that it has not synced, and a power cut could take that back."""
+    for path in (*sorted(Path().glob("store*")), Path()):
+        descriptor = os.open(path, os.O_RDONLY)
+        os.fsync(descriptor)
+        os.close(descriptor)
+
+
 class SqliteWal(SqlStore):
     journal_mode = "WAL"
 
     def connect(self):
+        sync_existing_files()
         connection = import_module("sqlite3").connect("store", isolation_level=None)
         connection.execute("PRAGMA synchronous = EXTRA")
         connection.execute(f"PRAGMA journal_mode = {self.journal_mode}").fetchall()
