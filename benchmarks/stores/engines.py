@@ -39,10 +39,11 @@ class SqlStore:
 
 
 def sync_existing_files():
-    """After a kill, SQLite serves a commit that it has not synced, and a power cut could take that back."""
+    """After a kill, SQLite trusts the page cache, which may hold a commit whose sync has failed or never began."""
     for path in (*sorted(Path().glob("store*")), Path()):
         descriptor = os.open(path, os.O_RDONLY)
         os.fsync(descriptor)
+        os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
         os.close(descriptor)
 
 
