@@ -28,7 +28,7 @@ class Imaging:
         self._stopped_at: list[Situation] = []
         self._found: list[Situation] = []
         self._zero_bytes = 0
-        """What the latest image has left out. A copy of a preallocated log is mostly zeros."""
+        """The size of the all-zero blocks that the latest image omitted, such as those of a preallocated log."""
 
     def follow(self, order: ImageOrder) -> None:
         self._order = order
