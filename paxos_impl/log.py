@@ -27,6 +27,7 @@ import re
 import struct
 import zlib
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from itertools import accumulate
 
 import msgspec
@@ -303,8 +304,9 @@ class Log:
 
     def _give_up_checkpoint(self, error: OSError) -> None:
         self.checkpoint_steps, self._pieces = [], None
-        if self._temporary in self.files.names():
-            self.files.remove(self._temporary)
+        with suppress(OSError):  # the next recovery removes it
+            if self._temporary in self.files.names():
+                self.files.remove(self._temporary)
         self.on_failed_checkpoint(self._next_checkpoint.slot, str(error))
 
     def _write_piece(self) -> bool:

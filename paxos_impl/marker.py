@@ -21,6 +21,7 @@ node once it votes again, from slot 90 on.
 import re
 
 from paxos_impl.files import Files
+from paxos_impl.log import StorageFault
 
 FIRST_MARKER = "marker-0"
 """The empty file that is put on each disk when a cluster is created."""
@@ -105,7 +106,12 @@ class Marker:
         """Record the readmission from ``slot`` on. If a power cut loses this, replaying the decrees restores it."""
         self.forgot = ""
         self.votes_from, durable = slot, self.durable
-        self._begin_file()
+        try:
+            self._begin_file()
+        except OSError as error:
+            raise StorageFault(
+                f"cannot create {self.name}: {error}; free space or repair the disk, then restart the agent"
+            ) from error
         self.note(durable)
 
     def _name_file(self) -> None:
