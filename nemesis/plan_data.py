@@ -368,6 +368,11 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     """
     processor_s: float = 0.0
     """The real processor time after which the run ends without a verdict. 0: a limit that grows with virtual time."""
+    limits_bursts: bool = False
+    """The default limit also ends a run whose virtual time has almost stopped, as in a storm of retries.
+
+    The plans of a search set it, so that one run cannot use up a campaign's time.
+    """
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

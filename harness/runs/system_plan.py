@@ -200,8 +200,9 @@ def _virtual(plan: Plan, system: System) -> Virtual:
     if stream(f"{plan.seed}/virtual/page cache")() < EVICTION_SHARE:
         virtual = replace(virtual, cached_failed_pages=False)
     # These shortcuts, which ``Virtual`` describes, are off by default so that older plans replay as they ran.
-    lazy_leader = plan.storm is not None or not plan.faults
-    return replace(virtual, lazy_leader=lazy_leader, end_early=True, lazy_threads=True)
+    is_search = plan.storm is not None
+    lazy_leader = is_search or not plan.faults
+    return replace(virtual, lazy_leader=lazy_leader, end_early=True, lazy_threads=True, limits_bursts=is_search)
 
 
 def _with_varied_size(base: Plan, seed: int) -> Plan:

@@ -20,8 +20,9 @@ from harness.campaigns.crash_images.source import Source
 from harness.campaigns.memory import CampaignMemory
 from harness.runs.crash_images.plans import Variant
 from harness.runs.crash_images.taking import Found
-from nemesis.aim import Cell
+from nemesis.aim import FILE_WAYS, Cell
 from nemesis.sites import operation_of
+from nemesis.storm.features import BASIC_FEATURES, avoided_features, kinds_of
 from nemesis.storm.table.cells import State, entries
 from nemesis.storm.table.counts import MAX_SITUATIONS, Counts, Table, Tested
 from nemesis.storm.table.situations import REPLAYED
@@ -197,7 +198,7 @@ class Backlog:
         """None if it is a run's turn."""
         tests: list[CrashTest] = []
         while self._credit > 0 and len(tests) < TESTS_PER_JOB:
-            candidates = [(one, variant) for one in self._waiting.values() for variant in one.variants]
+            candidates = self._candidates()
             if not candidates or sum(len(test.found.image) for test in tests) > RUN_BYTES:
                 break
             tests.append(self._take(*min(candidates, key=lambda candidate: self._rank(*candidate))))
@@ -205,6 +206,12 @@ class Backlog:
             return None
         known = {key for key, tested in self._table.situations.items() if tested.is_held or not tested.waiting}
         return CrashJob(tests, self._order_without(known | self._errors.keys()), self._ways, list(self._reported))
+
+    def _candidates(self) -> list[tuple[_Waiting, Variant]]:
+        """Faults that the runs avoid come last, because they would mostly repeat a known finding."""
+        avoided = kinds_of(set(avoided_features(self._memory.sites)) - BASIC_FEATURES.keys())
+        tests = [(one, variant) for one in self._waiting.values() for variant in one.variants]
+        return [(one, variant) for one, variant in tests if FILE_WAYS[variant.way].kind not in avoided] or tests
 
     def _rank(self, waiting: _Waiting, variant: Variant) -> float:
         turns = (1 + self._turns[feature] for feature in _features(waiting.found, variant))

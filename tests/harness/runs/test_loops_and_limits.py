@@ -2,11 +2,13 @@
 
 import shutil
 import subprocess
+from itertools import accumulate
 
 import pytest
 from msgspec.structs import replace
 
 from harness.backends.contract import CannotRun
+from harness.backends.virtual.tracer.processor_limit import BurstLimit
 from harness.errors import UserError
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.findings.symptoms import CRASH, is_similar
@@ -95,6 +97,27 @@ def test_run_ends_at_its_processor_limit(tmp_path, loop, system, named):
     results = results_of(tmp_path, "virtual", server, system, duration_ns=60 * SECOND)
     assert results.verdict == "INCONCLUSIVE"
     assert named in results.sentence and "`processor_s`" in results.sentence
+
+
+@pytest.mark.parametrize(
+    ("start_s", "costs_s", "is_ended"),
+    [(1, [30] * 100, False), (1, [1, 30, 1, 1] * 9, False), (1, [1] * 100 + [30, 30], True), (10, [1, 30, 30], False)],
+    ids=["steady", "short bursts", "long burst after a cheap phase", "restarts of a slow starter"],
+)
+def test_only_a_long_burst_ends_a_run(start_s, costs_s, is_ended):
+    limit = BurstLimit(start_s, 0)
+    used_s = accumulate(costs_s, initial=start_s)
+    assert any(limit.excess(total_s, second) for second, total_s in enumerate(used_s)) == is_ended
+
+
+@pytest.mark.nightly
+def test_search_ends_a_run_that_crawls(tmp_path):
+    server = "after_first_write()\ntime.sleep(3)\nwhile True:\n    sum(range(10**6))\n    time.sleep(0.0001)"
+    plan = plan_with(tmp_path, server)
+    plan = replace(plan, duration_ns=9 * SECOND, virtual=replace(plan.virtual, limits_bursts=True))
+    ended = RecordedRunner("virtual").attempt(plan, tmp_path)
+    assert ended.verdict == "INCONCLUSIVE"
+    assert "for its last" in ended.sentence
 
 
 @pytest.mark.parametrize("value", ["-1", "'60'", "float('nan')"])

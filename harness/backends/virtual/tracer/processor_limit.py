@@ -1,7 +1,8 @@
 """Ends a run that costs too much processor time. Virtual time alone sets no bound, since computing takes none of it.
 
 The default limits grow with virtual time, so that a long run needs no setting. The one for busy loops counts system
-calls, so it ends each replay at the same moment. ``virtual.processor_s`` replaces both.
+calls, so it ends each replay at the same moment. With ``virtual.limits_bursts``, a run cannot save up its allowance.
+``virtual.processor_s`` replaces all three.
 """
 
 import os
@@ -20,6 +21,9 @@ from harness.backends.virtual.tracer.thread_runner import CALLS_BEFORE_YIELD
 
 PER_NODE_S = 100
 PER_VIRTUAL_SECOND_S = 10
+BURST_S = 20
+BURST_FACTOR = 4
+"""A burst may cost ``BURST_S`` plus this many starts. Work that is less than this much slower than usual is no burst."""
 BUSY_CALLS = 1_000_000
 BUSY_CALLS_PER_VIRTUAL_SECOND = 20_000
 INSPECTED_FACTOR = 10
@@ -29,6 +33,32 @@ _TICKS = slice(11, 15)
 """In /proc/PID/stat, after the program's name: the user and system time of the process and of its ended children."""
 
 
+class BurstLimit:
+    """A leaky bucket, which processor time fills and virtual time drains. It begins with the load."""
+
+    def __init__(self, used_s: float, virtual_s: float) -> None:
+        self._capacity_s = BURST_S + BURST_FACTOR * used_s
+        self._last_empty = (used_s, virtual_s)
+        self._drain = 0.0
+        """Processor seconds for each virtual one; 0 until the first second of load has shown the usual cost."""
+
+    def excess(self, used_s: float, virtual_s: float) -> str:
+        """Describes the current burst if it is too long, and is empty otherwise."""
+        earlier_used_s, earlier_virtual_s = self._last_empty
+        cost_s = used_s - earlier_used_s
+        length_s = virtual_s - earlier_virtual_s
+        if not self._drain:
+            if length_s < 1:
+                return ""
+            self._drain = max(PER_VIRTUAL_SECOND_S, BURST_FACTOR * cost_s / length_s)
+        level_s = cost_s - self._drain * length_s
+        if level_s <= 0:
+            self._last_empty = (used_s, virtual_s)
+        if level_s <= self._capacity_s:
+            return ""
+        return f"the run has needed {cost_s:,.0f} s of processor time for its last {length_s:.1f} s of virtual time"
+
+
 class ProcessorLimit:
     def __init__(self, setup: Setup, machines: Sequence[Machine]) -> None:
         self._setup = setup
@@ -36,18 +66,25 @@ class ProcessorLimit:
         self._scheduler = machines[0].scheduler
         self._busy_calls: Counter[tuple[str, int]] = Counter()
         """The number of calls for each machine and system call."""
+        self._bursts: BurstLimit | None = None
+
+    def on_load_begins(self) -> None:
+        virtual = self._setup.virtual
+        if virtual.limits_bursts and not virtual.processor_s and not self._is_inspected():
+            self._bursts = BurstLimit(self._total_s(), self._virtual_s())
 
     def check(self) -> None:
         """Raises LimitExceeded."""
-        living_s = {machine: sum(map(_used_s, machine.processes)) for machine in self._machines}
-        used_s = processor_s(resource.RUSAGE_SELF) + processor_s(resource.RUSAGE_CHILDREN) + sum(living_s.values())
-        if used_s <= self._limit_s():
-            return
-        busiest = max(self._machines, key=lambda machine: living_s[machine] + machine.usage.processor_s)
-        raise LimitExceeded(
-            f"the run has used up its {self._limit_s():,.0f} s of processor time in {self._virtual_s():.1f} s of "
-            f"virtual time; {self._name(busiest)} used the most. {_ADVICE}"
-        )
+        used_s = self._total_s()
+        excess = self._bursts.excess(used_s, self._virtual_s()) if self._bursts else ""
+        if used_s > self._limit_s():
+            excess = (
+                f"the run has used up its {self._limit_s():,.0f} s of processor time "
+                f"in {self._virtual_s():.1f} s of virtual time"
+            )
+        if excess:
+            busiest = max(self._machines, key=lambda machine: _living_s(machine) + machine.usage.processor_s)
+            raise LimitExceeded(f"{excess}; {self._name(busiest)} used the most. {_ADVICE}")
 
     def count_busy_calls(self, thread: Thread) -> None:
         """The thread has made ``CALLS_BEFORE_YIELD`` calls without waiting. Raises LimitExceeded."""
@@ -74,8 +111,18 @@ class ProcessorLimit:
         setup = self._setup
         nodes = max(1, len(setup.nodes), setup.nested_nodes)
         limit_s = setup.virtual.processor_s or PER_NODE_S * nodes + PER_VIRTUAL_SECOND_S * self._virtual_s()
-        is_inspected = setup.watch is not None or setup.trace
-        return limit_s * INSPECTED_FACTOR if is_inspected else limit_s
+        return limit_s * INSPECTED_FACTOR if self._is_inspected() else limit_s
+
+    def _is_inspected(self) -> bool:
+        return self._setup.watch is not None or bool(self._setup.trace)
+
+    def _total_s(self) -> float:
+        ended_s = processor_s(resource.RUSAGE_CHILDREN)
+        return processor_s(resource.RUSAGE_SELF) + ended_s + sum(map(_living_s, self._machines))
+
+
+def _living_s(machine: Machine) -> float:
+    return sum(map(_used_s, machine.processes))
 
 
 def _used_s(process: Process) -> float:

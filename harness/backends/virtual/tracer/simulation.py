@@ -131,9 +131,9 @@ class Simulation:
         self.nodes = [self._add_machine(number, *node) for number, node in enumerate(setup.nodes)]
         self.scheduler.sites.ignored_nodes = {machine.number for machine in self.nodes if machine.trust.trusted}
         self.capture = Capture(self.nodes)
-        limit = ProcessorLimit(setup, [self.clients, *self.nodes])
-        self.supervisor.watchdog.each_second = limit.check
-        self.supervisor.watchdog.on_busy_calls = limit.count_busy_calls
+        self._limit = ProcessorLimit(setup, [self.clients, *self.nodes])
+        self.supervisor.watchdog.each_second = self._limit.check
+        self.supervisor.watchdog.on_busy_calls = self._limit.count_busy_calls
         self.breakpoints = self.supervisor.breakpoints
         self.breakpoints.nodes = self.nodes
         homes = [sandbox.make_disk(machine.name) for machine in self.nodes]
@@ -256,6 +256,7 @@ class Simulation:
 
     def start_clock(self, started_ns: int | None = None) -> None:
         self.supervisor.watchdog.load_has_begun = True
+        self._limit.on_load_begins()
         self._started_ns = started_ns or self.scheduler.now
         open_logs = [program.log for program in self._running.values()]
         for log in self._closed_logs + open_logs:

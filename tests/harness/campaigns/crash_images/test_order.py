@@ -1,0 +1,37 @@
+"""The order in which a campaign does its crash tests."""
+
+from harness.backends.virtual.messages import Situation
+from harness.campaigns.crash_images.backlog import Backlog
+from harness.campaigns.crash_images.source import Source
+from harness.campaigns.memory import CampaignMemory
+from harness.runs.crash_images.plans import Moment, Variant
+from harness.runs.crash_images.taking import Found
+from nemesis.plan import Plan
+
+WAYS = ("power-lost", "kill")
+WRITES = [f"file:write table-{letter}" for letter in "abcde"]
+
+
+def found_at(step):
+    situation = Situation("n1", "load", step, step, 0, keys=(step,))
+    return Found(situation, Moment(Plan(), step, "n1"), [Variant(way) for way in WAYS], b"", 0, 0)
+
+
+def order_of(steps, directory, failures=()):
+    memory = CampaignMemory()
+    memory.blame(dict(failures))
+    backlog = Backlog(memory, directory)
+    backlog.add_run(Source([found_at(step) for step in steps], b"", WAYS, 0, calls=10**9))
+    return [test for job in iter(backlog.next_job, None) for test in job.tests]
+
+
+def test_rare_operation_comes_early_and_no_step_repeats_before_its_like(tmp_path):
+    steps = [test.found.situation.step for test in order_of([*WRITES, "file:rename a -> b"], tmp_path)]
+    assert steps[1] == "file:rename a -> b"
+    assert [step for step in steps if step in WRITES] == 2 * WRITES
+
+
+def test_fault_that_keeps_ending_runs_is_tested_last(tmp_path):
+    assert order_of(WRITES, tmp_path)[0].variant.way == "power-lost"
+    tests = order_of(WRITES, tmp_path, {"power cuts": 3, "crashes": 3})
+    assert [test.variant.way for test in tests] == 5 * ["kill"] + 5 * ["power-lost"]
