@@ -84,6 +84,12 @@ def test_race_with_an_unanswered_call_shows_in_a_query():
     assert result.anomaly == "`book` races with `book`"
 
 
+def test_overlapping_calls_that_both_fit_are_no_race():
+    unanswered = (11, None, "book", {"room": "r", "guest": "cy"}, None)
+    result = diagnosed(book(10, "bob"), unanswered, guests(30, "bob", "cy", "nobody"))
+    assert result.anomaly == "Wrong result of `guests`"
+
+
 def test_refused_call_that_took_effect():
     history = history_of(book(0, "ann"), guests(10, "ann"))
     history.failed = [history.ops.pop(0)]

@@ -275,6 +275,6 @@ def _from_traces(timeline: Timeline) -> Mistake:
             may_be_retried = bool(_faults_between(timeline, call.call, call.ret))  # then its result is the retry's
             return Mistake(Kind.TWICE if may_be_retried else Kind.REFUSED, (call,), wrong)
         for rival in _rivals(timeline, call):
-            if traces.would_show(timeline, call, without=rival):
+            if traces.is_excluded_by(timeline, call, rival):
                 return Mistake(Kind.RACE, (rival, call), wrong)
     return Mistake(Kind.UNEXPLAINED, (), wrong)

@@ -52,14 +52,21 @@ def without_effect(timeline: Timeline) -> Iterator[Invocation]:
             yield origins[value]
 
 
-def would_show(timeline: Timeline, call: Invocation, without: Invocation) -> bool:
-    """Whether the wrong call would have returned the value of ``call``, if that had run in place of the other."""
+def is_excluded_by(timeline: Timeline, call: Invocation, rival: Invocation) -> bool:
+    """Whether the wrong call would return the value of ``call`` if that ran in place of the rival, but not after it."""
+    shows_after_rival = _would_show(timeline, call, rival, keeps_rival=True)
+    return not shows_after_rival and _would_show(timeline, call, rival, keeps_rival=False)
+
+
+def _would_show(timeline: Timeline, call: Invocation, rival: Invocation, *, keeps_rival: bool) -> bool:
     runner = timeline.runner
     steps = [*timeline.past, *timeline.concurrent]
-    position = next(at for at, step in enumerate(steps) if step.invocation is without)
+    position = next(at for at, step in enumerate(steps) if step.invocation is rival)
     start = min(position, len(timeline.past))
     instance = timeline.state_at(start)
-    steps[position] = Step(call)
+    steps.insert(position + 1, Step(call))
+    if not keeps_rival:
+        del steps[position]
     for step in steps[start:]:
         runner.apply(instance, step.invocation, step.chosen, checks=False)
     expected = plain_result(timeline.wrong.operation, runner.apply(instance, timeline.wrong).expected)
