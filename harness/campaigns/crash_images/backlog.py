@@ -209,9 +209,12 @@ class Backlog:
 
     def _candidates(self) -> list[tuple[_Waiting, Variant]]:
         """Faults that the runs avoid come last, because they would mostly repeat a known finding."""
-        avoided = kinds_of(set(avoided_features(self._memory.sites)) - BASIC_FEATURES.keys())
+        avoided = self._avoided_kinds()
         tests = [(one, variant) for one in self._waiting.values() for variant in one.variants]
         return [(one, variant) for one, variant in tests if FILE_WAYS[variant.way].kind not in avoided] or tests
+
+    def _avoided_kinds(self) -> set[str]:
+        return kinds_of(set(avoided_features(self._memory.sites)) - BASIC_FEATURES.keys())
 
     def _rank(self, waiting: _Waiting, variant: Variant) -> float:
         turns = (1 + self._turns[feature] for feature in _features(waiting.found, variant))
@@ -225,6 +228,9 @@ class Backlog:
         self._started += 1
         record = self._shelf.get(waiting.record)
         found = replace(waiting.found, image=self._shelf.get(waiting.image) if record else b"")
+        if "power" in self._avoided_kinds():  # the image may be older than that finding
+            plan = replace(found.moment.plan, final_power_cut=False)
+            found = replace(found, moment=replace(found.moment, plan=plan))
         test = CrashTest(self._started, found, variant, record, self._cost(waiting, variant))
         self._credit -= test.estimated_calls
         self._turns.update(_features(found, variant))

@@ -14,7 +14,7 @@ WRITES = [f"file:write table-{letter}" for letter in "abcde"]
 
 def found_at(step):
     situation = Situation("n1", "load", step, step, 0, keys=(step,))
-    return Found(situation, Moment(Plan(), step, "n1"), [Variant(way) for way in WAYS], b"", 0, 0)
+    return Found(situation, Moment(Plan(final_power_cut=True), step, "n1"), [Variant(way) for way in WAYS], b"", 0, 0)
 
 
 def order_of(steps, directory, failures=()):
@@ -32,6 +32,8 @@ def test_rare_operation_comes_early_and_no_step_repeats_before_its_like(tmp_path
 
 
 def test_fault_that_keeps_ending_runs_is_tested_last(tmp_path):
-    assert order_of(WRITES, tmp_path)[0].variant.way == "power-lost"
+    usual = order_of(WRITES, tmp_path)[0]
+    assert (usual.variant.way, usual.found.moment.plan.final_power_cut) == ("power-lost", True)
     tests = order_of(WRITES, tmp_path, {"power cuts": 3, "crashes": 3})
     assert [test.variant.way for test in tests] == 5 * ["kill"] + 5 * ["power-lost"]
+    assert not any(test.found.moment.plan.final_power_cut for test in tests)
