@@ -48,13 +48,12 @@ def _cells_of_situations(table: Table) -> Iterator[ListedCell]:
 def _state(situations: list[Tested], way: str) -> State:
     """The worst among the situations."""
     results = [one.results[way] for one in situations if way in one.results]
-    waiting = [one for one in situations if way in one.waiting]
     if any(counts.failed for counts in results):
         return State.FAILED
-    if any(one.is_held for one in waiting):
+    if any(way in one.waiting for one in situations):
         return State.OPEN
     if any(counts.suspect for counts in results):
         return State.SUSPECT
     if any(counts.unchecked for counts in results):
         return State.UNCHECKED
-    return State.PASSED if not waiting and all(counts.passed for counts in results) else State.UNREACHED
+    return State.PASSED if all(counts.passed for counts in results) else State.UNREACHED

@@ -1,4 +1,4 @@
-"""The order in which a campaign does its crash tests."""
+"""The crash tests that wait in a campaign, and their order."""
 
 from harness.backends.virtual.messages import Situation
 from harness.campaigns.crash_images.backlog import Backlog
@@ -7,6 +7,7 @@ from harness.campaigns.memory import CampaignMemory
 from harness.runs.crash_images.plans import Moment, Variant
 from harness.runs.crash_images.taking import Found
 from nemesis.plan import Plan
+from nemesis.storm.table.summary import summarize
 
 WAYS = ("power-lost", "kill")
 WRITES = [f"file:write table-{letter}" for letter in "abcde"]
@@ -37,3 +38,11 @@ def test_fault_that_keeps_ending_runs_is_tested_last(tmp_path):
     tests = order_of(WRITES, tmp_path, {"power cuts": 3, "crashes": 3})
     assert [test.variant.way for test in tests] == 5 * ["kill"] + 5 * ["power-lost"]
     assert not any(test.found.moment.plan.final_power_cut for test in tests)
+
+
+def test_continued_table_stays_open_although_its_images_are_gone(tmp_path):
+    memory = CampaignMemory()
+    Backlog(memory, tmp_path).add_run(Source([found_at(step) for step in WRITES], b"", WAYS, 0))
+    Backlog(memory, tmp_path)
+    summary = summarize(memory.sites.table)
+    assert (summary.is_complete, summary.open, summary.unreached) == (False, 10, 0)
