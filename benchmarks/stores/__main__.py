@@ -22,7 +22,7 @@ OPTIONS = (
     "--system=benchmarks/stores/system.py",
     "--jobs=1",
     "--seed=1",
-    "--for=20m",
+    "--for=40m",
     "--shrink-for=0",
     "--no-explain",
 )
