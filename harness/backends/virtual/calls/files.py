@@ -119,7 +119,7 @@ def _allocate(disk: Disk, inode: Inode | None, mode: int, offset: int, length: i
 @handles("fadvise64", when=When(argument=3, values=(os.POSIX_FADV_DONTNEED,)))
 def drop_cached_pages(thread: Thread, fd: int, offset: int, length: int, *_: int) -> Result:
     disk = thread.machine.disk
-    if disk is None or not disk.counts["syncs_failed"] or length < 0:
+    if disk is None or not disk.cache.may_have_failed_pages or length < 0:
         return UNLOGGED
     inode = disk.mirror.inode_at(b"/proc/%d/fd/%d" % (thread.tid, signed(fd)))
     if inode is not None:

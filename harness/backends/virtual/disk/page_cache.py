@@ -22,6 +22,10 @@ class PageCache:
         self._closed: dict[Inode, None] = {}
         """Files that have kept their failed pages beyond their last close."""
 
+    @property
+    def may_have_failed_pages(self) -> bool:
+        return bool(self.failed or self._closed)
+
     def evict_closed_files(self, still_open: Collection[Inode]) -> None:
         """Handle the ``failed`` files that nobody has open. Those that are evicted have their on-disk size again."""
         for inode in self.failed:

@@ -74,6 +74,7 @@ static void recover(void) {
     struct record record;
     long length;
     log_file = must(open("log", O_RDWR | O_CREAT | O_APPEND, 0600));
+    posix_fadvise(log_file, 0, 0, POSIX_FADV_DONTNEED); /* the data of a failed sync */
     while ((length = must(read(log_file, &record, sizeof record))) == sizeof record) *record_of(record.key) = record;
     if (length) must(ftruncate(log_file, lseek(log_file, 0, SEEK_END) - length));
     if (!makes("unsynced-recovery")) must(fsync(log_file));
@@ -93,13 +94,25 @@ static void compact(void) {
     log_file = file;
 }
 
+static void sync_log(const struct record *last) {
+    if (fsync(log_file) == 0) return;
+    must(write(creat("sync-failed", 0600), last, sizeof *last));
+    must(-1);
+}
+
+static void check_failed_record_is_gone(void) {
+    struct record failed;
+    if (read(open("sync-failed", O_RDONLY), &failed, sizeof failed) != sizeof failed) return;
+    if (strcmp(record_of(failed.key)->value, failed.value) == 0) abort();
+}
+
 static void answer(int client, const char *request) {
     struct record given = {0};
     sscanf(request + 1, "%15s %15s", given.key, given.value);
     if (*request == 'c') compact();
     if (*request == 'w') {
         must(write(log_file, &given, sizeof given));
-        if (!makes("early-reply")) must(fsync(log_file));
+        if (!makes("early-reply")) sync_log(&given);
         *record_of(given.key) = given;
     }
     dprintf(client, "%s\n", record_of(given.key)->value);
@@ -114,6 +127,7 @@ int main(int count, char **arguments) {
     check_session();
     if (makes("last-stage")) check_stages();
     recover();
+    check_failed_record_is_gone();
 
     static struct pollfd sockets[MOST_CLIENTS];
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(7000)};

@@ -124,6 +124,14 @@ def test_failure_of_an_image_is_neither_reported_nor_a_pass_if_its_plan_passes(p
     assert (outcome.state, outcome.row) == (State.UNCHECKED, None)
 
 
+def test_node_on_an_image_can_drop_the_data_of_a_failed_sync(plan, tmp_path):
+    error = replace(plan.faults[0], kind="sync_error", params={})
+    plan = replace(plan, faults=(error,), virtual=replace(plan.virtual, cached_failed_pages=True))
+    campaign = Campaign(plan, tmp_path, ways=("kill",))
+    outcome = next(one for test, one in campaign.outcomes() if test.found.situation.step == "file:write sync-failed")
+    assert (outcome.state, outcome.ran_plan) == (State.PASSED, False)
+
+
 @pytest.mark.nightly
 def test_step_that_only_a_recovery_takes_gets_an_error_by_replay(plan, tmp_path):
     campaign = Campaign(plan, tmp_path, ways=("power-torn", "eio-once"))
