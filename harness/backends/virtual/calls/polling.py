@@ -18,7 +18,7 @@ from harness.backends.virtual.kernel.descriptors import Result
 from harness.backends.virtual.kernel.epoll import Epoll
 from harness.backends.virtual.kernel.seccomp import When
 from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
-from harness.backends.virtual.kernel.waiting import BAD_DESCRIPTOR, TIMED_OUT, until_ready
+from harness.backends.virtual.kernel.waiting import BAD_DESCRIPTOR, READY, TIMED_OUT, until_ready
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
 from harness.backends.virtual.network.tcp import TcpSocket
 from harness.backends.virtual.network.tcp_segments import OPEN
@@ -86,12 +86,24 @@ def _poll(thread: Thread, address: int, count: int, timeout_ns: int | None, mask
     for fd, events, _returned in asked:
         if fd >= 0:  # poll ignores other entries
             wanted[fd] = wanted.get(fd, 0) | events
-    outcome = yield from until_ready(thread, wanted, timeout_ns, mask)
+    outcome = yield from _until_still_ready(thread, wanted, timeout_ns, mask)
     if outcome != TIMED_OUT:
         return None
     if any(returned for _, _, returned in asked):  # clear the results of an earlier call
         thread.write(address, b"".join(_POLL_FD.pack(fd, events, 0) for fd, events, _ in asked))
     return 0
+
+
+def _until_still_ready(thread: Thread, wanted: dict[int, int], timeout_ns: int | None, mask: int | None) -> Waiting:
+    """During the wait, another thread may close a descriptor and reuse its number. The kernel polls the new one."""
+    machine = thread.machine
+    deadline = None if timeout_ns is None else machine.monotonic() + timeout_ns
+    while True:
+        wait_count = thread.wait_count
+        outcome = yield from until_ready(thread, wanted, timeout_ns, mask)
+        if outcome != READY or thread.wait_count == wait_count or len(thread.process.threads) == 1:
+            return outcome
+        timeout_ns = None if deadline is None else max(0, deadline - machine.monotonic())
 
 
 def _can_send(thread: Thread, asked: list[tuple[int, ...]]) -> bool:
