@@ -9,11 +9,9 @@ from __future__ import annotations
 
 import functools
 import itertools
-import os
 import re
 import shutil
 import threading
-import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import Executor
@@ -29,6 +27,7 @@ from harness.checkers.not_tried import not_tried
 from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.backend_choice import search_backend
 from harness.failures.reproducing.runner import HANG_S, Attempt, Runner, runner_for
+from harness.ipc import processor_time
 from harness.record.excuses import Excuse, from_seed
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import Verdict
@@ -152,7 +151,7 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
         with TemporaryDirectory() as temporary:
             row = run_task(task, hang_s, runner, temporary)
             return replace(row, directory="", archive=archived(Path(row.directory))) if row.directory else row
-    began_s = _processor_s()
+    began_s = processor_time.used_s()
     with nullcontext() if runner.in_memory else remembering(task.memory) as memory:
         plan = fitted(plan, memory, starts_short=task.starts_short) if memory else plan
         run = functools.partial(runner.attempt, plan, scratch, generated=task.generated, limit_s=hang_s)
@@ -164,7 +163,7 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
     if attempt.directory and attempt.verdict is Verdict.PASS and not has_incidents:
         shutil.rmtree(attempt.directory, ignore_errors=True)
         attempt = replace(attempt, directory="")
-    used_s = _processor_s() - began_s + attempt.backend_processor_s
+    used_s = processor_time.used_s() - began_s
     return replace(row_of(task, plan, attempt), learned=learned, images=images, processor_s=round(used_s, 4))
 
 
@@ -174,12 +173,6 @@ def _learned(attempt: Attempt) -> bytes:
     return learned_in(
         Path(attempt.directory), has_passed=attempt.verdict is Verdict.PASS, failed_ns=failed_ns, failed_key=failed_key
     )
-
-
-def _processor_s() -> float:
-    """The processor time of this thread, and of the child processes that have ended."""
-    times = os.times()
-    return time.thread_time() + times.children_user + times.children_system
 
 
 def row_of(task: Task, plan: Plan, attempt: Attempt) -> RunRow:

@@ -150,6 +150,7 @@ class Tracer:
         self._connection = Connection(os.dup(self._socket.fileno()))
         self._heartbeat_pipe, heartbeat_writer = os.pipe()
         self._pidfd: int | None = None
+        self._is_charged = False
         self.simulation = remote_simulation(self.call)
         self.reply = Reply(None, BOOT_NS, [], [])
         """The reply to the latest call."""
@@ -213,6 +214,7 @@ class Tracer:
                 self._send(self.answer_java(reply, tracer_root))
         if isinstance(reply, Reply):
             return reply
+        self._charge_and_kill()
         if isinstance(reply, LimitExceeded):
             raise LimitReached(str(reply))
         if isinstance(reply, Unsupported):
@@ -251,10 +253,14 @@ class Tracer:
         with suppress(OSError):
             pidfd_send_signal(pidfd, signal.SIGKILL)
 
-    def close(self) -> None:
-        if self._pidfd is not None:
+    def _charge_and_kill(self) -> None:
+        if self._pidfd is not None and not self._is_charged:
+            self._is_charged = True
             processor_time.charge(self.pid)
         self.kill()
+
+    def close(self) -> None:
+        self._charge_and_kill()
         self._connection.close()
         self._socket.close()
         os.close(self._heartbeat_pipe)

@@ -165,7 +165,8 @@ class _Tester:
             outcome.state = State.FAILED if has_struck else State.UNREACHED
             return
         discard_record(attempt.directory)
-        outcome.state = _state_without_failure(attempt) if has_struck else State.UNREACHED
+        is_cut_short = not attempt.digest
+        outcome.state = _state_without_failure(attempt) if has_struck or is_cut_short else State.UNREACHED
         if attempt.verdict is not Verdict.PASS:
             outcome.remark = attempt.sentence
         # The failure may depend on timing. After a reply, though, only the plan knows what the client has received.

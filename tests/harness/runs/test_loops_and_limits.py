@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from harness.backends.contract import CannotRun
 from harness.backends.virtual.tracer.processor_limit import BurstLimit
+from harness.campaigns.tasks import Task, run_task
 from harness.errors import UserError
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.findings.symptoms import CRASH, is_similar
@@ -130,3 +131,36 @@ def test_processor_limit_must_be_a_number_of_seconds(tmp_path, value):
 def test_limit_during_the_start_refuses_the_program(tmp_path):
     with pytest.raises(CannotRun, match="memory_mb"):
         results_of(tmp_path, "virtual", "kept = b'x' * (100 << 20)\ntime.sleep(99)", "memory_mb = 48")
+
+
+@pytest.mark.slow
+def test_run_that_meets_a_limit_is_charged_for_its_work(tmp_path):
+    server = "after_first_write()\nwhile True: print(sum(range(10**5)))"
+    plan = plan_with(tmp_path, server, "processor_s = 3", duration_ns=60 * SECOND)
+    row = run_task(Task(plan.strategy, plan.seed, plan=plan), 100, RecordedRunner("virtual"), tmp_path)
+    assert row.undecided == "INCONCLUSIVE"
+    assert row.processor_s > 0.9 * plan.virtual.processor_s  # it is counted in whole ticks
+
+
+REPLACED_DESCRIPTOR = """
+import select
+after_first_write()
+(old, old_peer), (new, new_peer) = socket.socketpair(), socket.socketpair()
+def replace_descriptor():
+    time.sleep(0.05)
+    os.dup2(new.fileno(), old.fileno())
+    old_peer.close()
+    time.sleep(0.05)
+    new_peer.send(b"!")
+_thread.start_new_thread(replace_descriptor, ())
+poll = select.poll()
+poll.register(old, select.POLLIN)
+assert poll.poll(60_000) and old.recv(1) == b"!"
+time.sleep(99)
+"""
+
+
+@pytest.mark.slow
+def test_poll_goes_on_if_another_thread_replaces_its_descriptor(tmp_path):
+    ended = attempt(tmp_path, REPLACED_DESCRIPTOR, "excluded_faults = ('power',)")
+    assert ended.verdict == "PASS", ended.sentence

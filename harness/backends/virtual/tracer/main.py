@@ -60,6 +60,8 @@ _EXHAUSTED = {
     errno.ENOMEM: "memory; free some, or run fewer at once (--jobs)",
 }
 """For an error of the tracer itself: the limit of the host that it has met, and what to do."""
+LAST_WAIT_S = 10
+"""After an error, the harness reads the processor time of the tracer, and then kills it."""
 
 # What a child tells the launcher once it has received a request, or found that the harness has exited
 _FORK_NEXT = b"!"
@@ -124,6 +126,7 @@ def _enter_namespaces(calls: int, heartbeats: int, output: int) -> NoReturn:
             os.waitpid(pid, 0)
     except (Disturbed, LimitExceeded, Unsupported) as error:
         connection.send(error)
+        connection.poll(LAST_WAIT_S)
     except (EOFError, ConnectionError):
         pass
     except KeyboardInterrupt:  # Ctrl-C does not reach this process group
