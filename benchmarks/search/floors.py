@@ -10,6 +10,9 @@ from harness.devtools.known_bugs.releases.tables import is_found
 from harness.devtools.known_bugs.state import Score, read_lines
 from harness.runs.system_plan import DEFAULT_STRATEGY
 
+TRACED_DEFECTS = {"redis-8.8.0": "Bad file format reading the append only file"}
+"""A part of the title of each finding that is known to be real; see benchmarks/hunt/without-reproducer.md."""
+
 
 def current_scores(file: Path) -> list[Score]:
     """The latest score of each release. The file also holds those of earlier nights, which must not count."""
@@ -36,4 +39,8 @@ def floor(file: Path, bugs: int, passing: int) -> None:
 
 
 def _has_passed(score: Score) -> bool:
-    return score.verdicts.keys() - {"INCONCLUSIVE"} == {"PASS"}
+    defect = TRACED_DEFECTS.get(score.row)
+    verdicts = score.verdicts.keys() - {"INCONCLUSIVE"}
+    if defect and score.unmatched and all(defect in failure.title for failure in score.unmatched):
+        verdicts.discard("FAIL")
+    return verdicts == {"PASS"}

@@ -11,7 +11,7 @@ from benchmarks.search.campaigns import Episode, Run
 from benchmarks.search.oracle import BUGS
 from benchmarks.search.tables import OTHERS, RAREST
 from benchmarks.stores import __main__ as stores
-from harness.devtools.known_bugs.state import BugResult, Score
+from harness.devtools.known_bugs.state import BugResult, Score, Unmatched
 from harness.record import state_file
 
 
@@ -45,6 +45,11 @@ def newest(**verdicts):
     return Score("etcd-3.5.30", (), "abc", "tonight", "storm", 120, verdicts, {}, ())
 
 
+def failed_redis(*titles):
+    failures = tuple(Unmatched(title, 1, 5) for title in titles)
+    return Score("redis-8.8.0", (), "abc", "tonight", "storm", 120, {"PASS": 1, "FAIL": 2}, {}, failures)
+
+
 @pytest.mark.parametrize(
     ("option", "scores", "exit_code"),
     [
@@ -55,6 +60,8 @@ def newest(**verdicts):
         ("--passing=1", [newest(PASS=2, INCONCLUSIVE=1)], 0),
         ("--passing=1", [newest(PASS=2, FAIL=1)], 1),
         ("--passing=1", [newest(INCONCLUSIVE=2)], 1),
+        ("--passing=1", [failed_redis(floors.TRACED_DEFECTS["redis-8.8.0"])], 0),
+        ("--passing=1", [failed_redis(floors.TRACED_DEFECTS["redis-8.8.0"], "Lost write")], 1),
     ],
 )
 def test_floor_counts_only_confirmed_results_of_this_source(monkeypatch, tmp_path, option, scores, exit_code):
