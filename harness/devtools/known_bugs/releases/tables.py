@@ -28,8 +28,7 @@ The time is the campaign's processor time at the end of that run.
 Bugs that break the same rule are told apart by their *signs*: traces in the run, such as a member that is behind after
 an interrupted compaction.
 A bug counts once, in any release before the fixed one, unless it is known to be younger than that release.
-Scores of version 0.6.0, such as those of `d7b1667e` and `342244c5`, come from a search without crash images,
-and looked for a bug only in the release under which it is listed.
+The scores of `342244c5` come from version 0.6.0, whose search has no crash images.
 To rank two searches, [compare them side by side](../internals/search.md#measuring-a-change).
 
 The retest is only two runs of a plan that is not shrunk, and the fixed release has many other fixes too.
