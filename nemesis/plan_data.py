@@ -107,6 +107,8 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     names: tuple[str, ...] = ()
     """The names of Maelstrom nodes, if they are not n0, n1, …"""
+    shared_localhost: bool = False
+    """With `system`: `localhost` reaches whichever node has bound the port, as if all ran on one machine."""
 
 
 class Timing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
