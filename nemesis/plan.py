@@ -36,6 +36,7 @@ _OMITTED_IF_UNUSED = (
     "workload.examples",
     "workload.audit",
     "workload.patient",
+    "workload.waits",
     "timing.adaptive",
     "steps",
     "exact_slowdowns",
@@ -194,6 +195,12 @@ def _json_problem(text: str, data: bytes) -> str:
     line = before.count(b"\n") + 1
     column = len(before) - before.rfind(b"\n")
     return f"line {line}, column {column}: not JSON: {text}"
+
+
+def longest_operation_ns(plan: Plan) -> int:
+    """How long operations can go on after the load stops. One may wait for a client, and then for its answer."""
+    timeouts = 2 if plan.workload.waits else 1
+    return timeouts * plan.timing.operation_timeout_ns
 
 
 def scaled(plan: Plan, factor: float) -> Plan:

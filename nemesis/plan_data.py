@@ -167,8 +167,7 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     clients: int = 8
     """The number of clients.
 
-    Each has one operation in flight. Operations queue for a free client, and are dropped and counted if the queue is
-    full.
+    Each has one operation in flight. Operations queue for a free client; see `waits`.
     """
     rate: float = 200.0
     """Operations per second, over all clients. 0: each client sends its next request as soon as it has a reply."""
@@ -225,6 +224,11 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     It is set for you, as `audit` is. Without it, `trusted` is ignored if a method reads it, and a client's `Decimal`
     is always recorded as text.
+    """
+    waits: bool = False
+    """An operation waits for a free client until its timeout. If false, at most ten wait for each client.
+
+    For the built-in Paxos it is set for you, except in stored plans and for the loads that the simulator's search generates.
     """
 
 

@@ -99,7 +99,8 @@ class BlackBoxClients:
         rate = plan.workload.rate
         read_share = workload.delegate_reads() if self._pinned else 0.0
         interval_ns = 1e9 / (rate * (1 - read_share)) if rate > 0 else 0.0
-        self._schedule = Schedule(interval_ns, self._roaming_count, draw, self.lock)
+        wait_ns = plan.timing.operation_timeout_ns if plan.workload.waits else 0
+        self._schedule = Schedule(interval_ns, self._roaming_count, draw, self.lock, wait_ns)
         self._reader_rate = 0.0
         if read_share:
             self._reader_rate = rate * read_share / len(self.nodes) or READS_WITHOUT_RATE

@@ -10,11 +10,18 @@ WAITING_PER_CLIENT = 10
 
 
 class Schedule:
-    """``interval_ns`` is the mean time between operations, or 0 for no limit. ``lock`` also guards ``draw``."""
+    """``interval_ns`` is the mean time between operations, or 0 for no limit. ``lock`` also guards ``draw``.
 
-    def __init__(self, interval_ns: float, clients: int, draw: Draw, lock: AbstractContextManager[object]) -> None:
+    With ``timeout_ns``, an operation is shed once it is overdue by that time, however many are waiting.
+    """
+
+    def __init__(
+        self, interval_ns: float, clients: int, draw: Draw, lock: AbstractContextManager[object], timeout_ns: int = 0
+    ) -> None:
         self._interval_ns = interval_ns
         self._max_overdue = WAITING_PER_CLIENT * clients
+        if timeout_ns and interval_ns:
+            self._max_overdue = int(timeout_ns / interval_ns)
         self._draw = draw
         self._lock = lock
         self._next_due_ns = 0

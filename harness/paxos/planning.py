@@ -45,7 +45,7 @@ def simulated_tasks(given: Given) -> TaskMaker:
         nodes=given.get("nodes"),
         duration_ns=given.get("duration_ns"),
         settle_ns=given.get("settle_ns"),
-        workload=load and replace(load, settle_rate=settle_share(load.rate)),
+        workload=load and replace(load, settle_rate=settle_share(load.rate), waits=True),
         reads=given.get("reads"),
     )
     return lambda seed: Task(given.get("strategy", "portfolio"), seed or 0, frame)
@@ -88,6 +88,7 @@ def _real_time_plan(strategy: str, seed: int | None, frame: Frame, kinds: tuple[
     first = int(time.time()) % 1_000_000 if seed is None else seed
     for candidate in range(first, first + (SEEDS_TRIED if seed is None else 1)):
         plan = generate(strategy, candidate, frame)
+        plan = replace(plan, workload=replace(plan.workload, waits=True))
         if base.workload.keys * base.workload.value_bytes > LARGE_STATE_BYTES:
             page_bytes = max(plan.limits.page_bytes, base.limits.page_bytes)
             plan = replace(plan, limits=replace(plan.limits, page_bytes=page_bytes))

@@ -1,4 +1,4 @@
-"""Operations that were due but never started, because every client was busy and too many were waiting already.
+"""Operations that were due but never started, because every client was busy.
 
 The history has no rows for them. The load generator tallies them, and the run records the tally as a note.
 """
@@ -15,7 +15,8 @@ BURST_GAP_NS = 250_000_000
 
 
 class Unstarted:
-    def __init__(self) -> None:
+    def __init__(self, max_bursts: int | None = MAX_BURSTS) -> None:
+        self._max_bursts = max_bursts
         self.bursts: list[tuple[int, int, int]] = []
         """(first due time, last due time, number of operations), on the record's clock."""
 
@@ -23,7 +24,7 @@ class Unstarted:
         if self.bursts:
             earlier_first_ns, earlier_last_ns, earlier_count = self.bursts[-1]
             is_near = earlier_first_ns <= first_ns <= earlier_last_ns + BURST_GAP_NS
-            if is_near or len(self.bursts) >= MAX_BURSTS:
+            if is_near or len(self.bursts) == self._max_bursts:
                 self.bursts[-1] = (earlier_first_ns, max(last_ns, earlier_last_ns), earlier_count + count)
                 return
         self.bursts.append((first_ns, last_ns, count))

@@ -37,6 +37,8 @@ WITH_TRIGGERS_NS = 30 * SECOND
 """The shortest default duration of a plan whose faults wait for triggers."""
 NO_ARGUMENTS = ("--",)
 """``--system "FILE --"`` runs a plan without the arguments that it has stored."""
+_ALWAYS_STORED_LOAD = {"clients", "rate", "settle_rate", "keys", "mix", "lists_apart", "value_bytes", "operations"}
+"""Every release writes these fields of ``workload``, so a plan that lacks one is handwritten."""
 
 
 class PlanField(NamedTuple):
@@ -157,6 +159,9 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
 
 def _completed_for_paxos(written: PlanJson) -> PlanJson:
     """The defaults are those of ``Plan``, which are what a stored plan ran with. A handwritten one gets today's protocol."""
+    load = written.get("workload", {})
+    if isinstance(load, dict) and not load.keys() >= _ALWAYS_STORED_LOAD:
+        written = written | {"workload": {"waits": True} | load}
     timing = written.get("timing", {})
     if "version" in written or not isinstance(timing, dict):
         return written

@@ -49,7 +49,7 @@ from harness.runs.variables import with_variables
 from harness.runs.watchdog import Aborted, Watchdog
 from harness.systems.secret_values import collecting_given_secrets, secrets_of
 from nemesis.deadline import Deadline
-from nemesis.plan import MILLISECOND, SECOND, Plan, scaled, validate
+from nemesis.plan import MILLISECOND, SECOND, Plan, longest_operation_ns, scaled, validate
 from nemesis.port import UNPLANNED, Evidence
 from nemesis.scheduler import Edge
 
@@ -443,7 +443,7 @@ class Run:
             self._await_client_progress()
             self._procedure.before_load_stops()
         self.backend.send_to_clients("stop")
-        self.wait_until(self.nothing_in_flight, self.plan.timing.operation_timeout_ns + SECOND)
+        self.wait_until(self.nothing_in_flight, longest_operation_ns(self.plan) + SECOND)
         if self._left_broken:
             self._heal_rest()
             self.phase = "settle"

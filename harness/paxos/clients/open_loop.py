@@ -3,9 +3,7 @@
 Rules
 * Each operation records its scheduled start (``intended_ns``, used for latency) and the time just before its first send
   (``time_ns``, used by the checkers).
-* A logical client has one operation in flight. If no client is idle, a new operation waits in a bounded backlog.
-  Operations that do not fit are dropped, and counted in ``shed``. ``unstarted`` has their due times, and also
-  those of the backlog when the load stops.
+* A logical client has one operation in flight. If no client is idle, a new operation waits (``backlog.py``).
 * The invocation is recorded before its first message leaves.
 * A client whose operation ended in ``info`` continues under a new client id,
   because that operation may still take effect.
@@ -18,16 +16,18 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from harness.paxos.clients.backlog import Backlog, BoundedBacklog, TimedBacklog
 from harness.paxos.clients.malformed import malformed_request
 from harness.paxos.workload import Intent, MixedWorkload
 from harness.record.rows import NO_NODE, Operation
-from harness.record.unstarted import Unstarted
+from harness.record.unstarted import MAX_BURSTS, Unstarted
 from nemesis.draws import Draw, sample
 from nemesis.plan import Workload
 from paxos_impl.client import LOCAL_READ, ClientConfig, ClientSession, Finished
 from paxos_impl.messages import CLIENT_SERIAL_BITS, AnyMessage, LocalValue, Reply
 
 BACKLOG_PER_CLIENT = 10
+"""Without ``workload.waits``."""
 _ANSWERS = (Reply, LocalValue)
 
 
@@ -41,6 +41,8 @@ class LogicalClient:
     seq: int = 0
     """The seq of the operation in flight, as recorded in the history."""
     ok_count: int = 0
+    began_ns: int = 0
+    """When its latest operation was first sent."""
 
 
 @dataclass(eq=False, repr=False)
@@ -58,8 +60,7 @@ class OpenLoop:
 
     def __post_init__(self) -> None:
         self.outbox: list[tuple[int, AnyMessage]] = []
-        self.shed = 0
-        self.unstarted = Unstarted()
+        self.unstarted = Unstarted(max_bursts=None if self.workload.waits else MAX_BURSTS)
         self.started = 0
         self.in_flight = 0
         self._serial = self.first_serial
@@ -68,8 +69,7 @@ class OpenLoop:
         self._closed_loop = not self._interval_ns
         self._next_ns: int | None = None
         """The scheduled start of the next operation."""
-        self._backlog: deque[int] = deque()
-        """The scheduled starts of the operations that wait for an idle client."""
+        self._backlog = self._new_backlog()
         self._final_reads: deque[Intent] = deque()
         self._deadlines: list[tuple[int, int]] = []
         """A heap of (deadline, client index). An entry stays when its deadline changes, and is dropped at the top."""
@@ -93,18 +93,22 @@ class OpenLoop:
     @property
     def waiting_ns(self) -> tuple[int, ...]:
         """When the operations that wait for an idle client were due."""
-        return tuple(self._backlog)
+        return tuple(self._backlog.due_ns)
+
+    @property
+    def shed(self) -> int:
+        """The number of operations that were dropped while the load ran."""
+        return self._backlog.shed
 
     def slow_down(self, share: float) -> None:
         self._interval_ns /= share
 
     def stop(self) -> None:
-        """Start no new operations. Those in flight continue."""
+        """No further operation becomes due. Those in flight continue, and with ``workload.waits`` those that wait."""
         self._next_ns = None
         self._closed_loop = False
-        for due_ns in self._backlog:
-            self.unstarted.add(due_ns, due_ns, 1)
-        self._backlog.clear()
+        if not self.workload.waits:
+            self._backlog.abandon()
 
     def read_back(self, now_ns: int) -> None:
         """Read every key once, ahead of other waiting operations."""
@@ -130,11 +134,8 @@ class OpenLoop:
                 self._next_ns = None
             elif self._idle:
                 self._begin(self._idle.popleft(), intended_ns, now_ns)
-            elif len(self._backlog) < BACKLOG_PER_CLIENT * len(self.clients):
-                self._backlog.append(intended_ns)
             else:
-                self.shed += 1
-                self.unstarted.add(intended_ns, intended_ns, 1)
+                self._backlog.add(intended_ns)
         deadlines = self._deadlines
         while deadlines and deadlines[0][0] <= now_ns:
             at_ns, index = heapq.heappop(deadlines)
@@ -157,6 +158,7 @@ class OpenLoop:
 
     def give_up(self, now_ns: int) -> None:
         """End the run: operations still in flight get an unknown outcome."""
+        self._backlog.abandon()
         for client in self.clients:
             if client.intent is not None:
                 self._complete(client, Finished("info", result=None, node=NO_NODE, error="run ended"), now_ns)
@@ -186,7 +188,13 @@ class OpenLoop:
     # -- internals -----------------------------------------------------------------------------------------------------
 
     def _limit_reached(self) -> bool:
-        return 0 < self.workload.operations <= self.started
+        waiting = len(self._backlog.due_ns) if self.workload.waits else 0
+        return 0 < self.workload.operations <= self.started + waiting
+
+    def _new_backlog(self) -> Backlog:
+        if self.workload.waits:
+            return TimedBacklog(self.unstarted, self.config.timeout_ns)
+        return BoundedBacklog(self.unstarted, BACKLOG_PER_CLIENT * self.workload.clients)
 
     def _new_session(self) -> ClientSession:
         self._serial += 1
@@ -199,6 +207,7 @@ class OpenLoop:
     def _begin(self, client: LogicalClient, intended_ns: int, now_ns: int) -> None:
         intent = self._final_reads.popleft() if self._final_reads else self.intents.next()
         client.intent = intent
+        client.began_ns = now_ns
         session = client.session
         seq = client.seq = session.invoke(now_ns, intent.f, intent.key, intent.value, intent.expected)
         self.started += 1
@@ -219,8 +228,8 @@ class OpenLoop:
             self._complete(client, finished, now_ns)
             if self._final_reads:
                 self._begin(client, now_ns, now_ns)
-            elif self._backlog:
-                self._begin(client, self._backlog.popleft(), now_ns)
+            elif (due_ns := self._backlog.take(now_ns, busy_ns=now_ns - client.began_ns)) is not None:
+                self._begin(client, due_ns, now_ns)
             elif self._closed_loop and not self._limit_reached():
                 self._begin(client, now_ns, now_ns)
             else:

@@ -1,7 +1,7 @@
 """A client process, which runs some of the plan's logical clients behind one address.
 
 The harness sends commands as ``[name, serial number]``. The names are: ``start``; ``mark`` (count progress from here);
-``read_back`` (the first process reads every key); ``stop`` (start no new operations); ``finish`` (abandon operations in
+``read_back`` (the first process reads every key); ``stop`` (no further operation is due); ``finish`` (abandon operations in
 flight, and exit). The first process also runs the operators (clients that request membership changes), whose commands
 are ``["change_members", number, fault, [[add, remove], ...]]`` and ``["end_change", number, fault]``.
 
@@ -78,6 +78,7 @@ class ClientProcess:
             pass
         self.loop.give_up(time.monotonic_ns())
         self.writer.write(self.rows)
+        self._write_unstarted(time.monotonic_ns())
         return EXIT_STOPPED
 
     def _timeout_ms(self) -> float:
@@ -151,15 +152,14 @@ class ClientProcess:
         elif word == "mark":
             self.marked = [client.ok_count for client in self.loop.clients]
         elif word == "stop":
-            self._stop_load(now_ns)
+            self.loop.stop()
         elif word == "read_back" and self.mailbox.address == FIRST_CLIENT_ADDRESS:
             self.loop.read_back(now_ns)
         elif word == "finish":
             self.finished = True
         self._report_ns = now_ns
 
-    def _stop_load(self, now_ns: int) -> None:
-        self.loop.stop()
+    def _write_unstarted(self, now_ns: int) -> None:
         if notes := self.loop.unstarted.notes(now_ns):
             with closing(RowWriter(self._notes_path)) as writer:
                 writer.write(notes)

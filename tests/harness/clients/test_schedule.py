@@ -13,3 +13,10 @@ def test_due_operations_are_claimed_or_counted_as_unstarted_but_none_is_due_whil
     schedule.suspend(995)
     schedule.claim(5000)
     assert len(claimed) + count_unstarted(schedule.unstarted.notes(0), None) == 100
+
+
+def test_with_a_timeout_the_number_of_clients_does_not_decide_what_is_shed():
+    for clients in (1, 32):
+        schedule = Schedule(interval_ns=10, clients=clients, draw=lambda: 0.5, lock=nullcontext(), timeout_ns=600)
+        schedule.restart(0)
+        assert (schedule.claim(1000), schedule.shed) == (400, 40)

@@ -29,7 +29,7 @@ from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
 from harness.record.results import Violation
 from harness.record.rows import UNPLANNED, FaultEvent
 from harness.record.unstarted import Unstarted
-from nemesis.plan import SECOND, Plan
+from nemesis.plan import SECOND, Plan, longest_operation_ns
 
 COLLECT_AFTER = 500_000
 """Allocations between two garbage collections."""
@@ -194,7 +194,7 @@ class Simulation:
     def _finish_operations(self) -> None:
         timing = self.plan.timing
         self.clients.stop()
-        self._await_answers(self.loop.now_ns + timing.operation_timeout_ns + timing.client_retry_ns)
+        self._await_answers(self.loop.now_ns + longest_operation_ns(self.plan) + timing.client_retry_ns)
         self.clients.give_up(self.loop.now_ns)
         self._await_catch_up()
 
