@@ -6,6 +6,7 @@ from nemesis.children import process_in_words
 from nemesis.dates import DAY_NS, YEAR_NS
 from nemesis.faults import KINDS, Fault, Parameter, fault_params, ignores_target
 from nemesis.faults.disk_full import SHORT_WRITE, THIS_CALL
+from nemesis.faults.messages import WITHIN
 from nemesis.faults.verify import VERIFY
 
 _UNITS = (
@@ -100,7 +101,7 @@ def _parameter_in_words(name: str, value: Parameter) -> str:
     if name == "calls":
         return {THIS_CALL: "for one call", SHORT_WRITE: "as a short write"}.get(str(value), "")
     if name == "way":
-        return "only incoming" if value == "in" else "only outgoing"
+        return {"in": "only incoming", "out": "only outgoing", WITHIN: "between its own processes"}[str(value)]
     template = _PARAMETER_PHRASES.get(name, name.removesuffix("_ns").replace("_", " ") + " {}")
     return template.format(human_ns(int(value)) if name.endswith("_ns") else value)
 

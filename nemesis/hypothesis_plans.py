@@ -16,6 +16,7 @@ from hypothesis.errors import InvalidArgument
 
 from nemesis.faults import KINDS, TARGETS, Fault, Parameter, ParameterSpec
 from nemesis.faults.fault import LONGEST_NS
+from nemesis.faults.messages import WITHIN
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, members
 from nemesis.strategies.frame import cluster_of
 from nemesis.strategies.moves import KINDS_AND_WEIGHTS, timeout_ns
@@ -124,7 +125,7 @@ def _parameters(plan: Plan, specs: dict[str, ParameterSpec]) -> dict[str, st.Sea
 
 def _parameter(spec: ParameterSpec) -> st.SearchStrategy[Parameter]:
     if spec.choices:
-        return st.sampled_from(spec.choices)
+        return st.sampled_from([choice for choice in spec.choices if choice != WITHIN])  # it needs a traced system
     if isinstance(spec.default, str):
         return st.just(spec.default)
     assert spec.lowest is not None and spec.highest is not None

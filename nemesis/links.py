@@ -4,8 +4,8 @@ The simulated network and the link proxy for real processes both use the class `
 
 Rules
 -----
-* A link is directed: (source id, target id). All clients together count as one endpoint, ``CLIENTS``; the link from an
-  agent to itself is never faulted.
+* A link is directed: (source id, target id). All clients together count as one endpoint, ``CLIENTS``. The link from a
+  node to itself joins its processes, and only a fault with ``way = "within"`` affects it.
 * A message's fate is decided when it is sent. A message in flight when a partition begins still arrives. A delayed
   message still arrives late after the fault ends, so healing is complete only when the longest delay has passed.
 * Several faults on one link act in the order of their stages: partition, drop, duplicate, delay, reorder, throttle.
@@ -15,7 +15,7 @@ Rules
 * A link without faults costs one dictionary look-up: ``links.by_link.get((source, target))`` is None. The dictionary is
   never replaced, so a caller may cache its bound method ``get``.
 
-Not injected: damaged messages (a frame arrives whole or not at all), and loss inside a host.
+Not injected: damaged messages (a frame arrives whole or not at all), and loss in a pipe.
 """
 
 from collections.abc import Sequence
@@ -139,6 +139,15 @@ class Links:
             else:
                 rule.tally.dropped_earlier[dropped_by] = rule.tally.dropped_earlier.get(dropped_by, 0) + 1
         return tuple(copies)
+
+    def lateness_ns(self, node: int, now_ns: int) -> int:
+        """The delay of a message sent now through one of the node's pipes, which never lose or repeat one."""
+        copies = [0]
+        for rule in self.by_link.get((node, node), ()):
+            if rule.only_delays:
+                rule.tally.seen += 1
+                copies = rule.apply(copies, now_ns)
+        return copies[0]
 
     def resets_connection(self, source: int, target: int) -> bool:
         """Whether TCP data that ``fate`` has not lost must be replaced by a reset of its connection."""

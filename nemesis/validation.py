@@ -26,6 +26,7 @@ from nemesis.faults import (
 )
 from nemesis.faults.disk_full import SHORT_WRITE, THIS_CALL
 from nemesis.faults.fault import UNTIL_THE_END
+from nemesis.faults.messages import WITHIN
 from nemesis.plan_data import Plan
 from nemesis.sites import BEFORE_DIVISIBLE, BEFORE_GROWING, PREFIXES, moment_of
 from nemesis.steps import CLIENTS, step_problems
@@ -121,6 +122,8 @@ def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator
         yield from _chained(where, fault, plan, members)
         yield from _fault(where, with_names, plan, members)
         yield from _observable(f"{where}.trigger", fault.trigger, black_box=not plugin.traces_protocol)
+        if fault.params.get("peer") and fault.params.get("way") == WITHIN:
+            yield f"{where}.params.peer: messages within a node have no peer; leave out peer or way"
         if fault.params.get("peer") == ALL_CLIENTS and not plan.client_links_faulty:
             yield (
                 f"{where}.params.peer: faults do not affect the clients' links by default; "

@@ -12,7 +12,7 @@ from harness.record.periods import Period
 from harness.record.rows import AgentEvent, FaultEvent, joint_evidence, with_final_restart
 from nemesis.evidence import NOT_LANDED
 from nemesis.faults import ALL_CLIENTS, KINDS, KindsWhere, Parameter, Trait, fault_params, has_trait, kinds_with
-from nemesis.faults.messages import WHICH_LINKS
+from nemesis.faults.messages import WHICH_LINKS, WITHIN
 from nemesis.faults.partition import CUT_LINKS
 from nemesis.plan import Plan, members
 
@@ -216,6 +216,8 @@ def _partitioned(fault: _Injected, names: Sequence[str], ends: Sequence[str]) ->
 
 
 def _links(targets: Sequence[str], others: Sequence[str], way: str) -> list[Link]:
+    if way == WITHIN:
+        return [(target, target) for target in targets]
     outward = [(target, other) for target, other in product(targets, others) if target != other]
     inward = [(other, target) for target, other in outward]
     return {"out": outward, "in": inward, "both": outward + inward}[way]

@@ -25,6 +25,7 @@ from nemesis.adaptive_scheduler import AdaptiveScheduler
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.children import CHILD, ChildHost, is_child
 from nemesis.faults import KINDS, KINDS_ON_CHILD, KindsWhere, Trait, has_trait, kinds_with
+from nemesis.faults.messages import WITHIN
 from nemesis.faults.processes import ProcessHost
 from nemesis.faults.verify import VERIFY
 from nemesis.phases import split_anchor
@@ -40,6 +41,9 @@ from nemesis.storm.scheduler import StormScheduler
 from nemesis.suggest import did_you_mean
 from nemesis.triggers import ROLES, event_of, parse_trigger
 
+WITHIN_NEEDS_VIRTUAL_TIME = (
+    "only virtual time can disturb the messages between the processes of one node; use torture simulate --system"
+)
 _KNOWN_SITES: ContextVar[Callable[[], Memory | None]] = ContextVar("known_sites", default=lambda: None)
 
 
@@ -83,6 +87,8 @@ def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
     for index, fault in enumerate(plan.faults):
         if fault.while_forming and not sees_code:
             raise UserError(f"faults[{index}]: while_forming needs virtual time; use torture simulate --system")
+        if fault.params.get("way") == WITHIN and not sees_code:
+            raise UserError(f"faults[{index}]: {WITHIN_NEEDS_VIRTUAL_TIME}")
         for event in (event_of(fault.trigger), event_of(fault.until)):
             is_written_step = bool(split_anchor(event)[1]) and not fault.scenario
             is_call = event.startswith(BEFORE) or operation_of(event) == "allocate" or is_request(event)
@@ -92,7 +98,7 @@ def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
                 )
     if plan.storm is None:
         return
-    impossible = impossible_kinds(system_of(plan), plan.cluster.nodes, unsupported)
+    impossible = impossible_kinds(system_of(plan), plan.cluster.nodes, unsupported, plan.storm.kinds)
     if plan.storm.kinds and all(kind in impossible for kind in plan.storm.kinds):
         raise UserError("; ".join(f"--faults {kind}: {impossible[kind]}" for kind in plan.storm.kinds))
 
@@ -143,12 +149,22 @@ def excluded_kinds(system: System) -> tuple[str, ...]:
     return tuple(dict.fromkeys(excluded))
 
 
-def impossible_kinds(system: System, nodes: int, unsupported: Mapping[str, str]) -> dict[str, str]:
-    """Fault kind -> why it cannot be used on this system. ``unsupported``: the backend's reasons."""
+def impossible_kinds(
+    system: System, nodes: int, unsupported: Mapping[str, str], requested: tuple[str, ...] = ()
+) -> dict[str, str]:
+    """Fault kind -> why it cannot be used on this system. ``unsupported``: the backend's reasons.
+
+    On a single node, a ``requested`` link fault acts between the node's processes.
+    """
     why = {VERIFY: "it is a step of a plan, not a fault"}
     if nodes == 1:
         links = (kind.name for kind in KINDS.values() if kind.device == "link")
         why |= dict.fromkeys(links, "a single node has no links to others; use --nodes")
+        for kind in {kind for kind in requested if "way" in KINDS[kind].params}:
+            if "stall" in unsupported:
+                why[kind] += ", or torture simulate --system for the messages between its processes"
+            else:
+                del why[kind]
     if not system.actions:
         why["action"] = "the system declares no `actions`"
     if "drop" in unsupported:
@@ -162,7 +178,8 @@ def offer_of(plan: Plan, backend: Backend) -> Offer:
     """What the default strategy, ``storm``, can use on this system and backend."""
     system = system_of(plan)
     unsupported = backend.unsupported_kinds()
-    impossible = impossible_kinds(system, len(backend.agents()), unsupported)
+    requested = plan.storm.kinds if plan.storm else ()
+    impossible = impossible_kinds(system, len(backend.agents()), unsupported, requested)
     if not isinstance(backend, ProcessHost):
         impossible |= dict.fromkeys(KindsWhere(lambda kind: kind.device == "lifecycle"), "")
     cluster = cast(BlackBoxBackend, backend).cluster

@@ -10,6 +10,7 @@ from nemesis.port import Parameter
 class Delay(OnMessages):
     effect = "delayed"
     stage = 4
+    only_delays = True
 
     def configure(self, params: dict[str, Parameter], key: str) -> None:
         self.delay_ns = int(params["delay_ns"])

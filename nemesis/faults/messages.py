@@ -21,13 +21,17 @@ ALL_CLIENTS = "clients"
 """The value of a link fault's parameter ``peer`` that selects the links to and from all clients."""
 NOBODY_TALKS = "nobody_talks"
 """The evidence key which says that the nodes on a link fault's links never send each other anything, by design."""
+WITHIN = "within"
+"""The value of a link fault's parameter ``way`` that selects the messages between the processes of one node."""
 Link = tuple[int, int]
 
 PROBABILITY = ParameterSpec(0.3, 0.0, 1.0, about="the fraction of messages that are affected")
 JITTER = ParameterSpec(5_000_000, 0, LONGEST_NS, about="the maximum additional random delay, ns")
 WHICH_LINKS: dict[str, ParameterSpec] = {
     "way": ParameterSpec(
-        "both", choices=("both", "in", "out"), about="in: messages to the target; out: messages from it"
+        "both",
+        choices=("both", "in", "out", WITHIN),
+        about="in: messages to the target; out: messages from it; within: between its own processes (virtual time)",
     ),
     "peer": ParameterSpec(
         "",
@@ -68,6 +72,7 @@ class OnMessages:
     """The name of the counter for the fault's intended effect, such as ``dropped``."""
     stage: ClassVar[int]
     """Several faults on one link act in the order of their stages."""
+    only_delays: ClassVar[bool] = False
     no_effect_reason: ClassVar[str] = "by chance it affected none of the {count} messages on its links"
     """The explanation if messages reached the fault but none was affected."""
 
@@ -164,6 +169,8 @@ class OnLinks(Steps):
     def more_effective(self, fault: Fault, params: Mapping[str, Parameter], heartbeat_ns: int) -> Fault:
         """Retry the fault on all links, with a probability of at least 0.5."""
         kept = {name: value for name, value in fault.params.items() if name not in ("peer", "way")}
+        if params.get("way") == WITHIN:
+            kept["way"] = WITHIN
         if "probability" in params:
             kept["probability"] = max(float(params["probability"]), 0.5)
         return replace(fault, target="all", params=kept)
@@ -177,10 +184,12 @@ def _why_no_link(active: Active) -> str:
 
 
 def touched(agents: Sequence[AgentView], targets: Sequence[int], *, way: str, peer: str, clients: bool) -> list[Link]:
-    """The targets' links in direction ``way`` (in, out or both).
+    """The targets' links in direction ``way`` (in, out, both or within).
 
     ``peer`` restricts them to one node or to the clients.
     """
+    if way == WITHIN:
+        return [(target, target) for target in targets]
     others = [view.id for view in agents if not peer or view.name == peer]
     if clients and peer in ("", ALL_CLIENTS):
         others.append(CLIENTS)

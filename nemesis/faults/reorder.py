@@ -9,6 +9,7 @@ from nemesis.faults.traits import Trait
 class Reorder(OnMessages):
     effect = "reordered"
     stage = 5
+    only_delays = True
 
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
         if (self.limit and self.limit_reached()) or self.draw() >= self.probability:

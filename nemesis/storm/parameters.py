@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from nemesis.draws import weighted
 from nemesis.faults import KINDS, Parameter
+from nemesis.faults.messages import WITHIN
 from nemesis.plan import SECOND
 from nemesis.storm import tuning
 from nemesis.storm.dice import Dice
@@ -64,6 +65,14 @@ def parameters(kind: str, dice: Dice, offer: Offer) -> Parameters:
     if kind == "corrupt" and offer.corruptions != ("bit",):
         return {"damage": dice.pick(offer.corruptions)}
     return _GENERATORS[kind](dice) if kind in _GENERATORS else {}
+
+
+def within_node(params: Parameters) -> Parameters:
+    """Turn a link fault on the node's own processes. A constant delay would keep all their messages in order."""
+    turned: Parameters = {**params, "way": WITHIN, "peer": ""}
+    if "delay_ns" in params:
+        turned["jitter_ns"] = params["delay_ns"]
+    return turned
 
 
 def bounded(kind: str, params: Parameters) -> Parameters:

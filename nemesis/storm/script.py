@@ -15,7 +15,7 @@ from nemesis.storm import tuning
 from nemesis.storm.episode import LOAD, STIMULUS, STRIKE, WHOLE_EPISODE, Opening
 from nemesis.storm.kinds import ACTION, OUTAGES
 from nemesis.storm.ladders import PERIODIC_WORK
-from nemesis.storm.parameters import Parameters, bounded, parameters
+from nemesis.storm.parameters import Parameters, bounded, parameters, within_node
 from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.sizes import value_bytes
@@ -82,6 +82,8 @@ class Script:
         chosen = parameters(kind, self.dice, self.scene.offer) | dict(params or {})
         if chosen.get("unsynced") in REORDERING_MODES and fields["name"] != STRIKE:
             chosen["unsynced"] = "torn"  # reordering excuses a failed start, which other parts are there to expose
+        if len(self.cluster.nodes) == 1 and "way" in KINDS[kind].params:
+            chosen = within_node(chosen)
         if kind == "surge":
             chosen = self._fitted_load(target, chosen)
         self.faults.append(Fault(kind, target, duration_ns=length_ns, params=bounded(kind, chosen), **fields))

@@ -29,6 +29,7 @@ from harness.record.rows import UNPLANNED
 from nemesis.aliases import uses_aliases
 from nemesis.calls import SKIPPED_CALLS
 from nemesis.faults import KINDS, Fault, ignores_target
+from nemesis.faults.messages import WITHIN
 from nemesis.triggers import SIMULATOR_ONLY, parse_trigger
 
 NAME = "evidence"
@@ -51,7 +52,8 @@ def _client_links_hint(case: Case, fault: FaultResult) -> str:
     planned = case.plan.faults[fault.index]
     facts = facts_of(fault)
     saw_nothing = KINDS[fault.kind].device == "link" and not facts.not_injected and not facts.messages
-    could_hit_clients = not ignores_target(planned) and not planned.params.get("peer")
+    names_links = planned.params.get("peer") or planned.params.get("way") == WITHIN
+    could_hit_clients = not ignores_target(planned) and not names_links
     if saw_nothing and could_hit_clients and not case.plan.client_links_faulty:
         return '; to affect the links to clients too, set "client_links_faulty": true in the plan'
     return ""

@@ -114,7 +114,7 @@ class Network:
         There are none if it is lost, and several if it is duplicated.
         """
         if source is target:
-            return [0]
+            return list(self.links.fate(source.number, source.number, self.scheduler.now))
         extras = self.links.fate(source.number, target.number, self.scheduler.now)
         if not extras or not target.powered:
             return []

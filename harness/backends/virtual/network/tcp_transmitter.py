@@ -44,6 +44,8 @@ class Transmitter:
         """The pause after the next loss."""
         self.last_arrival_ns = 0
         """When the latest segment reaches the other machine. No later one may overtake it."""
+        self._late_segments = 0
+        """How many are on their way to the socket's own machine."""
         self.powered_off = False
         self._holds = 0
         """The number of active faults that hold back the segments."""
@@ -72,7 +74,7 @@ class Transmitter:
         if self.powered_off:
             return
         sock = self._socket
-        if sock.target is sock.machine:  # as on Linux, loopback data arrives before the call returns
+        if sock.target is sock.machine and self._is_loopback_clear():  # as on Linux, it arrives before the call returns
             if type(segment) is bytes:
                 now_ns = sock.machine.scheduler.now
                 sock.network.record_message(now_ns, now_ns, sock.machine, sock.machine, segment)
@@ -81,6 +83,24 @@ class Transmitter:
             self.unsent.append((sock.machine.scheduler.now, segment))
             if not self._awaits_retry:
                 self._transmit()
+
+    def _is_loopback_clear(self) -> bool:
+        """Whether no fault is on the node's link to itself, and no earlier segment is still late."""
+        machine = self._socket.machine
+        is_faulted = (machine.number, machine.number) in self._socket.network.links.by_link
+        return not (is_faulted or self.unsent or self._late_segments)
+
+    def _deliver_on_loopback(self, sent_ns: int, arrives_ns: int, segment: Segment) -> None:
+        machine = self._socket.machine
+        self.last_arrival_ns = max(self.last_arrival_ns, arrives_ns)
+        if type(segment) is bytes:
+            self._socket.network.record_message(sent_ns, self.last_arrival_ns, machine, machine, segment)
+        self._late_segments += 1
+        machine.scheduler.at(self.last_arrival_ns, self._arrive_late, segment)
+
+    def _arrive_late(self, segment: Segment) -> None:
+        self._late_segments -= 1
+        self._socket.arrive(segment)
 
     def _transmit(self) -> None:
         """Put the unsent segments on the link, in order, until one is lost."""
@@ -97,6 +117,9 @@ class Transmitter:
                 return
             unsent.popleft()
             self.retry_ns = FIRST_RETRY_NS
+            if sock.target is sock.machine:
+                self._deliver_on_loopback(sent_ns, scheduler.now + min(delays), segment)
+                continue
             if self._severed_by and self._severed_by.is_silent and segment == FIN:
                 continue
             if (network.severings or self._severed_by) and type(segment) is bytes:

@@ -45,6 +45,7 @@ from harness.backends.virtual.kernel.tracee import ALL_CHILDREN, CONT, Thread, W
 from harness.backends.virtual.runtimes.shortcuts import complete_deferred
 from harness.backends.virtual.tracer import spinning
 from harness.backends.virtual.tracer.breakpoints import HANDLED, TRAPPED, Breakpoints
+from harness.backends.virtual.tracer.late_senders import LateSenders
 from harness.backends.virtual.tracer.request_fate import FATE_CALL, answer_fate
 from harness.backends.virtual.tracer.watchdog import Watchdog
 from harness.errors import Disturbed
@@ -99,6 +100,7 @@ class ThreadRunner:
         self.watchdog = watchdog
         self.breakpoints = breakpoints
         self._on_stop = on_stop
+        self._late_senders = LateSenders()
         self._published_machine: Machine | None = None
         """The machine whose clock offsets are in the shared page.
 
@@ -132,6 +134,8 @@ class ThreadRunner:
         response = self._response
         received = self._received
         process = thread.process
+        faulted_links = machine.network.links.by_link
+        own_link = (machine.number, machine.number)
         result: Any = None  # the answer to the thread's last call; None lets the kernel execute it
         logged = unlogged = 0  # the calls since the thread last blocked
         preempt_at = self._next_preemption(machine, logged)
@@ -195,10 +199,12 @@ class ThreadRunner:
                 preempt_at = self._next_preemption(machine, logged)
             if machine.interleaving is not None:
                 yield from machine.interleaving.at_call(thread, number, a, returns=False)
+            if faulted_links and own_link in faulted_links:
+                yield from self._late_senders.before_call(thread, a, b)
+            wait_count = thread.wait_count
             try:
                 result = process.handlers.get(number, refuse)(thread, a, b, c, d, e, f)
                 if type(result) is GeneratorType:
-                    wait_count = thread.wait_count
                     result = yield from result
                     if thread.wait_count != wait_count:  # the call has blocked
                         preempt_at = max(1, preempt_at - logged)
@@ -225,6 +231,9 @@ class ThreadRunner:
             if events:  # a trigger waits for this call, so let the harness act before it returns
                 scheduler.suspended = thread
                 yield
+            if faulted_links and own_link in faulted_links:
+                has_waited = thread.wait_count != wait_count
+                yield from self._late_senders.after_call(thread, (a, b, c, d), result, has_waited)
             if machine.interleaving is not None and result is not None and result >= 0:  # the call is complete
                 yield from machine.interleaving.at_call(thread, number, a, returns=True, result=result)
 
