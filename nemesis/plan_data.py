@@ -379,6 +379,11 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
     The plans of a search set it, so that one run cannot use up a campaign's time.
     """
+    python_bytecode: bool = False
+    """The harness compiles the modules that Python programs import.
+
+    New plans set it. Without it, a node compiles its project's modules at every start.
+    """
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

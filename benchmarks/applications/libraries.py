@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 INSTALLED = Path(__file__).parents[2] / "build/lib/python"
-"""Virtual time uses cached bytecode only below a directory lib/python."""
 
 
 class Library(NamedTuple):

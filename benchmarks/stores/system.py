@@ -15,7 +15,6 @@ from harness.errors import UserError
 
 SERVER = Path(__file__).resolve().with_name("server.py")
 INSTALLED = SERVER.parents[2] / "build/lib/python"
-"""Virtual time uses cached bytecode only below a directory lib/python, and each restart would compile without it."""
 PORT = 7400
 UNSAFE = "sqlite_no_journal"
 WITH_PYTHON = ("sqlite", "sqlite_wal", UNSAFE)

@@ -139,7 +139,14 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
     is_recorded = isinstance(stored, dict) and "seed" in written and "timing" in written
     if is_recorded:
         # A plan that lacks one of these fields must replay as it ran.
-        for newer_field in ("java_lines", "cached_failed_pages", "go_statements", "whole_requests", "mysql_names"):
+        for newer_field in (
+            "java_lines",
+            "cached_failed_pages",
+            "go_statements",
+            "whole_requests",
+            "mysql_names",
+            "python_bytecode",
+        ):
             base["virtual"].pop(newer_field, None)
         base.pop("leader_from_logs", None)
         base["workload"].pop("audit", None)

@@ -11,6 +11,7 @@ The modules in this folder run in the harness's process:
     messages.py     what the two processes send each other
     code_sites.py   chooses the source lines that get breakpoints
     preparer.py     initialises a trusted node's disk once, in a tracer of its own
+    python_compiler.py  compiles the modules that Python programs import
     stacks/         reads the stacks of stopped threads
 
 These packages run in the tracer's process. Each imports only those below it:

@@ -287,6 +287,16 @@ class Stop(NamedTuple):
     """This one only says that no more will come."""
 
 
+class PythonModule(NamedTuple):
+    """Sent by the tracer when Python 3.``minor`` imports a module. The harness answers with its bytecode."""
+
+    source: bytes
+    minor: int
+    optimization: int
+    program: str
+    """The executable that imports it. Empty in an image."""
+
+
 class LoopingThread(NamedTuple):
     """Sent by the tracer about a busy or an endless loop. The harness answers with its place, as text."""
 

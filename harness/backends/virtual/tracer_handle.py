@@ -33,6 +33,7 @@ from harness.backends.virtual.messages import (
     JavaClass,
     LimitExceeded,
     LoopingThread,
+    PythonModule,
     Reply,
     Request,
     Setup,
@@ -40,6 +41,7 @@ from harness.backends.virtual.messages import (
     Unsupported,
     receive_descriptor,
 )
+from harness.backends.virtual.python_compiler import PythonCompiler
 from harness.errors import Disturbed
 from harness.ipc import processor_time
 from harness.ipc.syscalls import pidfd_send_signal
@@ -151,6 +153,7 @@ class Tracer:
         self._heartbeat_pipe, heartbeat_writer = os.pipe()
         self._pidfd: int | None = None
         self._is_charged = False
+        self._compiler = PythonCompiler()
         self.simulation = remote_simulation(self.call)
         self.reply = Reply(None, BOOT_NS, [], [])
         """The reply to the latest call."""
@@ -201,7 +204,11 @@ class Tracer:
 
     def _receive(self) -> Reply:
         """Wait for the reply to a call, and answer the tracer's questions meanwhile."""
-        while isinstance(reply := self._next_message(), Binary | JavaClass | LoopingThread | Stop):
+        while isinstance(reply := self._next_message(), Binary | JavaClass | LoopingThread | PythonModule | Stop):
+            if isinstance(reply, PythonModule):
+                self._send(self._compiler.bytecode(reply))
+                self.heartbeats += 1
+                continue
             tracer_root = Path(f"/proc/{self.pid}/root")
             if isinstance(reply, Stop):
                 self.on_stop(reply)
@@ -261,6 +268,7 @@ class Tracer:
 
     def close(self) -> None:
         self._charge_and_kill()
+        self._compiler.close()
         self._connection.close()
         self._socket.close()
         os.close(self._heartbeat_pipe)

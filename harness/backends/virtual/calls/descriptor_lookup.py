@@ -51,7 +51,8 @@ def _is_host_file(machine: Machine, own_fd: int, status: os.stat_result) -> bool
     if not status.st_nlink:
         return False
     shown_device = stable_device(machine, status.st_dev, b"/proc/self/fd/%d" % own_fd)
-    return shown_device == status.st_dev and status.st_ctime_ns < machine.supervisor.real_start_ns
+    changed_ns = status.st_ctime_ns if status.st_nlink == 1 else status.st_mtime_ns  # a new link is no change
+    return shown_device == status.st_dev and changed_ns < machine.supervisor.real_start_ns
 
 
 def _describe_special_file(machine: Machine, kind: int, status: os.stat_result) -> Description:

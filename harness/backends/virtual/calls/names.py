@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.backends.disk_model.inodes import Inode
-from harness.backends.virtual.calls import host_facts
+from harness.backends.virtual.calls import host_facts, python_bytecode
 from harness.backends.virtual.calls.opened_files import note_open
 from harness.backends.virtual.calls.paths import AT_CWD, resolved_path, split_resolved, tracer_path
 from harness.backends.virtual.calls.table import handles
@@ -154,8 +154,11 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
     disk = thread.machine.disk
     if disk is not None:
         _before_open(thread, disk, directory, path, flags)
-        if _is_project_bytecode(path):
-            return -errno.ENOENT
+    bytecode = python_bytecode.replacement(thread, directory, path, flags)
+    if bytecode == python_bytecode.HIDDEN:
+        return -errno.ENOENT
+    if bytecode is not None:
+        return _open_text(thread, bytecode, flags)
     full_path = _with_directory(thread, directory, path)
     if full_path.startswith(host_facts.PREFIXES):
         text = host_facts.content(thread, full_path)
@@ -191,14 +194,6 @@ def _before_open(thread: Thread, disk: Disk, directory: int, path: bytes, flags:
         inode = disk.mirror.inode_at(tracer_path(thread, directory, path))
         if inode is not None and not inode.is_folder:
             disk.volume.risks.opened(inode)
-
-
-def _is_project_bytecode(path: bytes) -> bool:
-    """Whether to hide this .pyc file.
-
-    A project's cache varies between runs, and compiling changes Python's clock reads.
-    """
-    return path.endswith(b".pyc") and b"/__pycache__/" in path and b"/lib/python" not in path and b"/lib64/" not in path
 
 
 def _with_directory(thread: Thread, directory: int, path: bytes) -> bytes:

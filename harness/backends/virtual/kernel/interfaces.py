@@ -9,6 +9,7 @@ from harness.backends.virtual.kernel.descriptors import Description
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.scheduler import Scheduler
 from harness.backends.virtual.kernel.tracee import Process, Thread, Waiting
+from harness.backends.virtual.messages import PythonModule
 
 
 class RunnerInterface(Protocol):
@@ -32,6 +33,7 @@ class SupervisorInterface(Protocol):
     proc_device: int
     opened: set[bytes]
     owners: dict[int, Machine]
+    compile_python: Callable[[PythonModule], bytes]
 
     @property
     def runner(self) -> RunnerInterface: ...

@@ -30,6 +30,7 @@ from harness.backends.virtual.messages import (
     JavaClass,
     LimitExceeded,
     LoopingThread,
+    PythonModule,
     Reply,
     Request,
     Setup,
@@ -179,6 +180,7 @@ def _serve(connection: Connection, heartbeats: int, claim: socket.socket) -> Non
     simulation.breakpoints.java.request_probes = partial(_ask_harness, connection)
     simulation.stops.ask_harness = partial(_ask_harness, connection)
     simulation.ask_place = partial(_ask_harness, connection)
+    simulation.supervisor.compile_python = partial(_ask_harness, connection)
     gc.enable()
     try:
         _answer_requests(connection, channel, simulation)
@@ -208,6 +210,6 @@ def _answer_requests(connection: Connection, channel: socket.socket, simulation:
         simulation.logged.clear()
 
 
-def _ask_harness(connection: Connection, question: Binary | JavaClass | LoopingThread | Stop) -> Any:
+def _ask_harness(connection: Connection, question: Binary | JavaClass | LoopingThread | PythonModule | Stop) -> Any:
     connection.send(question)
     return connection.recv()

@@ -33,6 +33,7 @@ from harness.backends.virtual.kernel.tracee import (
     ptrace_event,
 )
 from harness.backends.virtual.kernel.waiting import IGNORED_BY_DEFAULT
+from harness.backends.virtual.messages import PythonModule
 from harness.backends.virtual.runtimes import go_runtime
 from harness.backends.virtual.runtimes.record import Runtimes
 from harness.backends.virtual.runtimes.shortcuts import SHORTCUT_HANDLERS
@@ -113,6 +114,7 @@ class Supervisor:
         self.owners: dict[int, Machine] = {}
         """The machine of every process id that has been used."""
         self.on_end: Callable[[Process, int], None] = lambda process, code: None
+        self.compile_python: Callable[[PythonModule], bytes] = lambda module: b""
         self.print_call: CallPrinter | None = None
         self.runner: ThreadRunner = ThreadRunner(scheduler, log, pages, self.watchdog, self.breakpoints, self._on_stop)
 

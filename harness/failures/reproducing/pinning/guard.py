@@ -111,7 +111,9 @@ class _GuardedRun:
 
     def _files_to_restore(self) -> dict[str, Original]:
         pins = self.pins.pins
-        touched = [path for path, stamp in self._stamps.items() if stamp != pins[path].stamp]
+        touched = [
+            path for path, stamp in self._stamps.items() if pins[path].was_written(path, pins[path].stamp, stamp)
+        ]
         touched = [path for path in touched if not self.obstacle(path)]
         if not touched:
             return {}
@@ -189,9 +191,7 @@ class _GuardedRun:
         stamp = stamp_of(path)
         if pin.matches(stamp):
             return False
-        if stamp != self._stamps.get(path):
-            return True  # even if its content is the same again
-        return pin.differs_from(path)
+        return pin.was_written(path, self._stamps.get(path, pin.stamp), stamp) or pin.differs_from(path)
 
 
 def _directories_over(paths: Iterable[str]) -> tuple[str, ...]:

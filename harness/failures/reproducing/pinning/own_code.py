@@ -36,10 +36,12 @@ class OwnCodeWatch:
         if time.monotonic() < self._due_s:
             return
         pins = self._pins.pins
-        touched = [path for path, pin in pins.items() if stamp_of(path) != pin.stamp]
+        stamps = {path: stamp_of(path) for path in pins}
+        touched = [path for path, pin in pins.items() if pin.was_written(path, pin.stamp, stamps[path])]
         await_originals(self._pins, dict.fromkeys(touched, OWN_CODE))
         self._due_s = time.monotonic() + INTERVAL_S
-        for path in touched:
-            pins[path].stamp = stamp_of(path)
+        stamps |= {path: stamp_of(path) for path in touched}
+        for path, stamp in stamps.items():
+            pins[path].stamp = stamp
         if touched:
             raise Disturbed(f"{touched[0]} changed during a run")

@@ -49,11 +49,20 @@ def stamp_of(path: str) -> Stamp:
         return ()
     if not stat.S_ISREG(status.st_mode) and not stat.S_ISLNK(status.st_mode):
         return ()
-    return status.st_ctime_ns, status.st_mtime_ns, status.st_size, status.st_ino
+    return status.st_ctime_ns, status.st_mtime_ns, status.st_size, status.st_ino, status.st_nlink
 
 
 def changed_ns(stamp: Stamp) -> int:
     return stamp[0]
+
+
+def is_relinked(before: Stamp, after: Stamp) -> bool:
+    """Whether the stamps differ only as they do when a file gains or loses a hard link."""
+    if not before or not after:
+        return False
+    _, *version_before, links_before = before
+    _, *version_after, links_after = after
+    return version_before == version_after and links_before != links_after
 
 
 class Pin(msgspec.Struct, array_like=True):
@@ -75,6 +84,12 @@ class Pin(msgspec.Struct, array_like=True):
         if self.original.link:
             return link_target(path) != self.original.link
         return not self.digest or file_hashes([path]).get(path) != self.digest
+
+    def was_written(self, path: str, since: Stamp, now: Stamp) -> bool:
+        """Whether the file may have been written between these two stamps, even if its content is the same again."""
+        if is_relinked(since, now):
+            return self.differs_from(path)
+        return now != since
 
 
 class PinList(msgspec.Struct):
@@ -112,7 +127,8 @@ class PinList(msgspec.Struct):
             is_from_later_build = self.changes and changed_ns(stamp) > self.started_ns
             pin = self._late_pin(path, stamp) if is_from_later_build else self._copy(path)
         elif not pin.is_used and pin.obstacle:  # it was too large for a spare
-            pin = self._copy(path) if stamp == pin.stamp else Pin(pin.stamp, obstacle=TOO_LATE)
+            is_original = stamp == pin.stamp or is_relinked(pin.stamp, stamp)
+            pin = self._copy(path) if is_original else Pin(pin.stamp, obstacle=TOO_LATE)
         pin.is_used = True
         self.pins[path] = pin
         return True
@@ -147,7 +163,7 @@ class PinList(msgspec.Struct):
     def _add_spare(self, entry: os.DirEntry[str], limit_bytes: int) -> None:
         if entry.path in self.pins or not (stamp := stamp_of(entry.path)):
             return
-        _changed_ns, _modified_ns, size, _inode = stamp
+        _changed_ns, _modified_ns, size, _inode, _links = stamp
         is_wanted = self.copied_bytes + size <= limit_bytes and not entry.name.startswith(".")
         self.pins[entry.path] = self._copy(entry.path) if is_wanted else Pin(stamp, obstacle=NO_ROOM)
 

@@ -1,6 +1,7 @@
 """Runs stay on one build while its files change on the host."""
 
 import json
+import os
 import shutil
 import sys
 from pathlib import Path
@@ -166,6 +167,33 @@ def test_change_to_an_unused_file_costs_no_run(tmp_path, project):
     assert (program.runs, pins.changes()) == (1, ())
 
 
+@pytest.mark.parametrize("kind", ["used", "spare", "without a copy"])
+def test_new_or_removed_hard_link_costs_no_run(tmp_path, project, monkeypatch, kind):
+    if kind == "without a copy":
+        monkeypatch.setattr("harness.failures.reproducing.pinning.pins.MAX_BYTES", 0)
+    program = Program(project / "template")
+    pins = pin(tmp_path, spares=[project]) if kind == "spare" else pin(tmp_path, program.file)
+    link = tmp_path / "link"
+    program.during_runs = [lambda: link.hardlink_to(program.file), link.unlink]
+    assert [pinned_attempt(pins, program).sentence for _ in range(3)] == ["old"] * 3
+    assert (program.runs, pins.changes()) == (3, ())
+
+
+def test_hard_link_does_not_hide_an_edit_that_keeps_the_size_and_time(tmp_path, project):
+    program = Program(project / "template")
+    pins = pin(tmp_path, program.file)
+    before = program.file.stat()
+
+    def link_and_edit():
+        (tmp_path / "link").hardlink_to(program.file)
+        program.file.write_text("new")
+        os.utime(program.file, ns=(before.st_atime_ns, before.st_mtime_ns))
+
+    program.during_runs = [link_and_edit]
+    assert pinned_attempt(pins, program).sentence == "old"
+    assert program.runs == 2
+
+
 def test_file_that_only_the_new_build_has_is_hidden(tmp_path, project):
     pins = pin(tmp_path, project / "template", spares=[project])
     (project / "template").write_text("newer")
@@ -208,6 +236,17 @@ def test_distant_worker_notices_a_change(tmp_path, project):
 
 class InMemory(BugModel):
     in_memory = True
+
+
+def test_hard_link_to_the_harness_is_no_change_but_a_rewrite_is(tmp_path, project, monkeypatch):
+    monkeypatch.setattr(own_code, "OWN_PACKAGES", [project])
+    monkeypatch.setattr(own_code, "INTERVAL_S", 0)
+    watch = own_code.OwnCodeWatch()
+    (tmp_path / "link").hardlink_to(project / "system.py")
+    watch.check()
+    os.utime(project / "system.py", (0, 0))
+    with pytest.raises(Disturbed):
+        watch.check()
 
 
 def test_change_to_the_harness_ends_a_campaign_in_memory(tmp_path, project, monkeypatch):
