@@ -384,6 +384,8 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
     New plans set it. Without it, a node compiles its project's modules at every start.
     """
+    multicast: bool = False
+    """The network carries IPv4 multicast and broadcast. New plans set it. Without it, such calls are refused."""
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

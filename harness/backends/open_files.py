@@ -20,11 +20,18 @@ def listening(pid: int) -> list[tuple[str, int]]:
             table = Path(f"/proc/{pid}/net/{name}").read_text()
         except OSError:
             continue
-        for row in table.splitlines()[1:]:  # below the heading: "0: 0100007F:1B58 00000000:0000 0A …"
-            _number, local, _remote, state, *_ = row.split()
-            if state == TCP_LISTEN:
-                address, port = local.split(":")
-                endpoints.append((_parse_address(family, address), int(port, 16)))
+        endpoints += local_endpoints(table, family, TCP_LISTEN)
+    return endpoints
+
+
+def local_endpoints(table: str, family: int, wanted_state: str | None) -> list[tuple[str, int]]:
+    """Return the (address, port) of the sockets in a table such as /proc/net/tcp. The state None means any."""
+    endpoints = []
+    for row in table.splitlines()[1:]:  # below the heading: "0: 0100007F:1B58 00000000:0000 0A …"
+        _number, local, _remote, state, *_ = row.split()
+        if wanted_state in (state, None):
+            address, port = local.split(":")
+            endpoints.append((_parse_address(family, address), int(port, 16)))
     return endpoints
 
 

@@ -58,7 +58,8 @@ _has_started: set[str] = set()
 class SetUp:
     """The state of a run's start-up, and the diagnosis if it failed."""
 
-    def __init__(self, system: System, world: BlackBoxBackend, directory: Path) -> None:
+    def __init__(self, system: System, world: BlackBoxBackend, directory: Path, shared_localhost: bool = False) -> None:
+        self._shared_localhost = shared_localhost
         self.system = system
         self.backend = world
         self.logs = directory / "logs"
@@ -94,6 +95,8 @@ class SetUp:
             return True
         for node in self.backend.cluster.nodes:
             addresses = {address for address, _ in self.backend.listening(node.name)}
+            if self._shared_localhost and addresses:
+                continue
             if addresses.isdisjoint((node.address, *ANYWHERE)):
                 return False
         return True
@@ -258,9 +261,12 @@ class SetUp:
             )
         endpoints = self.backend.listening(name)
         if not endpoints:
-            return f"\n  its program runs but listens on no TCP port; it must listen on {node.address}; see {self.logs}"
+            advice = "" if self._shared_localhost else f"; with TCP or UDP, it must listen on {node.address}"
+            return f"\n  its program runs but listens on no TCP port{advice}; see {self.logs}"
         if not any(address in (node.address, *ANYWHERE) for address, _ in endpoints):
             where = ", ".join(f"{address}:{port}" for address, port in sorted(set(endpoints)))
+            if self._shared_localhost:
+                return f"\n  its program listens on {where}; connect to that, and not to node.address; see {self.logs}"
             return (
                 f"\n  its program listens on {where}, where no client can reach it; make it listen on "
                 f"{node.address}, its node.address"

@@ -21,8 +21,13 @@ from harness.record.excuses import Excuse, in_one_run
 from harness.record.results import CheckResult, Verdict, Violation
 
 _WAYS_TO_COMMUNICATE = {
-    "multicast": r"multicast",
+    "IPv6 multicast": r"IPv6 multicast",
+    "source-specific multicast": r"source-specific multicast",
+    # These two are refused in older plans, and in boxes on a kernel without packet sockets.
+    "multicast": r"(^|\()multicast",
     "broadcast": r"broadcast",
+    "a shared localhost": r"shared localhost",
+    "::1 between nodes in real time": r"shared ::1",
     # The families are IPv4, IPv6, AF_PACKET and AF_TIPC. Go probes for Multipath TCP, 262, and falls back to TCP.
     "sockets other than TCP and UDP": r"^socket \(family (2|10|17|30), (?!.*protocol 262\))",
 }
@@ -85,7 +90,7 @@ def _is_explained(violation: Violation, reads_may_lag: bool) -> bool:
 
 
 def _inconclusive(check: CheckResult, ways: str) -> CheckResult:
-    why = f"the harness does not support {ways}, so the nodes may not have reached each other; make them use unicast"
+    why = f"the harness does not support {ways}, so the nodes may not have reached each other; send to node.address"
     excuses = [Excuse("outage/refused-call", why)] if check.violations else []
     return replace(
         check,

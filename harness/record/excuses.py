@@ -173,7 +173,7 @@ RULES = {
     ),
     "outage/refused-call": Rule(
         "an outage, or replicas that do not converge",
-        "the harness refused a way to communicate, such as multicast, and no value has reached another node",
+        "the harness refused a way to communicate, such as raw sockets, and no value has reached another node",
         is_inconclusive=True,
     ),
     "unchecked/changes": Rule(

@@ -87,7 +87,7 @@ class BlackBoxProcedure:
         self._run = run
         self._backend = cast(BlackBoxBackend, run.backend)
         self._system = self._backend.system
-        self._set_up = SetUp(self._system, self._backend, run.directory)
+        self._set_up = SetUp(self._system, self._backend, run.directory, run.plan.cluster.shared_localhost)
         self._start_order: StartOrder | None = None
         if images_of(self._system):
             self._start_order = StartOrder(run, cast(ServiceHost, run.backend), self._set_up)

@@ -148,6 +148,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
             "python_bytecode",
         ):
             base["virtual"].pop(newer_field, None)
+        base["virtual"].pop("multicast", None)
         base.pop("leader_from_logs", None)
         base["workload"].pop("audit", None)
         base["workload"].pop("patient", None)

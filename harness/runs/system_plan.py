@@ -121,6 +121,7 @@ def base_plan(asked: PlanOptions) -> Plan:
             java_lines=True,
             go_statements=True,
             python_bytecode=True,
+            multicast=True,
             whole_requests=bool(trusted_names(system)),
             mysql_names=bool(trusted_names(system)),
             cached_failed_pages=storage.DROPS_FAILED_PAGES not in system.storage_promises,

@@ -2,7 +2,7 @@
 
     harness                  backend.py     the operations that the nemesis uses
     └ supervisor             supervisor.py  owns the namespaces; it and its children die with the harness
-      ├ switch               switch.py      applies link faults to packets
+      ├ switch               switch.py      applies link faults; carries multicast and a shared localhost
       ├ disk of each node    disk/          tracks writes and syncs
       ├ init of each node    node.py        the program's parent, with its own pids, mounts and host name
       └ helpers                             the Python clients, in their own box

@@ -33,7 +33,7 @@ from harness.backends.boxes.disk.plain_folder import STORE
 from harness.backends.boxes.disk.server import OPERATIONS
 from harness.backends.boxes.disks import Disks
 from harness.backends.boxes.folders import Folders
-from harness.backends.boxes.group_traffic import undelivered_kinds
+from harness.backends.boxes.group_traffic import relies_on_ipv6_loopback, undelivered_kinds
 from harness.backends.boxes.host import BoxHost
 from harness.backends.boxes.members import BoxedNode
 from harness.backends.boxes.messages import ClockStarted, ListSites, NodeSetup, Request, ResetNetwork, Setup, Watch
@@ -187,6 +187,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             shared=(str(self.directory / assertions.FOLDER), *self._shared),
             sync_calls=abilities().has_sync_calls,
             restoration=RESTORATION.get(),
+            shared_localhost=self.plan.cluster.shared_localhost,
         )
 
     def _runs_host_files(self, node: BoxedNode) -> bool:
@@ -520,8 +521,16 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     def network(self) -> Evidence:
         if not abilities().has_network:
             return {}
-        undelivered = undelivered_kinds(node.victim.process.pid for node in self._nodes if node.victim is not None)
-        return super().network() | ({"refused_calls": undelivered} if undelivered else {})
+        traffic = super().network()
+        pids = [node.victim.process.pid for node in self._nodes if node.victim is not None]
+        has_cables = "packets_to_groups" in traffic
+        undelivered = [] if has_cables else undelivered_kinds(pids)
+        if self.plan.cluster.shared_localhost:
+            if not has_cables:
+                undelivered.append("shared localhost")
+            elif any(map(relies_on_ipv6_loopback, pids)):
+                undelivered.append("shared ::1")
+        return traffic | ({"refused_calls": undelivered} if undelivered else {})
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         self._check_supported(kind)

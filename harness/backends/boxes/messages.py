@@ -55,6 +55,7 @@ class Setup(msgspec.Struct, frozen=True, tag=True):
     secrets: dict[str, str] = {}
     """The values to mask in logs -> their names."""
     restoration: Restoration | None = None
+    shared_localhost: bool = False
 
 
 class Program(msgspec.Struct, frozen=True):

@@ -28,8 +28,10 @@ import msgspec
 
 from harness.backends.boxes import messages
 from harness.backends.boxes.assertion_files import AssertionFiles
+from harness.backends.boxes.cables import Cables
 from harness.backends.boxes.disk.mount import mount as mount_disk
 from harness.backends.boxes.disk.server import serve
+from harness.backends.boxes.localhost import SharedLocalhost, announce_box
 from harness.backends.boxes.messages import Notice, Program, Request, RestartProcess, Role, Setup, Start
 from harness.backends.boxes.node import close_all_but, mount_processes, run_node
 from harness.backends.boxes.node_exec import run_in_node
@@ -105,6 +107,8 @@ class _Server:
         self.children: Children[_Child] = Children()
         self.boxes: dict[str, int] = {}
         """Network namespaces by address."""
+        self._new_boxes: socket.socket | None = None
+        """The connection over which the switch learns of each box, if localhost is shared."""
         self.own_pid_namespace = os.open("/proc/self/ns/pid", os.O_RDONLY)
         self.outputs: dict[int, _Output] = {}
         """The nodes' output streams, by descriptor."""
@@ -185,16 +189,18 @@ class _Server:
         mount_scratch(Path(setup.scratch))
         devices = self._mount_disks(setup)
         detour = network.make_hub([peer.address for peer in setup.nodes]) if setup.network else None
+        if setup.network and setup.shared_localhost:
+            self._box_settings = network.prepare_shared_localhost(self._addresses())
         self._client_files = ClientFiles()
         confine(writable)
         switch_queue, *disk_controls = fds
         for number, device in enumerate(devices):
             self._start_disk(number, device, disk_controls[number])
         if detour is not None:
-            self._fork(_Child("switch"), {switch_queue, detour}, partial(self._run_switch, switch_queue, detour))
+            self._start_switch(switch_queue, detour)
             os.close(detour)
         else:
-            addresses = [CLIENTS_ADDRESS, *(node_setup.address for node_setup in setup.nodes)]
+            addresses = self._addresses()
             self.boxes = dict.fromkeys(addresses, network.make_shared_network(addresses))
 
     def _mount_disks(self, setup: Setup) -> list[int]:
@@ -221,7 +227,8 @@ class _Server:
             os.close(device)
 
     def _write_hosts(self, setup: Setup) -> None:
-        lines = ["127.0.0.1 localhost", "::1 localhost ip6-localhost ip6-loopback"]
+        ipv6_alias = "" if setup.shared_localhost else "localhost "  # only IPv4 is shared
+        lines = ["127.0.0.1 localhost", f"::1 {ipv6_alias}ip6-localhost ip6-loopback"]
         nodes = [(node.address, node.name, node.hostnames) for node in setup.nodes]
         lines += hosts_lines([(CLIENTS_ADDRESS, CLIENTS, ()), *nodes])
         path = Path(setup.directory) / "hosts"
@@ -229,12 +236,30 @@ class _Server:
         if Path("/etc/hosts").exists():
             namespaces.mount(str(path), Path("/etc/hosts"), flags=Mount.BIND)
 
-    def _run_switch(self, queue: int, detour: int) -> int:
+    def _addresses(self) -> list[str]:
+        return [CLIENTS_ADDRESS, *(node.address for node in self._setup.nodes)]
+
+    def _start_switch(self, queue: int, detour: int) -> None:
+        cables = announcements = None
+        with suppress(OSError):  # without packet sockets, the verdict says what was not carried
+            cables = Cables(self._addresses())
+        if cables is not None and self._setup.shared_localhost:
+            self._new_boxes, announcements = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
+        sockets = [one for one in (cables, announcements) if one is not None]
+        keep = {queue, detour, *(one.fileno() for one in sockets)}
+        self._fork(_Child("switch"), keep, partial(self._run_switch, queue, detour, cables, announcements))
+        for one in sockets:
+            one.close()
+
+    def _run_switch(self, queue: int, detour: int, cables: Cables | None, announcements: socket.socket | None) -> int:
         from harness.backends.boxes.switch import Switch
 
         addresses = {node_setup.address: number for number, node_setup in enumerate(self._setup.nodes)}
         control = SeqQueue.from_fd(os.dup(queue))
-        Switch(control, detour, self._setup.seed, addresses, network.take_detour, network.cut_cable).run()
+        localhost = SharedLocalhost(announcements) if announcements else None
+        Switch(
+            control, detour, self._setup.seed, addresses, network.take_detour, network.cut_cable, cables, localhost
+        ).run()
         return 0
 
     # -- boxes --------------------------------------------------------------------------------------------------------
@@ -243,6 +268,10 @@ class _Server:
         """Return the network namespace for this address, and create it if necessary."""
         if address not in self.boxes:
             self.boxes[address] = network.make_box(address, [peer.address for peer in self._setup.nodes])
+            if self._new_boxes is not None:
+                with network.inside(self.boxes[address]):
+                    network.share_localhost(address, self._addresses(), self._box_settings)
+                    announce_box(self._new_boxes, address)
         return self.boxes[address]
 
     def _close_box(self, address: str) -> None:

@@ -4,7 +4,9 @@ Rules
 * While no link fault is active, the kernel forwards packets, and the switch sees none (``isolation/network.py``).
 * Otherwise every IP packet between boxes passes through it, and is forwarded at once unless its link has a fault.
 * ``nemesis.links`` decides whether a packet is dropped, duplicated or delayed. All clients count as one endpoint.
-* Only IPv4 unicast is forwarded.
+* A UDP multicast or broadcast always passes through it, and is copied to every other box over their link.
+* With a shared localhost, so does every packet that a box sends to itself (``localhost.py``).
+* Only IPv4 is forwarded.
 """
 
 import os
@@ -13,8 +15,12 @@ import socket
 import struct
 import time
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
+from harness.backends.boxes.cables import Cables
+from harness.backends.boxes.localhost import GRACE_NS, SharedLocalhost
+from harness.backends.boxes.packets import Packet
 from harness.backends.boxes.resets import carries_tcp_data, resets_for
 from harness.backends.isolation.network import CLIENTS_ADDRESS, MTU_BYTES
 from harness.backends.link_proxy import LinkProxy, answer_frames
@@ -25,6 +31,7 @@ from paxos_impl.ipc.seq_queue import SeqQueue
 PACKETS_AT_ONCE = 64
 _ADDRESSES = struct.Struct("!12xII")
 """The source and destination addresses of an IPv4 packet."""
+_Send = Callable[[bytes], None]
 
 
 class Switch:
@@ -41,14 +48,20 @@ class Switch:
         nodes: Mapping[str, int],
         take_detour: Callable[[bool], None],
         cut_cable: Callable[[str], None],
+        cables: Cables | None = None,
+        localhost: SharedLocalhost | None = None,
     ) -> None:
         self.control = control
         self.detour = detour
-        self._proxy: LinkProxy[tuple[Link, bytes]] = LinkProxy(
+        self._proxy: LinkProxy[Callable[[], None]] = LinkProxy(
             seed, {"counters": self._counters, "cut_cables": self._cut_cables}
         )
         self.links = self._proxy.links
-        self.ids = {_number(address): id_ for address, id_ in nodes.items()} | {_number(CLIENTS_ADDRESS): CLIENTS}
+        self._boxes = {**nodes, CLIENTS_ADDRESS: CLIENTS}
+        self.ids = {_number(address): id_ for address, id_ in self._boxes.items()}
+        self._cables = cables
+        self._localhost = localhost
+        self._to_groups = 0
         self.take_detour = take_detour
         self.cut_cable = cut_cable
         self.detour_active = False
@@ -56,18 +69,23 @@ class Switch:
         self.forwarded = 0
 
     def run(self) -> None:
+        readers: dict[int, Callable[[], None]] = {
+            self.control.fileno(): lambda: self._handle(decode_control(self.control.receive())),
+            self.detour: self._forward,
+        }
+        if self._cables is not None:
+            readers[self._cables.fileno()] = partial(self._forward_from_cables, self._cables)
+        if self._localhost is not None:
+            readers[self._localhost.announcements.fileno()] = self._localhost.read_announcements
         epoll = select.epoll()
-        epoll.register(self.control, select.EPOLLIN)
-        epoll.register(self.detour, select.EPOLLIN)
+        for fd in readers:
+            epoll.register(fd, select.EPOLLIN)
         try:
             while True:
                 for fd, _ in epoll.poll(self._proxy.timeout_s()):
-                    if fd == self.detour:
-                        self._forward()
-                    else:
-                        self._handle(decode_control(self.control.receive()))
-                for link, packet in self._proxy.due():
-                    self._deliver(link, packet)
+                    readers[fd]()
+                for action in self._proxy.due():
+                    action()
         except EOFError:
             return
         finally:
@@ -92,30 +110,66 @@ class Switch:
                 source, target = addresses_of(view)
                 link = (ids.get(source), ids.get(target))
                 if link in by_link:
-                    self._decide(link, bytes(view[:size]))
+                    self._decide(link, bytes(view[:size]), self._send, self._send)
                 elif None not in link:
                     write(device, view[:size])
                     self.forwarded += 1
         except BlockingIOError:
             return
 
-    def _decide(self, link: tuple[int, int], packet: bytes) -> None:
+    def _forward_from_cables(self, cables: Cables) -> None:
+        for sender, data in cables.receive(PACKETS_AT_ONCE):
+            packet = Packet(data)
+            if packet.is_for_group:
+                self._flood(sender, packet)
+            elif self._localhost is not None:
+                self._forward_local(self._localhost, sender, packet)
+
+    def _flood(self, sender: str, packet: Packet) -> None:
+        if packet.protocol != socket.IPPROTO_UDP:
+            return
+        self._to_groups += 1
+        data = packet.without_udp_checksum().data
+        for receiver in self._boxes:
+            if receiver != sender:  # its own kernel loops the packet back
+                self._carry(sender, receiver, data)
+
+    def _forward_local(self, localhost: SharedLocalhost, sender: str, packet: Packet) -> None:
+        now_ns = time.monotonic_ns()
+        if localhost.needs_grace(sender, packet):
+            self._proxy.delay(partial(self._forward_local, localhost, sender, packet), now_ns + GRACE_NS)
+        else:
+            receiver, packet = localhost.route(sender, packet, now_ns)
+            self._carry(sender, receiver, packet.data)
+
+    def _carry(self, sender: str, receiver: str, packet: bytes) -> None:
+        """Put a packet on the receiver's cable, whatever its addresses are."""
+        assert self._cables is not None
+        send = self._cables.send
+        link = (self._boxes[sender], self._boxes[receiver])
+        if sender != receiver and link in self.links.by_link:
+            self._decide(link, packet, partial(send, receiver), partial(send, sender))
+        else:
+            send(receiver, packet)
+
+    def _decide(self, link: Link, packet: bytes, send: _Send, send_back: _Send) -> None:
         """Drop, delay or duplicate the packet, or reset its connection, as the link's faults decide."""
         now_ns = time.monotonic_ns()
         copies = self.links.fate(*link, now_ns)
         _, receiver = link
         if copies and receiver == CLIENTS and carries_tcp_data(packet) and self.links.resets_connection(*link):
-            for reset in resets_for(packet):
-                self._send(reset)
+            to_receiver, to_sender = resets_for(packet)
+            send(to_receiver)
+            send_back(to_sender)
             return
         for extra_ns in copies:
             if extra_ns:
-                self._proxy.delay((link, packet), now_ns + extra_ns)
+                self._proxy.delay(partial(self._deliver, link, packet, send), now_ns + extra_ns)
             else:
-                self._deliver(link, packet)
+                self._deliver(link, packet, send)
 
-    def _deliver(self, link: Link, packet: bytes) -> None:
-        self._send(packet)
+    def _deliver(self, link: Link, packet: bytes, send: _Send) -> None:
+        send(packet)
         self.links.on_departure(link, time.monotonic_ns())
 
     def _send(self, packet: bytes) -> None:
@@ -136,9 +190,14 @@ class Switch:
     def _cut_cables(self, addresses: list[str]) -> None:
         for address in addresses:
             self.cut_cable(address)
+            if self._localhost is not None:
+                self._localhost.power_off(address)
 
     def _counters(self) -> dict[str, int]:
-        return {"packets_in_detour": self.forwarded, "delayed_now": len(self._proxy.delayed)}
+        counters = {"packets_in_detour": self.forwarded, "delayed_now": len(self._proxy.delayed)}
+        if self._cables is not None:
+            counters["packets_to_groups"] = self._to_groups
+        return counters
 
 
 def _number(address: str) -> int:

@@ -8,6 +8,7 @@ import socket
 import struct
 
 MAIN_TABLE = 254
+LOCAL_TABLE = 255
 
 _HEADER = struct.Struct("IHHII")
 """length, message type, flags, sequence number, sender"""
@@ -40,6 +41,7 @@ _PEER = 1
 # Attributes of routes and rules (RTA_…, FRA_…).
 _ROUTE_TARGET = 1
 _ROUTE_DEVICE = 4
+_ROUTE_SOURCE = 7
 _RULE_FROM_DEVICE = 3
 _RULE_PRIORITY = 6
 
@@ -74,14 +76,19 @@ def set_queue_length(name: str, packets: int) -> None:
     _request(_NEW_LINK, body, 0, f"cannot set the queue length of {name}")
 
 
-def add_route(address: str, bits: int, device: str, table: int = MAIN_TABLE) -> None:
-    """Add a route to ``address/bits``. Without a device, it is a blackhole route."""
+def add_route(address: str, bits: int, device: str, table: int = MAIN_TABLE, source: str = "") -> None:
+    """Add a route to ``address/bits``. Without a device, it is a blackhole route.
+
+    ``source`` is the address that unbound sockets then send from.
+    """
     kind = _UNICAST if device else _BLACKHOLE
     body = _route_header(table, kind, target_bits=bits, origin=_STATIC, scope=_LINK_SCOPE if device else 0)
     if bits:
         body += _attribute(_ROUTE_TARGET, socket.inet_aton(address))
     if device:
         body += _attribute(_ROUTE_DEVICE, struct.pack("I", socket.if_nametoindex(device)))
+    if source:
+        body += _attribute(_ROUTE_SOURCE, socket.inet_aton(source))
     _request(_NEW_ROUTE, body, _CREATE, f"no route to {address}/{bits}")
 
 
@@ -91,6 +98,13 @@ def add_rule(priority: int, table: int, from_device: str = "") -> None:
     Rules with a lower priority number come first.
     """
     _request(_NEW_RULE, _rule(priority, table, from_device), _CREATE | _EXCLUSIVE, "cannot add a routing rule")
+
+
+def drop_packets(priority: int, from_device: str, to_address: str) -> None:
+    """Add a rule that discards these packets silently. The device need not exist yet."""
+    body = _route_header(0, _BLACKHOLE, target_bits=32) + _attribute(_ROUTE_TARGET, socket.inet_aton(to_address))
+    body += _text(_RULE_FROM_DEVICE, from_device) + _attribute(_RULE_PRIORITY, struct.pack("I", priority))
+    _request(_NEW_RULE, body, _CREATE, "cannot add a routing rule")
 
 
 def remove_rule(priority: int, table: int) -> None:

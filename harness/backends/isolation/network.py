@@ -11,12 +11,14 @@ packets into the detour, where the switch reads them, applies the faults, and wr
 No packet leaves the machine, because the hub has no other device.
 """
 
+import ctypes
 import errno
 import fcntl
 import os
 import socket
 import struct
-from collections.abc import Collection
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from harness.backends.isolation import netlink
@@ -34,12 +36,16 @@ QUEUE_PACKETS = 10_000
 """The length of the switch's queue. The kernel's default of 500 would drop packets on a busy machine."""
 
 _GROUP_ADDRESSES = ("224.0.0.0", 3)
-"""Multicast and 255.255.255.255. The hub drops such packets, but with a route the box counts them for the verdict."""
+"""Multicast and 255.255.255.255. The hub does not route such packets, but the switch takes them from the cable."""
 
 _DETOUR_TABLE = 77
 # A packet that the switch writes back must match its rule first, or it would enter the detour again.
 _BACK_PRIORITY = 10
 _DETOUR_PRIORITY = 20
+
+_LOCALHOST_TABLE = 127
+_LOCALHOST_PRIORITY = 1
+_EPHEMERAL_PORTS = range(32768, 61000)
 
 _TUNSETIFF = 0x400454CA
 _IFF_TUN = 0x0001
@@ -49,6 +55,8 @@ _SET_ADDRESS = 0x8916
 _SET_NETMASK = 0x891C
 _SET_MTU = 0x8922
 _SET_FLAGS = 0x8914
+_ETHTOOL = 0x8946
+_SET_CHECKSUM_OFFLOAD = 0x17  # ETHTOOL_STXCSUM
 
 _UP = 0x1 | 0x40  # IFF_UP, IFF_RUNNING
 _NO_ARP = 0x80
@@ -125,7 +133,7 @@ def connect_box(box: int, address: str, peers: Collection[str] = ()) -> None:
         enter(box, Space.NETWORK)
         _set_up("lo")
         enter(hub, Space.NETWORK)
-        cable = _veth_name(address)
+        cable = cable_name(address)
         netlink.make_veth_pair(cable, DEVICE, box, mac_address(address), MTU_BYTES, _veth_index(address))
         _set_up(cable, _NO_ARP)
         netlink.add_route(address, 32, cable)
@@ -141,10 +149,57 @@ def connect_box(box: int, address: str, peers: Collection[str] = ()) -> None:
         os.close(hub)
 
 
+@contextmanager
+def inside(box: int) -> Iterator[None]:
+    before = os.open("/proc/self/ns/net", os.O_RDONLY)
+    try:
+        enter(box, Space.NETWORK)
+        yield
+    finally:
+        enter(before, Space.NETWORK)
+        os.close(before)
+
+
+def prepare_shared_localhost(addresses: Collection[str]) -> Path:
+    """Make the hub leave to the switch what a box sends to its own address. Raises OSError.
+
+    Returns a path to the IPv4 settings of whichever box this process is in, for use after ``confine``.
+    """
+    for address in addresses:
+        netlink.drop_packets(_LOCALHOST_PRIORITY, cable_name(address), address)
+    for name in ("tcp_child_ehash_entries", "udp_child_hash_entries"):
+        with suppress(OSError):  # before Linux 6.2, reading a box's sockets scans the host's large hash tables
+            Path("/proc/sys/net/ipv4", name).write_text("1024")
+    settings = os.open("/proc/sys/net", os.O_PATH)
+    return Path(f"/proc/self/fd/{settings}/ipv4")
+
+
+def share_localhost(address: str, addresses: Sequence[str], settings: Path) -> None:
+    """Make this process's box send its packets to itself through its cable, and accept such packets from there.
+
+    Each of the boxes in ``addresses`` gets its own part of the ephemeral ports. Raises OSError.
+    """
+    for device in ("all", DEVICE):
+        for name, value in (("route_localnet", "1"), ("accept_local", "1"), ("rp_filter", "0")):
+            (settings / "conf" / device / name).write_text(value)
+    ports = len(_EPHEMERAL_PORTS) // len(addresses) // 2 * 2  # the kernel wants an even number
+    first_port = _EPHEMERAL_PORTS[ports * addresses.index(address)]
+    (settings / "ip_local_port_range").write_text(f"{first_port} {first_port + ports - 1}")
+    (settings / "tcp_max_tw_buckets").write_text(str(ports // 8))  # closed connections must not use them up
+    netlink.add_route("127.0.0.0", 8, DEVICE, _LOCALHOST_TABLE, source="127.0.0.1")
+    netlink.add_route(address, 32, DEVICE, _LOCALHOST_TABLE)
+    netlink.add_rule(_LOCALHOST_PRIORITY, _LOCALHOST_TABLE, from_device="lo")  # this means the box's own packets
+    netlink.add_rule(_LOCALHOST_PRIORITY + 1, netlink.LOCAL_TABLE)
+    netlink.remove_rule(0, netlink.LOCAL_TABLE)
+    # The switch can pass on only packets that have their checksums and fit the MTU.
+    no_offload = ctypes.create_string_buffer(struct.pack("II", _SET_CHECKSUM_OFFLOAD, 0))
+    _set(_ETHTOOL, DEVICE, struct.pack("P", ctypes.addressof(no_offload)))
+
+
 def cut_cable(address: str) -> None:
     """Disconnect a box silently. Raises OSError."""
     try:
-        _set(_SET_FLAGS, _veth_name(address), struct.pack("H", 0))
+        _set(_SET_FLAGS, cable_name(address), struct.pack("H", 0))
     except OSError as error:
         if error.errno != errno.ENODEV:  # an earlier power cut has already removed it
             raise
@@ -152,7 +207,7 @@ def cut_cable(address: str) -> None:
 
 def remove_cable(address: str) -> None:
     """Remove a box's veth pair, so that a new box can take the address. Raises OSError."""
-    netlink.remove_device(_veth_name(address))
+    netlink.remove_device(cable_name(address))
 
 
 def make_shared_network(addresses: list[str]) -> int:
@@ -169,7 +224,7 @@ def make_shared_network(addresses: list[str]) -> int:
         os.close(before)
 
 
-def _veth_name(address: str) -> str:
+def cable_name(address: str) -> str:
     return "to-" + socket.inet_aton(address).hex()
 
 

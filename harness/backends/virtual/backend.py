@@ -246,6 +246,7 @@ class VirtualBackend:
             sees_reads=self._may_aim_at_reads(),
             roles={node.name: node.role for node in self.cluster.nodes},
             trust=trust_in(self.system, self.cluster),
+            shared_localhost=self.plan.cluster.shared_localhost,
         )
 
     def _resumed_setup(self) -> Setup:

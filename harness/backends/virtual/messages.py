@@ -67,7 +67,7 @@ class Setup(NamedTuple):
     environment: dict[str, str]
     trace: tuple[str, ...]
     """Machines whose system calls are printed."""
-    virtual: Virtual = Virtual(split_share=0.05)
+    virtual: Virtual = Virtual(split_share=0.05, multicast=True)
     """The plan's settings. The default is for programs that run without a plan."""
     roots: dict[str, Root] = {}  # noqa: RUF012
     """Node name -> its root directory, for the nodes that run in an image."""
@@ -88,6 +88,7 @@ class Setup(NamedTuple):
     """Both are keyed by the node's name. Requests are followed only if ``trust`` is not empty."""
     now_ns: int = BOOT_NS
     """A run from a crash image begins at the image's time."""
+    shared_localhost: bool = False
 
 
 class DiskImage(NamedTuple):

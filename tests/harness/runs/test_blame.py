@@ -111,10 +111,9 @@ def test_overload_names_the_options_but_a_hang_fails(tmp_path, delay, verdict):
 
 
 @pytest.mark.parametrize("backend", BACKENDS)
-def test_sending_to_a_group_is_reported_even_if_the_program_goes_on(tmp_path, backend):
+def test_sending_to_a_group_is_not_refused(tmp_path, backend):
     results = results_of(tmp_path, backend, SENDS_TO_GROUP, "excluded_faults = ('power',)")
-    for way in ("multicast", "broadcast"):
-        assert any(way in call for call in results.refused_calls)
+    assert not [call for call in results.refused_calls if "cast" in call]
 
 
 def test_campaign_shows_what_it_excused_and_did_not_try(tmp_path):

@@ -171,6 +171,8 @@ def _hosts(thread: Thread) -> str:
         (address, machine.name, machine.hostnames) for address, machine in thread.machine.network.machines.items()
     ]
     nodes = "".join(f"{line}\n" for line in hosts_lines(machines))
+    if localhost := thread.machine.network.localhost:
+        localhost.resolvers.add(thread.machine)
     return f"127.0.0.1 localhost\n::1 localhost ip6-localhost\n{nodes}"
 
 

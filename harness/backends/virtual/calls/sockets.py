@@ -23,6 +23,7 @@ from harness.backends.virtual.kernel.tracee import Spans, Thread, Waiting, signe
 from harness.backends.virtual.kernel.visible_ids import simulated_identity
 from harness.backends.virtual.kernel.waiting import retry_in_kernel
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from harness.backends.virtual.network import multicast
 from harness.backends.virtual.network.links import CLOSE, LISTEN, SEGMENT_BYTES, SYN_SENT, InetSocket
 from harness.backends.virtual.network.socket_options import RECEIVE_BUFFER, SEND_BUFFER, Key
 from harness.backends.virtual.network.socket_tables import Diagnostics
@@ -40,7 +41,6 @@ _FAMILY_BYTES = 2
 """Every socket address begins with its family."""
 _MAX_OPTION_BYTES = 1024
 
-_MULTICAST = {(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP), (socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP)}
 _TYPE_MASK = 0xF  # the other bits of a socket's type are flags
 _FAST_OPEN = 0x20000000  # MSG_FASTOPEN
 _WAIT_FOR_ONE = 0x10000  # MSG_WAITFORONE
@@ -170,10 +170,19 @@ def set_option(thread: Thread, fd: int, level: int, name: int, address: int, siz
     key = (signed(level), signed(name))
     if not isinstance(sock, InetSocket):
         return UNLOGGED
-    if key in _MULTICAST:
+    has_multicast = sock.network.has_multicast
+    if has_multicast and key in multicast.UNSUPPORTED_OPTIONS:
+        return refuse(thread, detail=multicast.UNSUPPORTED_OPTIONS[key], error=errno.ENODEV)
+    if not has_multicast and key in (multicast.ADD_MEMBERSHIP, multicast.JOIN_IPV6_GROUP):
         return refuse(thread, detail="multicast", error=errno.ENODEV)
     size = min(signed(size), _MAX_OPTION_BYTES)
-    sock.options.set(key, thread.read(address, size) if size > 0 else b"")
+    value = thread.read(address, size) if size > 0 else b""
+    if has_multicast and key in multicast.MEMBERSHIP_OPTIONS:
+        if not isinstance(sock, UdpSocket):
+            return -errno.EPROTO
+        sock.memberships.change(key, value)
+        return 0
+    sock.options.set(key, value)
     sock.option_changed(key)
     if key == (socket.SOL_SOCKET, socket.SO_OOBINLINE):
         return None  # the real socket pair behind the descriptor delivers urgent data, so it needs the option too

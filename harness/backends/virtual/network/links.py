@@ -21,6 +21,8 @@ from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.scheduler import Scheduler
 from harness.backends.virtual.kernel.streams import timeval_ns
 from harness.backends.virtual.kernel.tracee import Thread
+from harness.backends.virtual.network.localhost import SharedLocalhost
+from harness.backends.virtual.network.multicast import is_broadcast, is_multicast
 from harness.backends.virtual.network.severing import Severing
 from harness.backends.virtual.network.socket_options import Key, Options
 from harness.backends.virtual.network.withholding import Withholding
@@ -63,7 +65,7 @@ _PRINTABLE = bytes(code if 32 <= code < 127 else ord(".") for code in range(256)
 
 
 class Network:
-    def __init__(self, scheduler: Scheduler, directory: Path) -> None:
+    def __init__(self, scheduler: Scheduler, directory: Path, shared_localhost: bool = False) -> None:
         self.scheduler = scheduler
         self.links = Links(scheduler.seed)
         self.machines: dict[str, Machine] = {}
@@ -72,6 +74,8 @@ class Network:
         """(machine, socket type, port) -> the sockets bound there."""
         self.sockets: dict[InetSocket, None] = {}
         """All open sockets, the oldest first."""
+        self.localhost: SharedLocalhost[Machine] | None = SharedLocalhost() if shared_localhost else None
+        self.has_multicast = False
         self.withholdings: dict[Withholding, Machine] = {}
         """The active faults that withhold messages, each with their receiver."""
         self.severings: dict[Severing, Machine] = {}
@@ -82,7 +86,8 @@ class Network:
         self.split_share = 0.0
         self.buffer_bytes = 0
         self._draw_split = scheduler.stream("splits").random
-        self._next_port: dict[Machine, int] = {}
+        self._next_port: dict[Machine | None, int] = {}
+        """With a shared localhost, all machines count under the key None."""
         self._jitter_ns = scheduler.stream("network").choice(MEAN_JITTERS_NS)
         self._draws: dict[tuple[Machine, Machine], Callable[[], float]] = {}
         self.mask = Mask({})
@@ -93,6 +98,7 @@ class Network:
     def configure(self, virtual: Virtual) -> None:
         self.split_share = virtual.split_share
         self.buffer_bytes = virtual.socket_buffer_bytes
+        self.has_multicast = virtual.multicast or self.localhost is not None
         if virtual.typical_speeds:
             self._jitter_ns = mode(MEAN_JITTERS_NS)
         for sock in self.sockets:
@@ -153,11 +159,15 @@ class Network:
         return first, MIN_GAP_NS + int(draw() * (MAX_GAP_NS - MIN_GAP_NS))
 
     def free_port(self, machine: Machine, kind: int) -> int:
-        while True:
-            number = self._next_port[machine] = self._next_port.get(machine, 0) + 1
+        """Raises OSError."""
+        counter = None if self.localhost else machine
+        for _ in range(PORTS):
+            number = self._next_port[counter] = self._next_port.get(counter, 0) + 1
             port = FIRST_PORT + number % PORTS
-            if (machine, kind, port) not in self.bound:
+            is_reserved = self.localhost is not None and self.localhost.is_reserved(kind, port)
+            if (machine, kind, port) not in self.bound and not is_reserved:
                 return port
+        raise OSError(errno.EADDRINUSE, "all ephemeral ports are in use")
 
     def find(self, machine: Machine, kind: int, address: Address) -> list[InetSocket]:
         """Return the sockets that receive packets for ``address``. Exact matches come before wildcard binds."""
@@ -247,7 +257,7 @@ class InetSocket(Queue):
         if self.local_port:
             raise OSError(errno.EINVAL, "already bound")
         own = ip.startswith("127.") or ip in ("::1", self.machine.address, *WILDCARDS)
-        if not (own or self.option(socket.IPPROTO_IP, _FREE_BIND)):
+        if not (own or self.is_group(ip) or self.option(socket.IPPROTO_IP, _FREE_BIND)):
             raise OSError(errno.EADDRNOTAVAIL, "not an address of this node")
         before = self.local
         self.local = (ip, port)
@@ -256,6 +266,15 @@ class InetSocket(Queue):
             raise OSError(errno.EADDRINUSE, "address in use")
         self.requested = address
         self.occupy_port()
+        if self.network.localhost is not None:
+            self.network.localhost.note_bind(self.kind, self)
+
+    def is_group(self, ip: str) -> bool:
+        """Whether this is a multicast or broadcast address that the network carries."""
+        return self.network.has_multicast and (is_multicast(ip) or is_broadcast(ip, self.machine.address))
+
+    def holds_port(self) -> bool:
+        return self in self.network.bound.get((self.machine, self.kind, self.local_port), ())
 
     def occupy_port(self) -> None:
         self.network.bound.setdefault((self.machine, self.kind, self.local_port), []).append(self)
@@ -278,11 +297,29 @@ class InetSocket(Queue):
     def is_listening(self) -> bool:
         return False
 
-    def route(self, ip: str) -> Machine:
-        """Return the machine that this socket reaches at ``ip``. Raises OSError if it is unreachable."""
+    def route(self, address: Address) -> Machine:
+        """Return the machine that this socket reaches at ``address``. Raises OSError if it is unreachable."""
+        ip, _ = address
         if ":" not in ip and self.option(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY):
             raise OSError(errno.ENETUNREACH, "the socket is for IPv6 only")
-        return self.network.route(self.machine, ip)
+        target = self.network.route(self.machine, ip)
+        if target is not self.machine or self.network.localhost is None:
+            return target
+        owner = self.network.localhost.owner(self.machine, self.kind, destination(address))
+        return owner if owner.powered else self.machine  # localhost refuses; it is never silent
+
+    def as_seen_by(self, target: Machine, source: Address, address: Address) -> tuple[Address, Address]:
+        """The source and destination of a packet at its arrival.
+
+        If a shared localhost has carried it from this machine's own address, the receiver sees its own instead.
+        """
+        ip, port = address
+        if ip != self.machine.address:
+            return source, address
+        source_ip, source_port = source
+        if source_ip == ip:
+            source = (target.address, source_port)
+        return source, (target.address, port)
 
     def is_local(self) -> bool:
         """Whether programs on the same machine can reach this socket. If so, they must see its closing immediately."""
@@ -291,11 +328,11 @@ class InetSocket(Queue):
         if self.remote is None:
             return True
         remote_ip, _ = self.remote
-        return self.network.route(self.machine, remote_ip) is self.machine
+        return self.is_group(remote_ip) or self.network.route(self.machine, remote_ip) is self.machine
 
     def source_for(self, ip: str) -> str:
         """The source address of a packet that this socket sends to ``ip``."""
-        if self.local_ip not in WILDCARDS:
+        if self.local_ip not in WILDCARDS and not self.is_group(self.local_ip):
             return self.local_ip
         if ip == "::1":
             return ip
@@ -303,7 +340,7 @@ class InetSocket(Queue):
 
     def release_port(self) -> None:
         key = (self.machine, self.kind, self.local_port)
-        if self in self.network.bound.get(key, ()):
+        if self.holds_port():
             self.network.bound[key].remove(self)
             if not self.network.bound[key]:
                 del self.network.bound[key]

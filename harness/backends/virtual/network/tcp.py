@@ -243,8 +243,7 @@ class TcpSocket(InetSocket):
         return -errno.EISCONN if returned or self.state == LISTENING else 0
 
     def _begin_handshake(self, thread: Thread, fd: int, address: Address) -> None:
-        requested_ip, _ = address
-        self.target = self.route(requested_ip)
+        self.target = self.route(address)
         self.remote = destination(address)
         remote_ip, _ = self.remote
         port = self.local_port or self.network.free_port(self.machine, self.kind)
@@ -598,7 +597,8 @@ class TcpSocket(InetSocket):
         """This socket's SYN has arrived. Act as the other machine's kernel: create the accepting end, or refuse."""
         if self.state != CONNECTING or self.remote is None:
             return
-        listeners = [sock for sock in self.network.find(self.target, self.kind, self.remote) if sock.is_listening()]
+        source, address = self.as_seen_by(self.target, self.local, self.remote)
+        listeners = [sock for sock in self.network.find(self.target, self.kind, address) if sock.is_listening()]
         if not listeners:
             self._answer_with_reset()
             return
@@ -611,8 +611,8 @@ class TcpSocket(InetSocket):
         self.peer = peer = self._new_peer(listener.family, ACCEPTING)
         peer.tap = self.network.new_tap(peer, True)
         peer._listener = listener
-        peer.local = self.remote
-        peer.remote = self.local
+        peer.local = address
+        peer.remote = source
         peer._connect_returned = True
         peer.options.values.update(listener.options.values)
         peer.transmitter.send(SYN_ACK)

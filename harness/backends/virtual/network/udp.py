@@ -1,6 +1,6 @@
 """UDP in virtual time. Link faults apply to each datagram separately, so it can be lost, duplicated or reordered.
 
-Not modelled: broadcast and multicast, which are recorded as refused calls, and ancillary data on a send.
+A multicast or broadcast is one datagram to each machine that listens for it. Not modelled: ancillary data on a send.
 """
 
 from __future__ import annotations
@@ -18,6 +18,15 @@ from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.streams import as_socket
 from harness.backends.virtual.kernel.tracee import Spans, Thread, Waiting
 from harness.backends.virtual.network.links import Address, InetSocket, destination
+from harness.backends.virtual.network.multicast import (
+    ALL_HOSTS,
+    CLUSTER_INTERFACE,
+    LOOPBACK_BROADCAST,
+    LOOPBACK_INTERFACE,
+    Memberships,
+    is_multicast,
+    named_interface,
+)
 from harness.backends.virtual.network.socket_options import RECEIVE_BUFFER
 
 MAX_DATAGRAM_BYTES = 65507
@@ -28,9 +37,8 @@ _PACKET_INFO = 8  # IP_PKTINFO
 _RECEIVE_TTL = 12  # IP_RECVTTL
 _TIMESTAMP = 29  # SO_TIMESTAMP
 _TIMESTAMP_NS = 35  # SO_TIMESTAMPNS
+_MULTICAST_ALL = 49  # IP_MULTICAST_ALL
 _HOPS = 64
-_LOOPBACK_INTERFACE = 1
-_CLUSTER_INTERFACE = 2
 _CONTROL_AT = 32
 """The offset of ``msg_control`` in ``struct msghdr``. Its length and the flags follow."""
 _CONTROL_HEADER = struct.Struct("qii")
@@ -40,6 +48,7 @@ class Datagram(NamedTuple):
     sender: UdpSocket
     source: Address
     destination_ip: str
+    interface: int
     arrived_ns: int
     data: bytes
 
@@ -54,26 +63,39 @@ class UdpSocket(InetSocket):
     _queued_bytes = 0
     _writes = True
 
+    def __init__(self, machine: Machine, family: int) -> None:
+        super().__init__(machine, family)
+        self.memberships = Memberships(machine.address)
+
     def queued(self) -> tuple[int, int]:
         return 0, self._queued_bytes
 
     def connect(self, thread: Thread, fd: int, address: Address) -> Result:
-        self._note_if_group("connect", address[0])
-        self.route(address[0])
+        self._targets("connect", address)
         self.remote = destination(address)
         if not self.local_port:
             self.bind(self.local)
         remote_ip, _ = self.remote
-        self.local = (self.source_for(remote_ip), self.local_port)
+        if not self.is_group(self.local_ip):
+            self.local = (self.source_for(remote_ip), self.local_port)
         return 0
 
-    def _note_if_group(self, call: str, ip: str) -> None:
-        """There is no route to a multicast or broadcast address, so the call is about to fail."""
+    def _targets(self, call: str, address: Address) -> list[Machine]:
+        """The machines that get a datagram to this address. Raises OSError."""
+        ip, _ = address
+        if self.is_group(ip):
+            return self._group_targets(address)
+        self._note_if_refused(call, ip)
+        return [self.route(address)]
+
+    def _note_if_refused(self, call: str, ip: str) -> None:
+        """There is no route to a group that the network does not carry, so the call is about to fail."""
         if ip in self.network.machines or ip.startswith("127."):
             return
         if ipaddress.ip_address(ip).is_multicast:
-            self.machine.usage.note_refused(f"{call} (multicast)")
-        elif ip.endswith(".255"):
+            what = "IPv6 multicast" if self.network.has_multicast else "multicast"
+            self.machine.usage.note_refused(f"{call} ({what})")
+        elif ip.endswith(".255") and not self.network.has_multicast:
             self.machine.usage.note_refused(f"{call} (broadcast)")
 
     def disconnect(self, thread: Thread, fd: int) -> None:
@@ -105,7 +127,7 @@ class UdpSocket(InetSocket):
         address = self.remote if address is None else destination(address)
         if address is None:
             return -errno.EDESTADDRREQ
-        ip, port = address
+        _, port = address
         if not port:
             return -errno.EINVAL
         if len(data) > MAX_DATAGRAM_BYTES:
@@ -114,25 +136,79 @@ class UdpSocket(InetSocket):
             return -error
         if not self._writes:
             return -errno.EPIPE
-        machine = self.machine
-        network = self.network
-        scheduler = self.machine.scheduler
-        self._note_if_group("sendto", ip)
-        target = self.route(ip)
+        targets = self._targets("sendto", address)
         if not self.local_port:
             self.bind(self.local)
-        machine.log_data(thread, data)
-        delays = network.delays(machine, target)
-        source = (self.source_for(ip), self.local_port)
+        self.machine.log_data(thread, data)
+        for target in targets:
+            self._transmit(thread, target, address, data)
+        self.machine.scheduler.report(self.machine.number, "sent")
+        return len(data)
+
+    def _transmit(self, thread: Thread, target: Machine, address: Address, data: bytes) -> None:
+        machine = self.machine
+        now_ns = machine.scheduler.now
+        ip, _ = address
+        delays = self.network.delays(machine, target)
+        source, address = self.as_seen_by(target, (self.source_for(ip), self.local_port), address)
         observed = machine.observer.sent_datagram(thread, target, data) if machine.observer else 0
         for delay_ns in delays:
-            self._after(delay_ns, self._arrive, source, target, address, data, observed)
-        arrives_ns = scheduler.now + min(delays) if delays else None
-        network.record_message(scheduler.now, arrives_ns, machine, target, data)
+            self._after(delay_ns, self._arrive, source, target, address, self._interface_to(ip), data, observed)
+        arrives_ns = now_ns + min(delays) if delays else None
+        self.network.record_message(now_ns, arrives_ns, machine, target, data)
         if machine.disk is not None:
             machine.disk.sent(target, arrives_ns)
-        scheduler.report(machine.number, "sent")
-        return len(data)
+
+    def source_for(self, ip: str) -> str:
+        if self.is_group(ip):
+            ip = self._address_of(self._interface_to(ip))
+        return super().source_for(ip)
+
+    def _address_of(self, interface: int) -> str:
+        return "127.0.0.1" if interface == LOOPBACK_INTERFACE else self.machine.address
+
+    def _interface_to(self, ip: str) -> int:
+        """The interface through which a datagram to ``ip`` leaves and arrives. Raises OSError."""
+        if not self.is_group(ip):
+            return CLUSTER_INTERFACE if ip in self.network.machines else LOOPBACK_INTERFACE
+        chosen = self.options.values.get((IPPROTO_IP, socket.IP_MULTICAST_IF))
+        if chosen and is_multicast(ip) and (interface := named_interface(chosen, self.machine.address)):
+            return interface
+        is_loopback = ip == LOOPBACK_BROADCAST or self.local_ip.startswith("127.")
+        return LOOPBACK_INTERFACE if is_loopback else CLUSTER_INTERFACE
+
+    def _group_targets(self, address: Address) -> list[Machine]:
+        ip, _ = address
+        interface = self._interface_to(ip)
+        leaves_machine = interface == CLUSTER_INTERFACE
+        loops_back = True
+        if not is_multicast(ip):
+            if not self.option(SOL_SOCKET, socket.SO_BROADCAST):
+                raise OSError(errno.EACCES, "SO_BROADCAST is not set")
+        elif leaves_machine:
+            leaves_machine = bool(self.option(IPPROTO_IP, socket.IP_MULTICAST_TTL, 1))
+            loops_back = bool(self.option(IPPROTO_IP, socket.IP_MULTICAST_LOOP, 1))
+        reached = [self.machine] if loops_back else []
+        if leaves_machine or self.network.localhost is not None:
+            self.machine.has_sought_peer = True
+            reached += [machine for machine in self.network.machines.values() if machine is not self.machine]
+        return [machine for machine in reached if self._group_listeners(machine, address, interface)]
+
+    def _group_listeners(self, target: Machine, address: Address, interface: int) -> list[InetSocket]:
+        """As on Linux, a socket by default also gets the groups that other sockets of its machine have joined."""
+        ip, _ = address
+        bound = self.network.find(target, self.kind, address)
+        if not is_multicast(ip):
+            return bound
+
+        def is_member(sock: InetSocket) -> bool:
+            return sock.machine is target and isinstance(sock, UdpSocket) and (ip, interface) in sock.memberships.joined
+
+        def overhears(sock: InetSocket) -> bool:
+            wants_all = bool(sock.option(IPPROTO_IP, _MULTICAST_ALL, 1))
+            return wants_all and (ip == ALL_HOSTS or any(map(is_member, self.network.sockets)))
+
+        return [sock for sock in bound if is_member(sock) or overhears(sock)]
 
     def _after(self, delay_ns: int, action: Callable[..., None], *arguments: object) -> None:
         """Schedule the action.
@@ -156,16 +232,31 @@ class UdpSocket(InetSocket):
             return best[source_port % len(best)]
         return best[-1]
 
-    def _arrive(self, source: Address, target: Machine, address: Address, data: bytes, observed: int) -> None:
-        receiver = self._receiver(source, target, address)
-        if receiver is not None:
-            assert isinstance(receiver, UdpSocket)
-            if receiver._queued_bytes < receiver.options.buffer_bytes(RECEIVE_BUFFER, BUFFER_BYTES):
-                receiver._queued_bytes += len(data) + OVERHEAD_BYTES
-                receiver.put(Datagram(self, source, address[0], target.wall(), data))
-                if target.observer is not None:
-                    target.observer.arrived(observed)
-        elif self.remote is not None and target.powered:
+    def _arrive(
+        self, source: Address, target: Machine, address: Address, interface: int, data: bytes, observed: int
+    ) -> None:
+        ip, _ = address
+        if self.is_group(ip):
+            listeners = self._group_listeners(target, address, interface)
+            receivers = [sock for sock in listeners if sock.remote in (None, source)]
+        elif receiver := self._receiver(source, target, address):
+            receivers = [receiver]
+        else:
+            self._answer_unreachable(target)
+            return
+        with_room = [sock for sock in receivers if isinstance(sock, UdpSocket) and sock._has_room()]
+        for sock in with_room:
+            sock._queued_bytes += len(data) + OVERHEAD_BYTES
+            sock.put(Datagram(self, source, ip, interface, target.wall(), data))
+        if with_room and target.observer is not None:
+            target.observer.arrived(observed)
+
+    def _has_room(self) -> bool:
+        return self._queued_bytes < self.options.buffer_bytes(RECEIVE_BUFFER, BUFFER_BYTES)
+
+    def _answer_unreachable(self, target: Machine) -> None:
+        """Only a connected socket sees the ICMP error."""
+        if self.remote is not None and target.powered:
             delays = self.network.delays(target, self.machine)
             if delays:
                 self._after(delays[0], self._port_unreachable)
@@ -222,7 +313,7 @@ class UdpSocket(InetSocket):
         ip = datagram.destination_ip
         sent_with = datagram.sender.option
         integer = struct.Struct("i").pack
-        interface = integer(_CLUSTER_INTERFACE if ip == self.machine.address else _LOOPBACK_INTERFACE)
+        interface = integer(datagram.interface)
         seconds, nanoseconds = divmod(datagram.arrived_ns, 10**9)
         offers = [  # level, the option that asks for it, type, data
             (SOL_SOCKET, _TIMESTAMP, _TIMESTAMP, struct.pack("qq", seconds, nanoseconds // 1000)),
@@ -235,8 +326,12 @@ class UdpSocket(InetSocket):
             offers.append((IPPROTO_IPV6, socket.IPV6_RECVTCLASS, socket.IPV6_TCLASS, traffic_class))
         else:
             ttl = sent_with(IPPROTO_IP, socket.IP_TTL, _HOPS)
+            if is_multicast(ip):
+                ttl = sent_with(IPPROTO_IP, socket.IP_MULTICAST_TTL, 1) & 0xFF
+            own_ip = self._address_of(datagram.interface) if self.is_group(ip) else ip
+            addresses = socket.inet_aton(own_ip) + socket.inet_aton(ip)
             tos = sent_with(IPPROTO_IP, socket.IP_TOS)
-            offers.append((IPPROTO_IP, _PACKET_INFO, _PACKET_INFO, interface + 2 * socket.inet_aton(ip)))
+            offers.append((IPPROTO_IP, _PACKET_INFO, _PACKET_INFO, interface + addresses))
             offers.append((IPPROTO_IP, _RECEIVE_TTL, socket.IP_TTL, integer(ttl)))
             offers.append((IPPROTO_IP, socket.IP_RECVTOS, socket.IP_TOS, integer(tos)[:1]))
         return [(level, kind, data) for level, option, kind, data in offers if self.option(level, option)]

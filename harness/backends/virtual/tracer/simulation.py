@@ -113,7 +113,7 @@ class Simulation:
         self.scheduler.now = setup.now_ns
         self.supervisor = Supervisor(self.scheduler, CallLog(self.directory), pages, instructions)
         self.supervisor.on_end = self._on_end
-        self.network = Network(self.scheduler, self.directory)
+        self.network = Network(self.scheduler, self.directory, setup.shared_localhost)
         self.network.mask = Mask(setup.secrets)
         self.scheduler.sites.without_secrets = lambda path: self.network.mask.file_pattern(path, NUMBER)
         self._previews = Previews(Mask(setup.secrets))

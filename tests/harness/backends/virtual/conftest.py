@@ -17,14 +17,15 @@ ECHO = HERE / "programs" / "echo.py"
 
 
 class Cluster:
-    def __init__(self, directory, seed, virtual, sees_reads=False):
+    def __init__(self, directory, seed, virtual, sees_reads=False, shared_localhost=False, nodes=2):
         self.directory = directory
         for name in ("logs", "assertions"):
             (directory / name).mkdir(parents=True)
-        self.now_ns, self.exit_codes, self.events, self.refused, self.starts = BOOT_NS, {}, [], [], [0, 0]
+        self.now_ns, self.exit_codes, self.events, self.refused, self.starts = BOOT_NS, {}, [], [], [0] * nodes
         self.tracer, self.simulation = Tracer(()), remote_simulation(self._call)
-        nodes = (("n1", "10.77.0.1"), ("n2", "10.77.0.2"))
-        self.tracer.begin(Setup(seed, str(directory), "/", nodes, {}, {}, (), virtual=virtual, sees_reads=sees_reads))
+        named = tuple((f"n{number}", f"10.77.0.{number}") for number in range(1, nodes + 1))
+        setup = Setup(seed, str(directory), "/", named, {}, {}, (), virtual=virtual, sees_reads=sees_reads)
+        self.tracer.begin(setup._replace(shared_localhost=shared_localhost))
 
     def _call(self, request):
         self.tracer.call(request)
@@ -98,8 +99,9 @@ def virtual_time():
 def new_cluster(virtual_time, tmp_path):
     made = []
 
-    def make(seed=1, sees_reads=False, **virtual):
-        made.append(Cluster(tmp_path / str(len(made)), seed, Virtual(**virtual), sees_reads))
+    def make(seed=1, sees_reads=False, shared_localhost=False, nodes=2, multicast=True, **virtual):
+        settings = Virtual(multicast=multicast, **virtual)
+        made.append(Cluster(tmp_path / str(len(made)), seed, settings, sees_reads, shared_localhost, nodes))
         return made[-1]
 
     yield make

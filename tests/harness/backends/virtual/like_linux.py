@@ -184,6 +184,63 @@ def like_linux_datagrams():
     assert error_of(other.recv, 1) == errno.ECONNREFUSED
 
 
+GROUP = "239.77.0.1"
+ON_LOOPBACK = socket.inet_aton(GROUP) + socket.inet_aton("127.0.0.1")
+
+
+def sharing(ip, port, option=socket.SO_REUSEADDR):
+    one = socket.socket(type=socket.SOCK_DGRAM)
+    one.setsockopt(SOL_SOCKET, option, 1)
+    one.bind((ip, port))
+    return one
+
+
+def is_silent(one):
+    return not select.select([one], [], [], 0.01)[0]
+
+
+def like_linux_multicast_reaches_every_socket_on_the_port():
+    for option in (socket.SO_REUSEADDR, socket.SO_REUSEPORT):
+        member = sharing(GROUP, 0, option)
+        address = _, port = member.getsockname()
+        overhearing, choosy, other_group = (sharing(ip, port, option) for ip in (GROUP, GROUP, "239.77.0.2"))
+        choosy.setsockopt(IPPROTO_IP, 49, 0)  # IP_MULTICAST_ALL
+        sender = bound()  # so its datagrams use the loopback interface
+        member.setsockopt(IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, ON_LOOPBACK)
+        sender.sendto(b"joined", address)
+        assert member.recvfrom(9) == overhearing.recvfrom(9) == (b"joined", sender.getsockname())
+        assert is_silent(choosy) and is_silent(other_group)
+        member.setsockopt(IPPROTO_IP, socket.IP_DROP_MEMBERSHIP, ON_LOOPBACK)
+        sender.connect(address)
+        sender.send(b"left")
+        sender.send(b"no error")
+        assert is_silent(member) and is_silent(overhearing)
+
+
+def like_linux_membership_errors():
+    one = bound()
+
+    def join(request, sock=one):
+        return error_of(sock.setsockopt, IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, request)
+
+    assert error_of(one.setsockopt, IPPROTO_IP, socket.IP_DROP_MEMBERSHIP, ON_LOOPBACK) == errno.EADDRNOTAVAIL
+    assert join(ON_LOOPBACK[:4]) == join(ON_LOOPBACK[4:] * 2) == errno.EINVAL
+    assert join(ON_LOOPBACK + struct.pack("i", 99_999)) == errno.ENODEV
+    assert join(ON_LOOPBACK, socket.socket()) == errno.EPROTO
+    by_index = struct.pack("I4xH2x4s120x", 1, socket.AF_INET, ON_LOOPBACK[:4])
+    one.setsockopt(IPPROTO_IP, 42, by_index)  # MCAST_JOIN_GROUP
+    assert join(ON_LOOPBACK) == errno.EADDRINUSE
+
+
+def like_linux_broadcast_needs_permission():
+    first = sharing("127.255.255.255", 0)
+    second, sender = sharing(*first.getsockname()), bound()
+    assert error_of(sender.sendto, b"all", first.getsockname()) == errno.EACCES
+    sender.setsockopt(SOL_SOCKET, socket.SO_BROADCAST, 1)
+    sender.sendto(b"all", first.getsockname())
+    assert first.recv(9) == second.recv(9) == b"all"
+
+
 def like_linux_listening_on_every_address():
     found = socket.getaddrinfo(None, 7000, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
     assert ("0.0.0.0", 7000) in [one[4] for one in found]
