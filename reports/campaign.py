@@ -96,6 +96,9 @@ class Campaign(msgspec.Struct, frozen=True):
     excused: tuple[Excuse, ...] = ()
     not_tried: tuple[str, ...] = ()
     refused_calls: tuple[str, ...] = ()
+    slots: int = 0
+    fault_model: str = ""
+    digest: str = ""
 
     @property
     def verdict(self) -> str:

@@ -17,7 +17,7 @@ MAX_STEPS_NAMED = 3
 LEGEND = {
     State.PASSED: ("✓", "recovered"),
     State.FAILED: ("✗", "failed"),
-    State.SUSPECT: ("~", "failed, perhaps for another reason"),
+    State.SUSPECT: ("~", "in a run that failed elsewhere"),
     State.UNCHECKED: ("?", "injected, but not verified"),
     State.UNREACHED: ("∅", "not reached"),
     State.OPEN: ("·", "not tried yet"),
@@ -73,12 +73,21 @@ def table_lines(table: TableSummary) -> list[str]:
         "cells not verified": table.unchecked_cells,
         "cells not reached": table.unreached_cells,
     }
-    return [f"table: {_sentence(table)}", *(f"{label}: {_named(cells)}" for label, cells in lists.items() if cells)]
+    return [
+        f"table: {_sentence(table)}",
+        *(f"{label}: {named_cells(cells)}" for label, cells in lists.items() if cells),
+    ]
+
+
+def named_steps(table: TableSummary) -> str:
+    """The search knows further steps, such as log lines, so these are called by their kind."""
+    numbers = {"file operation": table.steps - table.request_steps, "request": table.request_steps}
+    return " and ".join(count(number, noun) for noun, number in numbers.items() if number)
 
 
 def _sentence(table: TableSummary) -> str:
     pairs = f", and {count(table.pairs, 'pair')} of cells" if table.pairs else ""
-    tested = f"{table.filled:,} of {count(table.cells, 'cell')} at {count(table.steps, 'step')}{pairs}"
+    tested = f"{table.filled:,} of {count(table.cells, 'cell')} at {named_steps(table)}{pairs}"
     left_out = f" Left out: {'; '.join(table.left_out)}." if table.left_out else ""
     return f"{'; '.join([tested, *_results(table)])}.{left_out}"
 
@@ -113,7 +122,7 @@ def _listed(faults: Sequence[str]) -> str:
     return "every fault" if set(faults) == set(REQUEST_WAYS) else ", ".join(faults)
 
 
-def _named(cells: Sequence[NamedCell]) -> str:
+def named_cells(cells: Sequence[NamedCell]) -> str:
     faults = defaultdict(list)
     for cell in cells:
         faults[f"`{cell.step}` in {cell.context}"].append(cell.fault)

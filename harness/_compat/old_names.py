@@ -400,7 +400,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "harness.commands.simulate": {
         "REPORTS_AT_MOST": "harness.campaigns.views:MAX_REPORTS",
-        "SITUATIONS_AT_MOST": "harness.commands.campaign_output:MAX_POINTS_SHOWN",
+        "SITUATIONS_AT_MOST": "harness.commands.campaign_screen:MAX_POINTS_SHOWN",
         "PLAIN_EVERY_S": "harness.commands.display:PLAIN_EVERY_S",
     },
     "harness.devtools.calibration": {
@@ -415,6 +415,8 @@ NAMES: dict[str, dict[str, str]] = {
         "ANSWER_S": "TIMEOUT_S",
         "PRICES": "COST_FIELDS",
     },
+    "harness.commands.campaign_output": {"MAX_POINTS_SHOWN": "harness.commands.campaign_screen:MAX_POINTS_SHOWN"},
+    "harness.commands.pass_screen": {"print_passed_campaign": "harness.commands.campaign_screen:print_passed_campaign"},
     "harness.documents.rules": {"judges": "checkers_with_rules"},
     "harness.documents.tables": {"markdown": "markdown_table"},
     "harness.devtools.kill_matrix.confirmation": {

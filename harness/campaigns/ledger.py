@@ -159,6 +159,7 @@ class Ledger:
             events=state.events,
             commands=state.commands,
             slots=state.slots,
+            fault_model=state.fault_model,
             failures=state.failures,
             reruns=state.reruns,
             wall_s=state.wall_s,

@@ -109,11 +109,13 @@ class CampaignResult(msgspec.Struct):
     advice: str = ""
     """The one hook or setting that would help the search most, and the measurement behind that."""
     slots: int = 0
-    """The built-in Paxos in the simulator: in how many slots the learners were compared, over all runs."""
+    """In how many slots, or instances of your Paxos, the learners were compared, over all runs."""
     table: TableSummary | None = None
     """How far the table of steps and faults is filled: ``cells``, ``filled``, ``is_complete`` and more. None without one."""
     findings_processor_s: float = 0.0
     """The processor time of the shrinks and explanations that came to an end. It is not part of ``processor_s``."""
+    fault_model: str = ""
+    """For your own Paxos: the faults that it is assumed to tolerate."""
 
     @property
     def verdict(self) -> Verdict:
@@ -165,6 +167,7 @@ class CampaignState:
         self.events = 0
         self.commands = 0
         self.slots = 0
+        self.fault_model = ""
         self.failures = 0
         self.reruns = 0
         self.repeating = 0
@@ -228,6 +231,7 @@ class CampaignState:
         self.events += row.events
         self.commands += row.commands
         self.slots += row.slots
+        self.fault_model = self.fault_model or row.fault_model
         self.by_strategy[row.strategy] += 1
         self.strategy_totals.setdefault(row.strategy, StrategyTotals(row.strategy)).add(row)
         self.cells.update(row.cells)

@@ -111,6 +111,7 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     """A pickled ``Source`` of crash tests."""
     crash_test: int = 0
     """If the run is the plan of a crash test: the number of that test."""
+    fault_model: str = ""
 
     def stored(self) -> RunRow:
         return replace(
@@ -131,6 +132,7 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
             not_tried=None,
             refused_calls=(),
             slots=0,
+            fault_model="",
             images=b"",
         )
 
@@ -206,6 +208,7 @@ def row_of(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
         not_tried=attempt.not_tried,
         refused_calls=attempt.refused_calls,
         slots=attempt.slots,
+        fault_model=attempt.fault_model,
     )
 
 

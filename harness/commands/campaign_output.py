@@ -1,39 +1,33 @@
 """The output of `torture run --runs` and `torture simulate` for a campaign."""
 
+import math
 import shlex
-from pathlib import Path
 from typing import Any
 
 import click
 import msgspec
 
 from harness.campaigns.tally import CampaignResult
+from harness.commands.campaign_screen import print_passed_campaign, print_summary
+from harness.commands.one_screen import COLUMNS
 from harness.commands.output import MAX_SENTENCE, print_headline, print_styled, print_warnings
-from harness.commands.pass_screen import abbreviated, print_passed_campaign
-from harness.commands.progress_views import pace
 from harness.commands.run_output import (
-    coverage_lines,
-    print_excuses,
     print_explain_command,
     print_explanation,
-    print_limits,
-    print_log_warnings,
     print_next,
     print_note,
 )
 from harness.commands.wrapping import terminal_columns, wrapped, wrapped_step
-from harness.findings.finding import NEW, NOT_CONFIRMED, STEP_IS_GONE
+from harness.findings.finding import NEW, NOT_CONFIRMED, STEP_IS_GONE, Finding
 from harness.record.results import Verdict
 from nemesis.strategies.names import descriptive
-from reports.caveats import caveats_of
 from reports.explanation import abridged
-from reports.fault_table import table_lines
 from reports.findings import current_explanation, current_steps, description, headline, missing_explanation
 from reports.wording import count, printed, shown
 
 MAX_FINDINGS_SHOWN = 10
-MAX_POINTS_SHOWN = 5
-"""The most coverage points ("situations") to list on one output line. The report lists all of them."""
+LONGER_SEARCHES = {"10m": 600, "1h": 3600, "8h": math.inf}
+"""The values of --for that a pass suggests, with their seconds."""
 
 
 def campaign_summary(result: CampaignResult) -> dict[str, Any]:
@@ -56,6 +50,8 @@ def campaign_summary(result: CampaignResult) -> dict[str, Any]:
             for finding in result.findings
         ],
         "table": result.table,
+        "slots": result.slots,
+        "fault_model": result.fault_model,
         "absent": result.absent,
         "not_tried": result.not_tried,
         "excused": result.excused,
@@ -83,15 +79,21 @@ def campaign_summary(result: CampaignResult) -> dict[str, Any]:
     }
 
 
-def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
+def print_campaign(result: CampaignResult, warnings: list[str], note: str = "") -> None:
+    """``note``: one more line, above the paths."""
     print_warnings(warnings)
-    next_command = next((finding.command for finding in result.findings if finding.status == NEW), "")
-    columns = terminal_columns()
-    if result.verdict is Verdict.PASS and columns is not None:
-        mismatches = _determinism(result) if result.mismatches else []
-        print_passed_campaign(result, [*mismatches, *_disturbances(result)], columns)
+    columns = terminal_columns() or COLUMNS
+    if result.verdict is Verdict.PASS:
+        next_command = _command_after_pass(result)
+        print_passed_campaign(result, _disturbances(result), columns, more_rows=len(note.splitlines()))
     else:
-        _print_details(result, next_command)
+        next_command = next((finding.command for finding in result.findings if finding.status == NEW), "")
+        print_headline(result.verdict, result.sentence)
+        _print_findings(result, next_command)
+        _print_undecided(result)
+        print_summary(result, _disturbances(result), columns)
+    if note:
+        click.echo(note)
     click.echo(f"run        {result.directory}")
     click.echo(f"report     {result.report}")
     if command := next(filter(None, map(missing_explanation, result.findings)), ""):
@@ -99,26 +101,21 @@ def print_campaign(result: CampaignResult, warnings: list[str]) -> None:
     print_next(next_command)
 
 
-def _print_details(result: CampaignResult, next_command: str) -> None:
-    print_headline(result.verdict, result.sentence)
-    caveats = caveats_of(result)
-    print_limits(caveats)
-    _print_findings(result, next_command)
-    print_note(
-        f"{result.system} on backend {result.backend}: {count(result.commands, 'successful operation')} in "
-        f"{result.wall_s:.1f} s, runs: {pace(result.runs, result.wall_s)}, processor time: {_processor_time(result)}"
-    )
-    for line in table_lines(result.table) if result.table else ():
-        print_note(line)
-    untested = (f"not tested: {gap}" for gap in result.untested)
-    for line in (*_determinism(result), *_coverage(result), *coverage_lines(Path(result.directory)), *untested):
-        print_note(line)
-    if result.advice:
-        print_note(f"to find more: {result.advice}")
-    for line in _disturbances(result):
-        print_note(line)
-    print_excuses(caveats)
-    print_log_warnings(result.log_warnings)
+def _command_after_pass(result: CampaignResult) -> str:
+    """Confirm a fix, or else search at least twice as long."""
+    for finding in filter(_awaits_retest, result.earlier_findings):
+        return finding.command
+    context = click.get_current_context(silent=True)
+    command = "run" if context and context.command.name == "run" else "simulate"
+    longer = next(text for text, seconds in LONGER_SEARCHES.items() if seconds >= 2 * result.wall_s)
+    return f"torture {command} --continue {shlex.quote(result.directory)} --for {longer}"
+
+
+def _awaits_retest(finding: Finding) -> bool:
+    return finding.state == NOT_CONFIRMED and bool(finding.plan) and STEP_IS_GONE not in finding.retest
+
+
+def _print_undecided(result: CampaignResult) -> None:
     for group in result.undecided:
         click.echo(f"  {group.count:5} × {group.rule}")
         sentence = printed(group.first.sentence, MAX_SENTENCE)
@@ -130,24 +127,16 @@ def _print_details(result: CampaignResult, next_command: str) -> None:
         click.echo(wrapped("  ended early: ", result.trouble))
 
 
-def _processor_time(result: CampaignResult) -> str:
-    if not result.runs:
-        return "not measured"  # a run reports it at its end
-    if result.table and result.table.crashes:
-        runs_note = "crash tests included"
-    else:
-        repeats_note = ", repeats included" if result.reruns else ""
-        runs_note = f"{result.processor_s / (result.runs + result.reruns):.2f} s a run{repeats_note}"
-    findings_s = result.findings_processor_s
-    findings_note = f"; {findings_s:.1f} s to shrink and explain" if findings_s else ""
-    return f"{result.processor_s + findings_s:.1f} s ({runs_note}{findings_note})"
-
-
 def _disturbances(result: CampaignResult) -> list[str]:
-    lines = [f"{count(number, 'run')} did not count: {reason}" for reason, number in result.voided.items()]
+    lines = []
+    if result.mismatches:
+        differed = f"{len(result.mismatches) + result.more_mismatches} of {count(result.reruns, 'repeated run')}"
+        lines.append(f"NOT DETERMINISTIC: {differed} differed, so a replay may not be exact: {result.mismatches[0]}")
+    if result.voided:
+        lines.append(f"{count(sum(result.voided.values()), 'run')} did not count: {'; '.join(result.voided)}")
     if result.changed_files:
         more = f" and {count(len(result.changed_files) - 1, 'other file')}" if result.changed_files[1:] else ""
-        lines.append(f"changed meanwhile: {result.changed_files[0]}{more}; these results are for the earlier build")
+        lines.append(f"these results are for the earlier build; changed meanwhile: {result.changed_files[0]}{more}")
     return lines
 
 
@@ -170,34 +159,7 @@ def _print_findings(result: CampaignResult, next_command: str) -> None:
     for finding in result.earlier_findings[:MAX_FINDINGS_SHOWN]:
         print_styled(wrapped(f"  {finding.label:<6} ", printed(finding.title, MAX_SENTENCE)), bold=True)
         click.echo(wrapped(indent, printed(description(finding), MAX_SENTENCE)))
-        if finding.state == NOT_CONFIRMED and finding.plan and STEP_IS_GONE not in finding.retest:
+        if _awaits_retest(finding):
             click.echo(indent + shown(finding.command, MAX_SENTENCE))
     for name in result.absent:
         print_note(f"known, but not seen: {name}")
-
-
-def _determinism(result: CampaignResult) -> list[str]:
-    if result.mismatches:
-        differed = (
-            f"{len(result.mismatches) + result.more_mismatches} of {count(result.reruns, 'repeated run')} differed"
-        )
-        return [f"NOT DETERMINISTIC: {differed}, so a replay may not be exact", result.mismatches[0]]
-    if not result.reruns:
-        return []
-    return [f"{count(result.reruns, 'run')} repeated with identical results; campaign digest: {result.digest}"]
-
-
-def _coverage(result: CampaignResult) -> list[str]:
-    """Describe the coverage points reached: a count for the built-in Paxos, which has many, and otherwise a list."""
-    if not result.runs or not result.situations:
-        return []
-    never = [name for name, runs in result.situations.items() if not runs]
-    seen = [f"{name} ({runs})" for name, runs in result.situations.items() if runs]
-    lines = []
-    if result.coverage_points:
-        lines.append(f"reached {len(seen)} of {len(result.situations)} coverage points")
-    elif seen:
-        lines.append(f"reached (in how many runs): {abbreviated(seen, 2 * MAX_POINTS_SHOWN)}")
-    if never:
-        lines.append(f"never reached: {abbreviated(never, MAX_POINTS_SHOWN)}")
-    return lines

@@ -23,12 +23,21 @@ class Paragraph(NamedTuple):
     colour: str | None = None
     """The colour of the label."""
     is_essential: bool = False
-    """If so, it is printed in full, even if the screen then overflows."""
+    """If so, it is printed even if the screen then overflows."""
+    is_filler: bool = False
+    """If so, ``print_ranked`` gives it only the rows that no other paragraph needs."""
+
+
+def rows_at(columns: int, rows: int) -> int:
+    return max(rows, rows * COLUMNS // columns)
 
 
 def print_fitted(paragraphs: Sequence[Paragraph], rows: int, columns: int) -> None:
-    """Print the paragraphs in at most ``rows`` rows. The last ones are shortened first, and then left out."""
-    heights = [len(_lines(paragraph, columns)) for paragraph in paragraphs]
+    """Print the paragraphs in at most ``rows`` rows. The last ones are shortened first, and then left out.
+
+    Essential ones are printed in full.
+    """
+    heights = [_height(paragraph, columns) for paragraph in paragraphs]
     optional = [index for index, paragraph in enumerate(paragraphs) if not paragraph.is_essential]
     for index in reversed(optional):
         excess = max(0, sum(heights) - rows)
@@ -44,19 +53,55 @@ def print_fitted(paragraphs: Sequence[Paragraph], rows: int, columns: int) -> No
         click.echo(f"  … and {count(left_out, 'more line')} in the report")
 
 
-def _label(paragraph: Paragraph) -> str:
-    return f"  {paragraph.label} ".ljust(LABEL_COLUMNS)
+def print_ranked(paragraphs: Sequence[Paragraph], rows: int, columns: int) -> None:
+    """Like ``print_fitted``, but for so few rows that essential paragraphs may be shortened too."""
+    paragraphs = [paragraph for paragraph in paragraphs if paragraph.text]
+    margin = max(len(_label(paragraph, 0)) for paragraph in paragraphs) + 1
+    heights = {paragraph: int(paragraph.is_essential) for paragraph in paragraphs}
+    needed = {paragraph: _height(paragraph, columns, margin) for paragraph in paragraphs}
+
+    def add_row_to_each(chosen: Sequence[Paragraph]) -> None:
+        for paragraph in chosen:
+            if sum(heights.values()) < rows and heights[paragraph] < needed[paragraph]:
+                heights[paragraph] += 1
+
+    essential = [paragraph for paragraph in paragraphs if paragraph.is_essential]
+    fillers = [paragraph for paragraph in paragraphs if paragraph.is_filler]
+    ordinary = [paragraph for paragraph in paragraphs if paragraph not in (*essential, *fillers)]
+    add_row_to_each(ordinary)
+    for _ in range(rows):
+        add_row_to_each(essential)
+    add_row_to_each(ordinary)
+    add_row_to_each(fillers)
+    add_row_to_each(paragraphs)
+    for paragraph, height in heights.items():
+        if height:
+            _print(paragraph, height, columns, margin)
 
 
-def _lines(paragraph: Paragraph, columns: int) -> list[str]:
-    return wrapped_to(columns, _label(paragraph), printed(paragraph.text, MAX_SENTENCE)).split("\n")
+def _label(paragraph: Paragraph, margin: int) -> str:
+    return f"  {paragraph.label} ".ljust(margin)
 
 
-def _print(paragraph: Paragraph, height: int, columns: int) -> None:
-    lines = _lines(paragraph, columns)
-    if len(lines) > height:
-        lines = _lines(paragraph, columns - len(CUT))[:height]
+def first_lines(label: str, text: str, most: int, columns: int) -> list[str]:
+    """Wrap the text, and mark the last line if there would be more."""
+    lines = _lines(label, text, columns)
+    if len(lines) > most:
+        lines = _lines(label, text, columns - len(CUT))[:most]
         lines[-1] += CUT
-    label = _label(paragraph)
+    return lines
+
+
+def _lines(label: str, text: str, columns: int) -> list[str]:
+    return wrapped_to(columns, label, printed(text, MAX_SENTENCE)).split("\n")
+
+
+def _height(paragraph: Paragraph, columns: int, margin: int = LABEL_COLUMNS) -> int:
+    return len(_lines(_label(paragraph, margin), paragraph.text, columns))
+
+
+def _print(paragraph: Paragraph, height: int, columns: int, margin: int = LABEL_COLUMNS) -> None:
+    label = _label(paragraph, margin)
+    lines = first_lines(label, paragraph.text, height, columns)
     print_styled(label, fg=paragraph.colour, nl=False)
     click.echo("\n".join(lines).removeprefix(label))

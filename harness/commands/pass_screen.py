@@ -1,32 +1,24 @@
-"""The summary of a passing run or campaign on a terminal: one screen, in plain words.
+"""The summary of a passing run on a terminal: one screen, in plain words.
 
 Piped output, the JSON and the report have the details.
 """
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from harness.checkers import not_tested
 from harness.checkers.recorded import availability
-from harness.commands.one_screen import COLUMNS, ROWS, Paragraph, print_fitted
-from harness.commands.output import MARKS, MAX_SENTENCE, print_headline
-from harness.commands.wrapping import wrapped_to
-from harness.findings.finding import NOT_CONFIRMED
+from harness.commands.one_screen import ROWS, Paragraph, first_lines, print_fitted, rows_at
+from harness.commands.output import MARKS, print_styled
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, Results, Verdict
 from nemesis.faults import KINDS
 from nemesis.narrative import noun, plain_noun
 from reports import log_warnings
 from reports.caveats import VARIANT_WORDS, Outcome, caveats_of
-from reports.fault_table import table_lines
-from reports.findings import description, headline
 from reports.line_coverage import summary_line
 from reports.sites import reached
-from reports.wording import count, printed, share, span
-
-if TYPE_CHECKING:
-    from harness.campaigns.tally import CampaignResult
+from reports.wording import count, share, span
 
 BOOKKEEPING_CHECKS = ("record", "set-up", "evidence")
 MAIN_CHECKS = ("agreement", "durability", "linearizability", "crashes", "recovery", "liveness", "availability")
@@ -50,32 +42,15 @@ def print_passed_run(results: Results, directory: Path, warnings: Sequence[str],
         *_excuses(results),
         *_coverage(directory),
     ]
-    _print(sentence, paragraphs, ROWS - 3, columns)
+    rows = rows_at(columns, ROWS - 3) - print_pass(sentence, columns)
+    print_fitted(paragraphs, rows, columns)
 
 
-def print_passed_campaign(result: "CampaignResult", warnings: Sequence[str], columns: int) -> None:
-    """Leaves two rows for the paths."""
-    operations = count(result.commands, "successful operation")
-    paragraphs = [
-        *_warnings(result, warnings),
-        *_findings(result),
-        Paragraph("tested", f"{result.system}: {operations} in {span(result.wall_s * 1e9)}"),
-        *_table(result),
-        *_not_tried(result),
-        *_gaps(result),
-        *_log_warnings(result.log_warnings),
-        *_excuses(result),
-        *_coverage(Path(result.directory)),
-    ]
-    _print(result.sentence, paragraphs, ROWS - 2, columns)
-
-
-def _print(sentence: str, paragraphs: Sequence[Paragraph], rows: int, columns: int) -> None:
-    sentence = printed(sentence, MAX_SENTENCE)
-    print_headline(Verdict.PASS, sentence)
-    headline_rows = len(wrapped_to(columns, f"{PASS_MARK} PASS  ", sentence).splitlines())
-    rows = max(rows, rows * COLUMNS // columns)
-    print_fitted(paragraphs, rows - headline_rows, columns)
+def print_pass(sentence: str, columns: int, most_rows: int = ROWS) -> int:
+    """Print the verdict, and return how many rows it took."""
+    lines = first_lines(f"{PASS_MARK} PASS  ", sentence, most_rows, columns)
+    print_styled("\n".join(lines), fg=PASS_COLOUR, bold=True)
+    return len(lines)
 
 
 def abbreviated(names: Sequence[str], limit: int = MAX_NAMES) -> str:
@@ -100,10 +75,10 @@ def _not_tried(outcome: Outcome) -> Iterator[Paragraph]:
     if limits := caveats_of(outcome).limits:
         yield Paragraph("limits", limits, is_essential=True)
     elif outcome.not_tried:
-        yield Paragraph("faults not tried", abbreviated(_fault_names(outcome.not_tried)), is_essential=True)
+        yield Paragraph("faults not tried", abbreviated(fault_names(outcome.not_tried)), is_essential=True)
 
 
-def _fault_names(names: Sequence[str]) -> list[str]:
+def fault_names(names: Sequence[str]) -> list[str]:
     """The kinds, and then the variants of other kinds. Similar kinds share a name only if all of them are listed."""
     kinds = [name for name in names if "/" not in name]
     ambiguous = {plain_noun(kind) for kind in KINDS if kind not in kinds}
@@ -135,9 +110,6 @@ def _coverage(directory: Path) -> Iterator[Paragraph]:
         yield Paragraph("left out", f"{features}, to get past the findings")
     if lines := summary_line(directory):
         yield Paragraph("line coverage", lines)
-
-
-# -- a run -------------------------------------------------------------------------------------------------------------
 
 
 def _checks(results: Results) -> Iterator[Paragraph]:
@@ -177,47 +149,4 @@ def _faults(results: Results) -> Iterator[Paragraph]:
     others = [kind for kind in results.not_tested if kind not in virtual]
     for why, missing in (("unavailable here", others), ("only in `torture simulate`", virtual)):
         if missing:
-            yield Paragraph("not tested", f"{abbreviated(_fault_names(missing), 3)} ({why})", is_essential=True)
-
-
-# -- a campaign --------------------------------------------------------------------------------------------------------
-
-
-def _findings(result: "CampaignResult") -> Iterator[Paragraph]:
-    for finding in result.findings[:MAX_FINDINGS]:
-        yield Paragraph(finding.label, ": ".join(filter(None, (headline(finding), description(finding)))))
-    for finding in result.earlier_findings[:MAX_FINDINGS]:
-        yield Paragraph(finding.label, f"{finding.title}. {description(finding)}")
-        if finding.state == NOT_CONFIRMED and finding.plan:
-            yield Paragraph("", f"`{finding.command}`", is_essential=True)
-    if others := [*result.findings[MAX_FINDINGS:], *result.earlier_findings[MAX_FINDINGS:]]:
-        yield Paragraph("", f"and {count(len(others), 'more finding')} in the report")
-    if result.absent:
-        yield Paragraph("known, not seen", abbreviated(result.absent))
-
-
-def _table(result: "CampaignResult") -> Iterator[Paragraph]:
-    if result.table is None:
-        return
-    progress, *cells = table_lines(result.table)
-    yield Paragraph("table", progress.removeprefix("table: "), is_essential=True)
-    yield Paragraph("", "A cell is one fault at one step, such as a full disk at a write to the log.")
-    for line in cells:
-        yield Paragraph("", line)
-
-
-def _gaps(result: "CampaignResult") -> Iterator[Paragraph]:
-    for gap in result.untested:
-        yield Paragraph("not tested", gap, is_essential=True)
-    for group in result.undecided:
-        first = f"the first is in {group.directory}: {group.first.sentence}"
-        yield Paragraph("no verdict", f"{count(group.count, 'run')}; {first}", is_essential=True)
-    never = [name for name, runs in result.situations.items() if not runs]
-    if never and result.coverage_points:  # their names need the descriptions in the report
-        yield Paragraph(
-            "never reached", f"{len(never)} of the {len(result.situations)} situations that the report lists"
-        )
-    elif never:
-        yield Paragraph("never reached", abbreviated(never))
-    if result.advice:
-        yield Paragraph("to find more", result.advice)
+            yield Paragraph("not tested", f"{abbreviated(fault_names(missing), 3)} ({why})", is_essential=True)

@@ -89,9 +89,8 @@ def command(lockstep: int, as_json: bool, **options: Any) -> int:
     if as_json:
         emit(json_summary(result, terminal.warnings) | {"confirmed_in_lockstep": confirmed})
     else:
-        print_campaign(result, terminal.warnings)
-        if confirmed:
-            click.echo(f"lockstep   {confirmed} of the plans also ran on real processes, with equal digests")
+        note = f"lockstep   {confirmed} of the plans also ran on real processes, with equal digests"
+        print_campaign(result, terminal.warnings, note if confirmed else "")
     return result.exit_code
 
 

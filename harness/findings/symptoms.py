@@ -36,6 +36,7 @@ _KIND_OF_FAMILY = {
 }
 LATE_EXIT = "recovery/node-ended"
 ENDLESS_LOOP = "crash/endless-loop"
+TWO_VALUES = "agreement/two-values"
 STALE_READ = "Stale read"
 TOGETHER_NS = SECOND
 SHARED_WORDS = 0.85
@@ -47,6 +48,8 @@ LAST_ERROR = "last_error"
 
 _SHARED_MISTAKES = tuple(map(re.compile, (r"Lost (`\w+`|changes)", r"(`\w+`|Changes) applied twice", r"Stale `\w+`")))
 """The titles of a specification's violations that usually come from a layer that all operations share."""
+_SIMILAR_VALUES = "end of "
+"""Begins the place of two values that differ only at their end. Files of known findings store it."""
 _KEY_LIKE_NAME = re.compile(r"(?<![^\W_])(i(8|16|32|64)|x509)(?![^\W_])")
 _SHORT_HEX = re.compile(r"\b(?!db|fd)[a-f]{1,2}\b")
 _PRINTED = re.compile(r"(?:printed|printing|last line was) `(.*?)`(?= at \d|\. [A-Z]|\.?$)")
@@ -223,8 +226,15 @@ def title(symptom: Symptom) -> str:
         words.append(f"`{symptom.message}`")
     if symptom.place:
         is_frame = symptom.kind == CRASH and symptom.message
-        words.append(f"in {symptom.place}" if is_frame else f"({symptom.place})")
+        words.append(f"in {symptom.place}" if is_frame else f"({_place_in_words(symptom)})")
     return " ".join(words)
+
+
+def _place_in_words(symptom: Symptom) -> str:
+    if symptom.rule != TWO_VALUES:
+        return symptom.place
+    values = "two similar values" if symptom.place.startswith(_SIMILAR_VALUES) else "two values"
+    return f"{values} for one {symptom.place.removeprefix(_SIMILAR_VALUES)}"
 
 
 def _symptom(violation: Violation, logs: Logs | None) -> Symptom:
@@ -254,14 +264,14 @@ def _invariant(violation: Violation) -> str:
     results, which has other causes than two commands in one place."""
     name = str(violation.details.get("pattern", ""))
     lines = [event["text"] for event in violation.events if event["kind"] == "log"]
-    if violation.rule != "agreement/two-values" or len(lines) != 2:
+    if violation.rule != TWO_VALUES or len(lines) != 2:
         return name
     key = re.escape(str(violation.details.get("key", "")))
     # With the key 7, "applied 7 put x ok" has the value ["put", "x", "ok"].
     values = [re.split(rf"(?<![\w:.]){key}\b", line, maxsplit=1)[-1].split() for line in lines]
     matches = map(operator.eq, *values)
     common_prefix_words = sum(itertools.takewhile(bool, matches))
-    return f"end of {name}" if common_prefix_words >= SHARED_WORDS * min(map(len, values)) else name
+    return _SIMILAR_VALUES + name if common_prefix_words >= SHARED_WORDS * min(map(len, values)) else name
 
 
 def _crash(violation: Violation, logs: Logs | None) -> Symptom:

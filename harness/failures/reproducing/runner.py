@@ -114,6 +114,8 @@ class Attempt(msgspec.Struct, frozen=True):
     """When a client first saw lost or wrong data, or 0. A checker's proof may use a much later read."""
     calls: int = 0
     """The run's system calls, in virtual time."""
+    fault_model: str = ""
+    """The faults that the system is assumed to tolerate, if a check states them."""
 
     @property
     def failures(self) -> tuple[Failure, ...]:

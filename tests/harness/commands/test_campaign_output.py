@@ -10,9 +10,11 @@ from harness.commands.campaign_output import print_campaign
 from harness.findings.finding import NEW, NOT_CONFIRMED, STEP_IS_GONE, Finding
 from harness.record.search_files import SITES
 from nemesis.faults import Fault
+from nemesis.reproducer import Symptom
 from nemesis.storm.memory import Memory
 from nemesis.storm.table.summary import summarize
-from reports.sites import Curve
+from reports.fault_table import table_lines
+from reports.sites import Curve, reached
 from tests.nemesis.test_storm import plan_of
 
 ROWS = {"request:add: * -> SET a": {"ways": {"lost-reply": {"seen": 1, "calls": 1, "passed": 26}}}}
@@ -32,20 +34,35 @@ def summary(tmp_path, capsys):
     return show
 
 
-def test_crash_tests_are_told_apart_from_runs_and_other_faults(summary):
-    assert "10.0 s (2.00 s a run)" in summary()
-    text = summary(table=replace(summarize(MEMORY.table), crashes=12))
-    assert "10.0 s (crash tests included)" in text
-    assert "12 of 12 crashes were tested; it recovered from these and from 14 other faults" in text
+def test_crash_tests_are_told_apart_from_other_faults(summary):
+    table = replace(summarize(MEMORY.table), crashes=12)
+    assert "1 of 1 cell at 1 request, with 12 crash tests" in summary(table=table)
+    assert "12 of 12 crashes were tested; it recovered from these and from 14 other faults" in table_lines(table)[0]
+
+
+def test_pass_names_only_its_largest_gap(summary):
+    table = replace(summarize(MEMORY.table), open=7)
+    untried = ("kill", "wipe")
+    assert "left out power: no FUSE; more" in summary(table=table, not_tried=untried, untested=("power: no FUSE",))
+    assert "left out no kill took effect; more" in summary(table=table, not_tried=untried)
+    assert "left out 7 cells" in summary(table=replace(table, crashes=1), not_tried=untried)
+    assert "left out" not in summary()
+
+
+def test_failure_leads_with_its_findings(summary):
+    finding = Finding(NEW, "Lost write", (Symptom("a/b", "wrong data"),))
+    text = summary(failures=1, findings=[finding], refused_calls=("io_uring_setup",))
+    assert text.index("Lost write") < text.index("WARNING") < text.index("tested")
 
 
 def test_unfinished_runs_are_not_said_to_be_free(summary):
-    assert "processor time: not measured" in summary(runs=0, processor_s=0)
+    assert "processor time: 10.0 s" in summary()
+    assert "processor time" not in summary(runs=0, processor_s=0)
 
 
-def test_requests_count_as_steps_of_the_search(summary, tmp_path):
+def test_requests_count_as_steps_of_the_search(tmp_path):
     (tmp_path / SITES).write_bytes(msgspec.json.encode(MEMORY))
-    assert "hit 1 of the table's 1 request and" in summary()
+    assert "hit 1 of the table's 1 request and" in reached(tmp_path).sentence
 
 
 def test_one_step_is_singular():

@@ -14,6 +14,7 @@ from harness.campaigns.tally import CampaignResult
 from harness.commands.campaign_output import print_campaign
 from harness.commands.one_screen import ROWS
 from harness.commands.run_output import print_verdict
+from harness.findings.finding import KNOWN, Finding
 from harness.record.excuses import RULES, Excuse
 from harness.record.results import CheckResult, Verdict
 from harness.record.search_files import SITES
@@ -67,13 +68,33 @@ def test_any_passing_run_fits(screen, results, tmp_path):
         assert_fits_with_its_warning(screen(print_verdict, varied, tmp_path, []))
 
 
-def test_any_passing_campaign_fits(screen, tmp_path):
-    plain = CampaignResult(5, 900, 400, 0, 1, 2.0, False, [], {}, str(tmp_path), mismatches=("seed 3 differed",))
-    for draw in map(random.Random, range(30)):
-        varied = replace(plain, advice=words(draw), situations={words(draw): 0}, **caveats(draw))
-        text = screen(print_campaign, varied, [])
-        assert_fits_with_its_warning(text)
-        assert "seed 3 differed" in text
+@pytest.mark.parametrize("is_piped", [False, True])
+def test_any_passing_campaign_fits_twelve_lines(screen, capsys, is_piped):
+    plain = CampaignResult(5, 900, 400, 0, 1, 2.0, False, [], {}, "store/campaign/20270102T173844-1", slots=77)
+    for draw in map(random.Random, range(60)):
+        varied = replace(
+            plain,
+            system=words(draw),
+            fault_model=words(draw),
+            advice=words(draw),
+            situations={words(draw): 0},
+            untested=tuple(words(draw) for _ in range(draw.randint(0, 9))),
+            mismatches=(words(draw),) * draw.randint(0, 1),
+            voided={words(draw): 1 for _ in range(draw.randint(0, 4))},
+            findings=[Finding(KNOWN, words(draw), ()) for _ in range(draw.randint(0, 9))],
+            absent=[words(draw)] * draw.randint(0, 1),
+            **caveats(draw),
+        )
+        if is_piped:
+            print_campaign(varied, [])
+        text = capsys.readouterr().out if is_piped else screen(print_campaign, varied, [])
+        lines = text.splitlines()
+        assert lines[0].startswith("✔ PASS")
+        assert len(lines) <= 12
+        assert max(map(len, lines)) <= COLUMNS
+        assert text.count("WARNING") == 1 + bool(varied.mismatches) + bool(varied.voided)
+        assert all(phrase in text for phrase in ("no write succeeded", "77 instances", "assumed", "left out"))
+        assert lines[-1].split()[:4] == ["next", "torture", "simulate", "--continue"]
 
 
 def test_warnings_are_never_cut_to_fit(screen, results, tmp_path):
@@ -112,6 +133,5 @@ def test_summary_of_a_campaign_needs_no_terms_of_the_search(screen, tmp_path, ca
     result = CampaignResult(5, 900, 400, 0, 1, 2.0, False, [], {}, str(tmp_path), advice=hint)
     print_campaign(result, [])
     text = capsys.readouterr().out + screen(print_campaign, result, [])
-    assert "search:" in text
     assert "to find more" in text
     assert re.findall(r"\b(?:site|episode|strike|struck|route|context)s?\b", text) == []
