@@ -41,6 +41,8 @@ _LISTS_CHILDREN = Path("/proc/thread-self/children").exists()
 _STOPPED = (psutil.STATUS_STOPPED, psutil.STATUS_TRACING_STOP)  # a traced process stops as the latter
 _DEAD = (psutil.STATUS_ZOMBIE, psutil.STATUS_DEAD)
 GONE = "gone"
+_STUTTERER_START_S = 10.0
+_MAX_SPARE_STUTTERERS = 7
 _STUTTERER = str(Path(__file__).with_name("stutterer.py"))
 _HOG = "import os, sys\nwhile os.getppid() == int(sys.argv[1]):\n    for _ in range(100000): pass\n"
 
@@ -173,6 +175,7 @@ class ProcessFaults:
     def __init__(self) -> None:
         self._paused: dict[Identity, Victim] = {}
         self._stutters: dict[int, list[_Stutter]] = {}
+        self._spare_stutterers: list[subprocess.Popen[bytes]] = []
         self._hogs: dict[int, _Hogs] = {}
         self._pins: dict[Identity, _Pin] = {}
 
@@ -216,31 +219,44 @@ class ProcessFaults:
         for stutter in self._stutters_of(victim):
             stutter.release()
 
+    def prepare_stutters(self, victims: int) -> None:
+        """Start helpers ahead of time. Starting one during the load delays its fault, and takes the nodes' processors."""
+        self._spare_stutterers += [_start_stutterer() for _ in range(min(victims, _MAX_SPARE_STUTTERERS))]
+
+    def _take_stutterer(self) -> subprocess.Popen[bytes]:
+        return self._spare_stutterers.pop(0) if self._spare_stutterers else _start_stutterer()
+
     def stutter(self, fault: int, victims: Sequence[Victim], running: float, period_ns: int) -> Evidence:
-        """Stop each victim for a share of every period, until ``end_stutter``. Does not wait for the first stop."""
+        """Stop each victim for a share of every period, until ``end_stutter``. Returns at the first stop."""
         started = self._stutters.setdefault(fault, [])
+        fresh = []
         evidence: Evidence = {}
         for victim in victims:
             if victim.state() == GONE:
                 evidence[victim.name] = {"state": GONE}
                 continue
             try:
-                stutter = _Stutter(victim, running, period_ns)
+                stutter = _Stutter(victim, running, period_ns, self._take_stutterer)
             except ProcessLookupError:  # it has exited since the check above
                 evidence[victim.name] = {"state": GONE}
                 continue
             started.append(stutter)
-            if victim.identity in self._paused:
-                stutter.hold()
+            fresh.append(stutter)
             evidence[victim.name] = {"stutterer_pid": stutter.pid}
+        # A helper can take seconds to start on a busy machine. None begins before all are ready.
+        for stutter in fresh:
+            stutter.await_start()
+        for stutter in fresh:
+            if stutter.victim.identity not in self._paused:
+                stutter.release()
         return evidence
 
     def end_stutter(self, fault: int) -> Evidence:
         """End a stutter. The evidence gives the stops sent and observed, the time spent stopped, and the total time."""
-        return {
-            stutter.victim.name: stutter.end(held=stutter.victim.identity in self._paused)
-            for stutter in self._stutters.pop(fault, [])
-        }
+        stutters = self._stutters.pop(fault, [])
+        for stutter in stutters:
+            stutter.quit()
+        return {stutter.victim.name: stutter.end(held=stutter.victim.identity in self._paused) for stutter in stutters}
 
     def held_nodes(self) -> set[str]:
         """The nodes with a process that a fault may have stopped. Another thread may call this."""
@@ -288,6 +304,9 @@ class ProcessFaults:
         evidence: Evidence = {}
         for fault in list(self._stutters):
             evidence |= self.end_stutter(fault)
+        while self._spare_stutterers:
+            with self._spare_stutterers.pop() as spare:
+                spare.kill()
         for fault in list(self._hogs):
             evidence |= self.end_hog(fault)
         left = {victim.identity for victim in but}
@@ -315,10 +334,20 @@ def _confirm(victims: Iterable[Victim], shows: Callable[[str], bool]) -> Evidenc
     return evidence
 
 
+def _start_stutterer() -> subprocess.Popen[bytes]:
+    # The helper skips `site` to start sooner, so it has to be told where psutil is.
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
+    environment["PYTHONPATH"] = str(Path(psutil.__file__).parents[1])
+    command = [sys.executable, "-P", "-S", _STUTTERER]
+    return subprocess.Popen(command, stdin=PIPE, stdout=PIPE, bufsize=0, process_group=0, env=environment)
+
+
 class _Stutter:
     """The helper process that stutters one victim. ``stutterer.py`` describes its arguments and commands."""
 
-    def __init__(self, victim: Victim, running: float, period_ns: int) -> None:
+    def __init__(
+        self, victim: Victim, running: float, period_ns: int, take_helper: Callable[[], subprocess.Popen[bytes]]
+    ) -> None:
         """Raises ProcessLookupError if the victim is gone."""
         self.victim = victim
         pid = victim.process.pid
@@ -330,31 +359,34 @@ class _Stutter:
             raise NotSupported("the fault stutter needs /proc; use Linux") from None
         _, _, after_name = stat.rpartition(")")  # "PID (NAME) STATE …", where the name may contain anything
         start = after_name.split()[_START_TIME_FIELD]
-        command = [sys.executable, "-P", "-S", _STUTTERER, *map(str, (pid, start, running, period_ns, os.getpid()))]
+        arguments = f"{pid} {start} {running} {period_ns} {os.getpid()}"
         if isinstance(victim, Tree):
-            command.append("tree")
-            if victim.process in victim.members():
-                command.append("root")
-        # The helper skips `site` to start sooner, so it has to be told where psutil is.
-        environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
-        environment["PYTHONPATH"] = str(Path(psutil.__file__).parents[1])
-        self._child = subprocess.Popen(command, stdin=PIPE, stdout=PIPE, bufsize=0, process_group=0, env=environment)
+            arguments += " tree root" if victim.process in victim.members() else " tree"
+        self._child = take_helper()
+        self._write(f"{arguments}\n".encode())
         self.pid = self._child.pid
         self._output = b""
         """The helper's output: a byte for each command that it obeyed, then its final report."""
 
+    def await_start(self) -> None:
+        if not self._request(b"h", _STUTTERER_START_S):
+            self._child.kill()
+
     def hold(self) -> None:
         """Tell the helper not to resume its victim, and wait for the acknowledgement. Kill the helper if none comes."""
-        if not self._request(b"h"):
+        if not self._request(b"h", CONFIRM_S):
             self._child.kill()
 
     def release(self) -> None:
-        self._request(b"g")
+        self._request(b"g", CONFIRM_S)
 
-    def _request(self, command: bytes) -> bool:
+    def quit(self) -> None:
+        self._write(b"q")
+
+    def _request(self, command: bytes, timeout_s: float) -> bool:
         """Send a command. Returns whether the helper has obeyed it, or has exited."""
         received = len(self._output)
-        return not self._write(command) or self._read_until(lambda: len(self._output) > received)
+        return not self._write(command) or self._read_until(lambda: len(self._output) > received, timeout_s)
 
     def _write(self, command: bytes) -> bool:
         """Returns whether the helper was still there to read the command."""
@@ -365,10 +397,10 @@ class _Stutter:
             return False
         return True
 
-    def _read_until(self, enough: Callable[[], bool]) -> bool:
+    def _read_until(self, enough: Callable[[], bool], timeout_s: float) -> bool:
         """Read the helper's output until ``enough`` holds or it exits. Returns False on a timeout."""
         assert self._child.stdout is not None
-        until = time.monotonic() + CONFIRM_S
+        until = time.monotonic() + timeout_s
         while not enough():
             if not select.select([self._child.stdout], [], [], max(0.0, until - time.monotonic()))[0]:
                 return False
@@ -379,9 +411,8 @@ class _Stutter:
         return True
 
     def end(self, held: bool) -> Evidence:
-        """Stop the helper, and resume the victim unless ``held`` says that another fault keeps it paused."""
-        self._write(b"q")
-        if not self._read_until(lambda: self._output.endswith(b"}\n")):
+        """After ``quit``: await the helper, and resume the victim unless another fault has it ``held``."""
+        if not self._read_until(lambda: self._output.endswith(b"}\n"), CONFIRM_S):
             self._child.kill()
         with self._child:  # closes the pipes
             self._child.wait()

@@ -6,9 +6,11 @@ target. It imports only psutil and the standard library, so that it starts quick
 
 Arguments: pid, start time (field 22 of /proc/PID/stat), share of time running, period in ns, pid of the harness;
 optionally ``tree``, to target all descendants of that process instead, and then ``root`` to include the process.
+Without any, it waits for a line of them on standard input, so that it can be started before it is needed.
 
 Commands, one byte each: ``h`` hold (another fault is pausing the target), ``g`` go on, ``q`` quit; ``h`` and ``g`` are
-answered by the same byte. At the end one line of JSON says what was done; quitting resumes the target unless it is
+answered by the same byte. It begins on hold, and answers the first ``g`` once it has seen the target stopped.
+At the end one line of JSON says what was done; quitting resumes the target unless it is
 held.
 """
 
@@ -120,48 +122,48 @@ class Stutterer:
             if command == b"q":
                 raise Finished("told")
             self.held = command == b"h"
-            os.write(1, command)
+            if not self.held and not self.stops:
+                self.stop_once()
+            try:
+                os.write(1, command)
+            except BrokenPipeError:
+                raise Finished("orphaned") from None
 
     def cycle(self) -> None:
-        self.wait(self.run_s)
         self.signal(signal.SIGSTOP)
         began = time.monotonic()
         held_s = self.held_s
         self.stops += 1
         try:
             self.wait(self.stop_s)
-            if self.state() in STOPPED:
-                self.seen_stopped += 1
         finally:
             self.stopped_s += time.monotonic() - began - (self.held_s - held_s)
+            if not self.held and self.state() in STOPPED:
+                self.seen_stopped += 1
         self.signal(signal.SIGCONT)
+        self.wait(self.run_s)
 
     def run(self) -> str:
         """Stutter until ``Finished``, and return its reason."""
         try:
+            self.wait(0)
             while True:
                 self.cycle()
         except Finished as reason:
             why = str(reason)
         if why != "gone" and not (self.held and why == "told"):
             try:
-                if not self.seen_stopped:
-                    self.stop_once()
                 self.signal(signal.SIGCONT)
             except Finished:
                 why = "gone"
         return why
 
     def stop_once(self) -> None:
-        """Stop the victim once, because on a busy machine the fault may end before any stop was seen."""
+        """Begin the first stop, and wait until it shows."""
         self.signal(signal.SIGSTOP)
-        self.stops += 1
         until = time.monotonic() + MAX_STOP_S
-        while not self.seen_stopped and time.monotonic() < until:
-            if self.state() in STOPPED:
-                self.seen_stopped += 1
-            else:
-                time.sleep(STOP_POLL_S)
+        while self.state() not in STOPPED + IDLE and time.monotonic() < until:
+            time.sleep(STOP_POLL_S)
 
     def report(self, why: str) -> str:
         total = time.monotonic() - self.since - self.held_s
@@ -190,12 +192,17 @@ def _descendants(pid: int) -> list[int]:
 
 
 if __name__ == "__main__":
-    victim, start, running, period_ns, parent, *options = sys.argv[1:]
+    # Unbuffered, because the commands follow.
+    arguments = sys.argv[1:] or os.fdopen(0, "rb", buffering=0, closefd=False).readline().decode().split()
+    if not arguments:
+        sys.exit(0)
+    victim, start, running, period_ns, parent, *options = arguments
     stutterer = Stutterer(
         int(victim), start, float(running), int(period_ns), int(parent), tree="tree" in options, root="root" in options
     )
+    stutterer.held = True
     line = "\n" + stutterer.report(stutterer.run()) + "\n"
     try:
         os.write(1, line.encode())
-    except BrokenPipeError:
-        sys.exit(0)
+    finally:
+        os._exit(0)  # the fault's end is recorded after this exit, and the harness may have closed the pipe

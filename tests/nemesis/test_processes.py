@@ -111,6 +111,23 @@ def test_stutter_pauses_repeatedly_and_leaves_the_process_running(spawn: Spawn, 
     assert faults.end_stutter(3) == {}
 
 
+def test_stutter_begins_only_when_every_victim_is_stopped(spawn: Spawn, faults: ProcessFaults) -> None:
+    victims = [spawn(name) for name in ("r0", "r1")]
+    faults.stutter(0, victims, running=0.5, period_ns=600 * 10**9)
+    assert [victim.state() for victim in victims] == ["stopped", "stopped"]
+    assert [(one["stops"], one["seen_stopped"]) for one in faults.end_stutter(0).values()] == [(1, 1), (1, 1)]
+
+
+def test_prepared_helpers_are_used_and_the_others_end_with_the_heal(spawn: Spawn, faults: ProcessFaults) -> None:
+    victim = spawn()
+    earlier = set(psutil.Process().children())
+    faults.prepare_stutters(2)
+    helpers = {child.pid for child in set(psutil.Process().children()) - earlier}
+    assert faults.stutter(0, [victim], running=0.5, period_ns=10**8)["r0"]["stutterer_pid"] in helpers
+    faults.heal()
+    assert [psutil.pid_exists(pid) for pid in helpers] == [False, False]
+
+
 def test_a_stutter_does_not_wake_a_paused_process(spawn: Spawn, faults: ProcessFaults) -> None:
     victim = spawn(code=BUSY)
     faults.stutter(0, [victim], running=0.5, period_ns=2_000_000)

@@ -153,7 +153,8 @@ class Stuttering(_ProcessCheck):
         self._seen: set[int] = set()
 
     def _first_look(self) -> Evidence:
-        return {}  # its helper is still starting
+        self.poll()
+        return {}  # a short first stop may be over already
 
     def poll(self) -> None:
         for node in self._victims:
@@ -171,11 +172,7 @@ class Stuttering(_ProcessCheck):
         return shares_processes and has_trait(other.fault.kind, Trait.FREEZES)
 
     def before_heal(self) -> Evidence:
-        params = self._active.params
-        first_stop_ns = int(params["period_ns"]) * float(params["running"])
-        if not self._seen and 0 <= self._active.fault.duration_ns < first_stop_ns:
-            return {NOT_OBSERVED: "it ended before its first stop was due; shorten period_ns"}
-        within_s = HELPER_START_S + first_stop_ns / SECOND
+        within_s = HELPER_START_S + int(self._active.params["period_ns"]) / SECOND
         if contradiction := self._require(self._is_settled, within_s, "was never seen stopped"):
             return contradiction
         return {} if self._seen else self._nothing_to_see()

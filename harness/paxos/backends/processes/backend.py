@@ -55,6 +55,7 @@ OPERATOR_S = 30.0
 """How long the operator (the client that requests membership changes) may take to acknowledge a command."""
 DISK_OPERATIONS = ("set_full", "sync_error", "slow_sync", "wipe", "corrupt")
 CLIENT_PROCESSES_MAX = 2
+_GROUPS = ("all", "majority", "minority")
 CLIENTS_PER_PROCESS = 64
 
 
@@ -123,6 +124,8 @@ class ProcessesBackend(RealTimeBackend[ProcessNode]):
             node.ledger.open()
         for folder in ("history", "decided", "trace", "logs"):
             (self.directory / folder).mkdir(exist_ok=True)
+        targets = [fault.target for fault in self.plan.faults if fault.kind == "stutter"]
+        self._faults.prepare_stutters(sum(len(self._nodes) if target in _GROUPS else 1 for target in targets))
         setup = Setup(encode_plan(self.plan), str(self.directory), str(self.data), len(self.client_addresses))
         self._launcher = Launcher(setup, self._memory_fd)
         switchboard, switchboard_queue = self._launcher.start_switchboard(START_S)

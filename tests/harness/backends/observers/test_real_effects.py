@@ -14,7 +14,7 @@ from harness.paxos.backends.processes.backend import ProcessesBackend
 from harness.record.rows import FaultEvent, joint_evidence
 from harness.runs.system_plan import PlanOptions, base_plan
 from nemesis.adaptive_scheduler import AdaptiveScheduler
-from nemesis.evidence import CONTRADICTED, NOT_OBSERVED, OVERSHADOWED_BY, took_effect
+from nemesis.evidence import CONTRADICTED, OVERSHADOWED_BY, took_effect
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import SECOND, Cluster, Plan
 from nemesis.scheduler import Scheduler
@@ -154,10 +154,9 @@ def test_masked_slowdown_neither_counts_nor_is_contradicted(paxos, mask, kind):
     assert (evidence[OVERSHADOWED_BY], CONTRADICTED in evidence) == ([0], False)
 
 
-def test_stutter_that_ends_before_its_first_stop_has_no_effect(paxos):
+def test_stutter_shorter_than_its_period_has_an_effect(paxos):
     has_effect, evidence = inject(paxos, "stutter", period_ns=60 * SECOND)
-    assert not has_effect
-    assert NOT_OBSERVED in evidence
+    assert has_effect, evidence
 
 
 def test_contradicted_fault_is_not_tried_again(paxos, impatient, monkeypatch):
