@@ -57,7 +57,7 @@ def node_lanes(model: RunModel) -> list[Lane]:
     faults = [fault for fault in model.all_faults if fault.begin_ns is not None]
     bars: dict[str, list[Bar]] = {name: [] for name in names}
     for fault in sorted(faults, key=lambda fault: (fault.begin_ns, fault.index)):
-        for node in _nodes_hit(fault, names):
+        for node in nodes_hit(fault, names):
             bars.setdefault(node, []).append(_fault_bar(fault, model.duration_ns))
     leaderships = _leaderships(model)
     max_rows = MAX_FAULT_ROWS
@@ -75,7 +75,7 @@ def node_lanes(model: RunModel) -> list[Lane]:
     return lanes
 
 
-def _nodes_hit(fault: FaultResult, names: Sequence[str]) -> list[str]:
+def nodes_hit(fault: FaultResult, names: Sequence[str]) -> list[str]:
     """A partition without a target is drawn on the nodes outside its largest side, or else on all."""
     if fault.targets:
         return list(dict.fromkeys(target.partition(".")[0] for target in fault.targets))

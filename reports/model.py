@@ -7,10 +7,12 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
+from itertools import repeat
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -22,6 +24,7 @@ from harness.checkers.case import Case
 from harness.checkers.recorded.availability import service_level_of
 from harness.record.availability import Attempt, Availability, weak_reads_in, window_width_ns
 from harness.record.fault_reach import NodeEvent
+from harness.record.latency import is_in_percentiles, unstarted_due_ns
 from harness.record.log_lines import LogLine, Logs
 from harness.record.majority import without_majority
 from harness.record.outage_causes import Cause
@@ -50,7 +53,18 @@ if TYPE_CHECKING:
 
 OUTCOMES = ("ok", "fail", "info")
 OUTCOME_WORDS = {"ok": "succeeded", "fail": "failed", "info": "unknown"}
+UNSTARTED = "unstarted"
+SERIES_WORDS = {
+    "ok": "successful writes",
+    "fail": "failed",
+    "info": "unknown",
+    "read": "successful reads",
+    UNSTARTED: "never started",
+}
+"""The kinds of point in a plot of latencies."""
 OUTCOME_MEANING = {
+    "read": "answered with success",
+    UNSTARTED: "was due, but no client became free; drawn at its timeout",
     "ok": "answered with success",
     "fail": "definitely did not happen",
     "info": "may have happened: no answer in time, or none before the record ends",
@@ -142,6 +156,42 @@ class RunModel:
     @cached_property
     def succeeded(self) -> pd.DataFrame:
         return self.operations[self.operations["outcome"] == "ok"]
+
+    @property
+    def timeout_ns(self) -> int:
+        return (self.typed_plan or Plan()).timing.operation_timeout_ns
+
+    @cached_property
+    def due(self) -> pd.DataFrame:
+        """The operations and those that never started, ordered by intended_ns. ``series`` is a key of ``SERIES_WORDS``."""
+        import pandas as pd
+
+        table = self.operations
+        is_served_read = (table["outcome"] == "ok") & table["reads"]
+        series = np.where(is_served_read, "read", table["outcome"].to_numpy(object))
+        started = table[["process", "seq", "f", "key", "intended_ns", "latency_ns"]].assign(series=series)
+        healed_ns = None if self.healed_ns is None else self.started_ns + self.healed_ns
+        due_ns = np.array(unstarted_due_ns(self.fault_rows, healed_ns), np.int64) - self.started_ns
+        if not len(due_ns):
+            return started
+        unstarted = pd.DataFrame({"intended_ns": due_ns, "latency_ns": self.timeout_ns, "series": UNSTARTED})
+        unstarted = unstarted.assign(process=0, seq=0, f="", key="")
+        return pd.concat([started, unstarted]).sort_values("intended_ns", kind="stable", ignore_index=True)
+
+    @cached_property
+    def series_counts(self) -> Counter[str]:
+        counts = Counter(self.due["series"].tolist())
+        counts[UNSTARTED] = self.service_level.unstarted  # ``due`` may have only a sample
+        return counts
+
+    @cached_property
+    def in_percentiles(self) -> pd.DataFrame:
+        """The rows of ``due`` that the latency percentiles cover."""
+        table = self.due
+        covered = map(
+            is_in_percentiles, table["series"].tolist(), table["latency_ns"].tolist(), repeat(self.timeout_ns)
+        )
+        return table[np.fromiter(covered, np.bool_)]
 
     def completions_ns(self, outcome: str) -> npt.NDArray[np.int64]:
         table = self.operations

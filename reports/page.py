@@ -7,7 +7,6 @@ Rules
 """
 
 import base64
-from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -109,7 +108,6 @@ def report_html(
         "headline": try_build("key figures", lambda: headline(model)) or [],
         "sample": chosen,
         "timeline": bool(data) and not model.operations.empty,
-        "outcome_counts": Counter(model.operations["outcome"]),
         "pictures": [(path.stem, _data_uri(path)) for path in pictures if path.name != "spacetime.png"],
         "outages": try_build("outages", lambda: outages(model)),
         "faults": try_build("faults", lambda: fault_rows(model)) or [],
@@ -231,12 +229,12 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
     if model.steps:
         return [("steps", wording.count(len(model.steps)), "without a clock, so only safety is checked")]
     level = model.service_level
-    latency = model.succeeded["latency_ns"].to_numpy(float)
+    latency = model.in_percentiles["latency_ns"].to_numpy(float)
     served = f"{wording.count(level.served)} of {wording.count(level.due, 'due operation')}"
     if level.unstarted:
         served += f"; {wording.count(level.unstarted)} never started"
     rows = [("served", wording.share(level.served_share), served), *_availability_figures(level)]
-    if len(latency):
+    if not model.succeeded.empty:
         p50 = wording.span(nearest_rank(latency, 0.5))
         p99 = wording.span(nearest_rank(latency, 0.99))
         rows.append(("latency p50", p50, f"p99 {p99}"))

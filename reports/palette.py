@@ -8,6 +8,8 @@ carry text.
 
 OUTCOME_COLOURS = {"ok": "#0072b2", "info": "#e08a00", "fail": "#a23b84"}
 OUTCOME_MARKERS = {"ok": "o", "info": "^", "fail": "x"}
+SERIES_COLOURS = OUTCOME_COLOURS | {"read": "#6f9e00", "unstarted": "#000000"}
+SERIES_MARKERS = OUTCOME_MARKERS | {"read": "|", "unstarted": "_"}
 DEVICE_COLOURS = {
     "process": "#475569",
     "link": "#3a8fc4",
@@ -33,16 +35,16 @@ VERDICT_WORDS = {
 }
 CAUSE_COLOURS = {
     "host": "#1f2937",
-    "noticing": "#e08a00",
+    "noticing": "#f2a7bb",
     "electing": "#b93c0b",
     "failover": "#b93c0b",
     "catching_up": "#3f8f8a",
-    "slow_leader": "#a23b84",
+    "slow_leader": "#5b3fb0",
     "finding_leader": "#56b4e9",
     "unknown": "#b8bcc2",
 }
 """A run has either ``electing`` or ``failover``. The time without a majority is hatched."""
-QUANTILE_COLOURS = {0.5: "#0072b2", 0.95: "#e08a00", 0.99: "#a23b84"}
+QUANTILE_COLOURS = {0.5: "#6b7280", 0.95: "#e08a00", 0.99: "#a23b84"}
 INK = "#1f2937"
 QUIET = "#6b7280"
 LETTER_COLOURS = ("#0072b2", "#b93c0b", "#7e3f98", "#6b6100")

@@ -34,7 +34,7 @@ from harness.record.periods import Period
 from harness.record.results import FaultResult
 from harness.record.service_level import ServiceLevel
 from reports.lanes import Bar, Lane, labelled_extent_ns, node_lanes, shaded, timeline_lanes
-from reports.model import OUTCOME_WORDS, OUTCOMES, RunModel
+from reports.model import OUTCOME_WORDS, OUTCOMES, SERIES_WORDS, RunModel
 from reports.palette import (
     CAUSE_COLOURS,
     DEVICE_COLOURS,
@@ -43,9 +43,10 @@ from reports.palette import (
     LEADER,
     OUTAGE,
     OUTCOME_COLOURS,
-    OUTCOME_MARKERS,
     QUANTILE_COLOURS,
     QUIET,
+    SERIES_COLOURS,
+    SERIES_MARKERS,
     VERDICT_COLOURS,
     VERDICT_WORDS,
 )
@@ -66,10 +67,12 @@ _FAULT_NAMES_SHARE = 0.09
 _BAND_ALPHA = 0.14
 _DOTS: dict[str, Any] = {"markersize": 2.0, "markeredgewidth": 0, "alpha": 0.5, "zorder": 2}
 _OUTLINES = {"markersize": 4.0, "markeredgewidth": 0.8, "markerfacecolor": "none", "alpha": 0.9, "zorder": 3}
+_SUCCESSES = {"ok": _DOTS, "read": _DOTS | {"markersize": 4.0, "markeredgewidth": 0.9, "alpha": 0.8}}
 _BAR_LABEL: dict[str, Any] = {"va": "center", "fontsize": 8, "color": INK}
 _SERVING = "#dcebf5"
 _FORCED: dict[str, Any] = {"facecolor": "white", "edgecolor": INK, "hatch": "////"}
-_AVOIDABLE: dict[str, Any] = {"facecolor": OUTCOME_COLOURS["info"]}
+_AVOIDABLE: dict[str, Any] = {"facecolor": "white", "edgecolor": QUIET, "hatch": "...."}
+"""It has no colour, because those stand for causes."""
 _COMPACT_LEGEND: dict[str, Any] = {"handlelength": 1.3, "columnspacing": 1.4, "handletextpad": 0.5}
 STYLE: dict[str, Any] = {
     "font.family": "DejaVu Sans",
@@ -114,7 +117,7 @@ def timeline_png(model: RunModel) -> bytes:
 
 
 def latency_png(model: RunModel) -> bytes:
-    """The faults, the latency quantiles of successful operations over time, and the distribution over the whole run."""
+    """The faults, the latency quantiles over time, and the distribution over the whole run."""
     lanes = [lane for lane in node_lanes(model) if lane.device == "faults"]
     with matplotlib.style.context(["default", STYLE]):
         heights = (_lanes_inches(lanes), 2.4, 2.0)
@@ -276,25 +279,21 @@ def _label_bars(panel: Axes, row: int, bars: Sequence[Bar], duration_ns: int) ->
 
 
 def _draw_scatter(panel: Axes, model: RunModel) -> None:
-    table = model.operations
+    table = model.due
     panel.set_ylabel("latency (ms)")
     if table.empty:
         _empty(panel, "no operations recorded")
         return
     panel.set_yscale("log")
     _label_decades(panel.yaxis, _plain_number)
-    for outcome in OUTCOMES:
-        chosen = table["outcome"] == outcome
-        colour = OUTCOME_COLOURS[outcome]
-        rows = table[chosen]
-        style = {"markerfacecolor": colour, "markeredgecolor": colour} | (_DOTS if outcome == "ok" else _OUTLINES)
-        label = f"{OUTCOME_WORDS[outcome]} ({count(len(rows))})"
+    for series in ("ok", "read", "fail", "info", "unstarted"):
+        colour = SERIES_COLOURS[series]
+        rows = table[table["series"] == series]
+        style = {"markerfacecolor": colour, "markeredgecolor": colour} | _SUCCESSES.get(series, _OUTLINES)
+        label = f"{SERIES_WORDS[series]} ({count(model.series_counts[series])})"
         seconds = rows["intended_ns"].to_numpy() / 1e9
-        panel.plot(seconds, _latency_ms(rows), linestyle="", marker=OUTCOME_MARKERS[outcome], label=label, **style)
-    title = count(len(table), "operation")
-    if unstarted := model.service_level.unstarted:
-        title += f"; {count(unstarted)} more never started"
-    _legend(panel, None, title)
+        panel.plot(seconds, _latency_ms(rows), linestyle="", marker=SERIES_MARKERS[series], label=label, **style)
+    _legend(panel, None, count(model.series_counts.total(), "operation"))
 
 
 def _draw_throughput(panel: Axes, model: RunModel) -> None:
@@ -360,7 +359,7 @@ def _in_seconds(periods: Iterable[Period]) -> list[tuple[float, float]]:
 
 
 def _draw_quantiles(panel: Axes, model: RunModel) -> None:
-    table = model.succeeded
+    table = model.in_percentiles
     width = model.window_ns
     panel.set_ylabel("latency (ms)")
     if table.empty:
@@ -377,19 +376,22 @@ def _draw_quantiles(panel: Axes, model: RunModel) -> None:
         label = f"p{quantile * 100:g} (whole run {_ascii_span(overall[row] * 1e6)})"
         marker_and_line = ("s-", "o--", "^:")[row]
         panel.plot(middle, quantiles[row], marker_and_line, color=colour, linewidth=1.8, markersize=2.6, label=label)
-    _legend(panel, None, f"{count(len(table), 'successful operation')}, windows of {_ascii_span(width)}")
+    _legend(panel, None, f"{count(len(table), 'operation')}, windows of {_ascii_span(width)}")
 
 
 def _draw_distribution(panel: Axes, model: RunModel) -> None:
-    table = model.succeeded
+    table = model.in_percentiles
     panel.set_xlabel("latency (ms)")
     panel.set_ylabel("share of operations\nthat took longer")
     if table.empty:
         _empty(panel, "no operation succeeded")
         return
     values = np.sort(_latency_ms(table))
-    longer = 1.0 - np.arange(len(values)) / len(values)
-    panel.loglog(values, longer, drawstyle="steps-post", color=OUTCOME_COLOURS["ok"], linewidth=1.6)
+    _draw_tail(panel, values, color=INK, linewidth=1.6, label="all")
+    for series, dashes in (("ok", "--"), ("read", ":")):
+        served = np.sort(_latency_ms(table[table["series"] == series]))
+        if 0 < len(served) < len(values):
+            _draw_tail(panel, served, color=SERIES_COLOURS[series], linestyle=dashes, label=SERIES_WORDS[series])
     _label_decades(panel.xaxis, _plain_number)
     _label_decades(panel.yaxis, lambda value, _: f"{100 * value:g} %")
     panel.set_ylim(0.7 / len(values), 1.3)
@@ -399,7 +401,7 @@ def _draw_distribution(panel: Axes, model: RunModel) -> None:
         if (1 - quantile) * len(values) < 1:
             continue
         at = nearest_rank(values, quantile)
-        panel.plot([at], [1 - quantile], marker="o", markersize=5, color=OUTCOME_COLOURS["ok"])
+        panel.plot([at], [1 - quantile], marker="o", markersize=5, color=INK)
         to_the_left = quantile >= 0.99 or panel.transScale.transform((at, 1))[0] > label_fits_until
         panel.annotate(
             f"p{quantile * 100:g}  {_ascii_span(at * 1e6)}",
@@ -409,8 +411,15 @@ def _draw_distribution(panel: Axes, model: RunModel) -> None:
             ha="right" if to_the_left else "left",
             color=INK,
             fontsize=9,
+            bbox={"facecolor": "white", "edgecolor": "none", "pad": 1},
         )
-    _legend(panel, [], f"distribution over the whole run: {count(len(values), 'successful operation')}")
+    _legend(panel, None, f"distribution over the whole run: {count(len(values), 'operation')}, timeouts included")
+
+
+def _draw_tail(panel: Axes, ordered: Floats, **style: Any) -> None:
+    """The share of the values that reach each latency."""
+    shares = 1.0 - np.arange(len(ordered)) / len(ordered)
+    panel.loglog(ordered, shares, drawstyle="steps-pre", **style)
 
 
 def _draw_successes(panel: Axes, model: RunModel, kind: str) -> None:
@@ -425,7 +434,7 @@ def _draw_successes(panel: Axes, model: RunModel, kind: str) -> None:
     panel.set_ylim(0, 1.05 * max(1.0, rate.max()))
     level = model.service_level
     measured = level.by_kind[kind]
-    for periods, style in zip(level.blame(measured), (_FORCED, _AVOIDABLE | {"alpha": 0.45}), strict=True):
+    for periods, style in zip(level.blame(measured), (_FORCED, _AVOIDABLE), strict=True):
         whole_height = panel.get_xaxis_transform()
         panel.broken_barh(_in_seconds(periods), (0, 1), transform=whole_height, linewidth=0, zorder=1, **style)
     title = f"{kind}: available {share(measured.share)} of the time"
@@ -522,6 +531,7 @@ def _legend(panel: Axes, handles: list[Any] | None, title: str) -> None:
             loc="lower right",
             bbox_to_anchor=(1.0, 1.0),
             ncols=len(handles),
+            markerscale=1.8,
             borderaxespad=0.15,
             **_COMPACT_LEGEND,
         )

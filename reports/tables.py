@@ -12,6 +12,7 @@ from harness.record.rows import UNPLANNED
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY
 from reports.evidence import evidence_text as evidence_text
+from reports.lanes import nodes_hit
 from reports.model import OUTCOMES, RunModel
 from reports.wording import count, joined, shown, span
 
@@ -172,7 +173,7 @@ def coverage(model: RunModel) -> Coverage:
     cells = []
     empty = []
     for kind in kinds:
-        hits = Counter(name for fault in landed if fault.kind == kind for name in set(fault.targets))
+        hits = Counter(name for fault in landed if fault.kind == kind for name in nodes_hit(fault, model.agents))
         cells.append((kind, tuple(hits[name] for name in model.agents)))
         spared = [name for name in model.agents if not hits[name]]
         if spared:

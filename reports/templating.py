@@ -20,7 +20,7 @@ from markupsafe import Markup, escape
 from harness.files import cache_directory, write_atomically
 from reports import failure, wording
 from reports.explanation import INEXACT, event_lines, lead_sentences, left_out, place_of
-from reports.model import OUTCOME_MEANING, OUTCOME_WORDS, OUTCOMES
+from reports.model import OUTCOME_MEANING, OUTCOME_WORDS, OUTCOMES, SERIES_WORDS
 from reports.palette import VERDICT_SIGNS, VERDICT_WORDS
 from reports.tables import PAGE_STYLE
 from reports.template_cache import TemplateCache
@@ -101,6 +101,7 @@ def _environment() -> Environment:
         verdict_signs=VERDICT_SIGNS,
         verdict_words=VERDICT_WORDS,
         outcome_words=OUTCOME_WORDS,
+        series_words=SERIES_WORDS,
         outcome_meaning=OUTCOME_MEANING,
         outcomes=OUTCOMES,
         inexact=INEXACT,

@@ -22,7 +22,7 @@ from harness.record.rows import client_name
 from harness.record.service_level import ServiceLevel
 from reports.evidence import evidence_text
 from reports.lanes import Bar, Lane, shaded, timeline_lanes
-from reports.model import OUTCOMES, RunModel
+from reports.model import OUTCOMES, SERIES_WORDS, RunModel
 from reports.statistics import windowed_quantiles
 from reports.tables import MAX_FAULTS
 from reports.wording import joined, shown
@@ -38,7 +38,7 @@ MAX_NAMES = 400
 
 @dataclass(frozen=True)
 class Sample:
-    """The sampled rows of the operations table, in ascending order."""
+    """The sampled rows of ``RunModel.due``, in ascending order."""
 
     rows: npt.NDArray[np.int64]
     total: int
@@ -49,8 +49,8 @@ class Sample:
 
 
 def sample(model: RunModel) -> Sample:
-    table = model.operations
-    ok = (table["outcome"] == "ok").to_numpy(np.bool_)
+    table = model.due
+    ok = table["series"].isin(["ok", "read"]).to_numpy(np.bool_)
     latency = table["latency_ns"].to_numpy(np.int64)
     slow_ns = float(np.quantile(latency[ok], SLOW_QUANTILE, method="higher")) if ok.any() else float("inf")
     special = np.flatnonzero(~ok | (latency > slow_ns))
@@ -91,11 +91,11 @@ def timeline_data(model: RunModel, chosen: Sample) -> dict[str, Any]:
 
 def _points(model: RunModel, chosen: Sample) -> dict[str, Any]:
     """The sampled operations, as columns."""
-    part = model.operations.iloc[chosen.rows]
+    part = model.due.iloc[chosen.rows]
     functions, function_ids = np.unique(part["f"].to_numpy(dtype=object).astype(str), return_inverse=True)
     keys, key_ids = _names(part["key"].tolist())
     clients, client_ids = np.unique(part["process"].to_numpy(np.int64), return_inverse=True)
-    outcome = part["outcome"].cat.codes.to_numpy(np.int64)
+    outcome = part["series"].map(list(SERIES_WORDS).index).to_numpy(np.int64)
     longest_ns = 1000 * (2**32 - 1)  # what 32 bits hold in microseconds
     unit_ns = 1000 * max(1, math.ceil(model.duration_ns / longest_ns))
     return {
@@ -112,13 +112,13 @@ def _points(model: RunModel, chosen: Sample) -> dict[str, Any]:
         "functions": [shown(name, 16) for name in functions[:256]],
         "keys": keys,
         "clients": [client_name(process) for process in clients.tolist()],
-        "outcomes": list(OUTCOMES),
+        "outcomes": list(SERIES_WORDS),
     }
 
 
 def _latency_quantiles(model: RunModel) -> dict[str, list[float | None]]:
-    starts_ns = model.succeeded["intended_ns"].to_numpy(np.int64)
-    latency_ms = model.succeeded["latency_ns"].to_numpy(np.float64) / 1e6
+    starts_ns = model.in_percentiles["intended_ns"].to_numpy(np.int64)
+    latency_ms = model.in_percentiles["latency_ns"].to_numpy(np.float64) / 1e6
     p50, p95, p99 = windowed_quantiles(starts_ns, latency_ms, model.duration_ns, model.window_ns, (0.5, 0.95, 0.99))
     return {"p50": _rounded(p50, 3), "p95": _rounded(p95, 3), "p99": _rounded(p99, 3)}
 

@@ -25,6 +25,7 @@ from harness.checkers.registry import check_case, guarded
 from harness.plugins.registry import plugin_for
 from harness.record.availability import Availability
 from harness.record.excuses import in_one_run, voiding
+from harness.record.latency import is_in_percentiles, unstarted_due_ns
 from harness.record.results import (
     EXIT_CODES,
     EXIT_INTERRUPTED,
@@ -108,7 +109,7 @@ def assemble(
         faults=tuple(_fault_since(started, fault) for fault in faults),
         verifications=tuple(_fault_since(started, step) for step in steps if step.kind == VERIFY),
         counts=counts(case),
-        metrics=measured | availability.metrics(checks),
+        metrics=measured | availability.metrics(checks) | {"due_latency_ns": quantiles(_due_latencies_ns(case))},
         environment=dict(environment),
         warnings=warnings_of(case),
         excused=in_one_run(excuse for check in checks for excuse in check.excused),
@@ -236,6 +237,19 @@ def metrics(
         "recovery_ns": quantiles(known),
         "never_recovered": len(recovered) - len(known),
     }
+
+
+def _due_latencies_ns(case: Case) -> list[int]:
+    timeout_ns = case.plan.timing.operation_timeout_ns
+    latencies_ns = [timeout_ns] * len(unstarted_due_ns(case.faults, case.healed_ns))
+    # A call with an unknown outcome has no return time, but its client stopped waiting.
+    ends_ns = {(row.process, row.seq): row.time_ns for row in case.operations if row.type == "info"}
+    for call in case.calls:
+        ended_ns = call.ret_ns or ends_ns.get((call.process, call.seq), case.ended_ns)
+        latency_ns = max(0, ended_ns - call.intended_ns)
+        if is_in_percentiles(call.type, latency_ns, timeout_ns):
+            latencies_ns.append(latency_ns)
+    return latencies_ns
 
 
 def quantiles(values: list[int]) -> dict[str, int]:

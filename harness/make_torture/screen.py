@@ -146,7 +146,7 @@ def _table(outcomes: Sequence[Outcome], columns: int) -> list[Line]:
 
 def _figures_of(outcome: Outcome) -> str:
     agreed = f"all {outcome.agreed:,}" if outcome.agreed else "not counted"
-    latency_ns = outcome.metrics.get("latency_ns", {}).get("ok")
+    latency_ns = outcome.metrics.get("due_latency_ns")
     if not latency_ns:
         return _figures(agreed)
     served = share(outcome.metrics.get("served_share"))

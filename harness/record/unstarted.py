@@ -37,12 +37,12 @@ class Unstarted:
         return [FaultEvent(now_ns, "note", UNPLANNED, NOTE, (), self.evidence())] if self.bursts else []
 
 
-def unstarted_times_ns(rows: Iterable[FaultEvent]) -> list[int]:
+def unstarted_times_ns(rows: Iterable[FaultEvent], every: int = 1) -> list[int]:
     """When each was due, on the record's clock. The record has only bursts, so they are spread evenly over those."""
     times_ns: list[int] = []
     for first_ns, last_ns, count in _bursts(rows):
         step_ns = (last_ns - first_ns) // max(1, count - 1)
-        times_ns += (first_ns + index * step_ns for index in range(count))
+        times_ns += (first_ns + index * step_ns for index in range(0, count, every))
     return times_ns
 
 

@@ -147,7 +147,7 @@
     const begins = Array.from({ length: windows }, (_, place) => place * width);
     const edges = [...begins, duration];
     const middles = begins.map((begin) => Math.min(begin + width / 2, duration));
-    const words = { ok: "succeeded", fail: "failed", info: "unknown" };
+    const words = { ok: "succeeded", read: "succeeded", fail: "failed", info: "unknown" };
     const stateWords = {
       available: "available", forced: "outage without a majority", avoidable: "outage with a majority", host: "the host stalled",
     };
@@ -169,7 +169,7 @@
     const readColours = () => {
       const style = getComputedStyle(document.documentElement);
       colours = Object.fromEntries(
-        ["card", "ink", "quiet", "line", "ok", "info", "fail", "q50", "q95", "q99", "alarm", "process", "link", "disk", "clock", "members", "other"]
+        ["card", "ink", "quiet", "line", "ok", "read", "unstarted", "info", "fail", "q50", "q95", "q99", "alarm", "process", "link", "disk", "clock", "members", "other"]
           .map((name) => [name, style.getPropertyValue(`--${name}`).trim()]));
     };
 
@@ -380,13 +380,16 @@
       context.rect(chart.bbox.left, chart.bbox.top, chart.bbox.width, chart.bbox.height);
       context.clip();
       points.outcomes.forEach((outcome, code) => {
-        const size = (outcome === "ok" ? 1.4 : 3.2) * ratio;
+        const isSuccess = outcome === "ok" || outcome === "read";
+        const size = (isSuccess ? 1.4 : 3.2) * ratio;
         context.beginPath();
         for (let at = 0; at < pointTime.length; at += 1) {
           if (pointOutcome[at] !== code || pointTime[at] < low || pointTime[at] > high) continue;
           const x = chart.valToPos(pointTime[at], "x", true);
           const y = chart.valToPos(pointLatency[at], "y", true);
           if (outcome === "ok") context.rect(x - size, y - size, 2 * size, 2 * size);
+          else if (outcome === "read") { context.moveTo(x, y - 2 * size); context.lineTo(x, y + 2 * size); }
+          else if (outcome === "unstarted") { context.moveTo(x - size, y); context.lineTo(x + size, y); }
           else if (outcome === "fail") {
             context.moveTo(x - size, y - size); context.lineTo(x + size, y + size);
             context.moveTo(x + size, y - size); context.lineTo(x - size, y + size);
@@ -394,7 +397,7 @@
         }
         context.fillStyle = context.strokeStyle = colours[outcome];
         context.lineWidth = 1.3 * ratio;
-        context.globalAlpha = outcome === "ok" ? 0.55 : 0.95;
+        context.globalAlpha = isSuccess ? 0.55 : 0.95;
         if (outcome === "ok") context.fill(); else context.stroke();
       });
       context.restore();
@@ -450,7 +453,9 @@
         const state = Object.keys(stateWords).findLast((name) => one[name].some(([begin, end]) => begin <= time * 1e6 && time * 1e6 <= end));
         parts.push([one.kind, stateWords[state] || "not measured"]);
       }
-      if (near >= 0) {
+      if (near >= 0 && points.outcomes[pointOutcome[near]] === "unstarted") {
+        parts.push(["operation", "never started, because no client became free"]);
+      } else if (near >= 0) {
         parts.push(["operation", `${points.functions[pointFunction[near]]} ${points.keys[pointKey[near]]}, ${number(pointLatency[near])} ms, `
           + `${words[points.outcomes[pointOutcome[near]]]} (client ${points.clients[pointClient[near]]}, operation ${pointSeq[near]})`]);
       }

@@ -116,7 +116,9 @@ def check(case: Case) -> CheckResult:
         if conclusion := row.evidence.get(service_return.KEY):
             stats[service_return.KEY] = conclusion
             summary += f"; {conclusion}"
-    coverage = all_of(len(calls_by_client), "clients")
+    # On real processes, the history tells only client processes apart, and the run has waited for each of their clients.
+    has_waited_for_all = not case.clients and bool(case.notes("settled"))
+    coverage = all_of(case.plan.workload.clients if has_waited_for_all else len(calls_by_client), "clients")
     result = conclude(NAME, ABOUT, case, ("decided", "history", "end"), violations, summary, stats, coverage=coverage)
     return excused(result, lost_majority(case) + failed_disks(case) + killed_by_others(case, since_ns=healed_ns))
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from harness.paxos.explaining.branches import Branch
 from harness.paxos.explaining.journal import Action, Journal, Turn
 from harness.paxos.explaining.phrases import action_text, branch_text, struct_text
+from harness.paxos.explaining.source import Stack
 from harness.record.explanation import Event, Lane
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS
 from reports.wording import instant
@@ -39,11 +40,14 @@ class Narrator:
         if event not in self.account.events:
             self.account.events.append(event)
 
-    def add_action(self, action: Action, more: str = "", *, text: str = "", is_key: bool = False) -> None:
+    def add_action(
+        self, action: Action, more: str = "", *, text: str = "", is_key: bool = False, stack: Stack = ()
+    ) -> None:
+        stack = stack or action.stack
         text = (text or action_text(action, self.journal)) + more
         time_ns = action.time_ns - self.zero_ns
         if action.agent >= FIRST_CLIENT_ADDRESS:
-            self._add(Event(time_ns, "", f"the client {text}", "client", stack=action.stack, is_key=is_key))
+            self._add(Event(time_ns, "", f"the client {text}", "client", stack=stack, is_key=is_key))
             return
         lane: Lane = "disk" if action.kind == "write" else "node"
         peer = ""
@@ -52,7 +56,7 @@ class Narrator:
             peer = self.journal.name(action.target)
             arrival_ns = min(action.arrivals_ns) - self.zero_ns if action.arrivals_ns else None
         node = self.journal.name(action.agent)
-        self._add(Event(time_ns, node, text, lane, arrival_ns, peer, stack=action.stack, is_key=is_key))
+        self._add(Event(time_ns, node, text, lane, arrival_ns, peer, stack=stack, is_key=is_key))
 
     def add_turn(self, turn: Turn, more: str = "", *, text: str = "") -> None:
         """By default the turn is that of a message."""

@@ -4,7 +4,7 @@ from harness.paxos.explaining.account import Narrator
 from harness.paxos.explaining.branches import Branch
 from harness.paxos.explaining.journal import Action, Journal, Turn
 from harness.paxos.explaining.phrases import action_text, occasion, struct_text
-from harness.paxos.explaining.source import keyword_line, line_text, own, place
+from harness.paxos.explaining.source import Stack, file_name, keyword_line, own, place
 from harness.record.results import Violation
 from paxos_impl.log import Checkpoint, PromiseRecord, RoundRecord, VoteRecord
 from paxos_impl.messages import Accepted, LocalValue, Prepare, Promise, Reply, Vote
@@ -39,7 +39,7 @@ def explain_step(narrator: Narrator, violation: Violation) -> bool:
         _add_origin_of_value(narrator, step, violation.slot)
         for branch in _decisions(journal, step):
             narrator.add_decision(step.turn, branch)
-    narrator.add_action(step, f" (the step that {role})", is_key=True)
+    narrator.add_action(step, f" (the step that {role})", is_key=True, stack=_blamed_stack(step))
     return True
 
 
@@ -81,12 +81,22 @@ def _last_change(journal: Journal, violation: Violation) -> Action | None:
 
 def _name_the_line(narrator: Narrator, step: Action, role: str) -> None:
     journal = narrator.journal
-    innermost, *callers = own(step.stack)
     sentence = f"At {narrator.instant(step.time_ns)} {journal.name(step.agent)} {action_text(step, journal)}"
     narrator.say(f"{sentence}, while {occasion(step.turn, journal)}." if step.turn else f"{sentence}.")
-    narrator.say(f"The step that {role} is at {place(innermost)}")
-    if callers and ".trace(" in line_text(innermost):
-        narrator.say(f"It was called at {place(callers[0])}")
+    innermost, *callers = own(step.stack)
+    function = f"{innermost.function} ({file_name(innermost.file)})"
+    if step.kind != "trace":
+        narrator.say(f"The step that {role} is at {place(innermost)}")
+    elif callers:
+        narrator.say(f"The step that {role} is {function}, called at {place(callers[0])}")
+    else:
+        narrator.say(f"The step that {role} is {function}.")
+
+
+def _blamed_stack(step: Action) -> Stack:
+    """The line that traces a step only reports it."""
+    _, *callers = own(step.stack)
+    return tuple(callers) if step.kind == "trace" and callers else step.stack
 
 
 def _add_occasion(narrator: Narrator, turn: Turn) -> None:

@@ -288,6 +288,13 @@ def test_logical_client_without_progress_violates_liveness(good: Any) -> None:
         good.directory = good.directory.with_name("again")
 
 
+def test_liveness_counts_the_clients_that_share_a_process(good: Any) -> None:
+    good.faults.append(FaultEvent(good.tick(), "note", -1, "settled", (), {"every_client_progressed": True}))
+    case = good.case()
+    result = results_of(case)["liveness"]
+    assert result.stats["clients_told_apart"] < case.plan.workload.clients == result.coverage.total
+
+
 def test_liveness_is_inconclusive_without_a_heal_or_a_later_operation(builder: Any) -> None:
     builder.operate(1, "write", "k", "a")
     assert results_of(builder.case())["liveness"].verdict is Verdict.INCONCLUSIVE

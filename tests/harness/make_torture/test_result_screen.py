@@ -20,7 +20,7 @@ RUN = "store/orders/campaign/20261231T132911-478171/failure-vote-contradicts-quo
 PAGE = Path("store/summary.html")
 CAUSES = ("no_majority", "host", "noticing", "electing", "catching_up", "slow_leader", "finding_leader", "unknown")
 METRICS = {
-    "latency_ns": {"ok": {"p50": 3 * MILLISECOND, "p99": 2 * SECOND}},
+    "due_latency_ns": {"p50": 3 * MILLISECOND, "p99": 2 * SECOND},
     "served_share": 0.8,
     "outage_ns": 36 * SECOND,
     "outage_causes_ns": {cause: number * SECOND for number, cause in enumerate(CAUSES, 1)},

@@ -151,9 +151,8 @@ def test_violation_exits_with_1_and_its_run_is_saved(stored: tuple[Path, Path], 
     kept = Path(result.broken[0].run_directory)
     assert load_plan(kept / "plan.json").mutant is not None
     assert (kept / "results.json").is_file()
-    assert [one.rule for one in result.broken if one.run_directory] == list(
-        dict.fromkeys(one.rule for one in result.broken)
-    )[: len([one for one in result.broken if one.run_directory])]
+    kept_rules = [one.rule for one in result.broken if one.run_directory]
+    assert sorted(kept_rules) == sorted({one.rule for one in result.broken}), "one run of each rule is kept"
 
 
 def test_hanging_run_saves_only_its_plan(plans: list[Plan], tmp_path: Path) -> None:

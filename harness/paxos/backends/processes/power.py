@@ -24,6 +24,8 @@ def lose_unsynced(ledger: SyncLedger, unsynced: str, draw: Draw) -> Evidence:
     evidence = {"unsynced_bytes": 0, "lost_bytes": 0, "garbled_bytes": 0, "lost_names": name_changes - kept_changes}
     for name, inode in sorted(ledger.current_listing().items()):
         unsynced_bytes, loss = cut_file(ledger, inode, ledger.directory / name, unsynced, draw)
+        if is_marker(name):
+            continue  # it is never synced and holds no data, so every cut would seem to lose some
         evidence["unsynced_bytes"] += unsynced_bytes
         evidence["lost_bytes"] += loss.lost
         evidence["garbled_bytes"] += loss.garbled

@@ -62,6 +62,15 @@ def test_repeated_accept_and_the_line_that_answered_it_are_shown(tmp_path):
     assert any("# REPEAT" in line for source in explanation.sources for line in source.lines)
 
 
+def test_line_that_only_traces_a_step_is_not_blamed(tmp_path):
+    plans = (replace(generate("message-orders", seed), mutant=plant_of("P01")) for seed in range(200))
+    plan = next(plan for plan in plans if simulate(plan).violations)
+    write_simulated_run(plan, tmp_path)
+    [blame] = [sentence for sentence in explained(plan, tmp_path).summary if sentence.startswith("The step that")]
+    assert "called at paxos_impl/" in blame
+    assert ".trace(" not in blame
+
+
 def test_missing_log_record_is_pointed_out(tmp_path):
     assert "no log record of that promise" in summary_of("UNLOGGED", tmp_path)
 

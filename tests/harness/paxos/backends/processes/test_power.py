@@ -14,6 +14,7 @@ from harness.paxos.backends.processes.panel import PANEL_BYTES, Panel, Word
 from harness.paxos.backends.processes.power import erase, flip_synced_bit, lose_unsynced
 from nemesis.draws import stream
 from paxos_impl.log import Log, PromiseRecord, RoundRecord
+from paxos_impl.marker import FIRST_MARKER
 from paxos_impl.process.files import DirectoryFiles
 
 
@@ -371,3 +372,11 @@ def test_append_trigger_ignores_the_marker_and_padding(disk):
     disk.write_durably("marker-0", b"1 1")
     padded_log(disk)
     assert len(disk.appends) == 2
+
+
+def test_marker_file_does_not_count_as_lost_data(disk):
+    disk.write_durably(FIRST_MARKER, b"old")
+    disk.files.append(FIRST_MARKER, b"new")
+    evidence = disk.cut_power("lost")
+    assert disk.content() == {FIRST_MARKER: b"old"}
+    assert (evidence["unsynced_bytes"], evidence["lost_bytes"]) == (0, 0)
