@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from harness.checkers.checker import Inconclusive as Inconclusive
     from harness.errors import HarnessFault as HarnessFault
     from harness.errors import UserError as UserError
+    from harness.systems.consensus import Consensus as Consensus
     from harness.systems.containers.compose.variables import Variables as Variables
     from harness.systems.image import Image as Image
     from harness.systems.service import Service as Service
@@ -58,6 +59,7 @@ _EXPORTS = {
     "harness.checkers.checker": ("Checker", "Inconclusive"),
     "harness.systems.containers.compose.variables": ("Variables",),
     "harness.errors": ("HarnessFault", "UserError"),
+    "harness.systems.consensus": ("Consensus",),
     "harness.systems.image": ("Image",),
     "harness.systems.service": ("Service",),
     "harness.systems.settings": ("Between", "OneOf"),

@@ -32,6 +32,8 @@ _OMITTED_IF_UNUSED = (
     *("limits.checksum_every", "workload.bound", "workload.malformed", "workload.pinned", "workload.generation"),
     "leader_from_logs",
     "cluster.shared_localhost",
+    "cluster.roles",
+    "workload.warms_up",
     "workload.extras",
     "workload.examples",
     "workload.audit",

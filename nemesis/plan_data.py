@@ -72,6 +72,8 @@ class SystemUsed(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
 
     The user's file is looked up there if it is not in the current one.
     """
+    plugin: Literal["", "consensus"] = ""
+    """``consensus`` if the system is a ``Consensus``. It is set for you."""
 
 
 class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -109,6 +111,11 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The names of Maelstrom nodes, if they are not n0, n1, …"""
     shared_localhost: bool = False
     """With `system`: `localhost` reaches whichever node has bound the port, as if all ran on one machine."""
+    roles: dict[str, int] = {}
+    """With a ``Consensus``: its roles, after which the nodes are named acceptor1, acceptor2, … It is set for you.
+
+    The first role has the nodes that the others leave.
+    """
 
 
 class Timing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -230,6 +237,8 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     For the built-in Paxos it is set for you, except in stored plans and for the loads that the simulator's search generates.
     """
+    warms_up: bool = False
+    """With a ``Consensus``: before the run begins, submit values until one is learned. A search leaves that out."""
 
 
 class Network(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -476,12 +485,20 @@ def members(cluster: Cluster) -> list[tuple[str, str]]:
     """(name, role) of every node, in the order of their ids."""
     if cluster.deployment == "collapsed":
         return [(f"r{number}", "replica") for number in range(cluster.nodes + cluster.spares)]
+    if cluster.deployment == "system" and cluster.roles:
+        return [(name, "replica") for name in _named_by_role(cluster)]
     if cluster.deployment == "system":
         return [(f"n{number + 1}", "replica") for number in range(cluster.nodes)]
     if cluster.deployment == "maelstrom":
         return [(name, "replica") for name in cluster.names or [f"n{number}" for number in range(cluster.nodes)]]
     counts = {"proposer": cluster.proposers, "acceptor": cluster.acceptors, "learner": cluster.learners}
     return [(f"{role[0]}{number}", role) for role, count in counts.items() for number in range(count)]
+
+
+def _named_by_role(cluster: Cluster) -> list[str]:
+    first, *others = cluster.roles
+    counts = cluster.roles | {first: cluster.nodes - sum(cluster.roles[role] for role in others)}
+    return [f"{role}{number + 1}" for role, count in counts.items() for number in range(min(count, cluster.nodes))]
 
 
 def playing(cluster: Cluster, role: str) -> list[str]:

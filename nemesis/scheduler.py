@@ -307,6 +307,8 @@ class Scheduler:
         self._record("begin", index, fault.kind, names, evidence)
         # Injection takes time on real processes, so the duration counts from when it has finished.
         active.begun_ns = max(now_ns, self.backend.now_ns())
+        if has_trait(fault.kind, Trait.CRASHES) and targets and self.nodes.crash_stop.issuperset(targets):
+            return  # it lasts, whatever its duration
         if fault.duration_ns == 0:
             self._end(index)
         elif fault.duration_ns > 0:

@@ -222,6 +222,10 @@ def _preflight(plan: Plan, given: dict[str, Any], backend: str | None, store: Pa
         notes.append(note)
         listener.note(note)
 
+    if trial := plugin_for(plan).trial:
+        listener.busy("trying the system without faults")
+        trial(plan, named_backend(plan, backend), store)
+        return notes
     if hint := _missing_trust(plan):
         tell(hint)
     workload = likely_workload(system_used(plan).workload)

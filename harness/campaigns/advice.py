@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from harness.errors import UserError
+from harness.systems.consensus import Consensus
 from harness.systems.hooks import cluster_sizes, other_sizes, roles_of, trusted_names
 from harness.systems.resolve import is_bundled, named_system, system_of
 from harness.systems.settings import Between
@@ -42,6 +43,8 @@ def gaps_of(plan: Plan) -> Gaps:
     try:
         system = system_of(plan)
     except UserError:  # the runs report it
+        return Gaps()
+    if isinstance(system, Consensus):
         return Gaps()
     if trusted_names(system) and not defines_leader(system):  # an application has no replicas or snapshots of its own
         return Gaps()

@@ -32,6 +32,10 @@ class Context(NamedTuple):
 _context = Context()
 
 
+def current_context() -> Context:
+    return _context
+
+
 def call_in_context(channel: SeqQueue, context: Context, function: Callable[..., object], *arguments: Any) -> None:
     """The entry point of a client-side process: store ``context``, and then call ``function``."""
     global _context

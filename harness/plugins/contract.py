@@ -60,6 +60,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """Whether deterministic runs happen in memory and start no programs."""
     has_system_file: bool = False
     """Whether a ``System`` describes it. Such a system has files, variables and secrets of its own."""
+    checks_answers: bool = True
+    """Whether the verdict rests on the clients' answers, so that a run needs some from the time of its faults."""
     has_planted_bugs: bool = False
     sends_malformed_requests: bool = False
     inapplicable_faults: tuple[str, ...] = ()
@@ -79,6 +81,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """``(named, given) -> Plan``: the system as it is deployed, without faults and without variation by the seed."""
     warnings: EntryPoint | None = None
     """``(plan) -> Iterable[str]``: likely mistakes in the system's definition."""
+    trial: EntryPoint | None = None
+    """``(plan, backend, store)``: tries the system before its first fault. Raises UserError for a mistake in it."""
     tolerates: EntryPoint | None = None
     """``(plan, kind) -> bool``: whether shrinking may bring a fault of this kind into the plan. None means never."""
     strategies: dict[str, PluginStrategy] = {}

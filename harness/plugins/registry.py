@@ -16,7 +16,8 @@ def _read(file: str) -> Plugin:
 DEFAULT = _read("paxos.toml")
 """Used when the user names no system."""
 BLACK_BOX = _read("black_box.toml")
-PLUGINS = (DEFAULT, BLACK_BOX)
+CONSENSUS = _read("consensus.toml")
+PLUGINS = (DEFAULT, BLACK_BOX, CONSENSUS)
 
 
 class _Plan(Protocol):
@@ -30,6 +31,8 @@ def plugin_for(plan: _Plan) -> Plugin:
 
 def plugin_named(system: object) -> Plugin:
     """``system`` is a name or a ``SystemUsed``. It is empty or None for the default system."""
+    if getattr(system, "plugin", "") == CONSENSUS.name:
+        return CONSENSUS
     return BLACK_BOX if system else DEFAULT
 
 

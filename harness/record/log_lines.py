@@ -37,6 +37,8 @@ class LogLine(msgspec.Struct, frozen=True, gc=False):
     """Counts the starts of the process that printed the line."""
     process: str = ""
     """The name of that process, if the node runs several."""
+    pid: int = 0
+    """The id of the process that printed it; 0 if that is unknown, as in real time."""
 
     @property
     def source(self) -> str:

@@ -46,6 +46,8 @@ CLIENT_SERIAL_BITS = 32
 FIRST_CLIENT_ADDRESS = 1000
 NO_NODE = -1
 """The ``node`` of an operation that no node answered, or whose client does not say which one did."""
+SUBMISSIONS = "history/submitted"
+"""The file in which the load of a ``Consensus`` records its values, as ``Operation`` rows."""
 OperationType = Literal["invoke", "ok", "fail", "info"]
 Ballot = tuple[int, int]
 """(round, node), ordered as tuples are."""

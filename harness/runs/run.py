@@ -19,7 +19,7 @@ from contextlib import AbstractContextManager, nullcontext
 from contextvars import ContextVar
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 import msgspec
 from msgspec.structs import replace
@@ -77,7 +77,7 @@ class RunOutcome(msgspec.Struct, frozen=True):
     """Whether that is certain. The record then says so too."""
 
 
-class Procedure(Protocol):
+class BaseProcedure(Protocol):
     """The steps of a run that depend on what the harness knows about the system."""
 
     def __init__(self, run: Run) -> None: ...
@@ -98,6 +98,24 @@ class Procedure(Protocol):
         Returns True to end that phase, if more faults would reveal nothing.
         """
 
+    def stop(self) -> None:
+        """Stop the nodes. The clients have finished."""
+
+
+@runtime_checkable
+class SettlingProcedure(BaseProcedure, Protocol):
+    """For a system whose clients get no answers, so that only the procedure sees its progress."""
+
+    def totals(self) -> dict[str, int] | None:
+        """Replaces ``Backend.client_totals`` in the progress display. None if there is nothing new."""
+
+    def settle(self) -> None:
+        """Wait until the healed system has recovered, or has failed to, and stop the load."""
+
+
+class Procedure(BaseProcedure, Protocol):
+    """For a system that has recovered when its clients are served."""
+
     def verify(self) -> bool:
         """Wait until the healed system works again. Returns False if it has failed to."""
 
@@ -112,9 +130,6 @@ class Procedure(Protocol):
 
     def read_back(self) -> None:
         """Read the final state, after a power cut of all nodes if the plan has one."""
-
-    def stop(self) -> None:
-        """Stop the nodes. The clients have finished."""
 
 
 @collecting_given_secrets()
@@ -230,7 +245,7 @@ class Run:
         self,
         plan: Plan,
         backend: BackendEntry,
-        procedure: Callable[[Run], Procedure],
+        procedure: Callable[[Run], Procedure | SettlingProcedure],
         directory: Path,
         data: Path,
         faults: RowWriter,
@@ -262,6 +277,7 @@ class Run:
         self._interrupt_seen = False
         """An interrupt ends only the phase in which it arrives. Later phases clean up, with short waits."""
         self._served = ServedDuringFaults()
+        self.is_deterministic = backend.deterministic
         self.ends_early = plan.virtual.end_early and backend.deterministic
         """Whether to skip what can no longer change the verdict; see ``Virtual.end_early``."""
         self.backend = backend.load().open(plan, directory, data, self.note)
@@ -270,6 +286,8 @@ class Run:
         self._stall_detector = None if backend.deterministic else _stall_detector(self.backend)
         self.scheduler = scheduler_for(plan, self.backend, self.record, adaptive, lambda: self._served.seen, directory)
         self._procedure = procedure(self)
+        settling = self._procedure if isinstance(self._procedure, SettlingProcedure) else None
+        self._current_totals = settling.totals if settling else self.backend.client_totals
         stepper = STEPPER.get()
         self.step_backend = stepper(self) if stepper else self.backend.step
 
@@ -421,7 +439,8 @@ class Run:
         if self.plan.heal == "majority" and self.on_track:
             self._left_broken = self.scheduler.minority()
         self.scheduler.heal_all(self._left_broken)
-        evidence = self.backend.heal_everything(self._left_broken, self.scheduler.active())
+        never_restarted = self.scheduler.nodes.crash_stop
+        evidence = self.backend.heal_everything(self._left_broken | never_restarted, self.scheduler.active())
         if self._left_broken:
             evidence["left_broken"] = [self.names[node] for node in sorted(self._left_broken)]
         if self.on_track:
@@ -439,8 +458,11 @@ class Run:
         After an interrupt, wait only for convergence, so that acknowledged writes do not appear lost.
         """
         self.phase = "settle"
+        if isinstance(self._procedure, SettlingProcedure):
+            self._procedure.settle()
+            return
         if self.on_track:
-            self._await_client_progress()
+            self._await_client_progress(self._procedure)
             self._procedure.before_load_stops()
         self.backend.send_to_clients("stop")
         self.wait_until(self.nothing_in_flight, longest_operation_ns(self.plan) + SECOND)
@@ -455,8 +477,8 @@ class Run:
         elif not converged:
             self.note("cut_short", (), {"error": "interrupted before the nodes had caught up"})
 
-    def _await_client_progress(self) -> None:
-        works = self._procedure.verify()
+    def _await_client_progress(self, procedure: Procedure) -> None:
+        works = procedure.verify()
         self.backend.send_to_clients("mark")  # each client's progress counts from here
         if works:
             progressed, starvation = self.wait_for_recovery(self._all_clients_progressed, self.plan.settle_ns)
@@ -519,7 +541,7 @@ class Run:
     def _status(self) -> Status:
         views = self.backend.agents()
         leader = self.backend.leader()
-        self._totals = self.backend.client_totals() or self._totals
+        self._totals = self._current_totals() or self._totals
         return Status(
             phase=self.phase,
             elapsed_ns=self.backend.now_ns(),

@@ -14,7 +14,9 @@ from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.own_files import is_own_file
+from harness.runs.consensus import plans as consensus_plans
 from harness.systems import resolve
+from harness.systems.consensus import Consensus
 from harness.systems.container import image_digests
 from harness.systems.find import load, must_have_packages, named, parse_settings
 from harness.systems.hooks import default_nodes, default_workload, node_roles, other_sizes, trusted_names
@@ -103,14 +105,14 @@ def base_plan(asked: PlanOptions) -> Plan:
     workload = Workload(clients=asked.clients or Workload().clients, rate=rate, audit=True, patient=True)
     nodes = asked.nodes or default_nodes(system)
     node_roles(system, nodes)  # raises if the system's roles do not fit that many nodes
-    return Plan(
+    plan = Plan(
         name=asked.name or run_name(used.name),
         cluster=Cluster("system", nodes),
         settle_ns=int((system.recovery_s + _extra_recovery_s(used.workload)) * SECOND),
         timing=replace(TIMING, operation_timeout_ns=int(system.operation_timeout_s * SECOND)),
         workload=workload,
         final_power_cut="power" not in system.excluded_faults,
-        system=used,
+        system=replace(used, plugin=""),
         durable_first_boot=not system.test_first_boot,
         leader_from_logs=not defines_leader(system),
         virtual=Virtual(
@@ -127,6 +129,9 @@ def base_plan(asked: PlanOptions) -> Plan:
             cached_failed_pages=storage.DROPS_FAILED_PAGES not in system.storage_promises,
         ),
     )
+    if isinstance(system, Consensus):
+        return consensus_plans.with_consensus_defaults(plan, system, asked.clients, asked.rate)
+    return plan
 
 
 def _workload_spec(asked: PlanOptions, used: SystemUsed, system: System) -> str:
@@ -223,6 +228,8 @@ def plan_for(asked: PlanOptions) -> Plan:
     """Generate the complete plan. Raises UserError if the system cannot be used, or no such plan can be made."""
     base = base_plan(asked)
     seed = asked.seed if asked.seed is not None else int(time.time()) % 1_000_000
+    if isinstance(resolve.system_of(base), Consensus):
+        return _consensus_plan(replace(base, seed=seed), asked)
     # Other strategies and the faults that the user names may need the usual size, as a partition does.
     if asked.nodes is None and asked.kinds is None and asked.strategy == DEFAULT_STRATEGY:
         base = _with_varied_size(base, seed)
@@ -249,6 +256,19 @@ def plan_for(asked: PlanOptions) -> Plan:
         plan = replace(plan, workload=replace(plan.workload, extras=drawn_extras(seed)))
     if asked.virtual:
         plan = replace(plan, virtual=_virtual(plan, system))
+    validate(plan)
+    return plan
+
+
+def _consensus_plan(base: Plan, asked: PlanOptions) -> Plan:
+    if asked.strategy != DEFAULT_STRATEGY:
+        raise UserError("--strategy: a Consensus has a search of its own; choose faults with --faults or --plan")
+    used = resolve.system_used(base)
+    system = load(used)
+    plan = replace(base, system=replace(used, settings=drawn_settings(system.settings, base.seed) | used.settings))
+    plan = consensus_plans.with_faults(plan, virtual=asked.virtual, duration_ns=asked.duration_ns, kinds=asked.kinds)
+    if asked.virtual and plan.faults:
+        plan = consensus_plans.with_competing_load(plan, asked.clients, asked.rate)
     validate(plan)
     return plan
 

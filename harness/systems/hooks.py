@@ -14,6 +14,7 @@ from types import CodeType
 from typing import Any
 
 from harness.errors import UserError
+from harness.systems.consensus import Consensus
 from harness.systems.image import Image
 from harness.systems.references import all_names, own_attributes
 from harness.systems.service import Service
@@ -192,7 +193,7 @@ def _are_some_parts(system: System, names: set[str]) -> bool:
 
 def own_members(class_: type[System]) -> dict[str, Any]:
     """What the user's classes define, as opposed to what they inherit from ``System``."""
-    bases = [base for base in reversed(class_.__mro__) if base not in System.__mro__]
+    bases = [base for base in reversed(class_.__mro__) if base not in Consensus.__mro__]
     return {name: value for base in bases for name, value in vars(base).items()}
 
 

@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from harness.systems.consensus import Consensus
 from harness.systems.container import Container
 from harness.systems.containers.images.root import Root
 from harness.systems.find import SystemMistake, as_system_mistake
@@ -64,7 +65,10 @@ class Incarnation(msgspec.Struct, frozen=True):
 def make_cluster(system: System, names: Sequence[str], address: Callable[[int], str], data: Path) -> Cluster:
     """Return the nodes of a run, with their folders below ``data``. ``address`` maps a node's number to its address."""
     roles = node_roles(system, len(names))
-    nodes = [Node(name, number, address(number), data / name, role=roles[number]) for number, name in enumerate(names)]
+    nodes = []
+    for number, (name, role) in enumerate(zip(names, roles, strict=True)):
+        ordinal = roles[: number + 1].count(role)
+        nodes.append(Node(name, number, address(number), data / name, role=role, ordinal=ordinal))
     return with_services(system, Cluster(tuple(nodes)))
 
 
@@ -161,6 +165,12 @@ def client_command(system: System, node: Node, cluster: Cluster) -> tuple[str, .
     """The command line of the system's client program for this node. Raises SystemMistake."""
     with as_system_mistake(system):
         return _words(system, "client_command()", system.client_command(node, cluster))
+
+
+def submit_command(system: Consensus, node: Node, cluster: Cluster) -> tuple[str, ...]:
+    """Raises SystemMistake."""
+    with as_system_mistake(system):
+        return _words(system, "submit_command()", system.submit_command(node, cluster))
 
 
 def source_name(node: str, process: str) -> str:

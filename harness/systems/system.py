@@ -39,7 +39,7 @@ class Node(msgspec.Struct, frozen=True, eq=False):
     """One machine of the cluster. It compares equal across restarts."""
 
     name: str
-    """The node's name: n1, n2, …"""
+    """The node's name: n1, n2, …; in a ``Consensus`` with roles, acceptor1, acceptor2, …"""
     number: int
     """Its position in the cluster: 0, 1, …"""
     address: str
@@ -57,6 +57,8 @@ class Node(msgspec.Struct, frozen=True, eq=False):
     the methods that start a node."""
     service: str = ""
     """The name of its entry in the system's ``services``, if it has one."""
+    ordinal: int = 1
+    """Its position among the nodes of its role: 1, 2, …"""
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Node) and (self.name, self.address) == (other.name, other.address)

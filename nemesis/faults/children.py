@@ -57,7 +57,7 @@ class OnChild(Steps):
             child = candidates[below(active.draw, len(candidates))]
             active.children[node] = child.pid
             evidence |= self.hit(host, active, node, child.pid)
-            hit[name] = {"title": child.title, "alike": _count(child.title, children)}
+            hit[name] = {"title": child.title, "alike": _count(child.title, children), "pid": child.pid}
         if misses and not hit:
             evidence["nobody"] = next(iter(misses.values()))
         elif misses:
@@ -76,6 +76,8 @@ class KillChild(OnChild):
         incomplete = []
         for node, name in zip(active.targets, active.names, strict=True):
             killed = active.evidence.get(HIT, {}).get(name)
+            if node in nodes.crash_stop:
+                continue
             if killed and _count(killed["title"], _host(nodes).children(node)) < killed["alike"]:
                 incomplete.append(node)
         if not incomplete:

@@ -74,7 +74,7 @@ class OnProcess(Steps):
 
     def end(self, host: ProcessHost, active: Active, nodes: Nodes, released: list[int]) -> Evidence:
         """``released``: the targets on which no other fault keeps the process in the same state."""
-        return host.restart_process(released, active.fault.process)
+        return host.restart_process([node for node in released if node not in nodes.crash_stop], active.fault.process)
 
     def inject(self, active: Active, nodes: Nodes) -> Evidence:
         host = _host(nodes)

@@ -70,7 +70,14 @@ class Nodes:
         """Nodes on which a power cut has left writes out of order. They may refuse such a file."""
         self.returning: set[int] = set()
         """Nodes on which a process has exited, and is about to be restarted by its supervisor."""
+        self.crash_stop: set[int] = set()
+        """Nodes that are never restarted."""
         self._restarting = restarting
+
+    def gone(self) -> frozenset[int]:
+        """The nodes that are down for good."""
+        views = self.backend.agents() if self.crash_stop else ()
+        return frozenset(view.id for view in views if not view.up and view.id in self.crash_stop)
 
     def names(self, nodes: Iterable[int]) -> list[str]:
         wanted = set(nodes)
@@ -92,6 +99,7 @@ class Nodes:
         return running
 
     def restart(self, nodes: Sequence[int], active: Active) -> Evidence:
+        nodes = [node for node in nodes if node not in self.crash_stop]
         for node in nodes:
             self._restarting(node)
         evidence: Evidence = self.backend.restart(list(nodes)) if nodes else {}

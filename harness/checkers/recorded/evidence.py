@@ -148,6 +148,8 @@ def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
         weakened = facts_of(fault).weakened
         if weakened is not None and not planned[fault.index].scenario:
             return f"fault {fault.index} ({fault.kind}): {weakened}"
+    if not plugin_for(case.plan).checks_answers:
+        return ""
     # A single node cannot serve while it is down, and neither can an application while its database is.
     is_cluster = len(case.roster.names) > 1 and not trusted(case)
     had_load = not faults or not all(case.plan.faults[fault.index].while_forming for fault in faults)

@@ -1,0 +1,89 @@
+"""Agreement: the learners print one value for each instance.
+
+Rules
+-----
+* agreement/two-values: all learners, also after restarts, learn the same value in an instance.
+"""
+
+from collections import Counter
+from difflib import get_close_matches
+from itertools import islice
+
+from msgspec.structs import replace
+
+from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
+from harness.checkers.consensus.record import MAX_SHOWN_CHARACTERS, ConsensusRecord, Step, quoted, record_of
+from harness.checkers.recording import Recording, seconds, shortened
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
+
+NAME = "agreement"
+ABOUT = "All learners learn the same value in each instance."
+_LINES_SEARCHED = 2000
+
+
+def check(case: Case) -> CheckResult:
+    record = record_of(case)
+    values = record.values
+    run = Recording(case)
+    violations = [
+        _disagreement(run, values.first[instance].evidence, other.evidence)
+        for instance, other in islice(values.conflicts.items(), MAX_VIOLATIONS)
+    ]
+    compared = len(values.compared)
+    stats = {"slots": len(values.first), "compared": compared, "fault_model": record.declared.fault_model}
+    if not violations and not compared:
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, _why_not_compared(record), (), stats, ABOUT)
+    coverage = Coverage(compared, len(values.first), "instances", why="only one learner learned the others")
+    return conclude(NAME, ABOUT, case, (), violations, _summary(record), stats, coverage)
+
+
+def _disagreement(run: Recording, first: Step, second: Step) -> Violation:
+    has_restarted = first.agent == second.agent and first.line.incarnation != second.line.incarnation
+    text = (
+        f"in instance {first.instance}, {first.agent} learned {quoted(first.value)} at {seconds(first.time_ns)}, but "
+        f"{second.agent} learned {quoted(second.value)} at {seconds(second.time_ns)}"
+    )
+    if has_restarted:
+        text += ", after a restart"
+    violation = run.violation(text, first.line, second.line, rule="agreement/two-values", anomaly="Disagreement")
+    values = tuple(shortened(step.value, MAX_SHOWN_CHARACTERS) for step in (first, second))
+    return replace(violation, values=values, details={"instance": first.instance})
+
+
+def _summary(record: ConsensusRecord) -> str:
+    values = record.values
+    instances = "1 instance" if len(values.compared) == 1 else f"{len(values.compared):,} instances"
+    parts = [f"{len(values.known)} learners agreed on {instances}"]
+    for learner in record.learners:
+        missed = values.missed_by(learner)
+        if missed:
+            parts.append(f"{learner} lacks {len(missed):,} of {len(values.first):,}")
+    if unplaced := sum(not step.instance for step in record.decisions):
+        parts.append(f"{unplaced:,} values were not compared, because only the group `instance` could place them")
+    return "; ".join(parts)
+
+
+def _why_not_compared(record: ConsensusRecord) -> str:
+    learners = list(record.values.known)
+    if not record.decisions:
+        errors = Counter(request.error for request in record.requests if request.error)
+        if errors:
+            [(error, times)] = errors.most_common(1)
+            return f"no line matched `learned`; {times} of {len(record.requests)} submissions failed with {error}"
+        return no_match(record, "learned")
+    if len(learners) != 1:
+        return "no two learners learned the same instance, so nothing was compared"
+    text = f"only {learners[0]} printed what it learned, so nothing was compared"
+    if len(record.learners) == 1:
+        text += "; run two learners, and if they share a node, tell them apart with a group (?P<agent>...) in `learned`"
+    return text
+
+
+def no_match(record: ConsensusRecord, pattern_name: str) -> str:
+    """Says that a pattern has matched no line, with a hint."""
+    pattern = getattr(record.declared, pattern_name)
+    lines = [shortened(line.text) for line in record.logs.lines[:_LINES_SEARCHED] if line.text.strip()]
+    if not lines:
+        return f"no line matched `{pattern_name}`: the agents printed nothing; if they log to a file, set log_files"
+    [closest] = get_close_matches(pattern, lines, n=1, cutoff=0)
+    return f"no line matched `{pattern_name}`; the most similar one is {quoted(closest)}"

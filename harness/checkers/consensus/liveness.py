@@ -1,0 +1,203 @@
+"""Liveness: once the faults are over, the living agents decide new values, and their learners catch up.
+
+Whatever is still missing is a *debt*. It is overdue if it has not shrunk for `recovery_s`. The run goes on until each
+debt is paid or overdue.
+
+Rules
+-----
+* progress/stalled: a value that is submitted after the last fault is learned, if enough agents are alive.
+* progress/lost-request: a value that an agent has `received` is learned, unless that agent dies.
+* catch-up/learner-behind: each living learner learns the instances that others had learned when the last fault ended.
+"""
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from harness.checkers.blackbox.facts import note
+from harness.checkers.blackbox.stalled_majority import stalls
+from harness.checkers.case import Case, conclude
+from harness.checkers.consensus import arrears
+from harness.checkers.consensus.agreement import no_match
+from harness.checkers.consensus.lives import ALIVE_NOTE, crash_times, is_alive, killed_children
+from harness.checkers.consensus.record import ConsensusRecord, Step, record_of
+from harness.checkers.recording import Recording, listed, seconds
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.systems.consensus import CATCH_UP, PROGRESS
+
+ABOUT_PROGRESS = "After the faults, and beside a dead minority, new values are learned."
+ABOUT_CATCH_UP = "After the faults, each living learner learns what the others have learned."
+QUEUE_LOCK = "a process that is killed while it holds the lock of a Queue blocks the others"
+
+
+class Debt(NamedTuple):
+    violation: Violation
+    since_ns: int
+    """When it last shrank, or else the end of the faults."""
+
+
+class Liveness:
+    def __init__(self, case: Case) -> None:
+        self._case = case
+        self._run = Recording(case)
+        self.record: ConsensusRecord = record_of(case)
+        self._healed_ns = (case.healed_ns or case.ended_ns) - case.started_ns
+        self._alive = note(case, ALIVE_NOTE)
+        self.late_requests = [request for request in self.record.requests if request.time_ns > self._healed_ns]
+
+    def is_overdue(self, debt: Debt) -> bool:
+        seen_ns = self._case.notes(ALIVE_NOTE)[-1].time_ns - self._case.started_ns
+        return seen_ns - debt.since_ns >= self._case.plan.settle_ns
+
+    def debts(self, check: str) -> list[Debt]:
+        if self.why_not_demanded(check):
+            return []
+        if check == CATCH_UP:
+            return list(self._lagging_learners())
+        return [*self._stall(), *self._lost_requests()]
+
+    def why_not_demanded(self, check: str) -> str:
+        declared = self.record.declared
+        if check in declared.waived:
+            return "the system file waives it"
+        if not self._alive:
+            return "the program had ended before the faults did"
+        if not self.record.decisions and not self._case.plan.faults:
+            return "no line matched `learned`"
+        alive = Counter(declared.roles[node] for node in self._alive)
+        crashed = {node for fault in self._run.faults if fault.kind in ("kill", "power") for node in fault.nodes}
+        for node in sorted(crashed - self._alive.keys()):
+            role = declared.roles[node]
+            if alive[role] < declared.needed[role]:
+                return f"too few agents are left without {node}"
+        if any(map(self._may_lack_essential_child, self._alive)):
+            return f"a forked agent was killed, which the others may need; {QUEUE_LOCK}"
+        if not self.living_learners() and self.record.learners:
+            return "no learner is known to be alive"
+        return ""
+
+    def _may_lack_essential_child(self, node: str) -> bool:
+        """A forked process is known to be dispensable only if it was one of the spare acceptors, and nothing else."""
+        killed = set(killed_children(self._case, node))
+        if not killed:
+            return False
+        declared = self.record.declared
+        spare = (declared.acceptors - 1) // 2
+        if declared.vote_quorum:  # phase 1 must meet each quorum of phase 2
+            spare = min(declared.acceptors - declared.vote_quorum, declared.vote_quorum - 1)
+        voters = {step.line.pid for step in self.record.steps("accepted")}
+        learners = {step.line.pid for step in self.record.decisions}
+        return len(killed) > spare or len(voters) < declared.acceptors or not killed <= voters - learners
+
+    def _living(self, agents: dict[str, str], steps: list[Step]) -> dict[str, list[int]]:
+        """Each of the agents that is alive -> when it has crashed before."""
+        on_node = Counter(agents.values())
+        living = {}
+        for agent, node in agents.items():
+            lines = [step.line for step in steps if step.agent == agent]
+            if is_alive(self._case, node, lines, on_node[node]):
+                living[agent] = crash_times(self._case, node, lines)
+        return living
+
+    def living_learners(self) -> dict[str, list[int]]:
+        living = self._living(self.record.learners, self.record.decisions)
+        if self.record.has_numbered_instances:
+            return living
+        return {learner: crashes_ns for learner, crashes_ns in living.items() if not crashes_ns}
+
+    def _lagging_learners(self) -> Iterator[Debt]:
+        """A restarted learner need not print old values again, and each crash may have cost it one line."""
+        values = self.record.values
+        for learner, crashes_ns in self.living_learners().items():
+            missed = arrears.missed_decisions(values, learner, self._healed_ns)
+            if self.record.declared.skips_instances and learner in values.known:
+                newest_ns = max(values.first[instance].evidence.time_ns for instance in values.known[learner])
+                missed = [step for step in missed if step.time_ns > newest_ns]
+            if crashes_ns:
+                missed = [step for step in missed if step.time_ns > crashes_ns[-1]]
+            if len(missed) <= len(crashes_ns):
+                continue
+            learned_ns = {step.instance: step.time_ns for step in self.record.decisions[::-1] if step.agent == learner}
+            old = (instance for instance, first in values.first.items() if first.evidence.time_ns <= self._healed_ns)
+            since_ns = max([self._healed_ns, *(learned_ns.get(instance, 0) for instance in old)])
+            violation = arrears.lagging_learner(self._run, learner, missed, "catch-up/learner-behind")
+            yield Debt(replace(violation, details={"instance": missed[0].instance}), since_ns)
+
+    def _last_progress_ns(self) -> int:
+        return max([self._healed_ns, *(request.learned_ns or 0 for request in self.record.requests)])
+
+    def has_progressed(self) -> bool:
+        if self.record.declared.single_decree:
+            return bool(self.record.decisions)
+        return any(request.learned_ns is not None for request in self.late_requests)
+
+    def _stall(self) -> Iterator[Debt]:
+        declared = self.record.declared
+        down = [node for node in declared.roles if node not in self._alive]
+        if declared.has_load:
+            is_expected = not set(declared.takers).issubset(down)
+        else:  # the program may have sent its values to a dead agent
+            is_expected = bool(self.late_requests or declared.single_decree) and set(declared.takers).isdisjoint(down)
+        if self.has_progressed() or not is_expected:
+            return
+        since_ns = self._last_progress_ns()
+        text = (
+            f"no submitted value was learned for {self._case.plan.settle_ns / 1e9:g} s, although the faults had ended "
+            f"at {seconds(self._healed_ns)}"
+        )
+        if self.late_requests:
+            text += f" and {len(self.late_requests)} more values were submitted"
+        if down:
+            text += f"; only {listed(down)} stayed down"
+        if any(killed_children(self._case, node) for node in self._alive):
+            text += f"; an acceptor was killed, and {QUEUE_LOCK}"
+        violation = self._run.violation(text, rule="progress/stalled", anomaly="No progress")
+        yield Debt(replace(violation, time_ns=self._case.started_ns + since_ns), since_ns)
+
+    def due_receipts(self) -> list[Step]:
+        steps = self.record.steps("received")
+        living = self._living({step.agent: step.line.node for step in steps}, steps)
+        due = (step for step in steps if step.agent in living and step.time_ns <= self._healed_ns)
+        return [step for step in due if all(crash_ns < step.time_ns for crash_ns in living[step.agent])]
+
+    def _lost_requests(self) -> Iterator[Debt]:
+        record = self.record
+        learned_ns = {item: step.time_ns for step in record.decisions[::-1] for item in record.items_of(step.value)}
+        due = self.due_receipts()
+        for violation in arrears.lost_requests(self._run, due, learned_ns, "progress/lost-request"):
+            yield Debt(violation, max(self._healed_ns, *(learned_ns.get(step.value, 0) for step in due)))
+
+
+def check_progress(case: Case) -> CheckResult:
+    liveness = Liveness(case)
+    record = liveness.record
+    if record.declared.received and record.decisions and not record.steps("received"):
+        return CheckResult(PROGRESS, Verdict.INCONCLUSIVE, no_match(record, "received"), about=ABOUT_PROGRESS)
+    is_demanded = PROGRESS not in record.declared.waived
+    if is_demanded and (violations := list(stalls(case))):
+        return conclude(PROGRESS, ABOUT_PROGRESS, case, (), violations, "")
+    checked = liveness.has_progressed() or bool(liveness.due_receipts())
+    coverage = Coverage(int(checked), 1, "runs", why="no value was submitted after the faults", optional=True)
+    return _result(case, liveness, PROGRESS, ABOUT_PROGRESS, "values were learned despite the faults", coverage)
+
+
+def check_catch_up(case: Case) -> CheckResult:
+    liveness = Liveness(case)
+    living = list(liveness.living_learners())
+    total = len(liveness.record.learners)
+    checked = len(living) if liveness.record.values.compared else 0
+    coverage = Coverage(checked, total, "learners", why="they had ended, or had nothing to learn", optional=True)
+    return _result(case, liveness, CATCH_UP, ABOUT_CATCH_UP, f"{listed(living)} caught up", coverage)
+
+
+def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str, coverage: Coverage) -> CheckResult:
+    if why := liveness.why_not_demanded(name):
+        return CheckResult(name, Verdict.PASS, why, about=about, coverage=Coverage(0, 0, coverage.unit, why=why))
+    debts = liveness.debts(name)
+    violations = [debt.violation for debt in debts if liveness.is_overdue(debt)]
+    if debts and not violations:
+        why = "the agents were still working off a backlog when the run ended; lower max_rate, or raise recovery_s"
+        return CheckResult(name, Verdict.INCONCLUSIVE, why, about=about)
+    return conclude(name, about, case, (), violations, summary, None, coverage)

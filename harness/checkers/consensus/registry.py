@@ -1,0 +1,39 @@
+"""The checks of a ``Consensus`` system. The first one that fails gives the headline."""
+
+from msgspec.structs import replace
+
+from harness.checkers.blackbox import assertions, complete_record, crashes, log_agreement, user_checkers
+from harness.checkers.case import Case, conclude
+from harness.checkers.consensus import agreement, liveness, validity, votes
+from harness.checkers.consensus.record import record_of
+from harness.checkers.coverage import all_of
+from harness.checkers.recorded import availability
+from harness.checkers.registry import entries, guarded, run_all
+from harness.record.results import CheckResult
+from harness.systems.consensus import CATCH_UP, PROGRESS
+
+LOG_INVARIANTS = "invariants"
+"""The name of the check of ``agreement`` and ``never_decreases``, whose usual name is taken."""
+
+
+def check_consensus(case: Case) -> list[CheckResult]:
+    checkers = [
+        (complete_record.NAME, complete_record.ABOUT, _check_record),
+        *entries((agreement, validity, votes, assertions, crashes)),
+        (PROGRESS, liveness.ABOUT_PROGRESS, liveness.check_progress),
+        (CATCH_UP, liveness.ABOUT_CATCH_UP, liveness.check_catch_up),
+    ]
+    if case.calls:
+        checkers += entries((availability,))
+    results = run_all(checkers, case)
+    if invariants := guarded(LOG_INVARIANTS, log_agreement.ABOUT, log_agreement.check, case):
+        results.append(replace(invariants, name=LOG_INVARIANTS))
+    return [*results, *user_checkers.check_all(case, taken=[result.name for result in results])]
+
+
+def _check_record(case: Case) -> CheckResult:
+    """The history may be empty, because the evidence is in the logs."""
+    lines = len(record_of(case).logs.lines)
+    summary = f"{lines:,} printed lines, {len(case.calls):,} requests"
+    name, about = complete_record.NAME, complete_record.ABOUT
+    return conclude(name, about, case, ("history", "faults", "end"), [], summary, coverage=all_of(lines, "lines"))

@@ -1,0 +1,107 @@
+"""Votes: the acceptors' promises and votes leave no way for two values to be chosen.
+
+The rules assume nothing about phase 1, so they allow one promise for all instances, a first ballot without promises, and
+flexible quorums. ``doubts.py`` says what a crash may hide.
+
+Rules
+-----
+* vote/two-values: all votes of one ballot in one instance are for the same value.
+* vote/breaks-promise: an acceptor casts no new vote below a ballot that it has promised, even after a restart.
+* vote/contradicts-quorum: no ballot has another value than a lower one that a quorum has voted for.
+* vote/unsafe-value: when a ballot gets its first vote, no lower ballot with another value can still reach a quorum.
+* decision/no-quorum: a learned value has the votes of a quorum, all in one ballot.
+"""
+
+from msgspec.structs import replace
+
+from harness.checkers.case import Case, conclude
+from harness.checkers.consensus.agreement import no_match
+from harness.checkers.consensus.ballots import readings
+from harness.checkers.consensus.doubts import doubts_in
+from harness.checkers.consensus.record import ConsensusRecord, Step, quoted, record_of
+from harness.checkers.consensus.voting import Breach, Voting
+from harness.checkers.coverage import all_of
+from harness.checkers.recording import Recording
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from nemesis.targets import majority_size
+
+NAME = "votes"
+ABOUT = "Acceptors keep their promises, and no ballot proposes a value while a lower one can still choose another."
+
+
+def check(case: Case) -> CheckResult:
+    record = record_of(case)
+    declared = record.declared
+    if not declared.accepted:
+        why = "to find mistakes before the learners disagree, set `promised` and `accepted`"
+        return CheckResult(NAME, Verdict.PASS, why, about=ABOUT, coverage=Coverage(0, 0, "ballots", why=why))
+    promises = record.steps("promised")
+    votes = record.steps("accepted")
+    acceptors = record.agents_like(promises + votes)
+    if why := _why_uncheckable(record, promises, votes, acceptors):
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, why, about=ABOUT)
+    unseen = range(len(acceptors), declared.acceptors)
+    acceptors |= {f"a silent acceptor ({number + 1})": votes[0].line.node for number in unseen}
+    quorum = declared.vote_quorum or majority_size(len(acceptors))
+    doubts = doubts_in(case, record, acceptors, promises + votes)
+    decisions = record.decisions if record.has_numbered_instances else []
+    votings = [
+        Voting(list(acceptors), quorum, reading, doubts, promises, votes)
+        for reading in readings({step.ballot for step in promises + votes})
+    ]
+    # If the rules hold in any order of the ballots, that order proves the run safe.
+    breaches = min((voting.first_breaches(decisions) for voting in votings), key=len)
+    run = Recording(case)
+    violations = [_violation(run, breach) for breach in breaches]
+    instances = votings[0].instances.values()
+    ballots = sum(map(len, instances))
+    contested = sum(len({tally.first.value for tally in tallies.values()}) > 1 for tallies in instances)
+    stats = {"promises": len(promises), "votes": len(votes), "contested": contested}
+    summary = f"{len(promises):,} promises and {len(votes):,} votes; instances with rival values: {contested:,}"
+    return conclude(NAME, ABOUT, case, (), violations, summary, stats, all_of(ballots, "ballots"))
+
+
+def _violation(run: Recording, breach: Breach) -> Violation:
+    instance = breach.steps[-1].instance
+    lines = [step.line for step in breach.steps]
+    text = f"in instance {instance}, {breach.text}"
+    violation = run.violation(text, *lines, rule=breach.rule, anomaly=breach.anomaly)
+    return replace(violation, details={"instance": instance})
+
+
+def _why_uncheckable(
+    record: ConsensusRecord, promises: list[Step], votes: list[Step], acceptors: dict[str, str]
+) -> str:
+    declared = record.declared
+    if not votes:
+        return no_match(record, "accepted")
+    needs_promises = len({vote.ballot for vote in votes}) > 1  # the first ballot may do without
+    if declared.promised and needs_promises and not promises:
+        return no_match(record, "promised")
+    if why := _why_acceptors_are_unknown(record, acceptors):
+        return why
+    voted = {(vote.instance, vote.value) for vote in votes}
+    learned = record.decisions if record.has_numbered_instances else []
+    if learned and voted.isdisjoint((step.instance, step.value) for step in learned):
+        return (
+            f"no learned value appears in a vote; `learned` and `accepted` must capture instances and values in the "
+            f"same form, but the lines are {quoted(learned[0].line.text)} and {quoted(votes[0].line.text)}"
+        )
+    return ""
+
+
+def _why_acceptors_are_unknown(record: ConsensusRecord, acceptors: dict[str, str]) -> str:
+    declared = record.declared
+    patterns = ["accepted", "promised"] if declared.promised else ["accepted"]
+    nodes = set(acceptors.values())
+    is_one_program = len(declared.roles) == 1 and not nodes.isdisjoint(acceptors)
+    lacks_names = not all(record.has_group(name, "agent") for name in patterns)
+    if lacks_names and (is_one_program or declared.acceptors > len(acceptors)):
+        return "the acceptors share a node, so `promised` and `accepted` need a group (?P<agent>...)"
+    if not declared.acceptors and (len(nodes) < len(acceptors) or len(declared.roles) == 1):
+        return f"the acceptors share a node, so say how many there are, as in acceptors = {len(acceptors)}"
+    if 0 < declared.acceptors < len(acceptors):
+        return f"`acceptors` is {declared.acceptors}, but the run has {len(acceptors)}: {', '.join(acceptors)}"
+    if declared.vote_quorum > (declared.acceptors or len(acceptors)):
+        return f"`vote_quorum` is {declared.vote_quorum}, which is more than there are acceptors"
+    return ""

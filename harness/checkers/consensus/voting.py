@@ -1,0 +1,185 @@
+"""Applies the rules of ``votes.py`` to printed promises and votes, for one order of the ballots."""
+
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import chain
+from typing import NamedTuple
+
+from harness.checkers import vote_rules
+from harness.checkers.consensus.ballots import Ballot, Reading
+from harness.checkers.consensus.doubts import Doubts
+from harness.checkers.consensus.record import Step, quoted
+from harness.checkers.recording import listed
+
+BREAKS_PROMISE = "vote/breaks-promise"
+_ALL_INSTANCES = ""
+
+
+class Breach(NamedTuple):
+    rule: str
+    anomaly: str
+    text: str
+    """What happened, and how a disagreement would follow."""
+    steps: tuple[Step, ...]
+    """The evidence. The last step breaks the rule."""
+
+
+@dataclass
+class Tally:
+    """The votes of one ballot in one instance."""
+
+    first: Step
+    voters: dict[str, Step] = field(default_factory=dict)
+
+    def is_for(self, value: object) -> bool:
+        return self.first.value == value
+
+
+class _Promises:
+    """Keeps those that have raised an acceptor's ballot. They are therefore in the order of both time and ballot."""
+
+    def __init__(self, reading: Reading, promises: list[Step]) -> None:
+        self._reading = reading
+        self._rising: dict[tuple[str, str], list[Step]] = defaultdict(list)
+        for promise in promises:
+            rising = self._rising[promise.agent, promise.instance]
+            if not rising or self._ballot(promise) > self._ballot(rising[-1]):
+                rising.append(promise)
+
+    def _ballot(self, step: Step) -> Ballot:
+        return self._reading[step.ballot]
+
+    def against(self, acceptor: str, vote: Step) -> Iterator[Step]:
+        """The acceptor's earliest promises that forbid such a vote: for its instance, and for all instances."""
+        for instance in (vote.instance, _ALL_INSTANCES):
+            rising = self._rising.get((acceptor, instance), [])
+            position = bisect_right(rising, self._ballot(vote), key=self._ballot)
+            yield from rising[position : position + 1]
+
+
+class Voting:
+    """A step that a crash may have lost counts only in the program's favour."""
+
+    def __init__(
+        self,
+        acceptors: list[str],
+        quorum: int,
+        reading: Reading,
+        doubts: Doubts,
+        promises: list[Step],
+        votes: list[Step],
+    ) -> None:
+        self._acceptors = acceptors
+        self._quorum = quorum
+        self._reading = reading
+        self._doubts = doubts
+        self._has_promises = bool(promises)
+        self._printed_promises = _Promises(reading, promises)
+        self._kept_promises = _Promises(reading, [step for step in promises if not doubts.may_be_lost(step)])
+        self._kept_votes = [step for step in votes if not doubts.may_be_lost(step)]
+        self.instances = self._tallies(self._kept_votes)
+        self._printed_votes: dict[tuple[str, str], dict[Ballot, Tally]] = defaultdict(dict)
+        """By instance and value."""
+        for vote in votes:
+            self._count(self._printed_votes[vote.instance, vote.value], vote)
+
+    def _tallies(self, votes: list[Step]) -> dict[str, dict[Ballot, Tally]]:
+        instances: dict[str, dict[Ballot, Tally]] = {}
+        for vote in votes:
+            self._count(instances.setdefault(vote.instance, {}), vote)
+        return instances
+
+    def _count(self, tallies: dict[Ballot, Tally], vote: Step) -> None:
+        tally = tallies.setdefault(self._reading[vote.ballot], Tally(vote))
+        if tally.is_for(vote.value):
+            tally.voters.setdefault(vote.agent, vote)
+
+    def first_breaches(self, decisions: list[Step]) -> list[Breach]:
+        """The first breach of each rule, the earliest first."""
+        breaches = chain(self._reused_ballots(), self._broken_promises(), self._unsafe(), self._unchosen(decisions))
+        firsts: dict[str, Breach] = {}
+        for breach in sorted(breaches, key=lambda breach: max(step.time_ns for step in breach.steps)):
+            firsts.setdefault(breach.rule, breach)
+        return list(firsts.values())
+
+    def _reused_ballots(self) -> Iterator[Breach]:
+        for vote in self._kept_votes:
+            first = self.instances[vote.instance][self._reading[vote.ballot]].first
+            if first.value != vote.value:
+                text = (
+                    f"{first.agent} voted for {quoted(first.value)} and {vote.agent} for {quoted(vote.value)}, both in "
+                    f"ballot {vote.ballot}. A later proposer cannot tell which was chosen, and may pick the other"
+                )
+                yield Breach(vote_rules.TWO_VALUES, "Reused ballot", text, (first, vote))
+
+    def _broken_promises(self) -> Iterator[Breach]:
+        """Only an acceptor's first vote in a ballot counts, because it may answer a repeated request again."""
+        tallies = (tally for ballots in self._printed_votes.values() for tally in ballots.values())
+        for vote in (vote for tally in tallies for vote in tally.voters.values()):
+            for promise in self._kept_promises.against(vote.agent, vote):
+                if self._doubts.margin_end_ns(vote.agent, promise.time_ns) < vote.time_ns:
+                    restarted = ", restarted" if promise.line.incarnation != vote.line.incarnation else ""
+                    text = (
+                        f"{vote.agent} promised ballot {promise.ballot}{restarted}, and then voted for "
+                        f"{quoted(vote.value)} in ballot {vote.ballot}. The higher ballot does not know of that vote, "
+                        "so the two can choose different values"
+                    )
+                    yield Breach(BREAKS_PROMISE, "Broken promise", text, (promise, vote))
+
+    def _unsafe(self) -> Iterator[Breach]:
+        for tallies in self.instances.values():
+            for ballot, tally in tallies.items():
+                vote = tally.first
+                rival = vote_rules.rival_ballot(tallies, ballot, vote.value, partial(self._can_choose, vote.time_ns))
+                if rival is not None:
+                    yield self._describe_unsafe(tallies[rival], vote)
+
+    def _can_choose(self, time_ns: int, tally: Tally) -> bool:
+        return len(tally.voters) + len(self._free_to_vote(time_ns, tally)) >= self._quorum
+
+    def _free_to_vote(self, time_ns: int, tally: Tally) -> list[str]:
+        """The other acceptors that had certainly promised nothing higher by then."""
+        free = []
+        for acceptor in self._acceptors if self._has_promises else ():
+            promised_ns = [step.time_ns for step in self._printed_promises.against(acceptor, tally.first)]
+            if acceptor not in tally.voters and not self._doubts.may_have_acted(acceptor, time_ns, promised_ns):
+                free.append(acceptor)
+        return free
+
+    def _describe_unsafe(self, rival: Tally, vote: Step) -> Breach:
+        text = (
+            f"ballot {vote.ballot} proposed {quoted(vote.value)}, although {listed(sorted(rival.voters))} voted for "
+            f"{quoted(rival.first.value)} in ballot {rival.first.ballot}"
+        )
+        if len(rival.voters) >= self._quorum:
+            rule = vote_rules.CONTRADICTS_QUORUM
+            text += ", which is a quorum. A learner may hear of either ballot first"
+        else:
+            rule = vote_rules.UNSAFE_VALUE
+            free = listed(self._free_to_vote(vote.time_ns, rival))
+            text += f", and {free} had promised nothing higher. If late votes complete that quorum, both can be chosen"
+        return Breach(rule, "Unsafe proposal", text, (*rival.voters.values(), vote))
+
+    def _unchosen(self, decisions: list[Step]) -> Iterator[Breach]:
+        for decision in decisions:
+            tallies = self._printed_votes.get((decision.instance, decision.value)) or {(): Tally(decision)}
+            if vote_rules.is_chosen(tallies, decision.value, partial(self._may_be_quorum, decision.time_ns)):
+                continue
+            votes = [vote for tally in tallies.values() for vote in tally.voters.values()]
+            earlier = [vote for vote in votes if vote.time_ns <= decision.time_ns]
+            cast = listed([f"{vote.agent} in {vote.ballot}" for vote in earlier]) or "none"
+            text = (
+                f"{decision.agent} learned {quoted(decision.value)} before {self._quorum} acceptors had voted for it "
+                f"in one ballot (votes: {cast}). A later ballot need not keep such a value"
+            )
+            yield Breach(vote_rules.NO_QUORUM, "Premature decision", text, (*earlier, decision))
+
+    def _may_be_quorum(self, time_ns: int, tally: Tally) -> bool:
+        votes = 0
+        for acceptor in self._acceptors:
+            voted_ns = [tally.voters[acceptor].time_ns] if acceptor in tally.voters else []
+            votes += self._doubts.may_have_acted(acceptor, time_ns, voted_ns)
+        return votes >= self._quorum

@@ -1,0 +1,1 @@
+"""Plans and runs of a ``Consensus`` system."""

@@ -1,0 +1,50 @@
+"""Derives the faults that a ``Consensus`` system must tolerate from its declarations."""
+
+from typing import cast
+
+from harness.runs.opened_files import planned_cluster
+from harness.systems.consensus import Consensus, may_restart
+from harness.systems.declared import ALL_NODES
+from harness.systems.hooks import client_roles
+from harness.systems.resolve import system_of
+from harness.systems.system import Cluster
+from nemesis.fault_model import FaultModel, allowed_kinds
+from nemesis.faults import KINDS_ON_CHILD
+from nemesis.plan import Plan
+from nemesis.targets import majority_size
+
+
+def fault_model(system: Consensus, cluster: Cluster) -> FaultModel:
+    roles = {node.role: tuple(peer.name for peer in cluster.with_role(node.role)) for node in cluster.nodes}
+    excluded = set(system.excluded_faults)
+    if not system.lossy_links:
+        excluded |= {"drop", "duplicate"}
+    if len(cluster.nodes) == 1 and system.child_faults is not None:
+        excluded |= set(KINDS_ON_CHILD) - set(system.child_faults)
+    return FaultModel(
+        roles=roles,
+        needed={role: _needed(system, role, len(nodes), len(roles)) for role, nodes in roles.items()},
+        restarting=tuple(node.name for node in cluster.nodes if may_restart(system, node)),
+        kinds=allowed_kinds(excluded),
+        has_declared_quorum=bool(system.quorum_sizes),
+    )
+
+
+def _needed(system: Consensus, role: str, nodes: int, roles: int) -> int:
+    """A majority, unless the system says otherwise. Of two proposers beside other roles, one is enough."""
+    if declared := system.quorum_sizes.get(role) or system.quorum_sizes.get(ALL_NODES):
+        return declared
+    if roles > 1 and role in client_roles(system) and nodes == 2:
+        return 1
+    if 0 < system.vote_quorum <= nodes:  # phase 1 must meet each quorum of phase 2
+        return max(system.vote_quorum, nodes - system.vote_quorum + 1)
+    return majority_size(nodes)
+
+
+def planned_fault_model(plan: Plan) -> FaultModel:
+    system = cast(Consensus, system_of(plan))
+    return fault_model(system, planned_cluster(plan, system))
+
+
+def tolerates(plan: Plan, kind: str) -> bool:
+    return kind in planned_fault_model(plan).kinds

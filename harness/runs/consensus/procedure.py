@@ -1,0 +1,264 @@
+"""The steps of a run for a ``Consensus`` system.
+
+The roles start one after the other. After the faults, single values are submitted until the agents have made up for
+everything, or have had the time to. There are no final reads and no final power cut.
+"""
+
+import time
+from collections import Counter
+from contextlib import suppress
+from typing import cast
+
+import msgspec
+import psutil
+
+from harness.backends.contract import BackendError, BlackBoxBackend
+from harness.backends.startup import SetUp
+from harness.checkers.case import Case
+from harness.checkers.consensus.liveness import Liveness
+from harness.checkers.consensus.lives import ALIVE_NOTE, FINISHED_NOTE
+from harness.checkers.consensus.record import record_of
+from harness.clients.submissions import READY
+from harness.errors import UserError
+from harness.record.log_lines import Logs
+from harness.record.rows import NOT_TESTED, Operation, RecordedRun, RowWriter
+from harness.runs.consensus.fault_model import fault_model
+from harness.runs.consensus.history import history_of
+from harness.runs.run import Run
+from harness.runs.scheduling import check_targets, unavailable_kinds
+from harness.systems import consensus, declared
+from harness.systems.consensus import CATCH_UP, PROGRESS, Consensus, Declaration, defines, load_hook
+from harness.systems.container import image_digests
+from harness.systems.hooks import client_nodes, client_roles
+from harness.systems.resolve import system_of, system_used
+from nemesis.chained_scheduler import GRID_NS
+from nemesis.children import ChildHost
+from nemesis.faults import KINDS
+from nemesis.faults.clients import ClientHost
+from nemesis.faults.verify import VERIFY
+from nemesis.plan import MILLISECOND, SECOND, Plan
+from nemesis.port import Evidence
+
+LOAD_START_NS = 30 * SECOND
+STAGE_NS = 250 * MILLISECOND
+"""The least time between the starts of two roles."""
+MAX_BUSY_STAGES = 12
+FIRST_POLL_NS = 500 * MILLISECOND
+MAX_RECOVERIES = 5
+"""While a backlog shrinks, the run goes on for at most this multiple of the recovery time."""
+TOTALS_S = 1.0
+
+
+class ConsensusProcedure:
+    """Implements ``run.SettlingProcedure``."""
+
+    def __init__(self, run: Run) -> None:
+        self._run = run
+        self._backend = cast(BlackBoxBackend, run.backend)
+        self._system = cast(Consensus, self._backend.system)
+        self._cluster = self._backend.cluster
+        self._model = fault_model(self._system, self._cluster)
+        self._set_up = SetUp(self._system, self._backend, run.directory)
+        self._crash_stop = run.scheduler.nodes.crash_stop
+        self._crash_stop.update(node.number for node in self._cluster.nodes if node.name not in self._model.restarting)
+        self._gone: set[int] = set()
+        """The nodes that are down for good."""
+        self._polled_grid = 0
+        self._logs: Logs | None = None
+        self._next_totals_s = 0.0
+
+    @staticmethod
+    def validate(plan: Plan) -> None:
+        system = system_of(plan)
+        if not isinstance(system, Consensus):
+            raise UserError("this plan was made for a Consensus, so it cannot run another kind of system")
+        image_digests(system_used(plan), system)
+        if plan.storm is not None or plan.calls or plan.final_power_cut or plan.heal != "all":
+            raise UserError("the plan of a Consensus cannot have storm, calls, heal or final_power_cut; remove them")
+        if not plan.workload.rate:
+            raise UserError("a Consensus needs a rate above 0, because its load waits for no answers")
+        for index, fault in enumerate(plan.faults):
+            if KINDS[fault.kind].device == "clients" or fault.kind == VERIFY or fault.while_forming:
+                what = "while_forming" if fault.while_forming else fault.kind
+                raise UserError(f"faults[{index}]: {what} needs the clients of a System; a Consensus cannot have it")
+
+    def should_record(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
+        if kind == "exit" and evidence.get("code") == 0 and not evidence.get("bug"):
+            self._run.note(FINISHED_NOTE, names, {})
+            self._crash_stop.update(node.number for node in self._cluster.nodes if node.name in names)
+            return False
+        if kind == "exit" and self._run.phase == "start":
+            self._set_up.record_exit(kind, names[0], evidence)
+        return kind != "background"
+
+    # -- the start
+
+    def start(self) -> None:
+        run, backend = self._run, self._backend
+        self._note_declarations()
+        check_targets(run.plan, self._system, self._cluster)
+        backend.start()
+        backend.start_clients(consensus.PLUGIN)
+        if not run.wait_until(backend.clients.has_reported, LOAD_START_NS):
+            raise BackendError("the process that submits values did not start; the machine may be overloaded")
+        *earlier, last = self._stages()
+        for stage in earlier:
+            self._start_nodes(stage)
+            self._let_start()
+        self._start_nodes(last)
+        # A program that makes its own values begins at once, and so must the faults.
+        if load_hook(self._system) or defines(self._system, "setup") or defines(self._system, "ready"):
+            self._let_start()
+            self._prepare_load()
+        if run.plan.workload.warms_up and load_hook(self._system) and not self._system.single_decree:
+            self._warm_up()
+
+    def _note_declarations(self) -> None:
+        run, system = self._run, self._system
+        copied = {name: getattr(system, name) for name in Declaration.__struct_fields__ if name in vars(Consensus)}
+        declaration = Declaration(
+            roles={node.name: node.role for node in self._cluster.nodes},
+            has_load=bool(load_hook(system)),
+            takers=tuple(node.name for node in client_nodes(system, self._cluster)),
+            needed=self._model.needed,
+            is_real_time=not run.is_deterministic,
+            fault_model=self._model.in_words(),
+            **copied,
+        )
+        run.note(consensus.NOTE, (), msgspec.to_builtins(declaration))
+        run.note(declared.NOTE, (), msgspec.to_builtins(declared.declared_by(system)))
+        quorums = [(list(nodes), self._model.needed[role]) for role, nodes in self._model.roles.items()]
+        run.note(declared.QUORUM_NOTE, (), {"quorums": quorums})
+        if missing := unavailable_kinds(run.plan, system, self._backend.unsupported_kinds()):
+            run.note(NOT_TESTED, (), missing)
+
+    def _stages(self) -> list[list[int]]:
+        """The roles that take values start last. If they are unknown, all start together, so that none is late."""
+        takers = client_roles(self._system)
+        nodes = self._cluster.nodes
+        if not takers:
+            return [[node.number for node in nodes]]
+        stages = [(role,) for role in self._model.roles if role not in takers]
+        return [[node.number for node in nodes if node.role in roles] for roles in (*stages, takers)]
+
+    def _start_nodes(self, numbers: list[int]) -> None:
+        for name, evidence in self._backend.restart(numbers).items():
+            if "error" in evidence:
+                raise self._set_up.not_started(BackendError(f"{name} did not start: {evidence['error']}"))
+
+    def _let_start(self) -> None:
+        """In real time, also wait a while for the programs to fall idle."""
+        for _ in range(MAX_BUSY_STAGES):
+            self._run.sleep(STAGE_NS)
+            if not any(_is_busy(pid) for name in self._run.names for pid in self._backend.processes(name)):
+                break
+        if self._set_up.ended:
+            self._set_up.must_be_ready()
+
+    def _prepare_load(self) -> None:
+        def state() -> str:
+            return str(cast(ClientHost, self._backend).client_report()["state"])
+
+        self._backend.send_to_clients("prepare")
+        timeout_s = self._system.start_timeout_s
+        self._run.wait_until(lambda: state() == READY or bool(self._set_up.ended), int(timeout_s * SECOND))
+        self._let_start()
+        if state() != READY:
+            raise UserError(f"{self._set_up.name}: not ready within {timeout_s:g} s (start_timeout_s): {state()}")
+
+    def _warm_up(self) -> None:
+        """The first election would count as an outage. If nothing is learned, the checks will say so."""
+        self._backend.send_to_clients("probe")
+        for _ in range(self._run.plan.settle_ns // FIRST_POLL_NS):
+            self._run.sleep(FIRST_POLL_NS)
+            if record_of(self._case()).decisions:
+                break
+
+    # -- the faults
+
+    def should_end_early(self) -> bool:
+        """Whether all programs have ended. It acts only on the grid, whose times are the same in every replay."""
+        grid = self._backend.record_ns() // GRID_NS
+        if grid == self._polled_grid:
+            return False
+        self._polled_grid = grid
+        self._avoid_dead_nodes()
+        return len(self._gone) == len(self._run.names)
+
+    def _avoid_dead_nodes(self) -> None:
+        for number in sorted(self._run.scheduler.nodes.gone() - self._gone):
+            self._gone.add(number)
+            self._backend.send_to_clients(f"avoid {number}")
+
+    def totals(self) -> dict[str, int] | None:
+        if self._run.phase != "torture" or self._run.is_deterministic or time.monotonic() < self._next_totals_s:
+            return None
+        self._next_totals_s = time.monotonic() + TOTALS_S
+        types = Counter(str(row.type) for row in self._history())
+        return {name: types[name] for name in ("invoke", "ok", "fail", "info")}
+
+    # -- the end
+
+    def settle(self) -> None:
+        run = self._run
+        if not run.on_track:
+            return
+        self._avoid_dead_nodes()
+        self._backend.send_to_clients("probe")
+        waited_ns = 0
+        while waited_ns < MAX_RECOVERIES * run.plan.settle_ns:
+            pause_ns = min(max(FIRST_POLL_NS, waited_ns), run.plan.settle_ns // 4)
+            run.sleep(pause_ns)
+            waited_ns += pause_ns
+            if self._has_settled(waited_ns):
+                break
+        self._backend.send_to_clients("stop")
+        run.sleep(STAGE_NS)
+
+    def _has_settled(self, waited_ns: int) -> bool:
+        run = self._run
+        children = cast(ChildHost, self._backend).children
+        alive = {view.name: [child.pid for child in children(view.id)] for view in self._backend.agents() if view.up}
+        run.note(ALIVE_NOTE, (), dict(alive))
+        if not alive:
+            return True
+        with run.watchdog.paused():
+            liveness = Liveness(self._case())
+            debts = liveness.debts(PROGRESS) + liveness.debts(CATCH_UP)
+        record = liveness.record
+        if record.values.conflicts:
+            return True
+        if not record.values.compared and waited_ns < run.plan.settle_ns:
+            return False
+        now_ns = self._backend.now_ns()
+        timed_out_ns = now_ns - run.plan.timing.operation_timeout_ns
+        unanswered_ns = (request.time_ns for request in record.requests if request.learned_ns is None)
+        is_waiting = any(timed_out_ns < sent_ns <= now_ns - waited_ns for sent_ns in unanswered_ns)
+        return not is_waiting and all(map(liveness.is_overdue, debts))
+
+    def _case(self) -> Case:
+        case = Case(RecordedRun(self._run.directory), self._run.plan)
+        self._logs = case.logs = case.read_logs(self._logs)
+        return case
+
+    def _history(self) -> list[Operation]:
+        """It is empty for a single decree, where all values but one must lose."""
+        if self._system.single_decree:
+            return []
+        backend = self._backend
+        timeout_ns = self._run.plan.timing.operation_timeout_ns
+        return history_of(record_of(self._case()).requests, timeout_ns, backend.started_ns, backend.record_ns())
+
+    def stop(self) -> None:
+        writer = RowWriter(self._run.directory / "history" / "clients.rows")
+        with self._run.watchdog.paused():
+            writer.write(self._history())
+        writer.close()
+        if not self._run.interrupted:
+            self._backend.stop_agents()
+
+
+def _is_busy(pid: int) -> bool:
+    with suppress(psutil.Error):
+        return psutil.Process(pid).status() in (psutil.STATUS_RUNNING, psutil.STATUS_DISK_SLEEP)
+    return False

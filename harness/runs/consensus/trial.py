@@ -1,0 +1,56 @@
+"""Runs a ``Consensus`` system briefly without faults, to show the mistakes in its file before a search begins."""
+
+import shutil
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.checkers.case import Case
+from harness.checkers.consensus import agreement, validity, votes
+from harness.checkers.consensus.record import quoted, record_of
+from harness.errors import UserError
+from harness.record.results import Results, Verdict
+from harness.record.rows import RecordedRun
+from harness.record.store import new_run_directory
+from harness.runs.execute import execute
+from harness.systems.resolve import named_system
+from nemesis.plan import SECOND, Plan
+
+DURATION_NS = SECOND
+RATE = 4.0
+
+
+def try_without_faults(plan: Plan, backend: str, store: Path) -> None:
+    """Raises UserError if the checks would have nothing to look at. A violation is left for the search to report."""
+    load = replace(plan.workload, clients=1, rate=min(plan.workload.rate, RATE), warms_up=False)
+    calm = replace(plan, faults=(), duration_ns=DURATION_NS, workload=load)
+    directory = new_run_directory(store, plan.name, plan.seed)
+    results = execute(calm, store, backend=backend, directory=directory, report=False).results
+    if results.interrupted:
+        raise KeyboardInterrupt
+    if mistake := _mistake(Case(RecordedRun(directory), calm), results):
+        name = named_system(plan).name
+        raise UserError(f"{name}: in a run without faults, {mistake}\n  The agents' output is in {directory / 'logs'}")
+    shutil.rmtree(directory)
+
+
+def _mistake(case: Case, results: Results) -> str:
+    record = record_of(case)
+    if results.verdict is Verdict.ERROR or record.values.conflicts:
+        return ""
+    if case.notes("aborted"):
+        return str(case.notes("aborted")[0].evidence["why"])
+    crashes = [violation for violation in results.violations if violation.rule.startswith("crash/")]
+    if crashes and not record.values.compared:
+        return f"the learners got nowhere. {crashes[0].sentence}"
+    for check in results.checks:
+        is_on_patterns = check.name in (agreement.NAME, validity.NAME, votes.NAME)
+        if is_on_patterns and check.verdict is Verdict.INCONCLUSIVE and not check.not_tested:
+            return check.summary
+    if record.requests and all(request.learned_ns is None for request in record.requests):
+        return (
+            f"no submitted value was learned as it is: the first was {quoted(record.requests[0].value)}, and the "
+            f"learners printed {quoted(record.decisions[0].value)}. If they wrap or batch values, set `items` to a "
+            'pattern for each, such as r"\\b\\d{7}\\b"'
+        )
+    return ""

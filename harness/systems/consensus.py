@@ -1,0 +1,123 @@
+"""``Consensus``: the class that describes your own Paxos, or any program whose learners print what they decide.
+
+``docs/reference/consensus.md`` is the manual.
+"""
+
+from typing import ClassVar
+
+import msgspec
+
+from harness.systems.system import Cluster, Node, System
+
+NOTE = "consensus"
+"""The kind of the note under which ``Declaration`` is stored in a run's record."""
+PLUGIN = "consensus"
+PATTERNS = ("learned", "promised", "accepted", "submitted", "received")
+CATCH_UP = "catch-up"
+PROGRESS = "progress"
+LOAD_HOOKS = ("submit", "submit_command", "connect", "connect_cluster")
+
+
+class Consensus(System):
+    """A ``System`` that is checked by what its agents print. It needs ``command`` and ``learned``."""
+
+    learned: ClassVar[str] = ""
+    """Regular expression for the line that a learner prints, with the groups ``instance`` and ``value``. Without
+    ``instance``, its Nth value is instance N. If a node runs several learners, the group ``agent`` names each."""
+    learner_roles: ClassVar[tuple[str, ...]] = ()
+    """The roles that ``learned`` applies to. By default, each role in which some node prints such a line."""
+    single_decree: ClassVar[bool] = False
+    """Set it if the program decides only one value."""
+    skips_instances: ClassVar[bool] = False
+    """Set it if a learner may catch up without printing each instance, as it does with a snapshot."""
+    items: ClassVar[str] = ""
+    """Regular expression for each submitted value within a learned one, if that is a batch or has other fields too.
+    If it has a group ``value``, only that group counts."""
+    no_op: ClassVar[str] = ""
+    """Regular expression for the whole of a value that may be learned although nobody submitted it."""
+    submitted: ClassVar[str] = ""
+    """If the program makes its own values: regular expression for the line that it prints before it submits one, with
+    the group ``value``."""
+    received: ClassVar[str] = ""
+    """Regular expression for the line with which an agent takes on a ``value``. That value must then be learned,
+    unless the agent dies."""
+    promised: ClassVar[str] = ""
+    """Regular expression for an acceptor's promise, with the groups ``ballot`` and ``instance``. Without ``instance``,
+    it holds for all instances."""
+    accepted: ClassVar[str] = ""
+    """Regular expression for an acceptor's vote, with the groups ``instance``, ``ballot`` and ``value``."""
+    acceptors: ClassVar[int] = 0
+    """The number of acceptors, if a node runs several. By default, the nodes of the roles that print votes."""
+    vote_quorum: ClassVar[int] = 0
+    """How many votes of one ballot choose a value. By default, a majority of the acceptors."""
+    log_files: ClassVar[tuple[str, ...]] = ()
+    """Files in ``node.folder`` whose lines count as printed, such as ``("learner*.log",)``."""
+    restarts: ClassVar[bool | tuple[str, ...]] = ()
+    """The roles that recover from a kill or a power cut, or True for all. The others stay down when they are killed."""
+    lossy_links: ClassVar[bool] = True
+    """Whether packets may be lost or duplicated. TCP turns a loss into a delay, and Queues never lose a message."""
+    waived: ClassVar[tuple[str, ...]] = ()
+    """The checks that your program does not claim to pass: ``catch-up``, ``progress``, or both."""
+
+    def submit(self, value: str, node: Node, cluster: Cluster) -> object:
+        """Send a value to this node, which is one of ``client_roles``. It need not wait for an answer."""
+        raise NotImplementedError
+
+    def submit_command(self, node: Node, cluster: Cluster) -> list[str]:
+        """Instead of ``submit``: a client program that reads one value from each line of its standard input, and
+        sends it to this node. It runs in the directory of the system file."""
+        raise NotImplementedError
+
+    def ready(self, node: Node, cluster: Cluster) -> bool:
+        """Whether this node can take values. Define it if your program needs more than half a second to start."""
+        return True
+
+
+class Declaration(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What the checkers need to know of a ``Consensus``. Fields without a description are copies of its attributes."""
+
+    roles: dict[str, str]
+    """Node -> its role."""
+    learned: str
+    learner_roles: tuple[str, ...] = ()
+    single_decree: bool = False
+    skips_instances: bool = False
+    items: str = ""
+    no_op: str = ""
+    submitted: str = ""
+    received: str = ""
+    promised: str = ""
+    accepted: str = ""
+    acceptors: int = 0
+    vote_quorum: int = 0
+    waived: tuple[str, ...] = ()
+    has_load: bool = False
+    """Whether the harness submits the values."""
+    takers: tuple[str, ...] = ()
+    """The nodes that take values."""
+    needed: dict[str, int] = {}
+    """Role -> how many of its nodes must be alive for progress."""
+    is_real_time: bool = False
+    fault_model: str = ""
+    """In words."""
+
+
+def defines(system: System, name: str) -> bool:
+    return getattr(type(system), name) is not getattr(Consensus, name)
+
+
+def load_hook(system: System) -> str:
+    """The name of the method that submits values; empty if the program makes its own, or is no ``Consensus``."""
+    if not isinstance(system, Consensus):
+        return ""
+    return next((name for name in LOAD_HOOKS if defines(system, name)), "")
+
+
+def log_files_of(system: System) -> tuple[str, ...]:
+    return tuple(system.log_files) if isinstance(system, Consensus) else ()
+
+
+def may_restart(system: Consensus, node: Node) -> bool:
+    if isinstance(system.restarts, bool):
+        return system.restarts
+    return node.role in system.restarts

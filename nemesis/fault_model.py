@@ -1,0 +1,71 @@
+"""The faults that a consensus program claims to tolerate."""
+
+from collections.abc import Collection
+
+import msgspec
+
+_EFFECTS = {
+    "kill": (),
+    "power": ("kill",),
+    "pause": (),
+    "stutter": ("pause",),
+    "drop": (),
+    "partition": ("drop",),
+    "duplicate": ("delay", "reorder"),  # the copy is late
+    "delay": ("reorder",),  # when it ends, new datagrams overtake old ones
+    "reorder": ("delay",),
+}
+"""Each usual kind of fault -> the kinds whose effects it has too."""
+USUAL_KINDS = frozenset(_EFFECTS)
+_MESSAGE_FATES = {"reorder": "late", "drop": "lost", "duplicate": "duplicated"}
+
+
+def allowed_kinds(excluded: Collection[str]) -> frozenset[str]:
+    return frozenset(kind for kind, effects in _EFFECTS.items() if {kind, *effects}.isdisjoint(excluded))
+
+
+class FaultModel(msgspec.Struct, frozen=True):
+    roles: dict[str, tuple[str, ...]]
+    """Role -> its nodes. A system without roles has the role ""."""
+    needed: dict[str, int]
+    """Role -> how many of its nodes must stay alive."""
+    restarting: tuple[str, ...]
+    """The nodes that recover from a crash. The others are *crash-stop*."""
+    kinds: frozenset[str]
+    has_declared_quorum: bool = False
+
+    @property
+    def nodes(self) -> list[str]:
+        return [node for nodes in self.roles.values() for node in nodes]
+
+    @property
+    def is_one_program(self) -> bool:
+        """Whether the agents are the processes that a single node forks."""
+        return len(self.nodes) == 1
+
+    def spare(self, role: str) -> int:
+        return max(0, len(self.roles[role]) - self.needed[role])
+
+    def in_words(self) -> str:
+        return f"{self._crashes()}; {self._messages()}"
+
+    def _crashes(self) -> str:
+        if "kill" not in self.kinds:
+            return "no agent crashes"
+        if len(self.restarting) == len(self.nodes):
+            return "agents crash and restart"
+        if self.is_one_program:
+            return "one forked agent may crash for good"
+        restarting = [role for role, nodes in self.roles.items() if nodes[0] in self.restarting]
+        if restarting:
+            return f"{' and '.join(restarting)} nodes restart, the others crash for good"
+        return "a minority may crash for good"
+
+    def _messages(self) -> str:
+        fates = [fate for kind, fate in _MESSAGE_FATES.items() if kind in self.kinds]
+        if not fates:
+            return "messages arrive on time"
+        *others, last = fates
+        listed = f"{', '.join(others)} or {last}" if others else last
+        only_udp = "" if fates == ["late"] else " (on TCP and Queues only late)"
+        return f"messages may be {listed}{only_udp}"
