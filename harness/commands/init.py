@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 TEMPLATE = "my_store.py"
 SPECIFICATION_TEMPLATE = "hotel.py"
+PAXOS_AGENTS = "agents.py"
 SUFFIXES = {"go": ".go", "node": ".mjs"}
 BUILD_S = 300
 CLIENT_COMMAND = """    def client_command(self, node, cluster):
@@ -50,6 +51,7 @@ class Client:
 
 EXAMPLES = {
     "Write a system file to edit.": "torture init my_store.py",
+    "Start from a small Paxos.": "torture init my_paxos.py --paxos",
     "Test a service with its own operations.": "torture init hotel.py --specification",
     "Take the nodes from a Compose file.": "torture init my_store.py --compose compose.yaml",
 }
@@ -60,6 +62,7 @@ EXAMPLES = {
 @click.option(
     "--specification", is_flag=True, help="Write a test of a booking service, with operations of its own, instead."
 )
+@click.option("--paxos", is_flag=True, help=f"Write a test of a small Paxos instead, and that Paxos as {PAXOS_AGENTS}.")
 @click.option(
     "--compose",
     type=PATH,
@@ -74,7 +77,9 @@ EXAMPLES = {
     "--client", type=click.Choice(list(SUFFIXES)), help="Write the client in this language instead of Python."
 )
 @json_option
-def command(file: Path, client: str | None, specification: bool, as_json: bool, **compose_options: Any) -> int:
+def command(
+    file: Path, client: str | None, specification: bool, as_json: bool, paxos: bool = False, **compose_options: Any
+) -> int:
     """Write a system file, which says how to start your nodes and connect to them. As written, it runs a small
     replicated store in Python; put your own program in its place."""
     if file.suffix != ".py":
@@ -84,10 +89,14 @@ def command(file: Path, client: str | None, specification: bool, as_json: bool, 
             "--specification writes a complete example, so it cannot be combined with --client or --compose; "
             "write two files, and copy the specification into the other one"
         )
+    if paxos and (specification or client or compose_options["compose"]):
+        raise UserError("--paxos writes a complete example; leave out --specification, --client and --compose")
     compose = _translate(file.parent, **compose_options)
     client_file = file if client is None else file.with_name(f"{file.stem}_client{SUFFIXES[client]}")
     if specification:
         texts = {file: _example(SPECIFICATION_TEMPLATE).replace(SPECIFICATION_TEMPLATE, file.name)}
+    elif paxos:
+        texts = _paxos_texts(file)
     else:
         texts = _texts(file, client_file, compose)
     _write(texts)
@@ -148,6 +157,15 @@ def _texts(file: Path, client_file: Path, compose: Compose | None) -> dict[Path,
     nodes = nodes.replace("(System):\n", '(System):\n    workload = "plain-register"  # `torture list workloads`\n', 1)
     client = CLIENT_COMMAND.format(words=", ".join(map(repr, words)))
     return {file: nodes + client, client_file: _example(f"client{client_file.suffix}")}
+
+
+def _paxos_texts(file: Path) -> dict[Path, str]:
+    if file.name == PAXOS_AGENTS:
+        raise UserError(f"the Paxos itself is written to {PAXOS_AGENTS}; choose another name, such as my_paxos.py")
+    return {
+        file: _example("own_paxos/my_paxos.py"),
+        file.with_name(PAXOS_AGENTS): _example(f"own_paxos/{PAXOS_AGENTS}"),
+    }
 
 
 def _example(name: str) -> str:

@@ -19,6 +19,7 @@ from harness.findings.finding import Finding
 from harness.record.explanation import Explanation
 from harness.record.log_lines import LogLine
 from harness.runs.result import RunResult
+from harness.systems.consensus import Consensus
 from harness.systems.containers.compose.variables import Variables
 from harness.systems.image import Image
 from harness.systems.service import Service
@@ -26,6 +27,7 @@ from harness.systems.system import Node, System
 
 CLASSES = {
     "System": "How your nodes start and how clients talk to them. See [your system](your-system.md).",
+    "Consensus": "How the agents of [your own Paxos](consensus.md) start, and what they print.",
     "Image": "A container image, with the options that `docker run` would get.",
     "Service": "The name, address and start order of a node, or a job that runs once. See [Compose](compose.md).",
     "Variables": "`Variables(__file__)`: values from the shell and `.env`, which [plans do not store](trust.md).",
@@ -111,6 +113,10 @@ def reference() -> str:
         "Derive your class from `System`. It needs `command` or `image`, and `connect` or `client_command`.",
         *_system_attributes(),
         markdown_table(("method", "meaning"), _methods(System)),
+        "## Consensus",
+        "A `System` with these members too. It needs `command` and `learned`.",
+        markdown_table(("attribute", "default", "meaning"), _attributes(Consensus)),
+        markdown_table(("method", "meaning"), _methods(Consensus)),
         *map(_record, RECORDS),
     ]
     return "\n\n".join(part.strip() for part in parts) + "\n"

@@ -56,6 +56,8 @@ class Consensus(System):
     """The roles that recover from a kill or a power cut, or True for all. The others stay down when they are killed."""
     lossy_links: ClassVar[bool] = True
     """Whether packets may be lost or duplicated. TCP turns a loss into a delay, and Queues never lose a message."""
+    shared_localhost: ClassVar[bool] = True
+    """Whether 127.0.0.1 also reaches the other nodes' ports, as if all agents ran on one machine."""
     waived: ClassVar[tuple[str, ...]] = ()
     """The checks that your program does not claim to pass: ``catch-up``, ``progress``, or both."""
 

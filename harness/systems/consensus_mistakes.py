@@ -55,7 +55,7 @@ def _types(system: Consensus) -> Iterator[str]:
         if not is_list and not (name == "restarts" and isinstance(value, bool)):
             example = f"; write ({value!r},)" if isinstance(value, str) else ""
             yield f"{name} must be a tuple of strings, not {value!r}{example}"
-    for name in ("single_decree", "skips_instances", "lossy_links"):
+    for name in ("single_decree", "skips_instances", "lossy_links", "shared_localhost"):
         if not isinstance(getattr(system, name), bool):
             yield f"{name} must be True or False, not {getattr(system, name)!r}"
     for name in ("acceptors", "vote_quorum"):

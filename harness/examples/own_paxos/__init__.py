@@ -1,0 +1,1 @@
+"""A small Paxos and its system file, which `torture init --paxos` writes."""
