@@ -99,6 +99,22 @@ TOPICS = {
     "[Coverage](coverage.md)": "include_code exclude_code",
 }
 """The attributes of ``System`` that another page describes."""
+OVERVIEW = {
+    "start a node": "command processes environment files prepare ready",
+    "run it in a [container image](images.md)": "image services",
+    "shape the [cluster](#larger-deployments)": "nodes cluster_sizes roles client_roles",
+    "[set it up](#set-up-and-restarts), and repair it": "setup after_restart replace",
+    "talk to it, [in any language](clients.md)": "connect connect_cluster client_command",
+    "choose the [workload](workloads.md), or give a [specification](specifications.md)": "workload consistency",
+    "give a slow system more time": "start_timeout_s operation_timeout_s recovery_s failover_s",
+    "[aim faults](aiming.md)": "leader log_events",
+    "add [operator actions](workloads.md#operator-actions), and vary the configuration": "actions undoes settings",
+    "say what it does not [tolerate](verdicts.md#recovery)": "excluded_faults read_only_after",
+    "say what its [storage](disk.md) promises": "storage_promises corruptions",
+    "[check logs and state](checkers.md)": "agreement never_decreases digest checkers",
+    "test an [application](applications.md), and not its database": "trusted",
+}
+"""The main members of ``System``, by task."""
 
 
 def reference() -> str:
@@ -120,6 +136,16 @@ def reference() -> str:
         *map(_record, RECORDS),
     ]
     return "\n\n".join(part.strip() for part in parts) + "\n"
+
+
+def system_overview() -> str:
+    rows = ((task, ", ".join(map(_system_member, names.split()))) for task, names in OVERVIEW.items())
+    return markdown_table(("to", "define"), rows)
+
+
+def _system_member(name: str) -> str:
+    member = getattr(System, name)
+    return f"`{name}{_signature(member)}`" if inspect.isfunction(member) else f"`{name}`"
 
 
 def _system_attributes() -> Iterator[str]:

@@ -23,5 +23,6 @@ PAGES: dict[str, Callable[[str], str]] = {
     "schemas/plan.schema.json": lambda _: plan_schema.document(),
     **dict.fromkeys(("reference/api.md", "reference/plan-format.md"), fill),
     **dict.fromkeys(("reference/verdicts.md", "reference/histories.md", "reference/workloads.md"), fill),
+    **dict.fromkeys(("reference/maelstrom.md", "reference/plans.md", "reference/your-system.md"), fill),
 }
 """Maps each file name to a function that takes the page's current text and returns its new text."""

@@ -21,12 +21,15 @@ from harness.documents.commands import EXIT_CODES
 from harness.documents.docstrings import field_descriptions
 from harness.paxos.checkers.registry import CHECKERS
 from harness.record.excuses import RULES, Rule
+from harness.systems import maelstrom
 from harness.workloads.catalogue import WORKLOADS
 from nemesis.calls import Call
 from nemesis.faults import KINDS, TARGETS
 from nemesis.faults.fault import Fault
 from nemesis.plan import Costs, Plan
 from nemesis.steps import Step
+from nemesis.strategies import STRATEGIES
+from nemesis.strategies.names import descriptive
 from nemesis.triggers import BLACK_BOX_EVENTS, WATCHABLE
 
 _MARKERS = re.compile(r"(?P<begin><!-- table: (?P<name>[a-z ]+) -->\n).*?(?P<end><!-- end of table -->)", re.DOTALL)
@@ -168,6 +171,24 @@ def workloads() -> str:
     return markdown_table(("`--workload`", "needs", "model", "what the clients do"), rows)
 
 
+def maelstrom_workloads() -> str:
+    rows = (
+        (f"`{name}`", WORKLOADS[own_name].about, f"`{WORKLOADS[own_name].model}`")
+        for name, own_name in maelstrom.WORKLOADS.items()
+    )
+    return markdown_table(("`-w`", "what the clients do", "[model](histories.md)"), rows)
+
+
+def portfolio() -> str:
+    weights = {name: strategy.weight for name, strategy in STRATEGIES.items() if strategy.weight}
+    total = sum(weights.values())
+    rows = (
+        (f"`{descriptive(name)}`", f"{100 * weights[name] / total:.0f} %", STRATEGIES[name].about)
+        for name in sorted(weights, key=lambda name: -weights[name])
+    )
+    return markdown_table(("strategy", "weight", "faults"), rows)
+
+
 def models() -> str:
     return markdown_table(("model", "operations"), ((f"`{name}`", model.about) for name, model in MODELS.items()))
 
@@ -185,5 +206,8 @@ TABLES: dict[str, Callable[[], str]] = {
     "fields": fields,
     "formats": formats,
     "models": models,
+    "maelstrom workloads": maelstrom_workloads,
+    "portfolio": portfolio,
+    "system": api.system_overview,
     "workloads": workloads,
 }

@@ -1,4 +1,10 @@
-"""How campaigns, replay and shrinking run the built-in Paxos (see ``harness.failures.reproducing.runner``)."""
+"""How campaigns, replay and shrinking run the built-in Paxos (see ``harness.failures.reproducing.runner``).
+
+Rules
+* harness/hang: a run ends within its limit of running time.
+* harness/raised: a planted bug raises no exception outside the code of a node, where it would be a crash.
+* harness/worker, crash/exit: a planted bug does not end the simulator's process, or in lockstep that of a node.
+"""
 
 from __future__ import annotations
 

@@ -268,24 +268,38 @@ def test_non_voters_share_a_partition_side_with_a_voter(shape: str) -> None:
             )
 
 
-def test_every_link_fault_kind_produces_working_rules() -> None:
-    for kind in KINDS.values():
-        if kind.device == "link":
-            links = Links(seed=0)
-            rules, _ = link_rules(
-                0,
-                kind.name,
-                fault_params(Fault(kind.name)),
-                views(Cluster()),
-                [0],
-                leader=None,
-                draw=stream("x"),
-                clients=False,
-                stream_key="k",
-            )
-            links.add(rules)
-            links.fate(0, 1, 0)
-            assert links.remove(0)["messages"] == 1
+def fate_in_words(copies: tuple[int, ...]) -> str:
+    if len(copies) > 1:
+        return "repeated"
+    return {LOST: "lost", UNTOUCHED: "untouched"}.get(copies, "late")
+
+
+FATES = {
+    "partition": {"lost"},
+    "delay": {"late"},
+    "drop": {"lost", "untouched"},
+    "duplicate": {"repeated", "untouched"},
+    "reorder": {"late", "untouched"},
+    "throttle": {"untouched", "late", "lost"},
+}
+
+
+@pytest.mark.parametrize("kind", [kind.name for kind in KINDS.values() if kind.device == "link"])
+def test_link_fault_has_its_own_effect_on_its_target_until_it_ends(kind: str) -> None:
+    links = Links(seed=0)
+
+    def fates_of_a_burst(source: int, target: int) -> set[str]:
+        return {fate_in_words(links.fate(source, target, 0)) for _ in range(100)}
+
+    params = fault_params(Fault(kind))
+    rules, _ = link_rules(
+        0, kind, params, views(Cluster()), [0], leader=None, draw=stream("x"), clients=False, stream_key="k"
+    )
+    links.add(rules)
+    assert fates_of_a_burst(0, 1) == fates_of_a_burst(1, 0) == FATES[kind]
+    assert fates_of_a_burst(1, 2) == {"untouched"}
+    assert links.remove(0)["messages"] == 200
+    assert fates_of_a_burst(0, 1) == {"untouched"}
 
 
 @pytest.mark.parametrize("cluster", [Cluster(nodes=3), Cluster(nodes=5), CLASSIC])

@@ -2,6 +2,12 @@
 
 etcd's own tests replay the servers' write-ahead logs. Here the only sources are the clients' files, so a change that
 no reply, read or watch shows stays unknown. The checks draw no conclusion that such a change could overturn.
+
+Rules
+* etcd/revision-reused: no two requests make the same revision.
+* etcd/revision-skipped: a request or the end of a lease accounts for every revision.
+* etcd/revision-conflict: all replies, reads and watches agree on what a revision changed.
+* etcd/unrequested-change: every change that a read or a watch shows was requested.
 """
 
 from bisect import bisect_right, insort

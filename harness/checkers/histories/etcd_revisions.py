@@ -1,4 +1,9 @@
-"""Checks the revisions in the replies of an etcd report, which the linearizability check of single keys ignores."""
+"""Checks the revisions in the replies of an etcd report, which the linearizability check of single keys ignores.
+
+Rules
+* etcd/revision-order: a reply's revision is not below that of a request that ended earlier, and a change raises it.
+* etcd/wrong-read: a read returns the state of its revision.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

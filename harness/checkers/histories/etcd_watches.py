@@ -1,6 +1,16 @@
 """Checks the watches in an etcd report against the guarantees that etcd's robustness tests validate.
 
 Like those tests, it does not require that a watch catches up: the report may end before it does.
+
+Rules
+* etcd/watch-unique: a watch gets each change once.
+* etcd/watch-ordered: the revisions of a watch's events never decrease.
+* etcd/watch-atomic: the changes of one revision come in one response.
+* etcd/watch-bookmarkable: a progress notification follows all events up to its revision, and no later ones.
+* etcd/watch-filter: a watch gets only the keys that it asked for.
+* etcd/watch-resumable: a watch begins with the first change from its start revision on.
+* etcd/watch-reliable: a watch misses no change up to the last revision that it reaches.
+* etcd/watch-previous-value, etcd/watch-is-create: an event's PrevValue and IsCreate match the key's earlier state.
 """
 
 from collections.abc import Iterator
@@ -58,8 +68,8 @@ class Watch:
         for event in self.events:
             yield from self._check_earlier_state(event, changes, marks_creations)
 
-    def _broke(self, guarantee: str, text: str, change: Change | None = None) -> Violation:
-        return violation(f"watch-{guarantee}", f"the watch at {self.source} {text}", change.key if change else None)
+    def _broke(self, rule: str, text: str, change: Change | None = None) -> Violation:
+        return violation(rule, f"the watch at {self.source} {text}", change.key if change else None)
 
     def _check_order(self) -> Iterator[Violation]:
         delivered = set()
@@ -68,19 +78,21 @@ class Watch:
             last_of_earlier_response = last
             for change, _, _ in response.events:
                 if (change.revision, change.key) in delivered:
-                    yield self._broke("unique", f"got {change} twice", change)
+                    yield self._broke("watch-unique", f"got {change} twice", change)
                 elif change.revision < last:
-                    yield self._broke("ordered", f"got {change} after revision {last}", change)
+                    yield self._broke("watch-ordered", f"got {change} after revision {last}", change)
                 elif change.revision == last_of_earlier_response:
-                    yield self._broke("atomic", f"got the changes of revision {last} in several responses", change)
+                    yield self._broke(
+                        "watch-atomic", f"got the changes of revision {last} in several responses", change
+                    )
                 elif change.revision <= promised:
                     text = f"got {change} after a progress notification for revision {promised}"
-                    yield self._broke("bookmarkable", text, change)
+                    yield self._broke("watch-bookmarkable", text, change)
                 delivered.add((change.revision, change.key))
                 last = change.revision
             if 0 < response.progress < last:
                 text = f"got a progress notification for revision {response.progress} after revision {last}"
-                yield self._broke("bookmarkable", text)
+                yield self._broke("watch-bookmarkable", text)
             promised = response.progress or promised
 
     def _matches(self, key: str) -> bool:
@@ -89,9 +101,9 @@ class Watch:
     def _check_selection(self) -> Iterator[Violation]:
         for change, _, _ in self.events:
             if not self._matches(change.key):
-                yield self._broke("filter", f"is for {self._key!r}, but got {change}", change)
+                yield self._broke("watch-filter", f"is for {self._key!r}, but got {change}", change)
             elif change.revision < self._start:
-                yield self._broke("resumable", f"starts at revision {self._start}, but got {change}", change)
+                yield self._broke("watch-resumable", f"starts at revision {self._start}, but got {change}", change)
 
     def _check_completeness(self, changes: Changes) -> Iterator[Violation]:
         """No change may be missing between the watch's start and the last revision that it has reached."""
@@ -108,7 +120,7 @@ class Watch:
             change = min(missed, key=lambda change: change.revision)
             is_at_start = bool(revisions) and change.revision < revisions[0]
             text = f"reached revision {last}, but missed {change}, which {change.source} shows"
-            yield self._broke("resumable" if is_at_start else "reliable", text, change)
+            yield self._broke("watch-resumable" if is_at_start else "watch-reliable", text, change)
 
     def _check_earlier_state(self, event: WatchEvent, changes: Changes, marks_creations: bool) -> Iterator[Violation]:
         change = event.change
@@ -116,8 +128,8 @@ class Watch:
         if event.previous:  # after a compaction it may be missing
             mistake = state_mistake(changes, change.key, before, event.previous.revision)
             if mistake:
-                yield self._broke("previous-value", f"got {change} with a PrevValue that shows {mistake}", change)
+                yield self._broke("watch-previous-value", f"got {change} with a PrevValue that shows {mistake}", change)
         if marks_creations:
             mistake = state_mistake(changes, change.key, before, None if event.is_create else 0)
             if mistake:
-                yield self._broke("is-create", f"got {change} with an IsCreate that shows {mistake}", change)
+                yield self._broke("watch-is-create", f"got {change} with an IsCreate that shows {mistake}", change)

@@ -2,6 +2,9 @@
 
 ``step`` defines each model, and the search tries it on orders of the operations. The other methods are shortcuts
 (see ``sequential.Model``): ``dead_ends`` prunes that search, and ``check_history`` replaces it unless it returns None.
+
+Rules
+* linearizability/wrong-count: each read of a counter equals the sum of the changes that can have come before it.
 """
 
 import bisect

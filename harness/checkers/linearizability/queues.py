@@ -8,6 +8,13 @@ reply may have removed any value.
 A FIFO queue also requires that of two values enqueued one after the other, the second is not dequeued first, and that a
 dequeue that returns nothing also spans an instant with no value definitely present. These conditions are sufficient
 (Henzinger, Sezgin, Vafeiadis: Aspect-Oriented Linearizability Proofs, 2013).
+
+Rules
+* linearizability/dequeued-twice: a value leaves a queue only once.
+* linearizability/too-early: a value leaves a queue only after its enqueue began.
+* linearizability/out-of-order: values leave a FIFO queue in the order in which they entered it.
+* linearizability/phantom: a queue delivers only values that were enqueued, and not refused.
+* linearizability/lost: an acknowledged value is dequeued, or is still there when the queue is drained.
 """
 
 import bisect

@@ -11,8 +11,8 @@ earlier than the proposal it is for, and no command is chosen before its client 
 
 Rules
 * client/seq-reused: a client gives each operation its own number.
-* record/decided, record/history and the like: in the simulator, where nothing can be lost, every part of the record is
-  present and consistent. If not, the code of agents or clients is wrong.
+* record/decided, record/history, record/trace, record/faults, record/end: in the simulator, where nothing can be lost,
+  every part of the record is present and consistent. If not, the code of agents or clients is wrong.
 """
 
 from collections.abc import Iterator

@@ -91,6 +91,8 @@ def test_files_named_in_pages_exist(page: Path) -> None:
     """But for those that a reader makes."""
     text = page.read_text(encoding="utf-8")
     made = re.findall(r"<!-- file: (\S+) -->", text)
+    if page.name == "rules.md":
+        text = re.sub(r"`harness/[a-z]+`", "", text)  # these are rule ids
     for name in re.findall(r"`((?:harness|nemesis|paxos_impl|reports|tests)/[\w./-]*)`", text):
         assert name in made or (DOCS.parent / name).exists(), name
 

@@ -2,26 +2,74 @@
 
 from __future__ import annotations
 
+import fnmatch
 import re
 from pathlib import Path
 
+import pytest
+
 from harness.documents.rules import Rule, document, rules_of
 from harness.record import excuses
+from tests.harness.documents.rule_ids import rule_ids
 
 ROOT = Path(__file__).parents[3]
+HARNESS = ROOT / "harness"
+CHECKERS = ("checkers/", "paxos/oracles/", "paxos/checkers/", "paxos/backends/simulated/")
+FAMILIES = {
+    "checkers/linearizability/": "linearizability",
+    "checkers/transactions/": "linearizability",
+    "checkers/consistency/": "consistency",
+    "checkers/histories/etcd": "etcd",
+}
+"""The family that is put before the short ids of these files."""
+NEVER_VIOLATED = {"budget", "two-models", "types", "unknown"}
+"""Why a history has no verdict."""
+ENGINES = {"counting", "values"}
+"""`Result.violation` takes these where other functions of that name take the rule."""
 
 
-def test_every_rule_in_the_code_is_documented() -> None:
-    told = set(re.findall(r"`([^`\s]+)`", document()))
-    folders = [
-        ROOT / "harness" / name for name in ("checkers", "paxos/oracles", "paxos/checkers", "paxos/backends/simulated")
-    ]
-    assert all(folder.is_dir() for folder in folders)
-    sources = [path for folder in folders for path in folder.rglob("*.py")]
-    sources = [path for path in sources if "histories" not in path.parts]  # it reads files, and has no rules
-    named = {name for path in sources for name in re.findall(r'"([a-z0-9-]+/[a-z0-9-]+)"', path.read_text())}
-    assert len(named) > 50 and "crash/unprovoked" in named
-    assert named - told - excuses.RULES.keys() == set()  # verdicts.md lists the excuses
+@pytest.fixture(scope="module")
+def defined():
+    rows = re.findall(r"^\| (`.*?`) \| .{15,} \|$", document(), re.MULTILINE)
+    return {name for row in rows for name in re.findall(r"`(\S+?)`", row)} | excuses.RULES.keys()
+
+
+@pytest.fixture(scope="module")
+def sources():
+    paths = {str(path.relative_to(HARNESS)): path for path in HARNESS.rglob("*.py")}
+    return {
+        name: path.read_text()
+        for name, path in paths.items()
+        if not name.startswith(("_compat/", "examples/", "systems/paxos_package"))
+    }
+
+
+def test_every_whole_rule_id_in_the_code_is_defined(defined, sources):
+    families = tuple({name.partition("/")[0] + "/" for name in defined} - {"lease/"})  # also the paths of etcd's API
+    named = {
+        name
+        for path, text in sources.items()
+        for name in re.findall(r'"([a-z0-9-]{2,}/[a-z0-9-]+)"', text)
+        if name.startswith(families) or path.startswith(CHECKERS)
+    }
+    assert {"crash/unprovoked", "vote/contradicts-quorum", "library/leak"} <= named
+    assert " ".join(sorted(named - defined)) == ""
+
+
+@pytest.mark.slow
+def test_every_string_that_becomes_a_rule_is_defined(defined, sources):
+    found = rule_ids(
+        {path: text for path, text in sources.items() if re.search(r"Violation|violation\(|rule[:=]|Failed\(", text)}
+    )
+    assert {"total-changed", "watch-reliable", "unit-test/failed"} <= {name for _, name in found}
+
+    def is_defined(path, name):
+        family = next((family for prefix, family in FAMILIES.items() if path.startswith(prefix)), "*")
+        return name in defined or fnmatch.filter(defined, f"{family}/{name}")
+
+    rules = ((path, name) for path, name in found if name not in NEVER_VIOLATED | ENGINES)
+    undefined = sorted(f"{name} in {path}" for path, name in rules if not is_defined(path, name))
+    assert not undefined, "list these under `Rules` in the module's docstring:\n" + "\n".join(undefined)
 
 
 def test_rule_bullets_may_span_lines_and_name_several_rules() -> None:

@@ -1,4 +1,10 @@
-"""Bank accounts: transfers move money, and every read of all balances must show the same total."""
+"""Bank accounts: transfers move money, and every read of all balances must show the same total.
+
+Rules
+* linearizability/total-changed: the balances of every read add up to the same total.
+* linearizability/missing-account: every read has a balance for each account.
+* linearizability/negative-balance: a bank that forbids overdrafts shows none.
+"""
 
 from typing import Any, NamedTuple
 

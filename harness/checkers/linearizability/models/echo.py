@@ -1,4 +1,8 @@
-"""Echo: each reply must equal its request."""
+"""Echo: each reply must equal its request.
+
+Rules
+* linearizability/other-answer: an echo returns the value that was sent.
+"""
 
 from typing import Any
 

@@ -1,4 +1,8 @@
-"""Leader election: each term has at most one leader."""
+"""Leader election: each term has at most one leader.
+
+Rules
+* linearizability/two-leaders: all clients see the same leader for one term.
+"""
 
 from typing import Any
 

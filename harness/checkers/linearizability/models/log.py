@@ -1,14 +1,15 @@
 """Kafka-style logs: each value that is sent gets an offset, and every poll sees the same value at that offset.
 
 Rules
-* *two-values*, *two-places*: an offset holds one value, and a value that was sent once has one offset.
-* *phantom*: a poll returned a value that nobody sent, or whose send failed.
-* *lost*: a value has an offset, polls went past it, and none returned it.
-* *skipped*: a poll omitted an offset that holds a value, within its result, after its start offset, or since its
-  client's previous poll.
-* *backwards*: a client polled an offset again. After ``assign`` a client starts afresh. With ``subscribe`` the broker
-  may reassign clients, so *skipped* and *backwards* do not apply between polls.
-* *send-order*: a send that began after another had returned got a lower offset.
+* linearizability/two-values: an offset of a log holds one value.
+* linearizability/two-places: a value that was sent once is at one offset.
+* linearizability/send-order: a send gets a higher offset than every send that ended before it began.
+* linearizability/backwards: the offsets that a consumer polls increase. After ``assign`` it starts afresh. With
+  ``subscribe`` the broker may reassign it, so neither this rule nor `skipped` applies between polls.
+* linearizability/skipped: a poll omits no offset that holds a value: within its result, after its start offset, or since
+  its client's previous poll.
+* linearizability/phantom: a log holds only values that were sent, and not refused.
+* linearizability/lost: an acknowledged send is polled, if later offsets are.
 """
 
 import bisect

@@ -1,4 +1,9 @@
-"""A semaphore: clients acquire and release permits."""
+"""A semaphore: clients acquire and release permits.
+
+Rules
+* linearizability/too-many-permits: a semaphore grants no more permits than it has.
+* linearizability/nothing-to-release: a release succeeds only while a permit is held.
+"""
 
 import heapq
 from bisect import bisect_left

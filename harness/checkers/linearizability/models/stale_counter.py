@@ -1,4 +1,8 @@
-"""An eventually consistent counter: reads may be stale, but the final reads must return the sum of all changes."""
+"""An eventually consistent counter: reads may be stale, but the final reads must return the sum of all changes.
+
+Rules
+* linearizability/wrong-sum: the final reads of a counter that may lag equal the sum of its changes.
+"""
 
 from collections.abc import Container
 from typing import Any

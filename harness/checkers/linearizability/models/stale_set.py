@@ -2,6 +2,10 @@
 
 An element is *known* once its add, or a read that contains it, has returned. It is *late* if a later read lacks it. It
 is *lost* if, in addition, no read that is concurrent with or later than that read contains it.
+
+Rules
+* linearizability/phantom: a set that may lag holds only elements that were added, and not refused.
+* linearizability/lost: in the end, a set that may lag has every element that was acknowledged or read.
 """
 
 from typing import Any

@@ -1,4 +1,8 @@
-"""Unique ids: no id may be generated twice."""
+"""Unique ids: no id may be generated twice.
+
+Rules
+* linearizability/given-twice: no id is returned twice.
+"""
 
 from typing import Any
 

@@ -1,10 +1,15 @@
 """Watches: every watcher of a key sees all its changes, once, in the same order.
 
-A watcher returns the list of values, or of ``[revision value]``, that it saw. For values that were written once:
-* none is seen twice, and none is seen that nobody wrote;
-* all watchers agree on the value just before it, and on the value just after it;
-* a write that began after another had returned is seen after it, and no watcher skips a write between two that it saw;
-* a watcher misses no write that began after it did, unless it stopped while the key was still being written.
+A watcher returns the list of values, or of ``[revision value]``, that it saw. The rules apply to values written once.
+
+Rules
+* linearizability/phantom: a watcher sees only values that were written, and not refused.
+* linearizability/seen-twice: a watcher sees each write at most once.
+* linearizability/missed: a watcher skips no write between two that it saw. Nor does it miss one that began after it
+  did, unless it stopped while the key was still being written.
+* linearizability/revisions: the revisions that a watcher sees increase.
+* linearizability/order: a watcher sees a write after those that ended before it began.
+* linearizability/two-orders: all watchers see the writes in one order.
 """
 
 import bisect

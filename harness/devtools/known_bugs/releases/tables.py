@@ -14,7 +14,7 @@ INTRODUCTION = """\
 
 ```sh
 torture matrix --systems --releases --write                      # ten processor minutes for each release
-torture matrix --systems --releases --revision 59b63bc1          # another version of the harness
+torture matrix --systems --releases --revision COMMIT            # another version of the harness
 torture matrix --systems --releases --ids etcd-3.4.3 --budget 120 --state store/try.jsonl
 ```
 
@@ -28,7 +28,6 @@ The time is the campaign's processor time at the end of that run.
 Bugs that break the same rule are told apart by their *signs*: traces in the run, such as a member that is behind after
 an interrupted compaction.
 A bug counts once, in any release before the fixed one, unless it is known to be younger than that release.
-The scores of `342244c5` come from version 0.6.0, whose search has no crash images.
 To rank two searches, [compare them side by side](../internals/search.md#measuring-a-change).
 
 The retest is only two runs of a plan that is not shrunk, and the fixed release has many other fixes too.
@@ -40,7 +39,8 @@ and its search or its checks fall short.
 `harness/devtools/known_bugs/releases/bugs/` has each bug's symptom, plan and evidence, or what prevents a plan.
 
 **The score on the bugs in view is no forecast**: several of the search's scenarios are modelled on them. Each figure is
-from one campaign, and another seed finds other bugs.
+from one short campaign, and another seed finds other bugs.
+[Measurements](measured.md#real-bugs) has the score of longer searches, and a blind one.
 """
 
 ScoresBySide = dict[str, dict[str, Score]]
