@@ -1,6 +1,6 @@
 """Capture a tested program's output line by line, with timestamps, in a file of bounded size.
 
-``harness/record/log_lines.py`` defines the format. If a log grows too large, its middle is replaced by a marker.
+``harness/record/log_lines.py`` defines the format. If a log or a line grows too large, a marker replaces its middle.
 
 Standard output is a terminal, because C, Python, Perl and Ruby otherwise buffer it in blocks, and a kill loses the last
 block. Standard error is a pipe: programs do not buffer it, and logging libraries that write there change their format
@@ -13,10 +13,11 @@ import re
 import select
 import time
 import tty
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Hashable, Mapping
 from pathlib import Path
 
-from harness.record.log_lines import COLOUR, LOAD_BEGINS, LONGEST_LINE, STAMP
+from harness.record.line_authors import UNKNOWN, note_author
+from harness.record.log_lines import ABRIDGED, COLOUR, LOAD_BEGINS, LONGEST_LINE, LONGEST_WHOLE_LINE, STAMP
 from harness.record.log_lines import LEFT_OUT as LEFT_OUT_TEXT
 from harness.redaction.masking import Mask
 
@@ -64,10 +65,12 @@ class OutputLog:
         """Called with all complete lines, without colour codes."""
         self.mask = Mask({})
         """Applied before anything else sees a line, so that no secret gets into a site, and from there into a plan."""
-        self._unfinished: dict[int, bytes] = {}
+        self._unfinished: dict[Hashable, bytearray] = {}
         """The last line of each stream, if it has not ended."""
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
         self._size = os.fstat(self._file).st_size
+        self._lines = self._count_lines()
+        self._last_pid = UNKNOWN
 
     @property
     def started_ns(self) -> int:
@@ -85,26 +88,33 @@ class OutputLog:
         self._size = os.write(self._file, text.encode("latin-1"))
         self._append(LOAD_BEGINS.encode() + b"\n", at_ns=value)
 
-    def take(self, data: bytes, stream: int = 0) -> list[str]:
-        """Append output of the program. Returns the events that its complete lines match, in order."""
-        whole, newline, rest = (self._unfinished.pop(stream, b"") + data).rpartition(b"\n")
-        if not newline and len(rest) >= LONGEST_LINE:  # end the line here, so that the buffer stays bounded
-            return self._take_long_line(rest, stream)
+    def take(self, data: bytes, stream: Hashable = 0, pid: int = UNKNOWN) -> list[str]:
+        """Append output of the program. Returns the events that its complete lines match, in order.
+
+        The parts of a line are joined only if they have the same ``stream``.
+        """
+        whole, newline, rest = data.rpartition(b"\n")
+        if newline:
+            whole = bytes(self._unfinished.pop(stream, b"")) + whole
         if rest:
-            self._unfinished[stream] = rest
-        return self._take_lines(whole) if newline else []
+            unfinished = self._unfinished.setdefault(stream, bytearray())
+            unfinished += rest
+            if len(unfinished) > LONGEST_WHOLE_LINE:
+                unfinished[:] = self._abridged(bytes(unfinished))
+        return self._take_lines(whole, pid) if newline else []
 
-    def _take_long_line(self, start: bytes, stream: int) -> list[str]:
-        """Hold back what may be the beginning of a secret."""
-        masked = self.mask.whole_secrets(start)
-        end = len(masked) - min(self.mask.longest_bytes, len(masked) // 2)
-        if masked[end:]:
-            self._unfinished[stream] = masked[end:]
-        return self._take_lines(masked[:end])
+    def _abridged(self, line: bytes) -> bytes:
+        if len(line) <= LONGEST_WHOLE_LINE:
+            return line
+        masked = self.mask.whole_secrets(line)  # a cut may go through a secret
+        end_bytes = max(LONGEST_LINE, self.mask.longest_bytes)
+        return masked[:LONGEST_LINE] + ABRIDGED.encode() + masked[-end_bytes:]
 
-    def _take_lines(self, without_last_newline: bytes) -> list[str]:
+    def _take_lines(self, without_last_newline: bytes, pid: int) -> list[str]:
+        if len(without_last_newline) > LONGEST_WHOLE_LINE:
+            without_last_newline = b"\n".join(map(self._abridged, without_last_newline.split(b"\n")))
         lines = self.mask.data(without_last_newline) + b"\n"
-        self._append(lines)
+        self._append(lines, pid=pid)
         lines = _COLOUR.sub(b"", lines) if b"\x1b" in lines else lines
         self.on_lines(lines)
         return self._matching_events(lines)
@@ -125,17 +135,26 @@ class OutputLog:
         width = len("99999.") + self._decimals
         return f"{seconds:z{width}.{self._decimals}f} "
 
-    def _append(self, lines: bytes, at_ns: int | None = None) -> None:
+    def _append(self, lines: bytes, at_ns: int | None = None, pid: int = UNKNOWN) -> None:
         if at_ns is None:
             at_ns = self._now_ns()
         stamp = self._stamp(max(0, at_ns - self._started_ns) / 1e9).encode()
         # Each newline begins another line, unless it is the last byte.
         stamped = stamp + lines[:-1].replace(b"\n", b"\n" + stamp) + lines[-1:]
-        if self._size > FIRST_BYTES + LAST_BYTES:
+        truncates = self._size > FIRST_BYTES + LAST_BYTES
+        if truncates:
             os.ftruncate(self._file, FIRST_BYTES)
             self._size = FIRST_BYTES
+            self._lines = self._count_lines()
             stamped = b"\n" + LEFT_OUT + stamped
+        if pid != self._last_pid or (truncates and pid != UNKNOWN):
+            note_author(self._path, self._lines, pid)
+            self._last_pid = pid
+        self._lines += lines.count(b"\n")
         self._size += os.write(self._file, stamped)
+
+    def _count_lines(self) -> int:
+        return len(STAMP.findall(self._path.read_bytes().decode("latin-1"))) if self._size else 0
 
     def _matching_events(self, lines: bytes) -> list[str]:
         if not any(pattern.search(lines) for pattern in self._events.values()):
@@ -146,8 +165,10 @@ class OutputLog:
 class NodeOutput(OutputLog):
     """A log that is fed in real time from the pipe or the streams that a program prints into."""
 
-    def __init__(self, read_fd: int | list[int], path: Path, log_events: Mapping[str, str], started_ns: int) -> None:
-        super().__init__(path, log_events, started_ns, lambda: time.monotonic_ns())
+    def __init__(
+        self, read_fd: int | list[int], path: Path, log_events: Mapping[str, str], started_ns: int, decimals: int = 3
+    ) -> None:
+        super().__init__(path, log_events, started_ns, lambda: time.monotonic_ns(), decimals)
         self._fds = [read_fd] if isinstance(read_fd, int) else list(read_fd)
         self._readable = select.epoll()
         for fd in self._fds:

@@ -15,10 +15,16 @@ from typing import NamedTuple
 
 import msgspec
 
+from harness.record.line_authors import UNKNOWN, read_authors
+
 LOAD_BEGINS = "-- here the load begins --"
 LEFT_OUT = "... lines left out here: the program printed more than can be kept ..."
 STAMP = re.compile(r"^ *(-?\d+\.\d{3,9}) ", re.MULTILINE)
+LONGEST_WHOLE_LINE = 5 << 20
+"""In bytes. It has room for the largest value that a workload writes."""
 LONGEST_LINE = 1 << 16
+"""How much is kept of each end of a longer line. ``ABRIDGED`` replaces its middle."""
+ABRIDGED = " ... text left out here: the line is longer than can be kept ... "
 _LINE = re.compile(STAMP.pattern + r"(.*\n?)", re.MULTILINE)
 _FILE_NAME = re.compile(r"(?P<source>.+)\.(?P<incarnation>\d+)\.log")
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
@@ -37,13 +43,17 @@ class LogLine(msgspec.Struct, frozen=True, gc=False):
     """Counts the starts of the process that printed the line."""
     process: str = ""
     """The name of that process, if the node runs several."""
-    pid: int = 0
-    """The id of the process that printed it; 0 if that is unknown, as in real time."""
+    pid: int = UNKNOWN
+    """The id of the process that printed the line, which may be a forked one. It is 0 in real time."""
 
     @property
     def source(self) -> str:
         """``n1``, or ``n1.sentinel`` for a named process."""
         return f"{self.node}.{self.process}" if self.process else self.node
+
+
+_Row = tuple[str, str, int]
+"""(stamp, text with its newline, pid). A line that was cut off has no newline."""
 
 
 class LogFile:
@@ -53,31 +63,45 @@ class LogFile:
         self.source = source
         self.node, _, self.process = source.partition(".")
         self.incarnation = incarnation
+        self._path = path
         self._offset_ns = offset_ns
         self._hits: dict[re.Pattern[str], list[tuple[LogLine, re.Match[str]]]] = {}
         text = path.read_bytes().decode("utf-8", "replace").replace("\r\n", "\n")
         self.text = COLOUR.sub("", text) if "\x1b" in text else text
 
     @cached_property
-    def _rows(self) -> list[tuple[str, str]]:
-        """(stamp, text with its newline). A line that was cut off has no newline."""
-        rows: list[tuple[str, str]] = []
+    def _rows(self) -> list[_Row]:
+        stamped: list[tuple[str, str]] = []
         for part in self.text.split(f"\n{LEFT_OUT}\n"):
-            rows += _LINE.findall(part)
+            stamped += _LINE.findall(part)
+        pids = read_authors(self._path, len(stamped))
+        rows = [(stamp, text, pid) for (stamp, text), pid in zip(stamped, pids, strict=True)]
         marker = f"{LOAD_BEGINS}\n"
         if marker not in self.text:
             return rows
-        load_begins = next((position for position, (_, text) in enumerate(rows) if text == marker), 0)
-        under_load = [(stamp, text) for stamp, text in rows[load_begins:] if text != marker]
+        load_begins = next((position for position, (_, text) in enumerate(stamped) if text == marker), 0)
+        under_load = [(stamp, text, pid) for stamp, text, pid in rows[load_begins:] if text != marker]
         return _ending_by_zero(rows[:load_begins]) + under_load
 
-    def _line(self, stamp: str, text: str) -> LogLine:
+    def _line(self, stamp: str, text: str, pid: int) -> LogLine:
         time_ns = round(float(stamp) * 1e9) + self._offset_ns
-        return LogLine(time_ns, self.node, text.removesuffix("\n"), self.incarnation, self.process)
+        return LogLine(time_ns, self.node, text.removesuffix("\n"), self.incarnation, self.process, pid)
 
     @cached_property
     def lines(self) -> list[LogLine]:
-        return [self._line(stamp, text) for stamp, text in self._rows]
+        return [self._line(*row) for row in self._rows]
+
+    @property
+    def is_truncated(self) -> bool:
+        """Whether lines are missing from its middle."""
+        return f"\n{LEFT_OUT}\n" in self.text
+
+    def overlong_lines(self, pattern: re.Pattern[str]) -> int:
+        """How many lines have lost their middle, and match the pattern without it. ``search`` skips them."""
+        if ABRIDGED not in self.text:
+            return 0
+        ends = (text.replace(ABRIDGED, "") for _, text, _ in self._rows if ABRIDGED in text)
+        return sum(1 for text in ends if pattern.search(text))
 
     def search(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
         """The complete lines in which the pattern occurs. The pattern may match the line's trailing newline."""
@@ -86,19 +110,19 @@ class LogFile:
         return iter(self._hits[pattern])
 
     def _search(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
-        for stamp, text in self._rows:
+        for stamp, text, pid in self._rows:
             match = pattern.search(text)
-            if match and text[-1:] == "\n" and len(text) < LONGEST_LINE:
-                yield self._line(stamp, text), match
+            if match and text[-1:] == "\n" and ABRIDGED not in text:
+                yield self._line(stamp, text, pid), match
 
 
-def _ending_by_zero(start_up: list[tuple[str, str]]) -> list[tuple[str, str]]:
+def _ending_by_zero(start_up: list[_Row]) -> list[_Row]:
     """Older runs gave start-up lines positive stamps. Move those back so that the last is 0, and keep their spacing."""
     if not start_up:
         return []
-    last_stamp, _ = start_up[-1]
+    last_stamp, _, _ = start_up[-1]
     shift_s = max(0.0, float(last_stamp))
-    return [(f"{float(stamp) - shift_s:.9f}", text) for stamp, text in start_up]
+    return [(f"{float(stamp) - shift_s:.9f}", text, pid) for stamp, text, pid in start_up]
 
 
 class _Version(NamedTuple):
@@ -136,6 +160,13 @@ class Logs:
         compiled = re.compile(pattern)
         hits = [hit for file in self.files for hit in file.search(compiled)]
         return sorted(hits, key=lambda hit: hit[0].time_ns)
+
+    def unreadable(self, pattern: str | re.Pattern[str]) -> int:
+        """In how many places ``search`` may have missed a match: overlong lines, and the middles of truncated logs."""
+        return self.overlong_lines(pattern) + sum(file.is_truncated for file in self.files)
+
+    def overlong_lines(self, pattern: str | re.Pattern[str]) -> int:
+        return sum(file.overlong_lines(re.compile(pattern)) for file in self.files)
 
 
 def last_lines(path: Path, count: int) -> list[str]:

@@ -56,6 +56,8 @@ class Setup(msgspec.Struct, frozen=True, tag=True):
     """The values to mask in logs -> their names."""
     restoration: Restoration | None = None
     shared_localhost: bool = False
+    log_files: tuple[str, ...] = ()
+    stamp_decimals: int = 3
 
 
 class Program(msgspec.Struct, frozen=True):

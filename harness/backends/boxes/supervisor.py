@@ -32,6 +32,7 @@ from harness.backends.boxes.cables import Cables
 from harness.backends.boxes.disk.mount import mount as mount_disk
 from harness.backends.boxes.disk.server import serve
 from harness.backends.boxes.localhost import SharedLocalhost, announce_box
+from harness.backends.boxes.log_tap import LogTap
 from harness.backends.boxes.messages import Notice, Program, Request, RestartProcess, Role, Setup, Start
 from harness.backends.boxes.node import close_all_but, mount_processes, run_node
 from harness.backends.boxes.node_exec import run_in_node
@@ -79,6 +80,8 @@ class _Output(msgspec.Struct, frozen=True):
     incarnation: int
     process: str
     log_file: NodeOutput
+    held_open: list[int]
+    """With ``log_files``: a stream that keeps the log open until the exit, even if the program closes its own."""
 
 
 class _NodeInit(msgspec.Struct):
@@ -119,6 +122,7 @@ class _Server:
         self.plain_folders: list[Path] = []
         """The directories of the host that serve as disks, on a machine without FUSE."""
         self.sites = SiteWatcher()
+        self.log_tap = LogTap()
         self.exec_calls, self.exec_callers = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         """Helpers send their calls of ``Node.exec`` to the second socket, and they arrive at the first."""
 
@@ -126,10 +130,13 @@ class _Server:
         self.poll.register(self.control, select.POLLIN)
         self.poll.register(self.children.wake, select.POLLIN)
         self.poll.register(self.exec_calls, select.POLLIN)
+        self.poll.register(self.log_tap.receiver, select.POLLIN)
         while True:
             for fd, _ in self.poll.poll():
                 if fd in self.outputs:
                     self._read_output(self.outputs[fd])
+                elif fd == self.log_tap.receiver.fileno():
+                    self._read_log_files()
                 elif fd == self.children.wake:
                     self._reap()
                     self.assertion_files.serve()
@@ -214,15 +221,18 @@ class _Server:
 
     def _start_disk(self, number: int, device: int, control: int) -> None:
         node_setup = self._setup.nodes[number]
+        patterns = self._setup.log_files
+        on_write = partial(self.log_tap.send, patterns, number) if patterns else None
 
         def run() -> int:
             self._notify(messages.Started("disk", number, incarnation=1))
             self.control.close()
-            serve(device, Path(node_setup.backing), socket.socket(fileno=os.dup(control)))
+            serve(device, Path(node_setup.backing), socket.socket(fileno=os.dup(control)), on_write=on_write)
             return 0
 
         try:
-            self._fork(_Child("disk", number), {device, control, self.control.fileno()}, run)
+            keep = {device, control, self.control.fileno(), self.log_tap.sender.fileno()}
+            self._fork(_Child("disk", number), keep, run)
         finally:
             os.close(device)
 
@@ -354,14 +364,15 @@ class _Server:
         with suppress(PermissionError):  # over the user's limit for large pipes; a small pipe is only slower
             fcntl.fcntl(error_pipe, fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)
         path = Path(setup.directory) / "logs" / program.log
-        log_file = NodeOutput(near, path, setup.log_events, setup.started_ns)
+        log_file = NodeOutput(near, path, setup.log_events, setup.started_ns, setup.stamp_decimals)
         self._mask.add(setup.secrets)
         self._mask.add(secrets_of_program(program.command, program.environment))
         if isinstance(request, Start):
             self._mask.add(secrets_in_texts(request.files))
         log_file.mask = self._mask
         log_file.on_lines = lambda lines: self._report_sites(request.node, lines)
-        self.outputs[log_file.fileno()] = _Output(request.node, request.incarnation, program.name, log_file)
+        held_open = [os.dup(far[-1])] if setup.log_files else []
+        self.outputs[log_file.fileno()] = _Output(request.node, request.incarnation, program.name, log_file, held_open)
         self.poll.register(log_file, select.POLLIN)
         return far
 
@@ -369,12 +380,22 @@ class _Server:
         for site in self.sites.log_lines(node, lines):
             self._notify(messages.SiteReached(node, site))
 
+    def _report_events(self, output: _Output, events: Sequence[str]) -> None:
+        for event in events:
+            self.sites.count(output.node, f"said:{event}")
+            self._notify(messages.LogEvent(output.node, output.incarnation, event))
+
+    def _read_log_files(self) -> None:
+        """A disk does not know which of a node's programs has written, so the oldest gets the lines."""
+        for write in self.log_tap.receive():
+            running = (output for output in self.outputs.values() if output.node == write.node and output.held_open)
+            if output := next(running, None):
+                self._report_events(output, output.log_file.take(write.data, stream=("file", write.file)))
+
     def _read_output(self, output: _Output) -> bool:
         """Log the available output. Returns whether more may follow."""
         events = output.log_file.read()
-        for event in events or ():
-            self.sites.count(output.node, f"said:{event}")
-            self._notify(messages.LogEvent(output.node, output.incarnation, event))
+        self._report_events(output, events or ())
         if events is None:
             self.poll.unregister(output.log_file)
             del self.outputs[output.log_file.fileno()]
@@ -383,9 +404,12 @@ class _Server:
 
     def _drain_output(self, node: int, process: str | None = None) -> None:
         """Log the remaining output of a program that has exited, before its exit is reported."""
+        self._read_log_files()
         for output in list(self.outputs.values()):
             if output.node != node or process not in (None, output.process):
                 continue
+            while output.held_open:
+                os.close(output.held_open.pop())
             while _is_readable(output.log_file.fileno()) and self._read_output(output):
                 pass
 

@@ -89,6 +89,9 @@ class Setup(NamedTuple):
     now_ns: int = BOOT_NS
     """A run from a crash image begins at the image's time."""
     shared_localhost: bool = False
+    log_files: tuple[str, ...] = ()
+    lines_by_process: bool = False
+    """Whether each process has lines of its own. Otherwise one can continue another's line, as shell scripts do."""
 
 
 class DiskImage(NamedTuple):

@@ -1,8 +1,11 @@
 """What a program prints is kept with its times, and cannot fill the disk."""
 
 import os
+import random
 from pathlib import Path
 from types import SimpleNamespace
+
+import pytest
 
 from harness.backends import output
 from harness.backends.output import NodeOutput, OutputLog
@@ -42,17 +45,50 @@ def test_oversized_log_keeps_its_first_and_newest_lines(tmp_path: Path, monkeypa
     assert last_lines(tmp_path / "n1.log", 1) == ["line 4999"]
 
 
-def test_overlong_line_is_split(tmp_path: Path) -> None:
-    write, kept = opened(tmp_path / "n1.log")
-    for _ in range(4):
-        os.write(write, b"x" * 30_000)
-        kept.read()
-    os.close(write)
-    kept.read()
+def log_in(run: Path) -> OutputLog:
+    (run / "logs").mkdir()
+    return OutputLog(run / "logs/n1.1.log", {}, started_ns=0, now_ns=lambda: 0)
+
+
+@pytest.mark.parametrize("piece", [4096, 1 << 30])
+@pytest.mark.parametrize(("size", "is_whole"), [(1 << 16, True), (4 << 20, True), (6 << 20, False), (20 << 20, False)])
+def test_long_line_is_read_whole_or_counted_as_unreadable(
+    tmp_path: Path, size: int, is_whole: bool, piece: int
+) -> None:
+    kept = log_in(tmp_path)
+    data = b"learned %s in 7\nlearned x in 8\n" % (b"x" * size)
+    for begin in range(0, len(data), piece):
+        kept.take(data[begin : begin + piece])
     kept.close()
-    lengths = [line.count("x") for line in (tmp_path / "n1.log").read_text().splitlines()]
-    assert len(lengths) > 1
-    assert sum(lengths) == 120_000
+    logs = Logs(tmp_path)
+    assert [len(match[1]) for _, match in logs.search("learned (.*) in")] == ([size, 1] if is_whole else [1])
+    assert logs.unreadable("learned (x*) in") == (0 if is_whole else 1)
+    assert logs.unreadable("promised") == 0
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_each_line_keeps_its_process_through_mixed_writes_and_truncation(
+    tmp_path: Path, monkeypatch, seed: int
+) -> None:
+    draw = random.Random(seed)
+    is_truncated = seed % 2
+    if is_truncated:
+        monkeypatch.setattr(output, "FIRST_BYTES", draw.randrange(300, 400))
+        monkeypatch.setattr(output, "LAST_BYTES", 500)
+    kept = log_in(tmp_path)
+    unwritten = {pid: b"I am %d\n" % pid * 200 for pid in (7, 8, 9)}
+    for step in range(120):
+        pid = draw.choice(list(unwritten))
+        size = draw.randrange(20)
+        kept.take(unwritten[pid][:size], stream=pid, pid=pid)
+        unwritten[pid] = unwritten[pid][size:]
+        if step == 5:
+            kept.started_ns = 1
+    kept.end()
+    kept.close()
+    logs = Logs(tmp_path)
+    assert {(line.pid, line.text) for line, _ in logs.search("")} == {(pid, f"I am {pid}") for pid in unwritten}
+    assert logs.unreadable("I am") == is_truncated
 
 
 def test_load_start_marker_is_logged_but_excluded_from_the_last_output(tmp_path: Path) -> None:

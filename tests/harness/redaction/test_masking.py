@@ -11,7 +11,7 @@ import pytest
 
 from harness import System, UserError, Variables
 from harness.backends.output import OutputLog
-from harness.record.log_lines import LONGEST_LINE
+from harness.record.log_lines import LONGEST_WHOLE_LINE
 from harness.record.scrubbing import scrub_run
 from harness.redaction.credentials import credentials_in
 from harness.redaction.masking import Mask, cut, looks_secret
@@ -89,7 +89,7 @@ def test_secret_survives_no_cut_of_the_harness(tmp_path):
     assert cut(f"refused the login xyzzy-1 {'xyzzy' * 40} it has expired", 22) == "refused the login … it has expired"
     log = OutputLog(tmp_path / "log", {}, 0, lambda: 0)
     log.mask = Mask({"xyzzy-plugh": "A"})
-    log.take(b"." * LONGEST_LINE + b"xyzzy")
+    log.take(b"." * LONGEST_WHOLE_LINE + b"xyzzy")
     log.take(b"-plugh\n")
     log.close()
     assert (tmp_path / "log").read_text().endswith(".${secret:A}\n")

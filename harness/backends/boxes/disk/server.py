@@ -46,6 +46,7 @@ CHANGES = frozenset(
     | {Operation.RENAME, Operation.RENAME2, Operation.UNLINK, Operation.RMDIR}
 )
 """The requests that the fault ``io_error`` fails, besides syncs and truncations."""
+OnWrite = Callable[[Inode, memoryview], None]
 
 
 class _Sync(NamedTuple):
@@ -69,7 +70,9 @@ class _Held(NamedTuple):
     until_ns: int
 
 
-def serve(fuse_fd: int, backing: Path, control: socket.socket, uid: int = 0, gid: int = 0) -> None:
+def serve(
+    fuse_fd: int, backing: Path, control: socket.socket, uid: int = 0, gid: int = 0, on_write: OnWrite | None = None
+) -> None:
     """Answer the kernel until the control socket closes.
 
     The files in ``backing`` are imported first, and exported at the end. ``uid`` and ``gid`` are their owner, in the
@@ -77,6 +80,7 @@ def serve(fuse_fd: int, backing: Path, control: socket.socket, uid: int = 0, gid
     """
     gc.disable()  # there are no reference cycles, and each collection would scan the whole disk
     server = Server(fuse_fd, backing, control, uid, gid)
+    server.on_write = on_write
     try:
         server.run()
     finally:
@@ -96,6 +100,7 @@ class Server:
         """The id of the current request."""
         self.counts = dict.fromkeys(COUNTERS, 0)
         self.buffer = memoryview(bytearray(WRITE_BYTES_MAX + 4096))  # a page more, for the headers
+        self.on_write: OnWrite | None = None
         self.ended = False
         self.close_requested = False
         """Whether the harness waits to hear that the files have been exported."""
@@ -241,6 +246,8 @@ class Server:
         from_mapping = write_flags & protocol.WRITE_FROM_MAPPING
         write = self.volume.write_accepted if from_mapping else self.volume.write
         written = write(inode, offset, data)
+        if self.on_write is not None and not from_mapping:
+            self.on_write(inode, data[:written])
         self.counts["writes"] += 1
         self.counts["written_bytes"] += written
         # For O_DSYNC the kernel also sends a sync request, and that is the one that fails or is slow.

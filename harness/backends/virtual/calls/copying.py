@@ -96,6 +96,8 @@ def _await_end(thread: Thread, end: Description, fd: int, event: int, flags: int
 
 def _in_kernel(thread: Thread, target: Description, target_fd: int) -> Waiting:
     if isinstance(target, PlainFile):
+        if target.tap is not None:
+            raise OSError(errno.EINVAL, "the copy would bypass the log")  # programs fall back to read and write
         target.write(thread, target_fd, spans=[], flags=0)  # records the time of the change
     return retry_in_kernel(thread)
 
@@ -156,7 +158,7 @@ def _write(thread: Thread, target_fd: int, offset_at: int, data: bytes) -> Waiti
     else:
         assert isinstance(target, Output)
         thread.machine.log_data(thread, data)
-        target.take(data)
+        target.take(thread, data)
         done = len(data)
     if isinstance(done, GeneratorType):  # the write has to wait
         done = yield from done

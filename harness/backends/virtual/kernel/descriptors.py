@@ -34,6 +34,9 @@ DONT_WAIT = int(socket.MSG_DONTWAIT)
 WAIT_FOR_ALL = int(socket.MSG_WAITALL)
 PEEK = int(socket.MSG_PEEK)
 
+Tap = Callable[[Thread, bytes], None]
+"""Takes what a thread has written into its program's log."""
+
 
 class Description:
     """A file or device that never blocks."""
@@ -41,6 +44,8 @@ class Description:
     is_host_file = False
     """Whether the result of fstat is the same in every run."""
     is_socket = False
+    tap: Tap | None = None
+    """Set for a regular file that is one of the system's ``log_files``."""
     _flags = 0
     _flags_version: int | None = None
     """The value of ``Machine.flags_changed`` for which ``_flags`` is cached."""
@@ -74,6 +79,8 @@ class PlainFile(Description):
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         thread.machine.file_metadata.modified_ns[self.key] = thread.machine.wall()
         self.is_host_file = False
+        if self.tap is not None:
+            self.tap(thread, thread.gather(spans))
         return UNLOGGED
 
 
@@ -88,14 +95,14 @@ class Output(Description):
     The program sees a terminal or pipe, but the tracer captures writes directly.
     """
 
-    def __init__(self, take: Callable[[bytes], None]) -> None:
+    def __init__(self, take: Tap) -> None:
         self.take = take
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         data = thread.gather(spans)
         thread.machine.log_data(thread, data)
         thread.machine.usage.prints += 1
-        self.take(data)
+        self.take(thread, data)
         return len(data)
 
 

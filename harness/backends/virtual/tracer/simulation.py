@@ -16,13 +16,14 @@ from typing import Any, NamedTuple, assert_never
 from harness.backends.exits import CRASHES
 from harness.backends.isolation.confinement import confine
 from harness.backends.isolation.network import CLIENTS_ADDRESS
+from harness.backends.log_files import is_log_file
 from harness.backends.output import OutputLog, open_streams
 from harness.backends.virtual.calls.signals import send_signal
 from harness.backends.virtual.disk.node_disk import Disk
 from harness.backends.virtual.kernel import outside_signals
 from harness.backends.virtual.kernel.call_log import CallLog
 from harness.backends.virtual.kernel.clock import ClockPages
-from harness.backends.virtual.kernel.descriptors import Output
+from harness.backends.virtual.kernel.descriptors import Output, Tap
 from harness.backends.virtual.kernel.limits import CHECK_EVERY_NS, check_limits, memory_used
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.scheduler import Scheduler
@@ -94,6 +95,8 @@ class _RunningProgram(NamedTuple):
     streams: dict[int, int]
     """The inode of each output stream -> the tracer's end of that stream."""
     first_pid: int
+    take: Callable[[int | str, Thread, bytes], None]
+    """Logs what a thread has written to a stream or to a file."""
 
 
 class Simulation:
@@ -158,6 +161,8 @@ class Simulation:
             machine.disk = Disk(machine, home, FOLDERS / machine.name, monitor_misses)
             machine.interfaces = box.interfaces
             machine.calls_per_turn = calls_per_turn
+            if setup.log_files:
+                machine.tap_for = partial(self._tap_for, machine)
         self.imaging = Imaging(self.scheduler, [self.disk(machine.number) for machine in self.nodes])
         self.stops = Stops(setup.watch.stacks if setup.watch else (), self.scheduler, self.supervisor.log)
         if setup.watch is not None:
@@ -321,9 +326,11 @@ class Simulation:
         tracer_ends, program_ends = open_streams(terminal)
         log = self._open_log(machine, log_name)
 
-        def take(stream: int, data: bytes) -> None:
+        def take(stream: int | str, thread: Thread, data: bytes) -> None:
+            pid = thread.process.pid
+            writer = (stream, pid) if self.setup.lines_by_process else stream
             try:
-                events = log.take(data, stream)
+                events = log.take(data, writer, pid)
             except OSError as error:  # it must not become the result of the program's call
                 raise Disturbed(f"logs/{log_name} could not be written: {error.strerror}") from error
             for event in events:
@@ -346,8 +353,15 @@ class Simulation:
             if machine.image is not None:
                 raise LimitExceeded(f"{machine.name} cannot start: {printed.strip()}")
             raise OSError(f"a process for {machine.name} cannot be set up: {printed}")
-        self._running[machine, name] = _RunningProgram(log, streams, process.pid)
+        self._running[machine, name] = _RunningProgram(log, streams, process.pid, take)
         return process
+
+    def _tap_for(self, machine: Machine, path: str) -> Tap | None:
+        def take(thread: Thread, data: bytes) -> None:
+            if not thread.process.from_hook:
+                self._running[machine, thread.process.program].take(path, thread, data)
+
+        return take if is_log_file(path, self.setup.log_files, str(FOLDERS / machine.name)) else None
 
     def _open_log(self, machine: Machine, log_name: str) -> OutputLog:
         started_ns = self.scheduler.now if self._started_ns is None else self._started_ns
