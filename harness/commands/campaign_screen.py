@@ -97,9 +97,9 @@ def _summary(result: CampaignResult) -> Iterator[Paragraph]:
 
 def _tested(result: CampaignResult) -> str:
     parts = []
-    if result.slots:
-        parts.append(f"agreement in {count(result.slots, 'instance' if result.fault_model else 'slot')}")
-    if result.commands or not result.slots:
+    if result.slots or result.fault_model:
+        parts.append(f"{count(result.slots, 'instance' if result.fault_model else 'slot')} compared")
+    if not result.fault_model:  # the operations of a user's Paxos only submit values
         parts.append(count(result.commands, "successful operation"))
     if faults := sum(result.cells.values()):
         parts.append(count(faults, "fault"))

@@ -2,7 +2,7 @@
 
 import shutil
 import tempfile
-from collections import ChainMap, Counter
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import partial
 from pathlib import Path
@@ -127,7 +127,7 @@ class RecordedRunner:
         final_cuts_ns = (row.time_ns - results.started_ns for row in unplanned if row.edge == "begin")
         symptoms = self.symptoms(found, directory, results.started_ns)
         trail = Trail(directory, results.started_ns) if found else None
-        stats = ChainMap(*(check.stats for check in results.checks))
+        consensus = next((check.stats for check in results.checks if "fault_model" in check.stats), {})
         return Attempt(
             first.rule,
             first.sentence,
@@ -141,9 +141,9 @@ class RecordedRunner:
             events=results.counts.get("operations", 0),
             cause_ns=min(_ends_ns(found[0], results.started_ns), default=first.time_ns) if found else 0,
             reached=_reached(results),
-            by_role=stats.get("by_role"),
-            slots=stats.get("instances_compared", 0),
-            fault_model=stats.get("fault_model", ""),
+            by_role=next((check.stats["by_role"] for check in results.checks if "by_role" in check.stats), None),
+            slots=consensus.get("compared", 0),
+            fault_model=consensus.get("fault_model", ""),
             untested=tuple(f"{kind}: {why}" for kind, why in results.not_tested.items()),
             backend_processor_s=results.environment.get("processor_s", 0.0),
             calls=results.environment.get("calls", 0),
