@@ -388,6 +388,11 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
     The plans of a search set it, so that one run cannot use up a campaign's time.
     """
+    busy_waits: bool = False
+    """A thread that polls without sleeping takes naps of up to 20 ms, and a spin on memory is no endless loop.
+
+    New plans take it from the system's attribute of this name.
+    """
     python_bytecode: bool = False
     """The harness compiles the modules that Python programs import.
 

@@ -89,7 +89,7 @@ TOPICS = {
     "[Larger deployments and first starts](your-system.md)": "cluster_sizes client_roles test_first_boot child_faults",
     "[Applications](applications.md)": "trusted",
     "[Boxes](boxes.md)": "isolated shared_directories refuses_root",
-    "[Virtual time](virtual.md)": "start_date memory_mb processor_s processors whole_messages",
+    "[Virtual time](virtual.md)": "start_date memory_mb processor_s processors whole_messages busy_waits",
     "[The disk](disk.md)": "disk_mb storage_promises corruptions",
     "[Workloads](workloads.md)": "complete_watches workload_settings",
     "[Consistency](consistency.md)": "consistency",

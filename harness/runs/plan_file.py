@@ -149,6 +149,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
         ):
             base["virtual"].pop(newer_field, None)
         base["virtual"].pop("multicast", None)
+        base["virtual"].pop("busy_waits", None)
         base.pop("leader_from_logs", None)
         base["workload"].pop("audit", None)
         base["workload"].pop("patient", None)

@@ -122,6 +122,7 @@ def base_plan(asked: PlanOptions) -> Plan:
             processor_s=_processor_s(system, used),
             java_lines=True,
             go_statements=True,
+            busy_waits=system.busy_waits is True,  # an older system may use the name for something else
             python_bytecode=True,
             multicast=True,
             whole_requests=bool(trusted_names(system)),

@@ -61,6 +61,9 @@ class Consensus(System):
     waived: ClassVar[tuple[str, ...]] = ()
     """The checks that your program does not claim to pass: ``catch-up``, ``progress``, or both."""
 
+    busy_waits: bool = True
+    """Unlike in a ``System``, loops that poll without sleeping are expected."""
+
     def submit(self, value: str, node: Node, cluster: Cluster) -> object:
         """Send a value to this node, which is one of ``client_roles``. It need not wait for an answer."""
         raise NotImplementedError

@@ -197,6 +197,9 @@ class System:
     """In virtual time, each run picks one of these as the number of processors that the nodes see."""
     whole_messages: bool = False
     """In virtual time, never split a TCP message or shrink a socket buffer. Set it to look past a known framing bug."""
+    busy_waits: bool = False
+    """Set it if the program polls without sleeping. In virtual time, such a thread then takes naps, which makes runs
+    much cheaper, and a loop such as ``while True: pass`` is not a finding."""
     max_value_bytes: int = 65_536
     """The largest register value that the default strategy writes. It uses only sizes that your client can write and
     read back. Set it to 0 to keep all values short."""

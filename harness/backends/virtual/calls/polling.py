@@ -151,6 +151,17 @@ def select_(thread: Thread, count: int, reads: int, writes: int, errors: int, ti
     return _without_real_time(thread, timeout) if timeout else None
 
 
+def polled_descriptors(thread: Thread, first: int, second: int, *_: int) -> dict[int, int]:
+    """The descriptors and events that a call of poll asks for, or the readers of a select. Raises OSError."""
+    if thread.syscall in (NUMBERS["poll"], NUMBERS["ppoll"]) and signed(second) > 0:
+        asked = _POLL_FD.iter_unpack(thread.read(first, _POLL_FD.size * signed(second)))
+        return {fd: events for fd, events, _returned in asked if fd >= 0}
+    if thread.syscall in (_SELECT, NUMBERS["pselect6"]) and second:
+        count = signed(first)
+        return dict.fromkeys(_members(thread.read(second, (count + 7) // 8), count), select.POLLIN)
+    return {}
+
+
 def _members(fd_set: bytes, count: int) -> Iterator[int]:
     """The descriptors below ``count`` whose bit is set, the highest first."""
     bits = int.from_bytes(fd_set, "little") & ((1 << count) - 1)

@@ -216,7 +216,8 @@ class Thread:
     __slots__ = (
         "alive", "calls", "connected", "coroutine", "deadline", "deadline_is_wall", "futex", "held", "machine",
         "notification", "process", "registers", "retry_until", "sent_on", "short_sleeps", "signal", "signalled",
-        "spin_length", "spins", "syscall", "tid", "wait_count", "waits", "waker", "yield_streak",
+        "spin_address", "spin_length", "spin_traps", "spins", "syscall", "tid", "wait_count", "waits", "waker",
+        "yield_streak",
     )  # fmt: skip
 
     def __init__(self, tid: int, process: Process) -> None:
@@ -231,6 +232,10 @@ class Thread:
         """``calls`` counts the thread's stops for the tracer. ``spins`` counts the consecutive stops in a spin loop."""
         self.spin_length = 0
         """The length, in instructions, of the loop in which the thread last spun."""
+        self.spin_address = 0
+        """One of that loop's least frequent instructions."""
+        self.spin_traps: tuple[int, ...] = ()
+        """The addresses of its hardware breakpoints; see ``spin_traps.py``."""
         self.syscall = -1
         """The number of the system call in progress."""
         self.signal = 0

@@ -72,9 +72,11 @@ class BusyLoops:
         node, place = self._named
         others = sorted({thread.machine.name for thread in self._busy()} - {node})
         also = f", together with polling on {' and '.join(others)}," if others else ""
+        is_declared = any(thread.machine.virtual.busy_waits for thread in self._pollers)
+        setting = "" if is_declared else ", or set busy_waits = True in your system"
         return [
             f"{BUSY_LOOP} {node}{also} takes about {round(20 * share) * 5}% of a run's processor time, which slows "
-            f"the search. Make it sleep or wait: {place}"
+            f"the search. Make it sleep or wait{setting}: {place}"
         ]
 
     def _busy(self) -> dict[Thread, _Poller]:

@@ -18,7 +18,7 @@ from typing import Any
 
 from harness.backends.virtual.calls import HANDLERS, observed_reads, refuse, user_calls
 from harness.backends.virtual.kernel import outside_signals, x86_64
-from harness.backends.virtual.kernel.call_log import NO_RESULT, CallLog
+from harness.backends.virtual.kernel.call_log import NO_RESULT, SPIN, CallLog
 from harness.backends.virtual.kernel.clock import ClockPages
 from harness.backends.virtual.kernel.descriptors import UNLOGGED, UNLOGGED_SUCCESS
 from harness.backends.virtual.kernel.injected_code import (
@@ -46,7 +46,9 @@ from harness.backends.virtual.runtimes.shortcuts import complete_deferred
 from harness.backends.virtual.tracer import spinning
 from harness.backends.virtual.tracer.breakpoints import HANDLED, TRAPPED, Breakpoints
 from harness.backends.virtual.tracer.late_senders import LateSenders
+from harness.backends.virtual.tracer.pollers import Pollers
 from harness.backends.virtual.tracer.request_fate import FATE_CALL, answer_fate
+from harness.backends.virtual.tracer.spin_traps import SpinTraps
 from harness.backends.virtual.tracer.watchdog import Watchdog
 from harness.errors import Disturbed
 
@@ -66,6 +68,8 @@ FIRST_EXAMINED_S = 0.5
 A loop that counts in memory looks like a spin but ends by itself, and stopping it would make the run depend on real
 time.
 """
+EXPECTED_SPIN_S = 0.04
+"""The same for a system that says that it busy-waits."""
 EXAMINED_PER_S = 4000
 """The longest spin loop to look for, in instructions per second that the thread has been computing."""
 _MPROTECT = x86_64.NUMBERS["mprotect"]
@@ -81,6 +85,10 @@ _OUTSIDE_SCHEDULE: dict[int, Callable[..., Any]] = {
 def _varied_slice_ns(thread: Thread) -> int:
     """Equal slices would always stop a loop at the same point. If it holds a lock there, the lock's waiters starve."""
     return SLICE_NS + thread.yield_streak % SLICE_LENGTHS * READ_NS
+
+
+def _may_nap(thread: Thread) -> bool:
+    return thread.machine.virtual.busy_waits and thread.machine.is_node
 
 
 class ThreadRunner:
@@ -101,6 +109,8 @@ class ThreadRunner:
         self.breakpoints = breakpoints
         self._on_stop = on_stop
         self._late_senders = LateSenders()
+        self._pollers = Pollers()
+        self._spin_traps = SpinTraps()
         self._published_machine: Machine | None = None
         """The machine whose clock offsets are in the shared page.
 
@@ -135,6 +145,7 @@ class ThreadRunner:
         received = self._received
         process = thread.process
         faulted_links = machine.network.links.by_link
+        may_nap = _may_nap(thread)
         own_link = (machine.number, machine.number)
         result: Any = None  # the answer to the thread's last call; None lets the kernel execute it
         logged = unlogged = 0  # the calls since the thread last blocked
@@ -201,6 +212,10 @@ class ThreadRunner:
                 yield from machine.interleaving.at_call(thread, number, a, returns=False)
             if faulted_links and own_link in faulted_links:
                 yield from self._late_senders.before_call(thread, a, b)
+            if may_nap:
+                began_ns = scheduler.now
+                self._spin_traps.note_call(thread)
+                self._pollers.before_call(thread)
             wait_count = thread.wait_count
             try:
                 result = process.handlers.get(number, refuse)(thread, a, b, c, d, e, f)
@@ -231,6 +246,11 @@ class ThreadRunner:
             if events:  # a trigger waits for this call, so let the harness act before it returns
                 scheduler.suspended = thread
                 yield
+            if may_nap:
+                yield from self._pollers.after_call(thread, (a, b), result, scheduler.now - began_ns)
+                if thread.wait_count != wait_count:
+                    preempt_at = max(1, preempt_at - logged)
+                    logged = 0
             if faulted_links and own_link in faulted_links:
                 has_waited = thread.wait_count != wait_count
                 yield from self._late_senders.after_call(thread, (a, b, c, d), result, has_waited)
@@ -257,6 +277,13 @@ class ThreadRunner:
         """
         thread.notification = None
         before = (self.scheduler.now, self._published_machine)
+        if stop == spinning.SPINS and _may_nap(thread) and self._spin_traps.add(thread):
+            self.log.add(self.scheduler.now, thread, SPIN, thread.spin_length)
+            return (yield from self._after_spin(thread))
+        if stop == TRAPPED and self._spin_traps.has_fired(thread):
+            if self._spin_traps.count_arrival(thread):
+                return (yield from self._after_spin(thread))
+            stop = HANDLED
         if stop == TRAPPED:
             stop = yield from self.breakpoints.on_trap(thread, complete_deferred)
         if stop in (HANDLED, spinning.HARMLESS_STOP):  # a breakpoint or a check for a spin must not change the run
@@ -264,6 +291,13 @@ class ThreadRunner:
             return 0, same_slice
         deferred = complete_deferred(thread)
         yield from self._on_stop(thread, stop)
+        return deferred, False
+
+    def _after_spin(self, thread: Thread) -> Waiting:
+        thread.calls += 1
+        deferred = complete_deferred(thread)
+        self.scheduler.wake_monitor(thread.process)
+        yield from self._pollers.after_spin(thread)
         return deferred, False
 
     @staticmethod
@@ -307,6 +341,7 @@ class ThreadRunner:
         ``_received``.
         """
         watchdog = self.watchdog
+        first_examined_s = EXPECTED_SPIN_S if _may_nap(thread) else FIRST_EXAMINED_S
         while True:
             watchdog.child_changed = False
             tid, status = os.waitpid(thread.tid, os.WNOHANG | ALL_CHILDREN)
@@ -315,7 +350,7 @@ class ThreadRunner:
             if tid:
                 return status
             computed_s = watchdog.check(thread)
-            may_spin = computed_s and (thread.spin_length or computed_s >= FIRST_EXAMINED_S)
+            may_spin = computed_s and (thread.spin_length or computed_s >= first_examined_s)
             if may_spin and watchdog.running is thread:
                 longest_loop = max(thread.spin_length, int(computed_s * EXAMINED_PER_S))
                 return spinning.detect_spin(thread, longest_loop)

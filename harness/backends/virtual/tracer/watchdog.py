@@ -19,6 +19,7 @@ from harness.backends.virtual.kernel.limits import check_limits
 from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.kernel.x86_64 import NAMES, NUMBERS
 from harness.backends.virtual.messages import Unsupported
+from harness.backends.virtual.runtimes.java_agent import is_java_launcher
 from harness.backends.virtual.runtimes.record import Runtimes
 
 TICK_S = 0.02
@@ -179,7 +180,9 @@ class Watchdog:
     def _abort_if_stuck(self, thread: Thread, stretch: _Stretch, usage: _Usage) -> None:
         if usage.processor_s - stretch.at_last_growth.processor_s > self._max_compute_s:
             what = f"computed for {self._max_compute_s:g} s without a system call"
-            if thread.machine.virtual.processors > 1 and len(thread.process.threads) > 1:
+            if thread.machine.virtual.busy_waits and is_java_launcher(thread.process):
+                what += ". If it busy-waits for another thread, start java with -Xbatch"
+            elif thread.machine.virtual.processors > 1 and len(thread.process.threads) > 1:
                 what += (
                     ". Only one thread runs at a time, so if it busy-waits for another, try processors = (1,) in your "
                     "system"
@@ -203,7 +206,7 @@ class Watchdog:
         calls = thread.machine.supervisor.log.calls_since(thread, times_ns[MAX_SPINS // 2])
         if calls <= _SCHEDULING_CALLS:  # otherwise it does its work between the spins, as with a spin lock
             self.report_loop(thread, what)
-        self.abort_run(thread, f"{what}. Make that loop sleep or wait")
+        self.abort_run(thread, f"{what}. Make that loop sleep or wait, or set busy_waits = True in your system")
 
     def count_busy_calls(self, thread: Thread, now_ns: int) -> None:
         """Call this when a thread has made many calls without blocking. Raises Looping if time hardly passes."""
