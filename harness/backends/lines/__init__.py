@@ -8,6 +8,7 @@ cache.py      keeps tables on disk
 elf.py        a small ELF reader, which the tracer uses too
 go_table.py   Go's own table of functions and lines, which stripped binaries keep
 go.py         selects the system's functions and lines from it
+              (go_statements.py finds where each line begins)
 dwarf.py      the line table of C, C++ and Rust
 leb128.py     the integers in both tables
 symbols.py    function names and entry addresses

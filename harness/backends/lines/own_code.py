@@ -139,6 +139,17 @@ def is_in_go_project(package: str, main: list[str]) -> bool:
     return any(f"{package}/".startswith(f"{_repository(path)}/") for path in (*main, "main"))
 
 
+def is_local_go_package(package: str, directory: str) -> bool:
+    """Whether this is a package such as ``paxos`` in $GOPATH/src/paxos, or one that is imported by a relative path.
+
+    No module names it as part of the project. But without a host in its path, it was not downloaded either.
+    """
+    has_host = "." in package.partition("/")[0]
+    if not package or has_host or is_go_standard_library(package) or "/vendor/" in package:
+        return False
+    return package.startswith("_/") or f"/{directory}".endswith(f"/{package}")
+
+
 def is_go_standard_library(package: str) -> bool:
     return bool(_GO_STANDARD_LIBRARY.fullmatch(package))
 

@@ -58,7 +58,7 @@ def _own_cache(tmp_path, monkeypatch):
 
 def build_in(folder, files, *commands):
     for name, text in files.items():
-        (folder / name).parent.mkdir(exist_ok=True)
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(text)
     for command in commands:
         if not shutil.which(command.split()[0]):
@@ -251,3 +251,16 @@ def test_code_under_test_is_told_apart_from_interpreters_and_generic_libraries()
     assert OwnCode(include="libraft").has_library("/usr/lib/libraft.so.2", "/bin/python3")
     assert own.has_file("/home/me/.cargo/registry/src/index/openraft-0.9/src/lib.rs")
     assert not own.has_file("/home/raft/.cargo/registry/src/index/tokio-1.0/src/lib.rs")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("path", ["ledger", "../ledger"])
+def test_go_packages_without_a_module_are_own_code(build, tmp_path, monkeypatch, path):
+    monkeypatch.setenv("GO111MODULE", "off")
+    monkeypatch.setenv("GOPATH", str(tmp_path if path == "ledger" else tmp_path / "elsewhere"))
+    files = {
+        "src/ledger/log.go": GO.replace("package main", "package ledger").replace("main()", "Run()"),
+        "src/node/main.go": f'package main\nimport "{path}"\nfunc main() {{ ledger.Run() }}\n',
+    }
+    table = table_of(build(files, "go build -ldflags=-s -o server ./src/node"))
+    assert {Path(file).name for file in table.outline.files} == {"log.go", "main.go"}
