@@ -312,7 +312,8 @@ def _causes_and_cost(runner: Runner, run: Path) -> tuple[Results | None, float]:
 def _finish(ledger: Ledger, result: CampaignResult, *, has_error: bool) -> None:
     store = ledger.store
     ledger.crash_tests.drop_images()
-    store.clear_scratch(keep_records=has_error)  # on a full disk, this may make room for the commit
+    shown = " ".join(group.first.sentence for group in result.undecided)
+    store.clear_scratch(keep_records=has_error, messages=shown)  # on a full disk, this may make room for the commit
     store.sync_all_with_next_commit()
     ledger.commit(result)
     store.export_documents()

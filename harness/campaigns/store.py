@@ -135,12 +135,19 @@ class CampaignStore:
         with self._noting_errors(ROWS):
             self._database.export_logs()
 
-    def clear_scratch(self, *, keep_records: bool) -> None:
-        """``keep_records``: an error message may refer to the logs of an unfinished run."""
+    def clear_scratch(self, *, keep_records: bool, messages: str = "") -> None:
+        """``keep_records``: an error message may refer to the logs of an unfinished run.
+
+        Without it, only the runs that ``messages`` names are kept.
+        """
         for path in list(self._unwritten):
             self._write(path, self._unwritten[path])
-        if not keep_records or self.is_full() or not any(self.scratch.glob("run-*")):
+        kept = {run for run in self.scratch.glob("run-*") if keep_records or run.name in messages}
+        if not kept or self.is_full():
             shutil.rmtree(self.scratch, ignore_errors=True)
+        elif not keep_records:
+            for directory in set(self.scratch.iterdir()) - kept:
+                shutil.rmtree(directory, ignore_errors=True)
 
     def close(self) -> None:
         self._database.close()

@@ -238,6 +238,21 @@ def test_run_without_a_result_is_kept_and_the_campaign_goes_on(tmp_path, error):
     assert load_plan(Path(group.directory, "plan.json")).seed == 1
 
 
+class StartsOnlyOnce(BugModel):
+    def attempt(self, plan, scratch, **options):
+        if plan.seed == 0:
+            return super().attempt(plan, scratch, **options)
+        logs = scratch / f"run-{plan.seed}" / "logs"
+        logs.mkdir(parents=True, exist_ok=True)
+        raise UserError(f"n1 was not ready; see {logs}")
+
+
+def test_logs_that_a_start_timeout_names_are_kept(tmp_path):
+    (group,) = night(tmp_path, StartsOnlyOnce(), *[HARMLESS] * 3).undecided
+    named = Path(group.first.sentence.partition("see ")[2])
+    assert list(tmp_path.glob("campaign/2*/running/*/logs")) == [named]
+
+
 def test_finding_is_announced_only_when_a_full_disk_has_let_it_be_committed(tmp_path, monkeypatch):
     commit = CampaignDatabase.commit
     refused = []
