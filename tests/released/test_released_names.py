@@ -137,6 +137,7 @@ def test_every_old_name_in_the_table_resolves() -> None:
         pytest.param("0bcf380", marks=pytest.mark.slow),
         pytest.param("836d97cc", marks=pytest.mark.slow),
         "e597d581",
+        "15cb03db",
     ],
 )
 def test_program_written_against_a_release_still_runs(release: str, tmp_path: Path) -> None:
