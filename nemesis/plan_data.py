@@ -111,7 +111,7 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The names of Maelstrom nodes, if they are not n0, n1, …"""
     shared_localhost: bool = False
     """With `system`: `localhost` reaches whichever node has bound the port, as if all ran on one machine."""
-    roles: dict[str, int] = {}
+    roles: tuple[tuple[str, int], ...] = ()
     """With a ``Consensus``: its roles, after which the nodes are named acceptor1, acceptor2, … It is set for you.
 
     The first role has the nodes that the others leave.
@@ -501,8 +501,9 @@ def members(cluster: Cluster) -> list[tuple[str, str]]:
 
 
 def _named_by_role(cluster: Cluster) -> list[str]:
-    first, *others = cluster.roles
-    counts = cluster.roles | {first: cluster.nodes - sum(cluster.roles[role] for role in others)}
+    counts = dict(cluster.roles)
+    first, *others = counts
+    counts[first] = cluster.nodes - sum(counts[role] for role in others)
     return [f"{role}{number + 1}" for role, count in counts.items() for number in range(min(count, cluster.nodes))]
 
 

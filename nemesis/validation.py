@@ -287,7 +287,7 @@ def _until(where: str, fault: Fault, plan: Plan, members: Members) -> Iterator[s
 
 
 def _names(plan: Plan) -> Iterator[str]:
-    for role, count in plan.cluster.roles.items():
+    for role, count in plan.cluster.roles:
         if not is_name(role) or "." in role or count < 1:
             yield f"cluster.roles: {role!r} must be a name of letters, digits, '_' and '-', with at least one node"
     names = plan.cluster.names

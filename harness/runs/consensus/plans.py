@@ -31,7 +31,7 @@ def with_consensus_defaults(plan: Plan, system: Consensus, clients: int | None, 
     return replace(
         plan,
         system=replace(used, plugin=PLUGIN),
-        cluster=replace(plan.cluster, roles=dict(roles_of(system)), shared_localhost=system.shared_localhost),
+        cluster=replace(plan.cluster, roles=tuple(roles_of(system).items()), shared_localhost=system.shared_localhost),
         workload=replace(plan.workload, clients=clients or 1, rate=usual_rate if rate is None else rate, warms_up=True),
         virtual=replace(plan.virtual, typical_speeds=True, lazy_threads=True, lazy_leader=True),
         final_power_cut=False,
