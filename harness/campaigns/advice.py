@@ -34,6 +34,7 @@ class Gaps(NamedTuple):
     digest: bool = False
     delete: bool = False
     cluster_sizes: bool = False
+    votes: bool = False
 
 
 def gaps_of(plan: Plan) -> Gaps:
@@ -44,8 +45,8 @@ def gaps_of(plan: Plan) -> Gaps:
         system = system_of(plan)
     except UserError:  # the runs report it
         return Gaps()
-    if isinstance(system, Consensus):
-        return Gaps()
+    if isinstance(system, Consensus):  # it can have none of the other hooks
+        return Gaps(votes=not system.accepted)
     if trusted_names(system) and not defines_leader(system):  # an application has no replicas or snapshots of its own
         return Gaps()
     is_replicated = plan.cluster.nodes > 1 or bool(other_sizes(system))
@@ -65,6 +66,11 @@ def gaps_of(plan: Plan) -> Gaps:
 
 def advice(gaps: Gaps, memory: Memory) -> str:
     """One sentence, or "" if nothing applies."""
+    if gaps.votes:
+        return (
+            "if it is a Paxos, let acceptors print, and declare `promised` and `accepted`; "
+            "only the learners were checked, and few mistakes reach them"
+        )
     if shortened := memory.tried.get(SHORTENED):
         return (
             "mark the argument that names an independent object with `key()`, without values, which allows longer runs; "

@@ -152,8 +152,11 @@ def _gaps(result: CampaignResult) -> Iterator[str]:
         yield "all that needs a clock, such as liveness and leases, so only safety was checked"
     yield from result.untested
     untried = _untried_faults(result)
-    if main := [kind for kind in MAIN_FAULTS if kind in untried]:
+    expected = ("kill",) if result.fault_model else MAIN_FAULTS  # a fault model may rule out the others
+    if main := [kind for kind in expected if kind in untried]:
         yield f"no {joined(fault_names(main), 'or')} took effect"
+    if result.fault_model:
+        yield "faults beyond that model, and what clients read"
     search = reached(Path(result.directory))
     if search and search.avoided:
         features = [feature for feature, _runs in search.avoided]

@@ -1,8 +1,11 @@
 """A campaign asks for one hook, and only if the system lacks it and a measurement speaks for it."""
 
+from pathlib import Path
+
 from msgspec.structs import replace
 
 from harness.campaigns.advice import Gaps, advice, gaps_of
+from harness.examples.own_paxos import my_paxos
 from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.ladders import PERIODIC_WORK
@@ -35,6 +38,21 @@ def test_advice_moves_on_as_the_user_follows_it(tmp_path):
     assert "`cluster_sizes" in advised()
     text += "\n    cluster_sizes = (3,)\n"
     assert not advised()
+
+
+def test_own_paxos_is_asked_for_its_votes_until_it_declares_them(tmp_path):
+    file = tmp_path / "paxos.py"
+    learners = Path(my_paxos.__file__).read_text()
+    votes = """
+    promised = "promised (?P<ballot>.*)"
+    accepted = "accepted (?P<instance>.*) (?P<ballot>.*) (?P<value>.*)"
+"""
+    advised = []
+    for text in (learners, learners + votes):
+        file.write_text(text)
+        advised.append(advice(gaps_of(plan_for(PlanOptions(str(file), seed=1))), Memory()))
+    assert "`accepted`" in advised[0]
+    assert not advised[1]
 
 
 def test_advice_needs_a_measurement():
