@@ -27,11 +27,11 @@ from rich.table import Table
 
 from harness.checkers.histories.export import write_edn, write_native
 from harness.checkers.histories.reader import read_history
+from harness.checkers.learned_values import LearnedValues
 from harness.checkers.linearizability.check import check
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
 from harness.checkers.linearizability.models import CasRegister
 from harness.checkers.linearizability.zones import CAS, READ, WRITE, Columns, check_columns
-from harness.paxos.checkers.agreement import disagreements
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.record.rows import Command, Operation, RowWriter, read_rows
 
@@ -392,9 +392,13 @@ def command_time(path: Path, exit_code: int = 0) -> float:
 
 
 def agreement_rows(table: Table, slots: int) -> None:
-    slot = np.tile(np.arange(slots, dtype=np.int64), 5)
-    value = slot.copy()
-    row(table, "agreement, 5 learners", 5 * slots, best(lambda: disagreements(slot, value)))
+    def compare() -> None:
+        learned: LearnedValues[int, None] = LearnedValues()
+        for learner in "abcde":
+            for slot in range(slots):
+                learned.add(learner, slot, slot, None)
+
+    row(table, "agreement, 5 learners", 5 * slots, best(compare))
 
 
 def online_rows(table: Table, slots: int) -> None:
@@ -430,7 +434,7 @@ def main(quick: bool, huge: bool) -> None:
     hard_rows(table)
     zones_rows(table, 1_000_000 // scale)
     search_rows(table, 20_000 // scale)
-    agreement_rows(table, 1_000_000 // scale)
+    agreement_rows(table, 100_000 // scale)
     online_rows(table, 20_000 // scale)
     record_rows(table, 1_000_000 // scale)
     import_rows(table, 100_000 // scale)

@@ -1084,6 +1084,10 @@ NAMES: dict[str, dict[str, str]] = {
         "SAME_QUESTIONS": "paxos_impl.proposing.collector:MAX_SAME_REQUESTS",
     },
     "paxos_impl.sessions": {"KEPT_BYTES_A_SESSION": "KEPT_BYTES_PER_SESSION"},
+    "harness.paxos.checkers.agreement": {
+        "columns": "harness._compat.agreement_columns:columns",
+        "disagreements": "harness._compat.agreement_columns:disagreements",
+    },
     "reports.paxos.agreement": {
         "CELLS_AT_MOST": "MAX_CELLS",
         "LEADERSHIPS_AT_MOST": "reports.paxos.leaders:MAX_LEADERSHIPS",

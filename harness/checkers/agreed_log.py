@@ -4,12 +4,13 @@ A client's retry can put one command into several slots. Each learner therefore 
 ``seq`` that it has executed for each client, and skips any command that is not above it.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import msgspec
 
 from harness.checkers.calls import Call, OperationName
+from harness.checkers.learned_values import LearnedValues
 from harness.checkers.model import KNOWN, KeyValueModel, Outcome, shown
 from harness.record.rows import AgentEvent, Ballot, Command, client_name
 
@@ -59,6 +60,17 @@ class Replay(msgspec.Struct, frozen=True):
     """
     again: dict[int, list[Outcome]] = {}
     """For each retried read, by call index: its results at the other log positions where it was chosen."""
+
+
+def learned_slots(rows: Iterable[tuple[Learner, AgentEvent]]) -> LearnedValues[int, tuple[Learner, AgentEvent]]:
+    """Compare the values of all ``chosen`` and ``applied`` rows. They are encoded, so that 1 differs from True."""
+    decided = [(who, row) for who, row in rows if row.kind in ("chosen", "applied") and row.value is not None]
+    encode = msgspec.msgpack.Encoder().encode
+    learned: LearnedValues[int, tuple[Learner, AgentEvent]] = LearnedValues()
+    for evidence in sorted(decided, key=lambda pair: pair[1].time_ns):
+        (name, _), row = evidence
+        learned.add(name, row.slot, encode(row.value), evidence)
+    return learned
 
 
 def merge(decided: Mapping[Learner, list[AgentEvent]]) -> dict[int, Chosen]:

@@ -5,6 +5,7 @@ from typing import Generic, NamedTuple, TypeVar
 
 Instance = TypeVar("Instance", bound=Hashable)
 Evidence = TypeVar("Evidence")
+MAX_SIDES = 16
 
 
 class Learned(NamedTuple, Generic[Evidence]):
@@ -13,10 +14,16 @@ class Learned(NamedTuple, Generic[Evidence]):
     evidence: Evidence
 
 
+class Side(NamedTuple):
+    value: object
+    learners: set[str]
+
+
 class LearnedValues(Generic[Instance, Evidence]):
     """Add the values in the order in which they were learned. A learner keeps its name when it restarts."""
 
     def __init__(self) -> None:
+        self.count = 0
         self.first: dict[Instance, Learned[Evidence]] = {}
         self.conflicts: dict[Instance, Learned[Evidence]] = {}
         """The earliest value that differs from the instance's first."""
@@ -24,17 +31,31 @@ class LearnedValues(Generic[Instance, Evidence]):
         """The instances that two learners have learned. Only these are evidence of agreement."""
         self.known: dict[str, set[Instance]] = {}
         """Learner -> the instances that it has learned."""
+        self.sides: dict[Instance, list[Side]] = {}
+        """For each instance in ``conflicts``: its first few values, in the order in which they appeared."""
 
     def add(self, learner: str, instance: Instance, value: object, evidence: Evidence) -> None:
+        self.count += 1
         learned = Learned(learner, value, evidence)
         first = self.first.setdefault(instance, learned)
-        self.known.setdefault(learner, set()).add(instance)
         if first.learner != learner:
             self.compared.add(instance)
-        if first.value != value:
-            self.conflicts.setdefault(instance, learned)
+        if first.value != value and instance not in self.conflicts:
+            self.conflicts[instance] = learned
+            agreeing = {name for name, known in self.known.items() if instance in known}
+            self.sides[instance] = [Side(first.value, agreeing)]
+        if instance in self.conflicts:
+            _join_side(self.sides[instance], learner, value)
+        self.known.setdefault(learner, set()).add(instance)
 
     def missed_by(self, learner: str) -> list[Instance]:
         """The instances that only other learners have learned, the oldest first."""
         known = self.known.get(learner, set())
         return [instance for instance in self.first if instance not in known]
+
+
+def _join_side(sides: list[Side], learner: str, value: object) -> None:
+    if side := next((side for side in sides if side.value == value), None):
+        side.learners.add(learner)
+    elif len(sides) < MAX_SIDES:
+        sides.append(Side(value, {learner}))

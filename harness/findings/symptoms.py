@@ -112,13 +112,19 @@ def _without_consequences(found: Sequence[Failure]) -> list[Failure]:
             continue
         origin = distinct[origins[0]]
         if are_wrong_data(origin.symptom, symptom) and symptom not in (origin.symptom, *origin.consequences):
-            time_ns = min(origin.time_ns, failure.time_ns)
+            needs_both_lines = origin.symptom.rule == TWO_VALUES
+            time_ns = origin.time_ns if needs_both_lines else min(origin.time_ns, failure.time_ns)
             distinct[origins[0]] = replace(origin, time_ns=time_ns, consequences=(*origin.consequences, symptom))
     return distinct
 
 
 def _rank_ns(failure: Failure, failures: Sequence[Failure]) -> int:
-    """When the failure became detectable. A lost write first looks like a stale read, which is sorted after it."""
+    """When the failure became detectable. A lost write first looks like a stale read, which is sorted after it.
+
+    A disagreement counts from just before its first value, since clients may see it before a learner prints the second.
+    """
+    if failure.symptom.rule == TWO_VALUES:
+        return failure.since_ns - TOGETHER_NS
     if failure.symptom.anomaly != STALE_READ:
         return failure.time_ns
     damage = (one for one in failures if is_damage(one.symptom))

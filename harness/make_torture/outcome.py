@@ -83,7 +83,7 @@ def outcome_of_run(title: str, run: RunResult) -> Outcome:
     )
     agreement = next((check for check in results.checks if check.name == "agreement"), None)
     if agreement is not None and agreement.verdict is Verdict.PASS:
-        outcome.agreed = agreement.stats.get("slots")
+        outcome.agreed = agreement.stats.get("compared", agreement.stats.get("slots"))
 
     if failed := failure.summarize_failure(results):
         outcome.sentence = failure.statement(failed.leading)

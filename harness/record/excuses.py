@@ -89,6 +89,11 @@ RULES = {
         "some verification has compared two nodes, and the digests that were returned agree",
         is_warning=True,
     ),
+    "state/learner-behind": Rule(
+        "a healthy learner that [stops logging values](checkers.md#agreement) before the final heal",
+        "two learners were compared, and what it has logged agrees",
+        is_warning=True,
+    ),
     "outage/lasting": Rule(
         "10 s without a write beside a healthy majority, or without any success at one healthy node beside two that serve",
         "no [verification](#recovery) fails",
@@ -189,6 +194,11 @@ RULES = {
     "unchecked/invariant": Rule(
         "an invariant that had nothing to check",
         "the specification or another invariant has checked the results",
+        is_warning=True,
+    ),
+    "unchecked/log-lines": Rule(
+        "the middle of a log of over 16 MB, which no pattern has read",
+        "each pattern has checked lines that were kept",
         is_warning=True,
     ),
     "unknown/operation": Rule(

@@ -6,6 +6,7 @@ clock of the recorded rows. The *run's clock* is the same minus ``started_ns``.
 
 from collections.abc import Iterable
 from enum import StrEnum
+from itertools import chain
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -109,12 +110,21 @@ class CheckResult(msgspec.Struct, frozen=True, omit_defaults=True):
     """What the check let pass, by rule."""
 
 
+def is_disagreement(violation: Violation) -> bool:
+    """Whether two learners have logged different values. Wrong answers and crashes usually follow from that."""
+    return violation.rule == "agreement/two-values" and bool(violation.anomaly)
+
+
 def leading_violation(checks: Iterable[CheckResult]) -> Violation | None:
     """The violation that a summary starts with.
 
-    It is the first violation of a check, preferably one that names an anomaly. A crash before it takes its place.
+    It is a disagreement, if there is one. Otherwise it is the first violation of a check, preferably one that names an
+    anomaly, and a crash before it takes its place.
     """
-    firsts = [check.violations[0] for check in checks if check.violations]
+    failed = [check.violations for check in checks if check.violations]
+    if disagreement := next(filter(is_disagreement, chain(*failed)), None):
+        return disagreement
+    firsts = [violations[0] for violations in failed]
     leading = min(firsts, key=lambda violation: not violation.anomaly, default=None)
     if leading is None:
         return None

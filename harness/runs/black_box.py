@@ -33,7 +33,15 @@ from harness.systems import declared
 from harness.systems.container import image_digests
 from harness.systems.error_handlers import may_swallow_errors
 from harness.systems.extras import with_extras
-from harness.systems.hooks import has_hook, images_of, services_of, specifications_of, trusted_names, undoing_actions
+from harness.systems.hooks import (
+    has_hook,
+    images_of,
+    roles_of,
+    services_of,
+    specifications_of,
+    trusted_names,
+    undoing_actions,
+)
 from harness.systems.requirements import check_server_version, check_workload_settings
 from harness.systems.resolve import is_bundled, system_of, system_used
 from harness.systems.trusted import trust_in, trusted_programs
@@ -153,6 +161,8 @@ class BlackBoxProcedure:
         check_targets(plan, self._system, self._backend.cluster)
         if quorums := declared.quorums_of(self._system, self._backend.cluster):
             self._run.note(declared.QUORUM_NOTE, (), {"quorums": quorums})
+        if self._system.agreement and roles_of(self._system):
+            self._run.note(declared.ROLES_NOTE, (), {node.name: node.role for node in self._backend.cluster.nodes})
         if trusted := trusted_programs(self._system, self._backend.cluster):
             self._run.note(declared.TRUSTED_NOTE, (), dict(trusted))
         if plan.workload.patient and (trusted or any(service.restart for service in services_of(self._system))):

@@ -41,7 +41,7 @@ class EarlyChecks:
             _Check(crashes.check, OFTEN),
             _Check(assertions.check, OFTEN),
             _Check(stalled_majority.check_early, OFTEN),
-            _Check(log_agreement.check, SELDOM),
+            _Check(log_agreement.check_excerpt, SELDOM),
             _Check(consistency.check, SELDOM),
         ]
 
@@ -69,7 +69,7 @@ class EarlyChecks:
 
 def have_diverged(directory: Path, plan: Plan) -> bool:
     """Whether the nodes' logs contradict each other. Final reads would then take long, and show only consequences."""
-    result = guarded("", "", log_agreement.check, _so_far(directory, plan))
+    result = guarded("", "", log_agreement.check_excerpt, _so_far(directory, plan))
     return result is not None and bool(result.violations)
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from harness.systems.hooks import roles_of, trusted_names
+from harness.systems.hooks import other_sizes, roles_of, trusted_names
 from harness.systems.system import Cluster, System, defines_digest
 from nemesis import storage
 from nemesis.faults import KINDS
@@ -23,6 +23,8 @@ QUORUM_NOTE = "quorum"
 """The kind of the note that resolves ``System.quorum_sizes`` to names: ``quorums`` lists (nodes, how many are needed)."""
 TRUSTED_NOTE = "trusted"
 """The kind of the note that resolves ``System.trusted``: NODE or NODE.PROCESS -> the name under which it is trusted."""
+ROLES_NOTE = "node_roles"
+"""The kind of the note that resolves ``System.roles``: node -> its role."""
 SILENT_NOTE = "not_listening"
 """The note at the end of a run that a trusted node listens on no port, although it did before the load."""
 
@@ -38,6 +40,8 @@ class Declared(msgspec.Struct, frozen=True, omit_defaults=True):
     checkers: tuple[str, ...] = ()
     digest: bool = False
     read_only_after: tuple[str, ...] = ()
+    cluster_sizes: tuple[int, ...] = ()
+    """Without the usual size."""
 
 
 def declared_by(system: System) -> Declared:
@@ -50,6 +54,7 @@ def declared_by(system: System) -> Declared:
         checkers=tuple(checker_name(checker) for checker in system.checkers),
         digest=defines_digest(system),
         read_only_after=tuple(system.read_only_after),
+        cluster_sizes=other_sizes(system),
     )
 
 

@@ -1,28 +1,33 @@
 """The agreement view: a grid with a row for each node (*learner*) and a column for each slot of the Paxos log.
 
 It shows which slots a node knows, and where nodes differ. For other systems, the columns are the keys that an
-``agreement`` pattern finds in their logs.
+``agreement`` pattern finds in their logs, or the instances of a ``Consensus``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import pairwise
-from typing import TYPE_CHECKING, NamedTuple
+from typing import Any, NamedTuple
 
+import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from harness.checkers.blackbox.log_agreement import claims
+from harness.checkers.agreed_log import learned_slots
+from harness.checkers.blackbox.logged_values import claims, has_value, logged_values, with_role
+from harness.checkers.consensus.record import ConsensusRecord
+from harness.checkers.learned_values import LearnedValues
+from harness.record.rows import Command
+from harness.systems import consensus
+from harness.systems.declared import ROLES_NOTE
 from reports.model import RunModel
 from reports.wording import joined, value_text
 
-if TYPE_CHECKING:
-    import pandas as pd
-
 WIDTH = 900
 GUTTER = 84
+"""The least room for the learners' names."""
+CHARACTER_WIDTH = 8
+MAX_NAME_CHARACTERS = 24
 MAX_CELLS = 272
 """Cells per learner. With more slots, a cell stands for several and shows the worst state among them."""
 MAX_SLOTS = 20_000_000
@@ -66,106 +71,112 @@ class Slots:
     mismatch_total: int
     name: str = "slot"
     """The meaning of the columns: slots, or the keys of a log pattern."""
+    compared: int | None = None
+    """How many of them two learners have learned. None if only one may claim each."""
+    gutter: int = GUTTER
 
 
 def slots(model: RunModel) -> Slots | None:
     """None if no learner recorded a slot, or the slot numbers span more than ``MAX_SLOTS``."""
-    return _grid(model.learned, model.agents, model.covered, lambda value: value_text(model.values[value]))
+    if notes := model.notes(consensus.NOTE):
+        return _instances(model, msgspec.convert(notes[-1].evidence, consensus.Declaration))
+    learned = learned_slots(((item.agent, item.incarnation), item.event) for item in model.protocol)
+    if not learned.first or max(learned.first) - min(learned.first) >= MAX_SLOTS:
+        return None
+    return grid(
+        learned,
+        "slot",
+        columns=range(min(learned.first), max(learned.first) + 1),
+        labels={name: name for name in model.agents if name in learned.known},
+        describe=lambda value: value_text(msgspec.msgpack.decode(value, type=tuple[Command, ...])),
+        snapshots=model.covered,
+    )
+
+
+def _instances(model: RunModel, declared: consensus.Declaration) -> Slots | None:
+    record = ConsensusRecord(declared, model.logs, model.directory, model.started_ns)
+    if not record.values.first:
+        return None
+    return grid(record.values, "instance", _ordered_instances(record.values), {name: name for name in record.learners})
 
 
 def log_grids(model: RunModel) -> list[Slots]:
     """A grid like that of ``slots`` for each ``agreement`` log pattern of the system file that matched a line."""
-    import pandas as pd
-
+    roles = next((row.evidence for row in model.notes(ROLES_NOTE)), {})
     grids = []
     for name, pattern in model.declared.agreement.items():
-        found = claims(model.logs, pattern)
-        keys = list(dict.fromkeys(key for _, key, _ in found))
-        if all(key.isdecimal() for key in keys):
-            keys.sort(key=int)
-        columns = {key: index for index, key in enumerate(keys)}
-        ids: dict[str, int] = {}
-        rows = []
-        for line, key, value in found:
-            claimed = line.source if value is None else value  # without a value, a node claims the key for itself
-            value_id = ids.setdefault(claimed, len(ids))
-            rows.append((line.source, columns[key], value_id))
-        table = pd.DataFrame(rows, columns=["agent", "slot", "value_id"])
-        grid = _grid(
-            table,
-            sorted(set(table["agent"])),
-            snapshots={},
-            describe=list(ids).__getitem__,
-            noun=name,
-            label=keys.__getitem__,
-        )
-        if grid:
-            grids.append(grid)
+        learned = logged_values(claims(model.logs, pattern))
+        if learned.first:
+            labels = {learner: with_role(learner, roles) for learner in sorted(learned.known)}
+            found = grid(learned, name, _ordered_instances(learned), labels)
+            grids.append(found if has_value(pattern) else replace(found, compared=None))
     return grids
 
 
-def _grid(
-    table: pd.DataFrame,
-    agents: Sequence[str],
-    snapshots: Mapping[str, int],
-    describe: Callable[[int], str],
-    noun: str = "slot",
-    label: Callable[[int], int | str] = int,
-) -> Slots | None:
-    """``table``: rows of (agent, slot, value_id) in time order. ``describe`` formats a value id, ``label`` a slot.
+def _ordered_instances(learned: LearnedValues[str, Any]) -> list[str]:
+    are_numbers = all(instance.isdecimal() for instance in learned.first)
+    return sorted(learned.first, key=int) if are_numbers else list(learned.first)
 
-    ``snapshots``: the highest slot that each agent's snapshot covers. ``noun``: what a column is called.
+
+def grid(
+    learned: LearnedValues[Any, Any],
+    noun: str,
+    columns: Sequence[Any],
+    labels: Mapping[str, str],
+    describe: Callable[[Any], str] = str,
+    snapshots: Mapping[str, int] | None = None,
+) -> Slots:
+    """``columns``: the instances, each of which is called a ``noun``. ``labels``: learner -> the name of its row.
+
+    ``describe`` formats a value. ``snapshots``: the highest slot that each learner's snapshot covers.
     """
-    if table.empty:
-        return None
-    slot = table["slot"].to_numpy(np.int64)
-    first = int(slot.min())
-    last = int(slot.max())
-    size = last - first + 1
-    if size > MAX_SLOTS:
-        return None
-    value = table["value_id"].to_numpy(np.int64)
-    # This array and ``state`` have one item per column; column 0 is the slot ``first``.
-    earliest_value = np.zeros(size, dtype=np.int64)
-    earliest_value[slot[::-1] - first] = value[::-1]  # reversed, so that the earliest value of each slot wins
-    bad_slots = np.unique(slot[value != earliest_value[slot - first]])
-    names = [name for name in agents if name in set(table["agent"])]
-    per_cell = (size + MAX_CELLS - 1) // MAX_CELLS
-    learners = []
-    for name in names:
-        state = np.full(size, STATES.index("gap"), dtype=np.int8)
-        covered = snapshots.get(name, first - 1)
-        state[: max(0, covered - first + 1)] = STATES.index("snapshot")
-        learned_columns = slot[(table["agent"] == name).to_numpy()] - first
-        state[learned_columns] = STATES.index("known")
+    column_of = {instance: column for column, instance in enumerate(columns) if instance in learned.first}
+    per_cell = (len(columns) + MAX_CELLS - 1) // MAX_CELLS
+    name_characters = min(MAX_NAME_CHARACTERS, max(map(len, labels.values())))
+    gutter = max(GUTTER, CHARACTER_WIDTH * (name_characters + 2))
+    rows = []
+    for learner, label in labels.items():
+        known = learned.known.get(learner, set())
+        state = np.full(len(columns), STATES.index("gap"), dtype=np.int8)
+        if snapshots and learner in snapshots:
+            state[: max(0, snapshots[learner] - columns[0] + 1)] = STATES.index("snapshot")
+        state[[column_of[instance] for instance in known]] = STATES.index("known")
+        state[[column_of[instance] for instance in known & learned.conflicts.keys()]] = STATES.index("mismatch")
         gaps = int((state == STATES.index("gap")).sum())
-        state[np.intersect1d(bad_slots - first, learned_columns)] = STATES.index("mismatch")
-        cells = _cells(state, per_cell, first, noun, label)
-        learners.append(LearnerRow(name, cells, known=len(np.unique(learned_columns)), missing=gaps))
-    mismatches = (
-        Mismatch(label(bad), _values_in_slot(table, bad, describe)) for bad in bad_slots[:MAX_MISMATCHES].tolist()
+        rows.append(LearnerRow(label, _cells(state, per_cell, gutter, noun, columns), known=len(known), missing=gaps))
+    mismatches = []
+    for instance in sorted(learned.conflicts, key=column_of.__getitem__)[:MAX_MISMATCHES]:
+        values = [
+            (joined([label for learner, label in labels.items() if learner in side.learners]), describe(side.value))
+            for side in learned.sides[instance]
+        ]
+        mismatches.append(Mismatch(instance, tuple(values)))
+    return Slots(
+        columns[0],
+        columns[-1],
+        per_cell,
+        tuple(rows),
+        tuple(mismatches),
+        mismatch_total=len(learned.conflicts),
+        name=noun,
+        compared=len(learned.compared),
+        gutter=gutter,
     )
-    return Slots(label(first), label(last), per_cell, tuple(learners), tuple(mismatches), len(bad_slots), noun)
 
 
 def _cells(
-    state: npt.NDArray[np.int8], per_cell: int, first: int, noun: str, label: Callable[[int], int | str]
+    state: npt.NDArray[np.int8], per_cell: int, gutter: int, noun: str, columns: Sequence[Any]
 ) -> tuple[Cell, ...]:
     """Adjacent cells of the same state are merged."""
     starts = np.arange(0, len(state), per_cell)
     worst = np.maximum.reduceat(state, starts)
-    scale = (WIDTH - GUTTER) / len(worst)
+    scale = (WIDTH - gutter) / len(worst)
     edges = np.concatenate(([0], np.flatnonzero(np.diff(worst)) + 1, [len(worst)]))
     found = []
     for begin, end in pairwise(edges.tolist()):
-        low = first + begin * per_cell
-        high = min(first + end * per_cell, first + len(state)) - 1
+        low = begin * per_cell
+        high = min(end * per_cell, len(state)) - 1
         what = STATES[int(worst[begin])]
-        where = f"{noun} {label(low)}" + ("" if low == high else f" to {label(high)}")
-        found.append(Cell(GUTTER + begin * scale, max(1.0, (end - begin) * scale), what, f"{where}: {what}"))
+        where = f"{noun} {columns[low]}" + ("" if low == high else f" to {columns[high]}")
+        found.append(Cell(gutter + begin * scale, max(1.0, (end - begin) * scale), what, f"{where}: {what}"))
     return tuple(found)
-
-
-def _values_in_slot(table: pd.DataFrame, slot: int, describe: Callable[[int], str]) -> tuple[tuple[str, str], ...]:
-    groups = table[table["slot"] == slot].groupby("value_id", sort=False)["agent"]
-    return tuple((joined(agents.unique().tolist()), describe(int(str(value_id)))) for value_id, agents in groups)

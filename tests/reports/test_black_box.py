@@ -71,6 +71,7 @@ def test_the_diagram_has_the_messages_syncs_and_lines_around_the_violation(model
 def test_agreement_grid_shows_mismatches_between_values_logged_by_nodes(tmp_path: Path) -> None:
     model = load(failures.divergence(tmp_path))
     (grid,) = log_grids(model)
+    assert [check.stats["compared"] for check in model.checks if check.name == "agreement"] == [grid.compared]
     assert [(one.slot, one.values) for one in grid.mismatches] == [("17", (("n1 and n2", "same"), ("n3", "other")))]
     assert not (tmp_path / FILE).exists() and wire_diagram(model, first(model)) is None
 

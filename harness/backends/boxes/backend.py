@@ -35,6 +35,7 @@ from harness.backends.boxes.disks import Disks
 from harness.backends.boxes.folders import Folders
 from harness.backends.boxes.group_traffic import relies_on_ipv6_loopback, undelivered_kinds
 from harness.backends.boxes.host import BoxHost
+from harness.backends.boxes.log_tap import why_untapped
 from harness.backends.boxes.members import BoxedNode
 from harness.backends.boxes.messages import ClockStarted, ListSites, NodeSetup, Request, ResetNetwork, Setup, Watch
 from harness.backends.boxes.node import write_files
@@ -57,6 +58,7 @@ from harness.clients.processes import replace_node, run_load, run_probe
 from harness.errors import HarnessFault, UserError
 from harness.record import assertions
 from harness.redaction.masking import PLACEHOLDER, Mask
+from harness.systems.consensus import Consensus, log_files_of
 from harness.systems.container import containers, hostnames
 from harness.systems.containers.images.signals import signal_name
 from harness.systems.find import folder_of
@@ -139,6 +141,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
     def start(self) -> None:
         """Create the boxes and disks, and start the nodes that wait for no other. Raises BackendError."""
         require_boxes()
+        if why := why_untapped(log_files_of(self.system), has_disks=abilities().has_disks):
+            raise UserError(why)
         logs = self.directory / "logs"
         logs.mkdir(parents=True, exist_ok=True)
         (self.directory / assertions.FOLDER).mkdir(exist_ok=True)
@@ -181,6 +185,8 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             network=abilities().has_network,
             disks=abilities().has_disks,
             log_events=dict(self.system.log_events),
+            log_files=log_files_of(self.system),
+            stamp_decimals=6 if isinstance(self.system, Consensus) else 3,  # its latency comes from the logs
             secrets=secrets_of(self.plan),
             started_ns=self.started_ns,
             paths=tuple(path or os.getcwd() for path in sys.path),  # noqa: PTH109

@@ -56,6 +56,7 @@ from harness.checkers.blackbox.crashes import LOOP_NOTE
 from harness.errors import UserError
 from harness.own_files import file_of
 from harness.record import assertions
+from harness.systems.consensus import Consensus, log_files_of
 from harness.systems.container import containers, hostnames
 from harness.systems.find import located
 from harness.systems.incarnation import make_cluster, source_name
@@ -235,6 +236,8 @@ class VirtualBackend:
             working_directory=self._clients_directory(),
             nodes=tuple((machine.name, machine.address) for machine in self.machines),
             log_events=dict(self.system.log_events),
+            log_files=log_files_of(self.system),
+            lines_by_process=isinstance(self.system, Consensus),
             environment=dict(os.environ),
             trace=self._inspection.trace,
             trace_all=self._inspection.trace_all,

@@ -18,7 +18,7 @@ from harness.record import rewrites
 from harness.record.log_lines import LogFile
 from harness.record.periods import Period
 from harness.record.rows import FaultEvent
-from harness.systems.declared import NOTE, TRUSTED_NOTE, Declared
+from harness.systems.declared import NOTE, ROLES_NOTE, TRUSTED_NOTE, Declared
 from harness.workloads.answers import is_unreadable
 from nemesis.children import HIT
 from nemesis.faults import KINDS, Trait, kinds_with
@@ -92,6 +92,16 @@ def declared(case: Case) -> Declared:
 def trusted(case: Case) -> dict[str, str]:
     """NODE or NODE.PROCESS -> the name under which it is trusted."""
     return note(case, TRUSTED_NOTE)
+
+
+def tested_nodes(case: Case) -> list[str]:
+    names = trusted(case)
+    return [node for node in case.roster.names if node not in names]
+
+
+def node_roles(case: Case) -> dict[str, str]:
+    """Node -> role, if the system declares ``roles`` and ``agreement``."""
+    return note(case, ROLES_NOTE)
 
 
 def tested_logs(case: Case) -> list[LogFile]:

@@ -11,35 +11,36 @@ Rules
 * agreement/states-differ: after the faults are healed, `digest` returns the same value for all nodes.
 """
 
-import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from functools import partial
+from itertools import islice
+from os.path import commonprefix
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
 from harness.checkers.blackbox.disk_faults import damages
-from harness.checkers.blackbox.facts import declared
+from harness.checkers.blackbox.facts import declared, node_roles, tested_logs, tested_nodes
+from harness.checkers.blackbox.lagging_learners import lags
+from harness.checkers.blackbox.logged_values import (
+    Claim,
+    LoggedValues,
+    claims,
+    has_agent,
+    has_value,
+    logged_values,
+    with_role,
+)
 from harness.checkers.blackbox.state_digests import MAX_VALUE_LENGTH, compare_digests
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.recording import Recording, listed, seconds, shortened
 from harness.record.excuses import Excuse
-from harness.record.log_lines import LogLine, Logs
+from harness.record.log_lines import LONGEST_WHOLE_LINE, LogLine
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
-from harness.systems.declared import groups
 
 NAME = "agreement"
 ABOUT = "Values that nodes log agree or never decrease, and their state digests are equal after healing."
-
-
-class Claim(NamedTuple):
-    """A log line that matches a pattern, with the text of the pattern's groups ``key`` and ``value``."""
-
-    line: LogLine
-    key: str
-    value: str | None
-    """None if the pattern has no such group."""
+MAX_NAMED_LAGS = 5
 
 
 class _Reading(NamedTuple):
@@ -54,95 +55,193 @@ class _NotANumber(Exception):
     pass
 
 
-def claims(logs: Logs, pattern: str) -> list[Claim]:
-    """The nodes' log lines that match one pattern, ordered by time."""
-    compiled = re.compile(pattern)
-    keys = groups(compiled, "key")
-    values = groups(compiled, "value")
-    return [
-        Claim(line, _joined(match, keys), _joined(match, values) if values else None)
-        for line, match in logs.search(compiled)
-    ]
-
-
-def _joined(match: re.Match[str], names: list[str]) -> str:
-    return " ".join([match[name] or "" for name in names]).strip()
-
-
 def check(case: Case) -> CheckResult | None:
     """Check each pattern that the system declares, and its digests. Returns None if it declares neither."""
-    settings = declared(case)
-    run = Recording(case)
-    violations: list[Violation] = []
-    excused: list[Excuse] = []
-    matched: Counter[str] = Counter()
-    gaps: list[str] = []  # the reasons why the check cannot pass
-    for patterns, find_violations in (
-        (settings.agreement, _conflicts),
-        (settings.never_decreases, partial(_decreases, case, excused, across_restarts=True)),
-        (settings.never_decreases_until_restart, partial(_decreases, case, excused, across_restarts=False)),
-    ):
-        for name, pattern in patterns.items():
-            matches = claims(case.logs, pattern)
-            matched[name] += len(matches)
-            try:
-                violations += find_violations(run, name, matches)
-            except _NotANumber as error:
-                gaps.append(f"the pattern {name!r} captured {error}, which is not a number")
-    if not matched and not settings.digest:
-        return None
-    violations.sort(key=lambda violation: violation.time_ns)
-    parts = [f"{name}: {count:,} matched" for name, count in matched.items()]
-    if settings.digest:
-        digests = compare_digests(case)
-        if digests.violation:
-            violations.append(digests.violation)
-        if digests.gap:
-            gaps.append(digests.gap)
-        parts.append(digests.summary)
-        excused += digests.excused
-    elif not any(matched.values()) and len(run.nodes) > 1:  # a single node often holds no elections
-        gaps.append(f"no log line matched {listed([repr(name) for name in matched])}; compare the patterns with logs/")
-    stats: dict[str, Any] = {"matched_lines": dict(matched)}
-    if gaps and not violations:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, summary=gaps[0], violations=(), stats=stats, about=ABOUT)
-    compared = sum(count > 0 for count in matched.values())
-    total = len(matched)
-    if settings.digest:
-        compared += 1
-        total += 1
-    coverage = Coverage(compared, total, "invariants", why="no log line matched", optional=True)
-    summary = f"no conflict ({'; '.join(parts)})"
-    return conclude(NAME, ABOUT, case, (), violations, summary, stats, coverage, excused)
+    return _Check(case, is_whole_run=True).result()
 
 
-def _conflicts(run: Recording, name: str, matches: Iterable[Claim]) -> Iterator[Violation]:
-    """One violation for each key that has two values. A line without a value claims the key for its own node."""
-    first: dict[str, tuple[LogLine, str]] = {}
-    reported: set[str] = set()
-    for line, key, logged in matches:
-        value = line.source if logged is None else logged
-        before, known = first.setdefault(key, (line, value))
-        if known == value or key in reported:
-            continue
-        reported.add(key)
-        what = f"{name} {key}".strip()
-        old = shortened(known, MAX_VALUE_LENGTH)
-        new = shortened(value, MAX_VALUE_LENGTH)
-        if logged is None:
-            text = f"{old} (at {seconds(before.time_ns)}) and {new} (at {seconds(line.time_ns)}) both claimed `{what}`"
-            violation = run.violation(text, before, line, rule="agreement/two-claims", anomaly="Split brain")
+def check_excerpt(case: Case) -> CheckResult | None:
+    """Like ``check``, for a part of a run. There, a pattern may find nothing to compare, and a learner may lag."""
+    return _Check(case, is_whole_run=False).result()
+
+
+class _Check:
+    """Collects the outcome of each *invariant*: a pattern, or the digests."""
+
+    def __init__(self, case: Case, *, is_whole_run: bool) -> None:
+        self._case = case
+        self._is_whole_run = is_whole_run
+        self._run = Recording(case)
+        self._settings = declared(case)
+        self._roles = node_roles(case)
+        self._is_one_node = len(tested_nodes(case)) < 2
+        self._violations: list[Violation] = []
+        self._excused: list[Excuse] = []
+        self._matched: Counter[str] = Counter()
+        self._instances = 0
+        self._compared = 0
+        self._tested: list[str] = []
+        """A summary of each invariant that has checked something."""
+        self._untested: list[str] = []
+        """The same for each that had nothing to check by design."""
+        self._gaps: list[str] = []
+        """The reasons why the check cannot pass."""
+
+    def result(self) -> CheckResult | None:
+        settings = self._settings
+        for name, pattern in settings.agreement.items():
+            compare = self._compare_values if has_value(pattern) else self._compare_claims
+            compare(name, pattern)
+        for name, pattern in settings.never_decreases.items():
+            self._compare_numbers(name, pattern, across_restarts=True)
+        for name, pattern in settings.never_decreases_until_restart.items():
+            self._compare_numbers(name, pattern, across_restarts=False)
+        self._violations.sort(key=lambda violation: violation.time_ns)
+        if self._matched:
+            self._excused += _truncations(self._case)
+        if settings.digest:
+            self._compare_digests()
+        return self._conclude() if self._matched or settings.digest else None
+
+    def _conclude(self) -> CheckResult:
+        stats: dict[str, Any] = {"matched_lines": dict(self._matched), "compared": self._compared}
+        if self._gaps and not self._violations:
+            return CheckResult(NAME, Verdict.INCONCLUSIVE, self._gaps[0], stats=stats, about=ABOUT)
+        parts = self._tested + self._untested
+        if self._compared:
+            coverage = Coverage(self._compared, self._instances, "instances")
         else:
-            restarted = line.source == before.source and line.incarnation != before.incarnation
-            again = " after a restart" if restarted else ""
-            text = (
-                f"{before.source} logged {what} as `{old}` at {seconds(before.time_ns)}, "
-                f"but {line.source} logged it as `{new}` at {seconds(line.time_ns)}{again}"
+            why = "; ".join(self._untested)
+            coverage = Coverage(len(self._tested), len(parts), "invariants", why=why, optional=True)
+        summary = f"no conflict ({'; '.join(parts)})"
+        return conclude(NAME, ABOUT, self._case, (), self._violations, summary, stats, coverage, self._excused)
+
+    def _nothing_checked(self, why: str, *, by_design: bool) -> None:
+        if by_design or not self._is_whole_run:
+            self._untested.append(why)
+        else:
+            self._gaps.append(why)
+
+    def _read(self, name: str, pattern: str, *, may_be_absent: bool) -> list[Claim]:
+        logs = self._case.logs
+        matches = claims(logs, pattern)
+        self._matched[name] += len(matches)
+        if logs.overlong_lines(pattern):
+            self._gaps.append(
+                f"a line that matches {name!r} is longer than {LONGEST_WHOLE_LINE >> 20} MiB, and was not compared; "
+                "print a hash of the value"
             )
-            violation = run.violation(text, before, line, rule="agreement/two-values", anomaly="Divergence")
-        yield replace(violation, values=(old, new), details={"pattern": name, "key": key})
-        if len(reported) > MAX_VIOLATIONS:
-            return
+        if not matches:
+            why = f"no log line matched {name!r}; compare the pattern with logs/"
+            self._nothing_checked(why, by_design=may_be_absent)
+        return matches
+
+    def _compare_values(self, name: str, pattern: str) -> None:
+        is_smallest_size = self._is_one_node and 1 in self._settings.cluster_sizes
+        learned = logged_values(self._read(name, pattern, may_be_absent=is_smallest_size))
+        self._violations += (self._two_values(name, key, learned) for key in _disputed(learned))
+        self._instances += len(learned.first)
+        self._compared += len(learned.compared)
+        if learned.compared:
+            self._tested.append(", ".join([f"{name}: {len(learned.compared):,} compared", *self._lags(name, learned)]))
+        elif len(learned.known) > 1:
+            why = f"no two learners logged the same {name}; if only one may, remove the pattern's group `value`"
+            self._nothing_checked(why, by_design=False)
+        elif learned.known:
+            (learner,) = learned.known
+            why = f"only {with_role(learner, self._roles)} logged {name!r}, so no two learners were compared"
+            if not is_smallest_size:
+                why += "; print it in every learner, and tell those of one node apart with a group `agent`"
+            self._nothing_checked(why, by_design=is_smallest_size or (self._is_one_node and not has_agent(pattern)))
+
+    def _lags(self, name: str, learned: LoggedValues) -> list[str]:
+        """Describe the learners that lack values, and warn of those that have stopped."""
+        if not self._is_whole_run:
+            return []
+        found = sorted(lags(self._case, learned), key=lambda lag: not lag.has_stopped)
+        if stopped := [lag.text for lag in found[:MAX_NAMED_LAGS] if lag.has_stopped]:
+            text = f"a learner does not catch up on {name!r}: at the end, {listed(stopped)}"
+            self._excused.append(Excuse("state/learner-behind", text))
+        texts = [lag.text for lag in found[:MAX_NAMED_LAGS]]
+        if len(found) > len(texts):
+            texts.append(f"{len(found) - len(texts)} more lack some")
+        return texts
+
+    def _compare_claims(self, name: str, pattern: str) -> None:
+        has_no_rival = self._is_one_node and not has_agent(pattern)  # it may then hold no elections
+        learned = logged_values(self._read(name, pattern, may_be_absent=has_no_rival))
+        self._violations += (self._two_claims(name, key, learned) for key in _disputed(learned))
+        if has_no_rival and len(learned.known) == 1:
+            self._untested.append(f"only one node could claim {name!r}")
+        elif learned.known:
+            self._tested.append(f"{name}: {learned.count:,} matched")
+
+    def _compare_numbers(self, name: str, pattern: str, *, across_restarts: bool) -> None:
+        matches = self._read(name, pattern, may_be_absent=self._is_one_node)
+        try:
+            self._violations += _decreases(self._case, self._excused, self._run, name, matches, across_restarts)
+        except _NotANumber as error:
+            self._gaps.append(f"the pattern {name!r} captured {error}, which is not a number")
+        if matches:
+            self._tested.append(f"{name}: {len(matches):,} matched")
+
+    def _compare_digests(self) -> None:
+        digests = compare_digests(self._case)
+        if digests.violation:
+            self._violations.append(digests.violation)
+        if digests.gap:
+            self._gaps.append(digests.gap)
+        self._excused += digests.excused
+        if len(self._run.nodes) > 1:
+            self._tested.append(digests.summary)
+        else:
+            self._untested.append("the digest of a single node cannot be compared")
+
+    def _two_claims(self, name: str, key: str, learned: LoggedValues) -> Violation:
+        first, _, before = learned.first[key]
+        second, _, line = learned.conflicts[key]
+        what = f"{name} {key}".strip()
+        text = (
+            f"{with_role(first, self._roles)} (at {seconds(before.time_ns)}) and "
+            f"{with_role(second, self._roles)} (at {seconds(line.time_ns)}) both claimed `{what}`"
+        )
+        violation = self._run.violation(text, before, line, rule="agreement/two-claims", anomaly="Split brain")
+        return replace(violation, values=(first, second), details={"pattern": name, "key": key})
+
+    def _two_values(self, name: str, key: str, learned: LoggedValues) -> Violation:
+        first, first_value, before = learned.first[key]
+        second, second_value, line = learned.conflicts[key]
+        old, new = contrasted(str(first_value), str(second_value), MAX_VALUE_LENGTH)
+        what = f"{name} {key}".strip()
+        restarted = line.source == before.source and line.incarnation != before.incarnation
+        again = " after a restart" if restarted else ""
+        text = (
+            f"{with_role(first, self._roles)} logged {what} as `{old}` at {seconds(before.time_ns)}, "
+            f"but {with_role(second, self._roles)} logged it as `{new}` at {seconds(line.time_ns)}{again}"
+        )
+        violation = self._run.violation(text, before, line, rule="agreement/two-values", anomaly="Divergence")
+        return replace(violation, values=(old, new), details={"pattern": name, "key": key})
+
+
+def _disputed(learned: LoggedValues) -> Iterator[str]:
+    return islice(learned.conflicts, MAX_VIOLATIONS + 1)
+
+
+def contrasted(one: str, other: str, limit: int) -> tuple[str, str]:
+    """Shorten two values so that their first difference stays visible."""
+    shared = len(commonprefix([one, other]))  # noqa: RUF071 (they are no paths)
+    if shared >= limit:
+        begin = shared - limit // 2
+        one = f"…{one[begin:]}"
+        other = f"…{other[begin:]}"
+    return shortened(one, limit), shortened(other, limit)
+
+
+def _truncations(case: Case) -> Iterator[Excuse]:
+    for file in tested_logs(case):
+        if file.is_truncated:
+            text = f"the middle of {file.source}'s log was not kept or compared; print less, or shorten the run"
+            yield Excuse("unchecked/log-lines", text)
 
 
 def _decreases(
@@ -153,11 +252,12 @@ def _decreases(
     A decrease that damage to the node's files explains is added to ``excused``.
     """
     last: dict[tuple[str, int, str], _Reading] = {}
-    for line, key, value in matches:
+    for claim in matches:
+        line, key, value, _ = claim
         if not value:
             continue
         incarnation = 0 if across_restarts else line.incarnation
-        owner = (line.source, incarnation, key)
+        owner = (claim.learner, incarnation, key)
         numbers = tuple(map(_number, value.split()))
         now = _Reading(line, value, numbers)
         previous = last.get(owner, now)
@@ -168,7 +268,7 @@ def _decreases(
         restarted = line.incarnation != before.incarnation
         subject = f"{name} {key}".strip()
         text = (
-            f"{subject} on {line.source} fell from {previous.text} (at {seconds(before.time_ns)}) "
+            f"{subject} on {claim.learner} fell from {previous.text} (at {seconds(before.time_ns)}) "
             f"to {value} (at {seconds(line.time_ns)}){' after a restart' if restarted else ''}"
         )
         losses = damages(case, line.node, case.started_ns + line.time_ns)

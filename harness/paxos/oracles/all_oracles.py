@@ -199,6 +199,10 @@ class OnlineOracles:
         """How many slots some learner has learned a value for."""
         return len(self._decisions.chosen)
 
+    def compared_slots(self) -> int:
+        """How many slots two learners have learned."""
+        return len(self._decisions.compared)
+
     def positions(self) -> dict[int, tuple[int, int]]:
         """For each agent, its incarnation and the last slot that its state includes."""
         progress_of = self._decisions.progress_of.items()

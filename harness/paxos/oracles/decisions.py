@@ -88,6 +88,8 @@ class Decisions(BaseOracle):
         self.votes = votes
         self.chosen: dict[int, tuple[Any, int, int]] = {}
         """Slot -> (value, agent, incarnation) of the first learner."""
+        self.compared: set[int] = set()
+        """As in ``LearnedValues``, which would slow the simulator down: the slots that two learners have learned."""
         self.outcome: dict[int, tuple[Any, int]] = {}
         """Slot -> (outcome, agent) of the first learner that applied it."""
         self.state: dict[int, tuple[Any, int]] = {}
@@ -125,7 +127,9 @@ class Decisions(BaseOracle):
         else:
             if slot in self.unchecked:
                 self.durable.learned(agent, time_ns, ballot, slot, value)
-            known_value, _, _ = known
+            known_value, first_learner, _ = known
+            if first_learner != agent:
+                self.compared.add(slot)
             if known_value is not value and known_value != value:
                 self.votes.learned(agent, time_ns, ballot, slot, value)
                 self._report_conflict("decision/two-values", "learns", agent, inc, time_ns, slot, value)

@@ -30,7 +30,11 @@ from nemesis.port import Evidence
 if TYPE_CHECKING:  # the backend can be imported only on Linux
     from harness.backends.virtual.backend import VirtualBackend
 
-CHECKS = entries((lost_writes, consistency, eventually, log_agreement, assertions, crashes, recovery))
+CHECKS = [
+    *entries((lost_writes, consistency, eventually)),
+    (log_agreement.NAME, log_agreement.ABOUT, log_agreement.check_excerpt),
+    *entries((assertions, crashes, recovery)),
+]
 """The others need the whole record of a run."""
 LEAST_NS = 150 * MILLISECOND
 

@@ -136,7 +136,7 @@ class Simulation:
             situations=observer.oracles.situations.all_reached() if self.situations is None else self.situations,
             remark=remark,
             unstarted=self.clients.unstarted.notes(self.loop.now_ns),
-            slots=observer.oracles.learned_slots(),
+            slots=observer.oracles.compared_slots(),
             service_return=self._service_return,
         )
 

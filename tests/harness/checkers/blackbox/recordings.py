@@ -43,6 +43,7 @@ class Run:
         self.history: list[Operation] = []
         self.rows: list[FaultEvent] = []
         self.faults: list[Fault] = []
+        self.nodes = len(NODES)
         self.timing = Plan().timing
         self.settle_ns = Plan().settle_ns
         (directory / "logs").mkdir(parents=True)
@@ -89,7 +90,7 @@ class Run:
 
     def case(self) -> Case:
         plan = Plan(
-            cluster=Cluster(deployment="system"),
+            cluster=Cluster(deployment="system", nodes=self.nodes),
             system=self.system,
             faults=tuple(self.faults),
             duration_ns=20 * 10**9,

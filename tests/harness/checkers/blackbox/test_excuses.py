@@ -511,6 +511,7 @@ def test_every_excuse_is_tested():
     tested |= {"outage/broken-dependency"}  # in test_dependencies.py
     tested |= {"outage/late", "outage/refused-key", "outage/damaged-key"}  # in conformance/test_audit.py, like the next
     tested |= {"error/without-fault", "unchecked/changes", "unchecked/invariant"}
+    tested |= {"state/learner-behind", "unchecked/log-lines"}  # in test_log_agreement.py
     tested.add("unchecked/role")  # a campaign makes it; see virtual/requests/test_generated.py
     assert tested == {rule for rule in RULES if not rule.startswith("paxos/")}
 

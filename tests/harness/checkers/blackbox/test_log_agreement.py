@@ -1,16 +1,24 @@
 """Log patterns that must agree or never decrease, and state digests."""
 
+import random
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from harness.checkers.blackbox import log_agreement
 from harness.clients import digests
+from harness.failures.reproducing.recorded_runner import RecordedRunner
+from harness.record.log_lines import ABRIDGED, LEFT_OUT
 from harness.record.results import Verdict
+from harness.systems.declared import ROLES_NOTE
 from harness.systems.system import Cluster, Node, System
 from tests.harness.checkers.blackbox.recordings import NODES, Run
 
 PATTERNS = r"agreement = {'entry': r'^applied (?P<key>\d+): (?P<value>.*)\n', 'leader': r'leads term (?P<key>\d+)'}"
+ENTRY = r"agreement = {'entry': r'applied (?P<key>\d+): (?P<value>.*)'}"
+AGENTS = ENTRY.replace("applied", r"(?P<agent>\w+) applied")
+LEADER = r"agreement = {'leader': r'leads term (?P<key>\d+)'}"
 DIGEST = "def digest(self, node, cluster): ..."
 
 
@@ -33,6 +41,7 @@ def test_nodes_must_log_the_same_value_for_each_key(
 ) -> None:
     run = Run(tmp_path, PATTERNS)
     run.log(1, "n1", "leads term 1\napplied 7: abc")
+    run.log(1, "n3", "applied 7: abc")
     run.log(2, node, text, incarnation, end)
     assert run.rules("agreement") == rules
     assert run.results().verdict is (Verdict.FAIL if rules else Verdict.PASS)
@@ -99,3 +108,110 @@ def test_lagging_node_gets_time_to_converge_and_digest_order_is_ignored() -> Non
     found = next(evidence for agreed, evidence in comparison.rounds([0]) if agreed)
     assert found["digests"]["n1"] == found["digests"]["n2"]
     assert not found["errors"]
+
+
+@pytest.mark.parametrize(
+    ("system", "nodes", "printed", "outcome"),
+    [
+        (ENTRY, 3, ["applied 1: a", "applied 1: a"], "PASS"),
+        (ENTRY, 3, ["applied 1: a\napplied 1: a"], "INCONCLUSIVE"),
+        (ENTRY, 3, ["applied 1: a", "applied 2: a"], "INCONCLUSIVE"),
+        (ENTRY, 3, ["applied 1: a", "applied 1: a", f"applied 1: a{ABRIDGED}a"], "INCONCLUSIVE"),
+        (f"{ENTRY}\n    {DIGEST}", 3, ["Applied 1: a", "Applied 1: b"], "INCONCLUSIVE"),
+        (PATTERNS, 3, ["leads term 1"], "INCONCLUSIVE"),
+        (PATTERNS, 3, ["applied 1: a", "applied 1: a"], "INCONCLUSIVE"),
+        (LEADER, 3, ["leads term 1"], "PASS"),
+        (LEADER, 1, ["leads term 1"], "not tested"),
+        (LEADER, 1, [], "not tested"),
+        (DIGEST, 1, [], "not tested"),
+        (ENTRY, 1, ["Applied 1: a"], "INCONCLUSIVE"),
+        (f"{ENTRY}; cluster_sizes = (1, 3)", 1, [], "not tested"),
+        (f"{ENTRY}; cluster_sizes = (1, 3)", 3, [], "INCONCLUSIVE"),
+        (ENTRY, 1, ["applied 1: a"], "not tested"),
+        (ENTRY, 1, ["applied 1: a\napplied 1: b"], "FAIL"),
+        (AGENTS, 1, ["L1 applied 1: a\nL1 applied 1: a"], "INCONCLUSIVE"),
+        (AGENTS, 1, ["L1 applied 1: a\nL2 applied 1: a"], "PASS"),
+    ],
+)
+def test_agreement_passes_only_if_every_pattern_has_compared(tmp_path, system, nodes, printed, outcome):
+    run = Run(tmp_path, system)
+    run.nodes = nodes
+    run.note(22, "digests", digests=dict.fromkeys(NODES[:nodes], "same"), errors={}, stable=True, waited_s=0)
+    for node, text in zip(NODES, printed, strict=False):
+        run.log(1, node, text)
+    check = run.check("agreement")
+    assert ("not tested" if check.not_tested else check.verdict) == outcome
+
+
+def test_crash_test_needs_no_line_of_its_own(tmp_path):
+    assert log_agreement.check_excerpt(Run(tmp_path, PATTERNS).case()).verdict is Verdict.PASS
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_verdict_and_campaign_count_the_instances_of_two_learners(tmp_path, seed):
+    draw = random.Random(seed)
+    run = Run(tmp_path, AGENTS)
+    learners = {}
+    for second in range(draw.choice((2, 15))):
+        node = draw.choice(NODES[:2])
+        agent = draw.choice("ab")
+        key = draw.randrange(8)
+        run.log(second, node, f"{agent} applied {key}: v{key}", incarnation=1 + second // 5)
+        learners.setdefault(key, set()).add((node, agent))
+    compared = sum(len(names) > 1 for names in learners.values())
+    check = run.check("agreement")
+    assert check.stats["compared"] == compared == RecordedRunner("boxes").read(run.results(), tmp_path).slots
+    assert check.verdict is (Verdict.PASS if compared else Verdict.INCONCLUSIVE)
+    assert not compared or (check.coverage.checked, check.coverage.total) == (compared, len(learners))
+
+
+@pytest.mark.parametrize(
+    ("role", "keys", "named", "warns"),
+    [
+        ("learner", (1, 2, 22), "", False),
+        ("learner", (1, 22), "learner n3 skipped 1", False),
+        ("learner", (1, 2), "learner n3 is 1 behind", False),
+        ("learner", (1,), "learner n3 is 2 behind", True),
+        ("learner", (), "learner n3 is 3 behind", True),
+        ("acceptor", (), "", False),
+    ],
+)
+def test_learner_that_falls_behind_is_named(tmp_path, role, keys, named, warns):
+    run = Run(tmp_path, ENTRY)
+    run.note(-2, ROLES_NOTE, n1="learner", n2="learner", n3=role)
+    for second in (1, 2, 22):
+        for node in NODES if second in keys else NODES[:2]:
+            run.log(second, node, f"applied {second}: a")
+    check = run.check("agreement")
+    assert named in check.summary
+    assert ("n3" in check.summary) == bool(named)
+    assert [excuse.rule for excuse in check.excused] == ["state/learner-behind"] * warns
+
+
+def test_truncated_log_passes_only_with_a_warning(tmp_path):
+    run = Run(tmp_path, ENTRY)
+    for node in NODES:
+        run.log(1, node, "applied 1: a")
+    run.log(2, "n1", "applied 1: ", end=f"\n{LEFT_OUT}\n")
+    assert [excuse.rule for excuse in run.check("agreement").excused] == ["unchecked/log-lines"]
+
+
+def test_difference_at_the_end_of_long_values_is_shown(tmp_path):
+    run = Run(tmp_path, ENTRY)
+    for node in NODES:
+        run.log(1, node, f"applied 1: {'x' * 70_000}{node}")
+    assert [value[-3:] for value in run.violation("agreement").values] == ["xn1", "xn2"]
+
+
+@pytest.mark.parametrize("printed_at", [1.5, 15])
+def test_disagreement_comes_before_its_consequences(tmp_path, printed_at):
+    run = Run(tmp_path, ENTRY)
+    run.log(1, "n1", "applied 1: a")
+    run.log(printed_at, "n2", "applied 1: b")
+    run.op(2, "n1", "write", "a")
+    run.op(4, "n2", "read")
+    results = run.results()
+    assert run.rules("linearizability")
+    assert results.sentence.startswith("Divergence: n1 logged")
+    attempt = RecordedRunner("boxes").read(results, tmp_path)
+    assert [one.symptom.rule for one in attempt.symptoms] == [attempt.rule] == ["agreement/two-values"]

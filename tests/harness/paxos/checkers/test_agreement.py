@@ -44,6 +44,7 @@ def test_check_names_the_first_conflict_of_each_slot(tmp_path, first_seed):
         slots = draw.choice(SLOTS)
         first = {}
         conflicts = {}
+        learners = {}
         for _ in range(draw.choice((0, 2, 10, 60))):
             name = draw.choice(NODES)
             slot = draw.choice(slots)
@@ -54,6 +55,7 @@ def test_check_names_the_first_conflict_of_each_slot(tmp_path, first_seed):
             value = Y if draw.random() < 0.1 else X * (slot % 3)
             run.on(name, draw.choice(("chosen", "applied")), slot=slot, value=value, ballot=(draw.randrange(3), 0))
             first_name, incarnation, first_value = first.setdefault(slot, (name, run.incarnation[name], value))
+            learners.setdefault(slot, set()).add(name)
             if value != first_value:
                 restarted = name == first_name and incarnation != run.incarnation[name]
                 conflicts.setdefault(slot, ((first_name, name), run.now, restarted))
@@ -63,6 +65,10 @@ def test_check_names_the_first_conflict_of_each_slot(tmp_path, first_seed):
         assert found == conflicts
         assert result.verdict is (Verdict.FAIL if conflicts else Verdict.PASS)
         assert result.stats["slots"] == len(first)
+        compared = sum(len(names) > 1 for names in learners.values())
+        assert result.stats["compared"] == result.coverage.checked == compared
+        assert bool(result.coverage.why) == (bool(first) and not compared)
+        assert result.coverage.optional
 
 
 @pytest.mark.parametrize("wrong_slot", [1, 1501, 3000])
