@@ -121,10 +121,10 @@ def _without_consequences(found: Sequence[Failure]) -> list[Failure]:
 def _rank_ns(failure: Failure, failures: Sequence[Failure]) -> int:
     """When the failure became detectable. A lost write first looks like a stale read, which is sorted after it.
 
-    A disagreement counts from just before its first value, since clients may see it before a learner prints the second.
+    A disagreement counts from its first value, since clients may see it before a learner prints the second.
     """
     if failure.symptom.rule == TWO_VALUES:
-        return failure.since_ns - TOGETHER_NS
+        return failure.since_ns
     if failure.symptom.anomaly != STALE_READ:
         return failure.time_ns
     damage = (one for one in failures if is_damage(one.symptom))

@@ -9,7 +9,7 @@ from harness.checkers.consensus.record import record_of
 from harness.checkers.coverage import all_of
 from harness.checkers.recorded import availability
 from harness.checkers.registry import entries, guarded, run_all
-from harness.record.results import CheckResult
+from harness.record.results import CheckResult, Verdict
 from harness.systems.consensus import CATCH_UP, PROGRESS
 
 LOG_INVARIANTS = "invariants"
@@ -33,7 +33,14 @@ def check_consensus(case: Case) -> list[CheckResult]:
 
 def _check_record(case: Case) -> CheckResult:
     """The history may be empty, because the evidence is in the logs."""
-    lines = len(record_of(case).logs.lines)
+    record = record_of(case)
+    lines = len(record.logs.lines)
+    declared = record.declared
+    patterns = (declared.learned, declared.promised, declared.accepted, declared.submitted, declared.received)
+    gaps = max(record.logs.unreadable(pattern) for pattern in patterns if pattern)
     summary = f"{lines:,} printed lines, {len(case.calls):,} requests"
     name, about = complete_record.NAME, complete_record.ABOUT
+    if gaps:
+        summary = "a line over 5 MiB or a log over 16 MB has lost its middle, which was not checked; print less"
+        return CheckResult(name, Verdict.INCONCLUSIVE, summary, stats={"unreadable": gaps}, about=about)
     return conclude(name, about, case, ("history", "faults", "end"), [], summary, coverage=all_of(lines, "lines"))

@@ -128,7 +128,7 @@ class RecordedRunner:
         final_cuts_ns = (row.time_ns - results.started_ns for row in unplanned if row.edge == "begin")
         symptoms = self.symptoms(found, directory, results.started_ns)
         trail = Trail(directory, results.started_ns) if found else None
-        consensus = next((check.stats for check in results.checks if "fault_model" in check.stats), {})
+        agreement = next((check.stats for check in results.checks if check.name == "agreement"), {})
         return Attempt(
             first.rule,
             first.sentence,
@@ -143,8 +143,8 @@ class RecordedRunner:
             cause_ns=min(_ends_ns(found[0], results.started_ns), default=first.time_ns) if found else 0,
             reached=_reached(results),
             by_role=next((check.stats["by_role"] for check in results.checks if "by_role" in check.stats), None),
-            slots=consensus.get("compared", 0),
-            fault_model=consensus.get("fault_model", ""),
+            slots=agreement.get("compared", 0),
+            fault_model=agreement.get("fault_model", ""),
             untested=tuple(f"{kind}: {why}" for kind, why in results.not_tested.items()),
             backend_processor_s=results.environment.get("processor_s", 0.0),
             calls=results.environment.get("calls", 0),

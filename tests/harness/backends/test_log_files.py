@@ -75,3 +75,10 @@ def test_partial_lines_of_two_processes_do_not_mix(tmp_path):
 )
 def test_patterns_match_as_in_a_shell(path, pattern, matches):
     assert is_log_file(path, [pattern], "/n1") == matches
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(bool(why_no_virtual_time()), reason="virtual time")
+def test_value_that_is_too_long_to_compare_does_not_pass(tmp_path):
+    results = load(run(tmp_path, "virtual", "echo decided 1 x; printf 'decided 2 %06000000d\\n' $$")).results
+    assert (results.verdict, results.checks[0].stats) == ("INCONCLUSIVE", {"unreadable": 2})

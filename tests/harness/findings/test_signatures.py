@@ -6,6 +6,7 @@ import string
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from harness import UserError
 from harness.findings.crash_output import is_generic
@@ -76,6 +77,13 @@ def test_one_command_with_two_results_differs_from_two_commands(tmp_path):
 
 @pytest.mark.parametrize(("second", "anomalies"), [(1, ["Divergence"]), (5, ["Stale read", "Divergence"])])
 def test_stale_read_is_a_failure_of_its_own_unless_damage_began_with_it(tmp_path, second, anomalies):
+    stale = Violation("linearizability/chain-order", "", second * SECOND, anomaly="Stale read")
+    failures = failures_in([stale, replace(divergence("a", "b"), rule="agreement/states-differ")], tmp_path, 0)
+    assert [failure.symptom.anomaly for failure in failures] == anomalies
+
+
+@pytest.mark.parametrize(("second", "anomalies"), [(-5, ["Stale read", "Divergence"]), (5, ["Divergence"])])
+def test_stale_read_follows_from_a_disagreement_whose_first_value_is_older(tmp_path, second, anomalies):
     stale = Violation("linearizability/chain-order", "", second * SECOND, anomaly="Stale read")
     failures = failures_in([stale, divergence("a", "b")], tmp_path, 0)
     assert [failure.symptom.anomaly for failure in failures] == anomalies
