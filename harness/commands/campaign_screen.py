@@ -152,8 +152,7 @@ def _gaps(result: CampaignResult) -> Iterator[str]:
         yield "all that needs a clock, such as liveness and leases, so only safety was checked"
     yield from result.untested
     untried = _untried_faults(result)
-    expected = ("kill",) if result.fault_model else MAIN_FAULTS  # a fault model may rule out the others
-    if main := [kind for kind in expected if kind in untried]:
+    if main := [kind for kind in _main_faults(result) if kind in untried]:
         yield f"no {joined(fault_names(main), 'or')} took effect"
     if result.fault_model:
         yield "faults beyond that model, and what clients read"
@@ -172,6 +171,12 @@ def _gaps(result: CampaignResult) -> Iterator[str]:
         yield f"faults not tried: {abbreviated(fault_names(untried), MAX_POINTS_SHOWN)}"
     if result.table:
         yield from result.table.left_out
+
+
+def _main_faults(result: CampaignResult) -> tuple[str, ...]:
+    """A fault model may rule out all but kills. In an application, the faults at requests matter more."""
+    is_application = result.table is not None and result.table.request_steps > 0
+    return ("kill",) if result.fault_model or is_application else MAIN_FAULTS
 
 
 def _untried_faults(result: CampaignResult) -> list[str]:
