@@ -66,9 +66,13 @@ set-up:
 lock: set-up ## update constraints.txt, which `make` installs from, to the newest package versions
 	@$(UV_COMPILE) $(UV_EVERY_PYTHON) --custom-compile-command 'make lock' --output-file constraints.txt
 
-torture: set-up ## test the built-in Paxos on real processes and in the simulator, and write reports (two minutes; option: SEED=N)
+torture: set-up ## test the built-in Paxos, or yours with SYSTEM=my_paxos.py, and write reports (two minutes; option: SEED=N)
+ifeq ($(origin SYSTEM),command line)
+	@exec $(BIN)/torture run --summary --system "$$SYSTEM" $(if $(SEED),--seed '$(SEED)') $(TORTURE_OPTIONS)
+else
 	@exec $(BIN)/python -m harness.make_torture $(if $(SEED),--seed '$(SEED)') \
 		-- $(TORTURE_ORDERS) -- $(TORTURE_RUN) -- $(TORTURE_ROLES) -- $(TORTURE_SIMULATE)
+endif
 
 test: set-up ## run the tests (limit: five minutes on two cores)
 	@$(BIN)/pytest -q -n $$(($(JOBS) + 1)) --dist worksteal -m "$(USUAL)"

@@ -32,6 +32,10 @@ class FaultModel(msgspec.Struct, frozen=True):
     restarting: tuple[str, ...]
     """The nodes that recover from a crash. The others are *crash-stop*."""
     kinds: frozenset[str]
+    takers: tuple[str, ...]
+    """The nodes that take values."""
+    likely_learners: tuple[str, ...] = ()
+    """Other nodes whose messages can be slow without slowing the protocol. This only steers the search."""
     has_declared_quorum: bool = False
 
     @property

@@ -6,11 +6,6 @@ The caller says which votes form a quorum, because it knows the membership, and 
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol, TypeVar
 
-TWO_VALUES = "vote/two-values"
-CONTRADICTS_QUORUM = "vote/contradicts-quorum"
-UNSAFE_VALUE = "vote/unsafe-value"
-NO_QUORUM = "decision/no-quorum"
-
 
 class BallotVotes(Protocol):
     """The votes of one ballot in one instance."""

@@ -266,7 +266,7 @@ def _prepare_plans(
     from harness.runs.system_plan import base_plan
 
     if draw or (write_baseline and not path.exists()):
-        write_system_plans(path, base_plan(asked).cluster.nodes, duration_ns or DURATION_NS)
+        write_system_plans(path, base_plan(asked), duration_ns or DURATION_NS)
     elif not path.exists():
         raise UserError(f"{path} does not exist; create plans and a baseline by adding --write-baseline")
     elif duration_ns is not None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from pkgutil import resolve_name
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -117,6 +118,8 @@ load_options = option_group(
 paxos_options = option_group(deployment_option, reads_option, mutant_option)
 
 
+SUMMARY = "harness.make_torture.driver:torture_system"
+"""It runs this command and `torture simulate` as its parts."""
 SECTIONS = {
     "System": "--system --set --nodes --backend",
     "Load": "--workload --clients --rate --keys --mix",
@@ -145,9 +148,15 @@ EXAMPLES = {
 @paxos_options
 @click.option("--value-bytes", type=click.IntRange(1, 65_536), help="Size of the written values.")
 @click.option("--disk", type=Choice(["disk", "memory"]), help="Where the nodes keep their logs.  [default: disk]")
+@click.option(
+    "--summary",
+    is_flag=True,
+    help="Test your system as `make torture` does: search in virtual time (--for, default 1m), run real processes "
+    "(--duration), and show both on one screen and in summary.html.",
+)
 @store_option
 @json_option
-def command(as_json: bool, **options: Any) -> int:
+def command(as_json: bool, summary: bool = False, **options: Any) -> int:
     """Run a system under faults in real time, check what its clients saw, and write a report.
 
     Clients send requests while nodes are killed, paused and partitioned, and lose power. With --runs or --for, this is
@@ -157,6 +166,8 @@ def command(as_json: bool, **options: Any) -> int:
     from harness.commands.run_output import print_verdict
     from harness.runs.result import RunResult
 
+    if summary:
+        return int(resolve_name(SUMMARY)(click.get_current_context()))
     seconds = options["time_limit"] and options["time_limit"] / 1e9
     with Terminal(quiet=as_json, runs=options["runs"], seconds=seconds) as terminal:
         try:

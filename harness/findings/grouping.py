@@ -19,7 +19,14 @@ from msgspec.structs import replace
 from harness.findings.finding import KNOWN, NEW, Finding
 from harness.findings.known import Known
 from harness.findings.signature import Cause, Signature
-from harness.findings.symptoms import Failure, is_same, is_same_mistake, title
+from harness.findings.symptoms import (
+    Failure,
+    is_early_warning,
+    is_independent_of_faults,
+    is_same,
+    is_same_mistake,
+    title,
+)
 from nemesis.reproducer import Symptom
 
 MAX_WAITING = 200
@@ -163,7 +170,7 @@ class Grouping(Generic[Run]):
         """
         new: list[Finding] = []
         most_reliable_first = sorted(self.groups, key=lambda one: (not one.signatures, -_failure_rate(one.finding)))
-        for group in most_reliable_first:
+        for group in sorted(most_reliable_first, key=lambda one: is_early_warning(one.finding.symptoms[0])):
             finding = replace(group.finding)  # a copy, because later groups may be merged into it
             if finding.status == KNOWN:
                 continue
@@ -182,7 +189,9 @@ class Grouping(Generic[Run]):
             else:
                 listed.unsorted += finding.count
         known = [group.finding for group in self.groups if group.finding.status == KNOWN and group.finding.count]
-        return sorted([*new, *known], key=lambda one: (one.status == KNOWN, -one.count))
+        return sorted(
+            [*new, *known], key=lambda one: (one.status == KNOWN, is_independent_of_faults(one.symptoms[0]), -one.count)
+        )
 
     def absent(self) -> list[str]:
         """The names of the known findings that no run has shown."""

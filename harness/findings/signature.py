@@ -13,7 +13,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from harness.findings.symptoms import is_same, is_similar, is_specific
+from harness.findings.symptoms import is_independent_of_faults, is_same, is_similar, is_specific
 from nemesis.aim import fails_one_call, is_failed_call
 from nemesis.faults import Fault, Trait, has_trait, kinds_with
 from nemesis.faults.interleave import named_places
@@ -90,6 +90,8 @@ class Signature(msgspec.Struct, frozen=True):
 
     def explains(self, symptom: Symptom, before: Cause) -> bool:
         """Whether a failure belongs to this finding. ``before``: the faults that may have caused it."""
+        if is_independent_of_faults(symptom) and not self.has_wildcards:  # a known finding must hide nothing new
+            return self.has_symptom(symptom)
         if not is_specific(symptom) and _fail_other_calls(self.cause, before):
             return False
         needed = _traits(self.cause, symptom)

@@ -34,6 +34,10 @@ _KIND_OF_FAMILY = {
     "consistency": WRONG_DATA,
     "agreement": DISAGREEMENT,
 }
+_VOTE_FAMILIES = ("vote/", "promise/", "decision/")
+"""With an anomaly, such a violation comes from a user's Paxos, and foretells a disagreement."""
+_LIVENESS_RULES = ("progress/stalled", "progress/lost-request", "catch-up/learner-behind")
+"""A user's Paxos that lacks a retry breaks these under any fault, so each is one finding."""
 LATE_EXIT = "recovery/node-ended"
 ENDLESS_LOOP = "crash/endless-loop"
 TWO_VALUES = "agreement/two-values"
@@ -86,8 +90,18 @@ def failures_in(violations: Sequence[Violation], directory: Path, started_ns: in
     logs = Logs(directory) if has_crashed or has_ended else None
     # After a crash, the report that the node has ended adds nothing.
     relevant = [one for one in violations if not (has_crashed and one.rule == LATE_EXIT)]
+    if any(one.rule == TWO_VALUES for one in violations):
+        relevant = [one for one in relevant if not is_early_warning(one) and one.rule not in _LIVENESS_RULES]
     distinct = _without_consequences([_failure(one, logs, started_ns) for one in relevant])
     return tuple(sorted(distinct, key=lambda one: one.symptom.kind == OUTAGE))
+
+
+def is_early_warning(found: Violation | Symptom) -> bool:
+    return found.rule.startswith(_VOTE_FAMILIES) and bool(found.anomaly)
+
+
+def is_independent_of_faults(symptom: Symptom) -> bool:
+    return symptom.rule in _LIVENESS_RULES and symptom.kind == OUTAGE
 
 
 def _failure(violation: Violation, logs: Logs | None, started_ns: int) -> Failure:
@@ -214,8 +228,11 @@ def is_same(one: Symptom, other: Symptom, *, wildcards: bool = False) -> bool:
 def is_same_mistake(one: Symptom, other: Symptom) -> bool:
     """Whether a service has lost, repeated or missed calls in both, whatever their operations.
 
-    One missing sync loses a booking in one run, and a cancellation in the next.
+    One missing sync loses a booking in one run, and a cancellation in the next. Likewise, one mistake in a Paxos
+    breaks several rules about votes.
     """
+    if is_early_warning(other) and one.kind == DISAGREEMENT:
+        return True
     return any(title.fullmatch(one.anomaly) and title.fullmatch(other.anomaly) for title in _SHARED_MISTAKES)
 
 
@@ -246,6 +263,10 @@ def _place_in_words(symptom: Symptom) -> str:
 def _symptom(violation: Violation, logs: Logs | None) -> Symptom:
     rule = violation.rule
     kind = _KIND_OF_FAMILY.get(rule.partition("/")[0], rule)
+    if is_early_warning(violation):
+        return Symptom(rule, DISAGREEMENT, violation.anomaly)
+    if rule in _LIVENESS_RULES and violation.anomaly:
+        return Symptom(rule, OUTAGE, violation.anomaly)
     if rule == ENDLESS_LOOP:
         return Symptom(rule, kind, violation.anomaly, place=str(violation.details.get("function", "")))
     if kind == CRASH or rule == LATE_EXIT:
@@ -270,7 +291,7 @@ def _invariant(violation: Violation) -> str:
     results, which has other causes than two commands in one place."""
     name = str(violation.details.get("pattern", ""))
     lines = [event["text"] for event in violation.events if event["kind"] == "log"]
-    if violation.rule != TWO_VALUES or len(lines) != 2:
+    if violation.rule != TWO_VALUES or not name or len(lines) != 2:
         return name
     key = re.escape(str(violation.details.get("key", "")))
     # With the key 7, "applied 7 put x ok" has the value ["put", "x", "ok"].

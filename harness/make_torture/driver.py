@@ -14,6 +14,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import click
+
 from harness.cli import error_message, exit_code_for
 from harness.commands import run, simulate
 from harness.commands.display import DISPLAY
@@ -25,8 +27,10 @@ from harness.make_torture.page import PAGE, write_summary
 from harness.make_torture.parts import Part, configured_parts
 from harness.make_torture.progress import PartProgress
 from harness.make_torture.screen import COLUMNS, brief, result_screen
+from harness.make_torture.system_parts import as_words, given_options, system_parts
 from harness.record.results import EXIT_INTERRUPTED
 from harness.runs.result import RunResult
+from harness.systems import find
 from harness.workers.interrupt import INTERRUPTS, deferred_interrupts
 
 if TYPE_CHECKING:
@@ -39,12 +43,27 @@ def make_torture(seed: int | None, words: Sequence[str]) -> int:
     """``words`` are the options of the parts. Returns the worst of their exit codes."""
     if seed is None:
         seed = random.randrange(SEEDS)
-    parts = configured_parts(seed, words)
+    return _run_and_show(configured_parts(seed, words), _repeat_command(seed))
+
+
+def torture_system(context: click.Context) -> int:
+    """The same for a user's system. ``context`` is that of `torture run --summary`."""
+    seed = context.params["seed"]
+    if seed is None:
+        seed = random.randrange(SEEDS)
+    options = given_options(context) | {"--seed": [str(seed)]}
+    parts = system_parts(options)
+    find.load(
+        find.named(context.params["system"], context.params["settings"])
+    )  # a mistake in the file would fail both parts
+    return _run_and_show(parts, f"{_program()} run --summary {shlex.join(as_words(options))}")
+
+
+def _run_and_show(parts: Sequence[Part], repeat: str) -> int:
     outcomes = run_parts(parts)
 
     for number in INTERRUPTS:  # only the result is left to print, and `timeout` sends its signal twice
         signal.signal(number, signal.SIG_IGN)
-    repeat = _repeat_command(seed)
     page = _written_page(parts, outcomes, repeat)
     DISPLAY.show(None)
     for line in result_screen(outcomes, repeat, _program(), terminal_columns() or COLUMNS, page):
@@ -78,7 +97,8 @@ def run_parts(parts: Sequence[Part]) -> list[Outcome]:
             progress.step(f"{part.title}: {brief(outcome)}\n")
             if is_interrupted:
                 break
-            _add_leader_costs(outcome)
+            if part.aims_at_leader:
+                _add_leader_costs(outcome)
     return outcomes + [Outcome(part.title, EXIT_INTERRUPTED, "skipped") for part in parts[len(outcomes) :]]
 
 

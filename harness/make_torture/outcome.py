@@ -53,6 +53,8 @@ class Outcome:
     run: Path | None = None
     """The directory of a single run."""
     leader_costs: dict[str, Cost | Miss] = field(default_factory=dict)
+    fault_model: str = ""
+    """What the search of a user's Paxos has assumed."""
 
 
 def worst_exit_code(codes: Sequence[int]) -> int:
@@ -107,6 +109,7 @@ def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
         campaign.exit_code,
         sentence=campaign.sentence,
         runs=campaign.runs,
+        fault_model=campaign.fault_model,
         report=_report_in(Path(campaign.directory)),
         warnings=[*_excuse_warnings(campaign), *(f"not deterministic: {text}" for text in campaign.mismatches)],
     )

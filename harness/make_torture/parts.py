@@ -18,6 +18,7 @@ class Part(NamedTuple):
     variable: str
     arguments: tuple[str, ...]
     """The arguments for `torture`, starting with the subcommand."""
+    aims_at_leader: bool = True
 
     @property
     def is_simulated(self) -> bool:

@@ -100,6 +100,10 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """``(backend) -> Runner``."""
     measure: EntryPoint
     """``(plan) -> Measured``: runs the plan deterministically, and measures it for the regression gate."""
+    recovery_plan: EntryPoint | None = None
+    """``(base plan, number, duration_ns) -> fields``: a plan of the gate, if the usual ones do not fit its systems."""
+    cost_scenarios: dict[str, dict[str, Any]] = {}
+    """Likewise, the fields of the gate's plans without faults."""
 
     # Checking.
 

@@ -10,9 +10,10 @@ from typing import Any
 
 import msgspec
 
+from harness.plugins.registry import plugin_for
 from harness.runs.system_plan import run_name
 from nemesis.draws import between, stream
-from nemesis.plan import MILLISECOND, SECOND
+from nemesis.plan import MILLISECOND, SECOND, Plan
 
 PLANS = 40
 DURATION_NS = 8 * SECOND
@@ -26,14 +27,17 @@ def default_files(system: str) -> tuple[Path, Path]:
     return folder / "plans.jsonl", folder / "metrics.json"
 
 
-def write_system_plans(path: Path, nodes: int, duration_ns: int = DURATION_NS) -> None:
-    lines = [msgspec.json.encode(system_plan(seed, nodes, duration_ns)) for seed in range(PLANS)]
+def write_system_plans(path: Path, base: Plan, duration_ns: int = DURATION_NS) -> None:
+    lines = [msgspec.json.encode(system_plan(seed, base, duration_ns)) for seed in range(PLANS)]
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(b"\n".join(lines) + b"\n")
 
 
-def system_plan(seed: int, nodes: int, duration_ns: int) -> dict[str, Any]:
+def system_plan(seed: int, base: Plan, duration_ns: int) -> dict[str, Any]:
     """The fault hits the leader, or a random node if the system has none, and lasts for half of the run."""
+    if own_plan := plugin_for(base).recovery_plan:
+        return dict(own_plan(base, seed, duration_ns))
+    nodes = base.cluster.nodes
     kinds = [kind for kind in KINDS if nodes > 1 or kind != "partition"]
     kind = kinds[seed % len(kinds)]
     duration_ms = duration_ns // MILLISECOND

@@ -35,6 +35,10 @@ PATIENCE_S = 3.0
 AGAIN_S = 0.4
 """An undecided proposal is repeated after this time."""
 PACKET_BYTES = 1 << 16
+RETRY_NS = 3_000_000_000
+"""How long the agents get to make up for a loss. The package's own retries wait for 2.5 s."""
+LEARNED = r"\*\*\* (?P<agent>\d+) logging result for instance (?P<key>\d+): (?P<value>.*)"
+_CHECKS = "harness.checkers.consensus.paxos_package"
 _LEADER = 0
 _ALONE_PER_ROLE = 3
 _PR_SET_NAME = 15
@@ -220,7 +224,7 @@ if __name__ == "__main__":
     sys.path.pop(0)  # the files in this directory would shadow installed packages
     serve(*sys.argv[1:])
 else:
-    from harness.systems import paxos_package_checks as checks
+    from harness.plugins.contract import EntryPoint
     from harness.systems.system import Cluster, Node, Refused, System
     from harness.systems.tcp_client import TcpClient
 
@@ -235,11 +239,11 @@ else:
         max_rate = 10.0
         failover_s = 0
         child_faults = ("kill", "pause", "stutter")
-        agreement: ClassVar[dict[str, str]] = {"instance": checks.LEARNED}
+        agreement: ClassVar[dict[str, str]] = {"instance": LEARNED}
 
         @property
         def checkers(self) -> tuple[object, ...]:  # type: ignore[override]
-            return (checks.lost_requests, checks.lagging_learners) if _sends_requests(self) else ()
+            return (lost_requests, lagging_learners) if _sends_requests(self) else ()
 
         @property
         def excluded_faults(self) -> tuple[str, ...]:  # type: ignore[override]
@@ -248,7 +252,7 @@ else:
 
         @property
         def quiet_s(self) -> float:  # type: ignore[override]
-            return checks.RETRY_NS / 1e9 if _sends_requests(self) else 0.0
+            return RETRY_NS / 1e9 if _sends_requests(self) else 0.0
 
         @property
         def final_reads_once(self) -> bool:  # type: ignore[override]
@@ -293,6 +297,14 @@ else:
             answer = self._exchange_json([None, value])
             if "error" in answer:
                 raise TimeoutError(answer["error"])
+
+    def lost_requests(run: object) -> Any:
+        """A request that a proposer has received is decided, unless that proposer dies."""
+        return EntryPoint(f"{_CHECKS}:lost_requests")(run)
+
+    def lagging_learners(run: object) -> Any:
+        """Every learner learns what another has learned."""
+        return EntryPoint(f"{_CHECKS}:lagging_learners")(run)
 
     def _sends_requests(system: System) -> bool:
         """A plan that names no workload means ``decisions``."""

@@ -11,6 +11,7 @@ from itertools import islice
 
 from msgspec.structs import replace
 
+from harness.checkers.blackbox.log_agreement import contrasted
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.consensus.record import MAX_SHOWN_CHARACTERS, ConsensusRecord, Step, quoted, record_of
 from harness.checkers.recording import Recording, seconds, shortened
@@ -39,15 +40,15 @@ def check(case: Case) -> CheckResult:
 
 def _disagreement(run: Recording, first: Step, second: Step) -> Violation:
     has_restarted = first.agent == second.agent and first.line.incarnation != second.line.incarnation
+    old, new = contrasted(first.value, second.value, MAX_SHOWN_CHARACTERS)
     text = (
-        f"in instance {first.instance}, {first.agent} learned {quoted(first.value)} at {seconds(first.time_ns)}, but "
-        f"{second.agent} learned {quoted(second.value)} at {seconds(second.time_ns)}"
+        f"in instance {first.instance}, {first.agent} learned `{old}` at {seconds(first.time_ns)}, but "
+        f"{second.agent} learned `{new}` at {seconds(second.time_ns)}"
     )
     if has_restarted:
         text += ", after a restart"
     violation = run.violation(text, first.line, second.line, rule="agreement/two-values", anomaly="Disagreement")
-    values = tuple(shortened(step.value, MAX_SHOWN_CHARACTERS) for step in (first, second))
-    return replace(violation, values=values, details={"instance": first.instance})
+    return replace(violation, values=(old, new), details={"instance": first.instance})
 
 
 def _summary(record: ConsensusRecord) -> str:

@@ -1,14 +1,15 @@
 """Votes: the acceptors' promises and votes leave no way for two values to be chosen.
 
-The rules assume nothing about phase 1, so they allow one promise for all instances, a first ballot without promises, and
-flexible quorums. ``doubts.py`` says what a crash may hide.
+The rules do not count the promises of a ballot, so they allow one promise for all instances, a first ballot without
+promises, and flexible quorums. ``doubts.py`` says what a crash may hide.
 
 Rules
 -----
 * vote/two-values: all votes of one ballot in one instance are for the same value.
-* vote/breaks-promise: an acceptor casts no new vote below a ballot that it has promised, even after a restart.
+* promise/broken: an acceptor casts no new vote below a ballot that it has promised, even after a restart.
 * vote/contradicts-quorum: no ballot has another value than a lower one that a quorum has voted for.
 * vote/unsafe-value: when a ballot gets its first vote, no lower ballot with another value can still reach a quorum.
+* promise/no-quorum: when a ballot proposes a new value, the promises leave no quorum for a lower ballot that has begun.
 * decision/no-quorum: a learned value has the votes of a quorum, all in one ballot.
 """
 

@@ -1,6 +1,6 @@
 """Applies the rules of ``votes.py`` to printed promises and votes, for one order of the ballots."""
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -14,7 +14,6 @@ from harness.checkers.consensus.doubts import Doubts
 from harness.checkers.consensus.record import Step, quoted
 from harness.checkers.recording import listed
 
-BREAKS_PROMISE = "vote/breaks-promise"
 _ALL_INSTANCES = ""
 
 
@@ -44,6 +43,9 @@ class _Promises:
     def __init__(self, reading: Reading, promises: list[Step]) -> None:
         self._reading = reading
         self._rising: dict[tuple[str, str], list[Step]] = defaultdict(list)
+        self._by_instance: dict[str, list[Step]] = defaultdict(list)
+        for promise in sorted(promises, key=self._ballot):
+            self._by_instance[promise.instance].append(promise)
         for promise in promises:
             rising = self._rising[promise.agent, promise.instance]
             if not rising or self._ballot(promise) > self._ballot(rising[-1]):
@@ -51,6 +53,12 @@ class _Promises:
 
     def _ballot(self, step: Step) -> Ballot:
         return self._reading[step.ballot]
+
+    def just_below(self, vote: Step) -> Step | None:
+        """A promise of the next lower ballot that has been started in the vote's instance."""
+        promises = self._by_instance.get(vote.instance) or self._by_instance[_ALL_INSTANCES]
+        position = bisect_left(promises, self._ballot(vote), key=self._ballot)
+        return promises[position - 1] if position else None
 
     def against(self, acceptor: str, vote: Step) -> Iterator[Step]:
         """The acceptor's earliest promises that forbid such a vote: for its instance, and for all instances."""
@@ -113,7 +121,7 @@ class Voting:
                     f"{first.agent} voted for {quoted(first.value)} and {vote.agent} for {quoted(vote.value)}, both in "
                     f"ballot {vote.ballot}. A later proposer cannot tell which was chosen, and may pick the other"
                 )
-                yield Breach(vote_rules.TWO_VALUES, "Reused ballot", text, (first, vote))
+                yield Breach("vote/two-values", "Reused ballot", text, (first, vote))
 
     def _broken_promises(self) -> Iterator[Breach]:
         """Only an acceptor's first vote in a ballot counts, because it may answer a repeated request again."""
@@ -127,7 +135,7 @@ class Voting:
                         f"{quoted(vote.value)} in ballot {vote.ballot}. The higher ballot does not know of that vote, "
                         "so the two can choose different values"
                     )
-                    yield Breach(BREAKS_PROMISE, "Broken promise", text, (promise, vote))
+                    yield Breach("promise/broken", "Broken promise", text, (promise, vote))
 
     def _unsafe(self) -> Iterator[Breach]:
         for tallies in self.instances.values():
@@ -136,6 +144,21 @@ class Voting:
                 rival = vote_rules.rival_ballot(tallies, ballot, vote.value, partial(self._can_choose, vote.time_ns))
                 if rival is not None:
                     yield self._describe_unsafe(tallies[rival], vote)
+                elif ballot == min(self._printed_votes[vote.instance, vote.value]):
+                    yield from self._unprepared(vote)
+
+    def _unprepared(self, vote: Step) -> Iterator[Breach]:
+        """A lower ballot without votes may yet propose any value. A new value is safe only once that is shut out."""
+        lower = self._printed_promises.just_below(vote)
+        if lower is None:
+            return
+        free = self._free_to_vote(vote.time_ns, Tally(lower))
+        if len(free) >= self._quorum:
+            text = (
+                f"ballot {vote.ballot} proposed {quoted(vote.value)} without enough promises: {listed(free)} had "
+                f"promised nothing above ballot {lower.ballot}. They can still choose another value in a lower ballot"
+            )
+            yield Breach("promise/no-quorum", "Unsafe proposal", text, (lower, vote))
 
     def _can_choose(self, time_ns: int, tally: Tally) -> bool:
         return len(tally.voters) + len(self._free_to_vote(time_ns, tally)) >= self._quorum
@@ -155,10 +178,10 @@ class Voting:
             f"{quoted(rival.first.value)} in ballot {rival.first.ballot}"
         )
         if len(rival.voters) >= self._quorum:
-            rule = vote_rules.CONTRADICTS_QUORUM
+            rule = "vote/contradicts-quorum"
             text += ", which is a quorum. A learner may hear of either ballot first"
         else:
-            rule = vote_rules.UNSAFE_VALUE
+            rule = "vote/unsafe-value"
             free = listed(self._free_to_vote(vote.time_ns, rival))
             text += f", and {free} had promised nothing higher. If late votes complete that quorum, both can be chosen"
         return Breach(rule, "Unsafe proposal", text, (*rival.voters.values(), vote))
@@ -175,7 +198,7 @@ class Voting:
                 f"{decision.agent} learned {quoted(decision.value)} before {self._quorum} acceptors had voted for it "
                 f"in one ballot (votes: {cast}). A later ballot need not keep such a value"
             )
-            yield Breach(vote_rules.NO_QUORUM, "Premature decision", text, (*earlier, decision))
+            yield Breach("decision/no-quorum", "Premature decision", text, (*earlier, decision))
 
     def _may_be_quorum(self, time_ns: int, tally: Tally) -> bool:
         votes = 0

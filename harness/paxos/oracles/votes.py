@@ -23,6 +23,7 @@ Assumptions about the events
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from harness.checkers import vote_rules
 from harness.checkers.agreed_log import Value, brief
 from harness.paxos.oracles.events import Floor, RecoveredVotes, Started, Unused, recovered_commit, recovered_votes
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
@@ -125,9 +126,9 @@ class Votes(BaseOracle):
     def learned(self, agent: int, time_ns: int, ballot: Any, slot: int, value: Any) -> None:
         """Check that a quorum voted for a learned value. Called for a slot's first value, and for a conflicting one."""
         self.chosen.setdefault(slot, value)
-        for tally in self.slots.get(slot, {}).values():
-            if self.electorate.is_quorum(slot, tally.ever) and (tally.value is value or tally.value == value):
-                return
+        is_quorum = self.electorate.is_quorum
+        if vote_rules.is_chosen(self.slots.get(slot, {}), value, lambda tally: is_quorum(slot, tally.ever)):
+            return
         tallies = sorted(self.slots.get(slot, {}).items())
         votes = ", ".join(f"{tally.ever.bit_count()} at {show(voted)}" for voted, tally in tallies)
         what = (
@@ -236,16 +237,19 @@ class Votes(BaseOracle):
     def _check_against_quorums(
         self, agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any, verb: str
     ) -> None:
-        for lower, tally in self.slots[slot].items():
-            if lower < ballot and self.electorate.is_quorum(slot, tally.held) and not tally.is_for(value):
-                what = (
-                    f"{verb} {brief(value)} in slot {slot} at {show(ballot)}, though a quorum voted for "
-                    f"{brief(tally.value)} at {show(lower)}"
-                )
-                rule = "vote/contradicts-quorum"
-                values = (tally.value, value)
-                self.sink.blame(rule, agent, what, time_ns, slot, values, ballot=ballot, chosen_at=lower)
-                return
+        tallies = self.slots[slot]
+        lower = vote_rules.rival_ballot(
+            tallies, ballot, value, lambda tally: self.electorate.is_quorum(slot, tally.held)
+        )
+        if lower is None:
+            return
+        chosen = tallies[lower].value
+        what = (
+            f"{verb} {brief(value)} in slot {slot} at {show(ballot)}, though a quorum voted for "
+            f"{brief(chosen)} at {show(lower)}"
+        )
+        rule = "vote/contradicts-quorum"
+        self.sink.blame(rule, agent, what, time_ns, slot, (chosen, value), ballot=ballot, chosen_at=lower)
 
     def _check_new_quorum(self, agent: int, time_ns: int, ballot: Ballot, slot: int, value: Any) -> None:
         for higher, tally in self.slots[slot].items():

@@ -14,6 +14,7 @@ from harness.backends.lines.coverage import Coverage, read_coverage
 from harness.backends.virtual.kernel.call_log import count_calls
 from harness.errors import HarnessFault
 from harness.failures.reproducing.backend_choice import deterministic_backend
+from harness.plugins.registry import plugin_for
 from harness.record.results import Verdict
 from harness.record.rows import RecordedRun
 from harness.record.scrubbing import WIRE
@@ -23,7 +24,7 @@ from harness.regression.system.evidence import keep_run
 from harness.runs.execute import execute
 from harness.runs.opened_files import opened_in
 from harness.runs.plan_file import complete_plan
-from harness.runs.system_plan import PlanOptions
+from harness.runs.system_plan import PlanOptions, base_plan
 from harness.temporary import TemporaryDirectory
 
 SYNCS = "syncs per command"
@@ -74,7 +75,8 @@ def measure_costs(
 ) -> CostRun:
     """Call this in a worker of the build. A failed run is kept in ``store``. Raises UserError or HarnessFault."""
     scenario, seed = scenario_and_seed
-    fields = SCENARIOS[scenario] | {"seed": seed, "final_power_cut": False}
+    scenarios = plugin_for(base_plan(asked)).cost_scenarios or SCENARIOS
+    fields = scenarios[scenario] | {"seed": seed, "final_power_cut": False}
     plan = complete_plan(msgspec.json.encode(fields), f"the scenario {scenario!r}", asked)
     # Polls for the leader would count as the system's costs, and a disk whose speed varies with the seed as noise.
     plan = replace(plan, virtual=replace(plan.virtual, lazy_leader=True, typical_speeds=True))
@@ -91,6 +93,9 @@ def measure_costs(
             return CostRun({}, first.sentence, first.rule, keep_run(plan, done.directory, store) if store else "")
         usage = results.environment.get("usage", ())
         sample = costs_of(done.directory, *usage) if len(usage) == 2 else {}
+        if len(usage) == 2 and not results.counts["operations"]:
+            instances = sum(check.stats.get("compared", 0) for check in results.checks)
+            sample = _resources(done.directory, usage[0], usage[1], instances) if instances else {}
         sentence = "" if sample else f"virtual time observed no successful operation: {results.sentence}"
         opened = opened_in(results.environment)
         return CostRun(sample, sentence, coverage=read_coverage(done.directory), opened=opened)
@@ -103,19 +108,25 @@ def costs_of(run: Path, before: Mapping[str, Any], after: Mapping[str, Any]) -> 
     due, completed, latencies_ns = _latencies(run, from_ns, until_ns)
     if not latencies_ns:
         return {}
+    # An operation that is in flight at the end has caused only a part of its costs, so it counts half.
+    commands = (len(latencies_ns) + completed) / 2
+    service = {MEDIAN: {"": median(latencies_ns)}, LOST: {"": 1 - len(latencies_ns) / due}}
+    return _resources(run, before, after, commands) | service
+
+
+def _resources(run: Path, before: Mapping[str, Any], after: Mapping[str, Any], commands: float) -> Amounts:
+    """The costs that need no history. Without one, each agreed instance counts as a command."""
+    from_ns = before["time_ns"]
+    until_ns = after["time_ns"]
     totals: dict[str, Mapping[str, int]] = {
         **_traffic(run, from_ns, until_ns),
         WRITTEN: {"": after["written_bytes"] - before["written_bytes"]},
         CALLS: count_calls(run, from_ns, until_ns),
     }
-    # An operation that is in flight at the end has caused only a part of its costs, so it counts half.
-    commands = (len(latencies_ns) + completed) / 2
     per_command = {name: {part: total / commands for part, total in parts.items()} for name, parts in totals.items()}
     return per_command | {
         MEMORY: {"": after["memory_bytes"]},
         GROWTH: {"": max(0, after["memory_bytes"] - before["memory_bytes"])},
-        MEDIAN: {"": median(latencies_ns)},
-        LOST: {"": 1 - len(latencies_ns) / due},
     }
 
 

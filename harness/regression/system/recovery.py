@@ -11,7 +11,7 @@ from nemesis.plan import Plan
 
 
 def numbered_plan(asked: PlanOptions, number: int, duration_ns: int = DURATION_NS) -> Plan:
-    fields = system_plan(number, base_plan(asked).cluster.nodes, duration_ns)
+    fields = system_plan(number, base_plan(asked), duration_ns)
     return complete_plan(msgspec.json.encode(fields), f"plan {number + 1} of the gate", asked)
 
 

@@ -5,7 +5,7 @@ from typing import cast
 from harness.runs.opened_files import planned_cluster
 from harness.systems.consensus import Consensus, may_restart
 from harness.systems.declared import ALL_NODES
-from harness.systems.hooks import client_roles
+from harness.systems.hooks import client_nodes, client_roles
 from harness.systems.resolve import system_of
 from harness.systems.system import Cluster
 from nemesis.fault_model import FaultModel, allowed_kinds
@@ -26,8 +26,14 @@ def fault_model(system: Consensus, cluster: Cluster) -> FaultModel:
         needed={role: _needed(system, role, len(nodes), len(roles)) for role, nodes in roles.items()},
         restarting=tuple(node.name for node in cluster.nodes if may_restart(system, node)),
         kinds=allowed_kinds(excluded),
+        takers=tuple(node.name for node in client_nodes(system, cluster)),
+        likely_learners=tuple(node.name for node in cluster.nodes if _is_likely_learner(system, node.role)),
         has_declared_quorum=bool(system.quorum_sizes),
     )
+
+
+def _is_likely_learner(system: Consensus, role: str) -> bool:
+    return role not in client_roles(system) and (role in system.learner_roles or "learn" in role.lower())
 
 
 def _needed(system: Consensus, role: str, nodes: int, roles: int) -> int:

@@ -17,7 +17,7 @@ from nemesis.plan import SECOND, Plan
 STRATEGY = "noise"
 RATE = 20.0
 """Values a second in real time, and in plans that you write."""
-SEARCH_RATES = (2.0, 4.0, 8.0)
+SEARCH_RATES = (2.0, 4.0, 4.0)
 REAL_TIME_NS = 30 * SECOND
 SEARCH_NS = 15 * SECOND
 CALM_NS = 5 * SECOND

@@ -1,0 +1,63 @@
+"""The rules about votes, on generated kinds of Paxos."""
+
+import random
+from itertools import pairwise
+
+import pytest
+
+from harness.checkers.consensus.ballots import readings
+from harness.checkers.consensus.doubts import Doubts
+from tests.harness.checkers.consensus.paxos_variants import Model, Variant
+
+
+@pytest.mark.parametrize("seeds", [range(100), pytest.param(range(100, 10_000), marks=pytest.mark.nightly)], ids=str)
+def test_correct_variants_raise_no_alarm(seeds):
+    decided = 0
+    for seed in seeds:
+        model = Model(Variant.correct(seed), seed)
+        assert not model.learners_disagree(), seed
+        assert not model.broken_rules(), (seed, model.variant)
+        decided += bool(model.printed["learned"])
+    assert decided > len(seeds) / 5
+
+
+@pytest.mark.parametrize(
+    ("mistake", "rule"),
+    [
+        ("ignores votes", "vote/contradicts-quorum"),
+        ("small quorum", "vote/unsafe-value"),
+        ("forgets votes", "vote/contradicts-quorum"),
+        ("takes the lowest vote", "vote/contradicts-quorum"),
+        ("shares ballots", "vote/two-values"),
+        ("always votes", "promise/broken"),
+        ("forgets promises", "promise/broken"),
+        ("small quorum", "promise/no-quorum"),
+        ("counts a promise twice", "promise/no-quorum"),
+        ("counts across ballots", "decision/no-quorum"),
+    ],
+)
+def test_mistake_shows_while_the_learners_still_agree(mistake, rule):
+    models = (Model(Variant(mistake=mistake), seed) for seed in range(500))
+    assert any(rule in model.broken_rules() and not model.learners_disagree() for model in models)
+
+
+def rises_in_some_reading(texts):
+    return any(all(reading[low] < reading[high] for low, high in pairwise(texts)) for reading in readings(texts))
+
+
+@pytest.mark.parametrize("spelling", ["({}, 'p{}')", "{}.{}", "Ballot(n={}, id={})", "[{},{}]", "{}-{}", "{}.{:03}"])
+def test_some_reading_keeps_the_order_of_ballots(spelling):
+    rng = random.Random(spelling)
+    texts = [spelling.format(*pair) for pair in sorted({(rng.randrange(12), rng.randrange(120)) for _ in range(80)})]
+    assert rises_in_some_reading(texts)
+
+
+def test_ballots_may_be_fractions():
+    texts = ["-1", "17.05", "17.125", "17.2"]
+    assert rises_in_some_reading(texts)
+
+
+def test_pause_extends_the_margin_only_if_it_begins_within_it():
+    doubts = Doubts(10, holds={"a": [(105, 200)]})
+    assert doubts.margin_end_ns("a", 100) == 205
+    assert doubts.margin_end_ns("a", 90) == 100
