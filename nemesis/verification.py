@@ -25,6 +25,8 @@ FAILED = "failed"
 SKIPPED = "skipped"
 TIMED_OUT = "timed_out"
 """In the evidence of a skipped verification: it was not cancelled, but its timeout proved nothing."""
+IS_LATE = "is_late"
+"""In the evidence: one stage has needed some of the time that was added for TCP's backoff."""
 
 MAX_TCP_BACKOFF_NS = 120 * SECOND
 DEAD_CONNECTION_NS = 180 * SECOND
@@ -122,6 +124,7 @@ class Verification:
         self._stage = ("", 0)
         """The stage of the latest report, and its progress."""
         self._began_ns = self._limit_ns = self._backoff_ns = 0
+        self._is_late = False
         self._deadline: Deadline
         self._retransmitted_by_ns = 0
         """TCP doubles its wait after each loss.
@@ -230,6 +233,7 @@ class Verification:
         self._limit_ns = limit_ns if limit_ns > 0 else self.default_limit_ns + self._backoff_ns
         self._note_outcomes()
         self.running = True
+        self._is_late = False
         self._stage = ("operations", 0)
         self._deadline = Deadline(self._nodes.backend, self._limit_ns)
         self._send(targets)
@@ -264,6 +268,7 @@ class Verification:
         if (report.stage, report.progress) != self._stage:
             self._stage = (report.stage, report.progress)
             self._deadline = Deadline(self._nodes.backend, self._limit_ns)
+        self._is_late |= self._deadline.left_ns() < self._backoff_ns
         is_hopeless = self.ends_without_nodes and bool(down) and not self._in_service(up=True)
         if self._deadline.left_ns() > 0 and not is_hopeless:
             return None
@@ -311,6 +316,7 @@ class Verification:
         evidence = {"outcome": outcome, "missing": report.missing, "digests": report.digests} | times
         if self._backoff_ns:
             evidence["backoff_ns"] = self._backoff_ns
+            evidence[IS_LATE] = self._is_late
         if removed := self.removed.current():
             names = {view.id: view.name for view in self._nodes.backend.agents()}
             evidence["removed"] = {names[node]: action for node, action in removed.items()}

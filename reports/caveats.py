@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple, Protocol
 
-from harness.record.excuses import MAX_INCIDENTS, RULES, Excuse, Incident
+from harness.record.excuses import KNOWN, MAX_INCIDENTS, Excuse, Incident
 from nemesis.narrative import noun
 from nemesis.steps import TIMED_RUNS
 from reports.wording import count
@@ -76,7 +76,7 @@ def caveats_of(outcome: Outcome) -> Caveats:
         caveats = caveats._replace(not_tried=_untried_faults(outcome.not_tried))
     usual = []
     for excuse in outcome.excused:
-        rule = RULES.get(excuse.rule)  # a later release may have written the results
+        rule = KNOWN.get(excuse.rule)  # a later release may have written the results
         if rule and rule.is_warning:
             caveats.warnings.extend(_rows(excuse))
         elif rule and rule.is_routine:
@@ -89,7 +89,7 @@ def caveats_of(outcome: Outcome) -> Caveats:
 
 def _rows(excuse: Excuse) -> Iterator[ExcuseRow]:
     """One row for each distinct incident, the rarest first; or else one for the whole rule."""
-    rule = RULES.get(excuse.rule)
+    rule = KNOWN.get(excuse.rule)
     only_if = f"{rule.what}, if {rule.only_if}" if rule else ""
     if not excuse.incidents:
         runs = "" if excuse.seed is None else f" in {count(excuse.runs, 'run')}"

@@ -1,7 +1,7 @@
 """Excuses: what a run let pass although it looked like a bug. ``RULES`` is the list that the manual shows.
 
 A checker that makes an exception records an ``Excuse``, so that the exception appears next to the verdict. To add a
-rule, add a line to ``RULES``, and a test on each side of its edge to ``test_excuses.py``.
+rule, add a line to ``RULES``, and a test in which its guilty twin fails (``tests/guilty_twins.py``).
 """
 
 from collections.abc import Iterable
@@ -51,23 +51,36 @@ RULES = {
     ),
     "exit/dependency": Rule(
         "an exit or a panic, after which the harness restarts the process",
-        "a fault has [hit a dependency or the connections to it](applications.md#restarts) within `recovery_s`",
+        "a fault has [hit a dependency or the connections to it](applications.md#restarts) within `recovery_s`, and "
+        "has [reached this process](#whether-a-fault-has-reached-a-process)",
     ),
     "exit/clean": Rule(
         "an exit with code 0, SIGTERM or SIGKILL before the final heal",
-        "a fault is active or ended within `recovery_s`, and no verification has passed since. For an operator action "
+        "a fault that has [reached this process](#whether-a-fault-has-reached-a-process) is active or ended within "
+        "`recovery_s`, and no verification has passed since. For an operator action "
         "on that node either condition is enough, and a removal counts until it is undone",
+    ),
+    "exit/unconfirmed": Rule(
+        "an exit or a panic",
+        "`exit/dependency` or `exit/clean` would hold, but the record cannot show whether the fault reached the "
+        "process, as in real time or over UDP",
+        is_warning=True,
     ),
     "exit/failed-start": Rule(
         "an exit with an error code after a restart",
-        "the node has not answered any client yet, not even with a refusal, and [a later start](#failed-starts) works. "
-        "It exits within 2 s or twice the time of the first boot, or within 10 s if a fault was active meanwhile",
+        "the node has neither read a client's request nor answered one, and "
+        "[a later start](#failed-starts) works. "
+        "It exits within 2 s or twice the time of the first boot, or within 10 s if a fault has reached it meanwhile",
     ),
     "exit/on-request": Rule(
         "an exit with an error code, or none within the grace period",
-        "`terminate` or `upgrade` had asked the node to stop, and it did not die of a signal such as SIGSEGV or SIGABRT",
+        "`terminate` or `upgrade` had asked the node to stop, and it did not die of a programming error, "
+        "or of a signal such as SIGABRT",
     ),
-    "error/at-shutdown": Rule("a panic or a failed assertion", "the harness was stopping the nodes after the test"),
+    "error/at-shutdown": Rule(
+        "a panic or a failed assertion",
+        "the harness was stopping the nodes after the test, and it is no memory corruption",
+    ),
     "error/unreachable-disk-error": Rule(
         "an `unreachable` assertion",
         "its details quote `EIO` or `ENOSPC`, and the node got such an injected error",
@@ -114,11 +127,6 @@ RULES = {
         "the client only raises `Refused`, which may be the right answer in that key's state",
         is_warning=True,
     ),
-    "outage/damaged-key": Rule(
-        "an [old key](#old-keys) that takes no more changes",
-        "some node still has a disk that a fault has damaged",
-        is_warning=True,
-    ),
     "outage/late": Rule(
         "lagging reads that are [still wrong](#eventually) when the time for recovery ends",
         "their results keep advancing, and become right without a restart",
@@ -139,7 +147,7 @@ RULES = {
     ),
     "outage/needs-restart": Rule(
         "a node that stops working without exiting, and that the harness restarts",
-        "it logs the event `needs_restart` during an injected disk error, or within 5 s after one",
+        "it logs the event `needs_restart` during a fault that made one of its disk's calls fail, or within 5 s after it",
     ),
     "outage/read-only": Rule(
         "no successful write after the final heal",
@@ -147,7 +155,7 @@ RULES = {
     ),
     "outage/tcp-backoff": Rule(
         "a recovery that takes longer than `recovery_s`",
-        "it follows a `partition` or `drop`, and is late by at most that fault's length or 120 s. "
+        "it follows a `partition` or `drop` that lost packets, and is late by at most that fault's length or 120 s. "
         "This ends when all nodes restart together",
     ),
     "outage/unverified": Rule(
@@ -221,7 +229,15 @@ RULES = {
         "it is exactly the entry that a `rot` fault changed in that node's memory",
     ),
 }
-
+RETIRED = {
+    "outage/damaged-key": Rule(
+        "an old key that takes no more changes",
+        "some node still has a disk that a fault has damaged",
+        is_warning=True,
+    ),
+}
+"""Only stored results have these."""
+KNOWN = RULES | RETIRED
 
 MAX_INCIDENTS = 50
 """For each rule. Further ones are only counted."""
@@ -268,7 +284,7 @@ def from_seed(excuse: Excuse, seed: int) -> Excuse:
 
 def voiding(excuses: Iterable[Excuse]) -> Excuse | None:
     """The first excuse that leaves a run without a verdict. Its example says why."""
-    return next((excuse for excuse in excuses if RULES[excuse.rule].is_inconclusive), None)
+    return next((excuse for excuse in excuses if KNOWN[excuse.rule].is_inconclusive), None)
 
 
 def in_one_run(excuses: Iterable[Excuse]) -> tuple[Excuse, ...]:
@@ -277,7 +293,7 @@ def in_one_run(excuses: Iterable[Excuse]) -> tuple[Excuse, ...]:
 
 
 def added_up(excuses: Iterable[Excuse]) -> tuple[Excuse, ...]:
-    """The totals of several runs. Raises ValueError for a rule that is not in ``RULES``."""
+    """The totals of several runs. Raises ValueError for a rule that is not in ``KNOWN``."""
     totals: dict[str, Excuse] = {}
     for excuse in excuses:
         total = totals.get(excuse.rule)
@@ -290,7 +306,7 @@ def added_up(excuses: Iterable[Excuse]) -> tuple[Excuse, ...]:
                 runs=total.runs + excuse.runs,
                 incidents=_by_symptom([*total.incidents, *excuse.incidents]),
             )
-    order = list(RULES)
+    order = list(KNOWN)
     return tuple(sorted(totals.values(), key=lambda excuse: order.index(excuse.rule)))
 
 

@@ -2,8 +2,8 @@
 
 An exit has a *cause* if a fault has hit one of the process's dependencies, or its own connections, within the time for
 recovery. A process that started after that fault must exit while it is still starting. The cause is recorded with the
-exit, which the check ``crashes`` then excuses. A crash loop outlasts the time for recovery, and so ends with an exit
-without a cause.
+exit, which the check ``crashes`` excuses if the fault has reached the process. A crash loop outlasts the time for
+recovery, and so ends with an exit without a cause.
 """
 
 import math
@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from harness.backends.contract import BlackBoxBackend
 from harness.checkers.blackbox.excused_exits import START_NS
+from harness.checkers.blackbox.exposure import AFFECTS_ONLY_CLIENTS
 from harness.checkers.blackbox.facts import EXIT_CAUSE, FIRST_BOOT, KEPT_DOWN_BY, node_of, starts
 from harness.record.rows import FaultEvent
 from harness.systems.placement import service_of
@@ -32,10 +33,6 @@ FIRST_BOOT_PROOF_NS = SECOND
 STOPS_PROCESSES = kinds_with(Trait.RESTARTS)
 BREAKS_CONNECTIONS = kinds_with(Trait.DELAYS_MESSAGES | Trait.ISOLATES | Trait.INTERRUPTS)
 """A paused process finds that its requests have timed out, or that its sessions have expired."""
-AFFECTS_ONLY_CLIENTS = kinds_with(
-    Trait.ADDS_REQUESTS | Trait.PAUSES_CLIENTS | Trait.CUTS_OFF_CLIENTS | Trait.RESETS_CLIENTS,
-    without=Trait.RESETS_PEERS,
-)
 
 
 class SupervisedRun(Protocol):

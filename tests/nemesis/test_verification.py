@@ -8,6 +8,7 @@ import pytest
 from nemesis.plan import SECOND
 from nemesis.port import AgentView
 from nemesis.verification import FAILED, PASSED, SKIPPED, Order, Verification
+from tests.guilty_twins import guilty_twin
 
 
 @pytest.mark.parametrize(
@@ -118,6 +119,7 @@ def test_removed_node_must_serve_once_its_removal_is_certainly_undone(steps, mus
 @pytest.mark.parametrize(
     ("damaged", "down", "outcome"), [([2], [2], FAILED), ([1, 2], [2], SKIPPED), ([], [2], SKIPPED), ([], [], FAILED)]
 )
+@guilty_twin("outage/unverified")
 def test_damaged_minority_does_not_explain_an_outage(damaged, down, outcome):
     cluster = Cluster(damaged, down)
     cluster.progress = {"missing": [("write", -1)]}

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from harness.backends.contract import LimitReached, Note
@@ -25,6 +26,7 @@ from harness.backends.virtual.tracer_handle import USE_BOXES
 from harness.checkers.blackbox.facts import SIGNAL_NOTE
 from harness.checkers.blackbox.runtime_errors import reason
 from harness.record import assertions
+from harness.record.contacts import CONTACTS
 from harness.record.log_lines import last_lines
 from harness.systems.container import Container
 from harness.systems.containers.images.signals import signal_name
@@ -323,4 +325,5 @@ class MachineControl:
             note("background", (self.name,), evidence | {"processes_left": ended.processes_left})
         else:
             evidence[DISK_ERRORS] = self._disk_errors() - program.earlier_disk_errors
+            evidence[CONTACTS] = msgspec.to_builtins(self._simulation.contacts_at_exit(self.number, ended.program))
             note("exit", (source,), evidence)

@@ -121,6 +121,7 @@ class RemoteSimulation(Remote[Simulation]):
     steps_seen = forwarded(Simulation.steps_seen)
     services_used_by = forwarded(Simulation.services_used_by)
     request_has_overlapped = forwarded(Simulation.request_has_overlapped)
+    contacts_at_exit = forwarded(Simulation.contacts_at_exit)
     requests_seen = forwarded(Simulation.requests_seen)
     previous_step = forwarded(Simulation.previous_step)
     call_at = forwarded(Simulation.call_at)

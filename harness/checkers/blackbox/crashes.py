@@ -161,7 +161,7 @@ def requested_exits(case: Case) -> Iterator[Exit]:
         for node, outcome in row.evidence.get("stopped", {}).items():
             code = outcome.get("exit_code")
             name = _stopped_program(case, row, node)
-            yield Exit(time_ns, name, code, last_output(case, name, time_ns) if code in CRASH_CODES else "")
+            yield Exit(time_ns, name, code, "" if code in (None, *CLEAN_CODES) else last_output(case, name, time_ns))
 
 
 def _stopped_program(case: Case, row: FaultEvent, node: str) -> str:
@@ -181,7 +181,8 @@ def last_output(case: Case, name: str, time_ns: int) -> str:
 
 def _is_unreported_crash(case: Case, ended: Exit, reported: list[Violation]) -> bool:
     is_reported = any(ended.node in report.agents for report in reported)
-    return ended.code in CRASH_CODES and not is_reported and not rule_for_stop(case, _stop(case, ended))
+    has_crashed = ended.code in CRASH_CODES or runtime_errors.is_programming_error(ended.output)
+    return has_crashed and not is_reported and not rule_for_stop(case, _stop(case, ended))
 
 
 def _stop(case: Case, ended: Exit) -> Stop:
@@ -223,7 +224,8 @@ def _reports(case: Case, run: Recording) -> tuple[list[Violation], list[tuple[St
             text = " ".join(line.text.strip() for line in lines)
             message = f"{line.source} printed `{abridged(text, QUOTED_CHARACTERS)}` at {seconds(line.time_ns)}"
             stop = Stop(line.source, _printed_ns(case, run, line), text)
-            rule = "error/at-shutdown" if stop.time_ns > until_ns else rule_for_stop(case, stop)
+            is_at_shutdown = stop.time_ns > until_ns and not runtime_errors.is_memory_corruption(text)
+            rule = "error/at-shutdown" if is_at_shutdown else rule_for_stop(case, stop)
             if kind == runtime_errors.SANITIZER and rule not in ("exit/expected", "error/at-shutdown"):
                 rule = ""
             if not rule:

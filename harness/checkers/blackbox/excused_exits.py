@@ -7,11 +7,16 @@ import math
 import re
 import signal
 from collections.abc import Iterator
+from itertools import takewhile
 from typing import NamedTuple
 
+import msgspec
+
 from harness.checkers.blackbox import damaged_disks, disk_faults, refused_disks, runtime_errors
+from harness.checkers.blackbox.exposure import SHUTDOWN_NS, Exposure, Reach
 from harness.checkers.blackbox.facts import (
     EXIT_CAUSE,
+    FIRST_BOOT,
     IO_ERRORS,
     KEPT_DOWN_BY,
     SIGNAL_NOTE,
@@ -24,13 +29,14 @@ from harness.checkers.blackbox.facts import (
     restarts,
     verifications,
 )
-from harness.checkers.blackbox.last_words import last_words
+from harness.checkers.blackbox.last_words import last_words, without_routine
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
+from harness.record.contacts import CONTACTS, Contacts
 from harness.record.periods import merged
 from harness.record.rows import FaultEvent
 from harness.systems.declared import NOTE
-from nemesis.faults import KINDS
+from nemesis.faults import KINDS, Trait, has_trait
 from nemesis.port import Evidence
 from nemesis.verification import PASSED
 
@@ -44,8 +50,6 @@ _MEMORY_ERRORS = (-signal.SIGSEGV, 128 + signal.SIGSEGV)
 _CRASH_SIGNALS = (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL)
 CRASH_CODES = tuple(code for number in _CRASH_SIGNALS for code in (-number, 128 + number))
 """A process that dies of signal N has the code -N. A shell that has started it exits with 128 + N."""
-_SHUTDOWN_NS = 3_000_000_000
-"""A node that announces its exit may go on serving for this long."""
 _DYING_NS = 100_000_000
 """A fatal signal that is further from any exit or panic is reported by itself."""
 _NOT_AN_ANSWER = re.compile(r"connect|time.?out|timed out|closed|broken pipe|\bEOF|loading|starting", re.IGNORECASE)
@@ -78,17 +82,43 @@ def rule_for_stop(case: Case, stop: Stop) -> str:
         return "exit/reordered-writes"
     if disk_faults.fatal_io_error(case, stop.process, stop.time_ns, reason):
         return "exit/io-error"
+    if _is_crash(case, stop):  # many programs assert that their disk works, but nothing else may be taken for granted
+        return ""
     if lacks_child(case, stop.process, stop.time_ns):
         return "exit/child-killed"
-    if EXIT_CAUSE in _exit_evidence(case, stop):
-        return "exit/dependency"
-    return ""
+    return _if_reached("exit/dependency", _has_lost_dependency(case, stop))
+
+
+def _if_reached(rule: str, reach: Reach) -> str:
+    return {Reach.YES: rule, Reach.UNKNOWN: "exit/unconfirmed", Reach.NO: ""}[reach]
+
+
+def _has_lost_dependency(case: Case, stop: Stop) -> Reach:
+    """The supervisor has seen a recent fault on something that the process may use."""
+    cause = _exit_evidence(case, stop).get(EXIT_CAUSE)
+    if cause is None:
+        return Reach.NO
+    if cause == FIRST_BOOT:
+        return Reach.YES
+    faults = _faults_between(case, 0, stop.time_ns)
+    disruptive = Trait.RESTARTS | Trait.ISOLATES | Trait.INTERRUPTS | Trait.DELAYS_MESSAGES
+    causes = [row for row in faults if row.kind == cause or has_trait(row.kind, disruptive)]
+    return _exposure(case, stop).to_any(causes)
+
+
+def _contacts(case: Case, stop: Stop) -> Contacts | None:
+    recorded = _exit_evidence(case, stop).get(CONTACTS)
+    return None if recorded is None else msgspec.convert(recorded, Contacts)
+
+
+def _exposure(case: Case, stop: Stop) -> Exposure:
+    return Exposure(case, stop.process, stop.time_ns, _contacts(case, stop))
 
 
 def _exit_evidence(case: Case, stop: Stop) -> Evidence:
     """The evidence of this exit, or of the one that follows this panic. Empty if there is none."""
     for row in notes(case, "exit"):
-        if row.targets[0] == stop.process and 0 <= row.time_ns - stop.time_ns < _SHUTDOWN_NS:
+        if row.targets[0] == stop.process and 0 <= row.time_ns - stop.time_ns < SHUTDOWN_NS:
             return row.evidence
     return {}
 
@@ -102,27 +132,42 @@ def rule_for_exit(case: Case, stop: Stop) -> str:
     """The rule that lets the process exit provided that it starts again, or "" if there is none."""
     if fatal_signal(case, stop) or forbidding_policy(case, stop):
         return ""
-    if stop.code in CLEAN_CODES and _is_provoked(case, stop):
-        return "exit/clean"
+    if stop.code in CLEAN_CODES and (reach := _is_provoked(case, stop)):
+        return _if_reached("exit/clean", reach)
     was_signalled = stop.code is not None and (stop.code < 0 or stop.code in CRASH_CODES)
     if not was_signalled and not _is_accident(case, stop) and _gave_up_starting(case, stop):
         return "exit/failed-start"
     return ""
 
 
+def _last_words(case: Case, stop: Stop) -> list[str]:
+    return last_words(case, stop.process, stop.time_ns - case.started_ns, stop.output)
+
+
+def _message(case: Case, stop: Stop) -> str:
+    return runtime_errors.reason(without_routine(case, stop.process, _last_words(case, stop)))
+
+
 def _reason(case: Case, stop: Stop) -> str:
     """The last lines, and the message that a stack trace may have pushed out of them."""
-    lines = last_words(case, stop.process, stop.time_ns - case.started_ns, stop.output)
-    return f"{runtime_errors.reason(lines)}\n{stop.output}"
+    return "\n".join([_message(case, stop), *without_routine(case, stop.process, stop.output.splitlines())])
+
+
+def _is_crash(case: Case, stop: Stop) -> bool:
+    """Whether an assertion has failed, or the process has died of a signal such as SIGABRT."""
+    lines = _last_words(case, stop)
+    if runtime_errors.is_failed_assertion(runtime_errors.reason(lines)):
+        return True
+    return stop.code in CRASH_CODES and not runtime_errors.aborts_for_exception(lines)
 
 
 def _is_accident(case: Case, stop: Stop) -> bool:
     """No correct program stops with a segmentation fault, a null pointer or an index out of range."""
     if fatal_signal(case, stop) or stop.code in (*_MEMORY_ERRORS, -signal.SIGFPE):
         return True
-    if runtime_errors.is_programming_error(stop.output):
+    lines = _last_words(case, stop)
+    if runtime_errors.is_programming_error(f"{runtime_errors.reason(lines)}\n{stop.output}"):
         return True
-    lines = last_words(case, stop.process, stop.time_ns - case.started_ns, stop.output)
     return runtime_errors.names_fatal_signal(lines)
 
 
@@ -140,29 +185,39 @@ def fatal_signal(case: Case, stop: Stop) -> int:
 
 def is_expected(case: Case, stop: Stop) -> bool:
     pattern = declared(case).expected_errors
-    if not pattern or not re.search(pattern, stop.output, re.MULTILINE):
+    if not pattern or not re.search(pattern, _own_text(stop.output), re.MULTILINE):
         return False
     if stop.code in _MEMORY_ERRORS:
         return re.search(pattern, "Segmentation fault") is not None
     matches = (line for line, _ in case.logs.search(pattern) if line.source == stop.process)
     printed_ns = (case.started_ns + line.time_ns for line in matches)
-    latest_ns = max((time_ns for time_ns in printed_ns if time_ns <= stop.time_ns + _SHUTDOWN_NS), default=stop.time_ns)
-    calls_since = _calls_at(case, stop.process, latest_ns + _SHUTDOWN_NS, stop.time_ns)
+    latest_ns = max((time_ns for time_ns in printed_ns if time_ns <= stop.time_ns + SHUTDOWN_NS), default=stop.time_ns)
+    calls_since = _calls_at(case, stop.process, latest_ns + SHUTDOWN_NS, stop.time_ns)
     return not any(call.type == "ok" for call in calls_since)
 
 
-def _is_provoked(case: Case, stop: Stop) -> bool:
+def _own_text(output: str) -> str:
+    """Of the lines before a programming error, only its indented stack trace belongs to it."""
+    if not runtime_errors.is_programming_error(output):
+        return output
+    lines = output.splitlines()
+    earlier = list(takewhile(lambda line: not runtime_errors.is_programming_error(line), lines))
+    frames = [line for line in earlier if line.startswith((" ", "\t")) or line.endswith(":")]
+    return "\n".join([*frames, *lines[len(earlier) :]])
+
+
+def _is_provoked(case: Case, stop: Stop) -> Reach:
     """Whether an operator action or a recent fault may have given the node a reason to shut down."""
     passed = [row for row in verifications(case) if row.evidence["outcome"] == PASSED and row.time_ns < stop.time_ns]
     if passed and node_of(stop.process) in passed[-1].evidence.get("removed", ()):
-        return True
+        return Reach.YES
     verified_ns = passed[-1].time_ns if passed else 0
     recently_ns = stop.time_ns - case.plan.settle_ns
     # An action may take effect slowly, so it counts until both have gone by: a verification and the recovery time.
     candidates = _faults_between(case, min(verified_ns, recently_ns), stop.time_ns)
     if any(row.kind == "action" and hits(row, stop.process) for row in candidates):
-        return True
-    return bool(_faults_between(case, max(verified_ns, recently_ns), stop.time_ns))
+        return Reach.YES
+    return _exposure(case, stop).to_any(_faults_between(case, max(verified_ns, recently_ns), stop.time_ns))
 
 
 def _faults_between(case: Case, since_ns: int, until_ns: int) -> list[FaultEvent]:
@@ -188,8 +243,10 @@ def _gave_up_starting(case: Case, stop: Stop) -> bool:
     downtime = unfinished_restart(case, stop)
     if downtime is None or _has_refused_a_client(case, stop, downtime):
         return False
+    if (contacts := _contacts(case, stop)) and contacts.has_read_request:
+        return False
     is_quick = stop.time_ns - downtime.up_ns <= max(QUICK_START_NS, 2 * _first_boot_ns(case))
-    return is_quick or bool(_faults_between(case, downtime.up_ns, stop.time_ns))
+    return is_quick or bool(_exposure(case, stop).to_any(_faults_between(case, downtime.up_ns, stop.time_ns)))
 
 
 def was_cured_by_fault(case: Case, stop: Stop) -> bool:
@@ -202,10 +259,9 @@ def was_cured_by_fault(case: Case, stop: Stop) -> bool:
     if not disk_faults.changed_files(case, stop.process, stop.time_ns, next_start_ns + 1):
         return False
     faults = _faults_between(case, downtime.up_ns, stop.time_ns)
-    if any(_may_hinder_start(row, stop) for row in faults):
+    if _exposure(case, stop).to_any([row for row in faults if _may_hinder_start(row, stop)]):
         return False
-    lines = last_words(case, stop.process, stop.time_ns - case.started_ns, stop.output)
-    return not _BLAMES_SURROUNDINGS.search(runtime_errors.reason(lines))
+    return not _BLAMES_SURROUNDINGS.search(_message(case, stop))
 
 
 def _may_hinder_start(begin: FaultEvent, stop: Stop) -> bool:
@@ -214,7 +270,7 @@ def _may_hinder_start(begin: FaultEvent, stop: Stop) -> bool:
     I/O errors do not count, because they have their own rule. Nor does a fault that took this process down: the process
     can only have started after it.
     """
-    if begin.kind in IO_ERRORS or begin.kind == "surge" or begin.time_ns >= stop.time_ns:
+    if begin.kind in IO_ERRORS or begin.time_ns >= stop.time_ns:
         return False
     return KINDS[begin.kind].leaves != "down" or not hits(begin, stop.process)
 

@@ -2,13 +2,18 @@
 
 from collections.abc import Iterator
 
+from harness.checkers.blackbox.disk_faults import io_errors
 from harness.checkers.blackbox.facts import declared, notes, verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording, seconds
 from harness.record.excuses import Excuse
+from harness.record.results import Violation
 from harness.record.rows import FaultEvent
+from nemesis.faults import Trait, kinds_with
 from nemesis.halted_nodes import NEEDS_RESTART
-from nemesis.verification import PASSED, TIMED_OUT
+from nemesis.verification import IS_LATE, PASSED, TIMED_OUT
+
+_LOSES_PACKETS = kinds_with(Trait.LOSES_PACKETS)
 
 
 def excuses(case: Case) -> Iterator[Excuse]:
@@ -20,6 +25,31 @@ def excuses(case: Case) -> Iterator[Excuse]:
         yield Excuse("outage/needs-restart", f"{row.targets[0]} halted after a disk error at {when}, and was restarted")
 
 
+def unearned(case: Case) -> Iterator[Violation]:
+    """The run grants a restart or more time before it knows whether a fault takes effect."""
+    for row in notes(case, NEEDS_RESTART):
+        node = row.targets[0]
+        if not io_errors(case, node, row.time_ns):
+            text = f"{node} logged that it needs a restart, although none of its disk's calls had failed"
+            yield Violation("recovery/node-ended", text, row.time_ns, agents=(node,))
+    for row in filter(_has_used_backoff, verifications(case)):
+        if row.evidence.get(IS_LATE) and not _has_lost_packets(case, row.time_ns):
+            text = f"the system needed {seconds(row.evidence['took_ns'])} to recover, although no packet was lost"
+            yield Violation("recovery/no-progress", text, row.time_ns)
+
+
+def _has_used_backoff(row: FaultEvent) -> bool:
+    evidence = row.evidence
+    if evidence["outcome"] != PASSED or "backoff_ns" not in evidence:
+        return False
+    return bool(evidence["took_ns"] > evidence["limit_ns"] - evidence["backoff_ns"])
+
+
+def _has_lost_packets(case: Case, time_ns: int) -> bool:
+    ends = (row for row in case.faults if row.edge == "end" and row.time_ns <= time_ns)
+    return any(row.evidence.get("dropped") != 0 for row in ends if row.kind in _LOSES_PACKETS)
+
+
 def _in_verification(case: Case, row: FaultEvent) -> Iterator[Excuse]:
     evidence = row.evidence
     took_ns = evidence.get("took_ns", 0)
@@ -29,7 +59,7 @@ def _in_verification(case: Case, row: FaultEvent) -> Iterator[Excuse]:
         yield Excuse("outage/unverified", f"{which} timed out, but {evidence['why']}")
     if evidence["outcome"] != PASSED:
         return
-    if "backoff_ns" in evidence and took_ns > evidence["limit_ns"] - evidence["backoff_ns"]:
+    if _has_used_backoff(row):
         yield Excuse("outage/tcp-backoff", f"{which} took {seconds(took_ns)}")
     for name, action in evidence.get("removed", {}).items():
         node = case.roster.names.index(name)

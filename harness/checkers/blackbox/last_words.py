@@ -6,10 +6,14 @@ A node can restart and fail again within a millisecond, so the time alone does n
 from bisect import bisect_left, bisect_right
 from operator import attrgetter
 
+from harness.checkers.blackbox.runtime_errors import has_low_level
 from harness.checkers.case import Case
+from harness.findings.masking import masked
 from harness.record.log_lines import COLOUR, LogLine
 
 _RECENT_NS = 1_000_000_000
+_RECORDING_DELAY_NS = 100_000_000
+_ROUTINE_LINES = 300
 ROUNDING_NS = 1_000_000
 """Log stamps may be rounded to milliseconds, so a line can seem this much later than the exit."""
 
@@ -22,6 +26,14 @@ def last_words(case: Case, process: str, time_ns: int, output: str) -> list[str]
     if not own:
         return recorded
     return [line.text for line in recent if line.incarnation == own[-1].incarnation]
+
+
+def without_routine(case: Case, process: str, lines: list[str]) -> list[str]:
+    """Leave out what cannot be why it stopped: lines of a low level, and those that it printed before any fault."""
+    first_fault_ns = min((row.time_ns for row in case.faults if row.edge == "begin"), default=0) - case.started_ns
+    calm = _lines_between(case, process, -case.started_ns, first_fault_ns - _RECORDING_DELAY_NS)
+    routine = {masked(line.text) for line in calm[-_ROUTINE_LINES:]}
+    return [line for line in lines if not has_low_level(line) and masked(line) not in routine]
 
 
 def _lines_between(case: Case, process: str, since_ns: int, until_ns: int) -> list[LogLine]:

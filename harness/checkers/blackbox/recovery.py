@@ -11,7 +11,7 @@ Rules
 * recovery/consumer-stalled: after the faults are healed, every consumer reaches the end from its own offset,
   and every open watch delivers new changes.
 * recovery/node-ended: no node exits after the faults are healed,
-  and none ever exits after printing the system's `bug_line`.
+  and none ever exits after printing the system's `bug_line`, or logs `needs_restart` for a disk error that it did not get.
 * recovery/not-formed: after faults with `while_forming`, every node is ready within `start_timeout_s` plus `recovery_s`.
 * recovery/node-lost: every node answers the final reads within `recovery_s`, or refuses them while other nodes answer.
 
@@ -97,6 +97,7 @@ def check(case: Case) -> CheckResult:
     unwritable, excused_keys = unwritable_keys.find(case)
     excused += excused_keys
     outages = [*stalls, *stuck, *_no_progress(case, bound_s), *lost, *unwritable, *_stalled_consumers(case, bound_s)]
+    outages += excused_outages.unearned(case)
     violations = list(_exits(case))
     doubts = list(_starvation(case))
     first_outage_ns = min((outage.time_ns for outage in outages), default=0)

@@ -68,9 +68,23 @@ _REASONS = tuple(
     )
 )
 """Further patterns of a line that says why a program stopped, from the most to the least reliable."""
+_MEMORY_CORRUPTION = re.compile(
+    r"\b(free|malloc|realloc|munmap_chunk|mremap_chunk|malloc_consolidate|tcache_thread_shutdown)\(\): "
+    r"(invalid|double free|corrupted|unaligned|unsorted|mismatching|memory corruption|smallbin|largebin|too many)"
+    r"|double free or corruption|corrupted (size vs|double-linked)|Fatal glibc error: |invalid fastbin entry"
+    r"|\*\*\* (stack smashing|buffer overflow) detected|Attempt to free invalid pointer"
+)
+_ABORTING_EXCEPTION = re.compile(r"^terminate called after throwing|^Unhandled exception\. |panicked at ")
+_LOW_LEVEL = re.compile(r"""\b(INFO|DEBUG|TRACE)\b|(?i:level"?[=:] ?"?(info|debug|trace)\b)""")
 _PROGRAMMING_ERROR = re.compile(
     rf"^panic: runtime error: |Segmentation fault|by signal:? 11\b|^Exception in thread .*({JAVA_BUGS})"
     r"|^index out of bounds: |: index out of bounds: "  # Rust
+    r"|\battempt to (\w+ with overflow|divide by zero)|has overflowed its stack"
+    r"|^panic: (assignment to entry in nil map|close of \w+ channel|send on closed channel|interface conversion|sync: )"
+    r"|^fatal error: (concurrent map|all goroutines are asleep|stack overflow|sync: )"  # Go
+    r"|^terminate called .*std::out_of_range|^pure virtual method called"
+    r"|^Unhandled exception\. System\.(NullReference|IndexOutOfRange|InvalidCast)|^ReferenceError: "
+    rf"|{_MEMORY_CORRUPTION.pattern}"
     rf"|^( +\| )?{python_tracebacks.PROGRAMMING_ERROR}",
     re.MULTILINE,
 )
@@ -83,6 +97,23 @@ _WITHOUT_REPORTS: WeakSet[LogFile] = WeakSet()
 def is_programming_error(output: str) -> bool:
     """Whether the runtime ended the program for a mistake in its code, so that it did not choose to stop."""
     return _PROGRAMMING_ERROR.search(output) is not None
+
+
+def is_memory_corruption(output: str) -> bool:
+    return _MEMORY_CORRUPTION.search(output) is not None
+
+
+def is_failed_assertion(line: str) -> bool:
+    return any(kind == ASSERTION and re.search(pattern, line) for kind, _, pattern in SIGNATURES)
+
+
+def aborts_for_exception(lines: Sequence[str]) -> bool:
+    """C++, .NET and some builds of Rust turn an uncaught error into SIGABRT."""
+    return any(map(_ABORTING_EXCEPTION.search, lines))
+
+
+def has_low_level(line: str) -> bool:
+    return _LOW_LEVEL.search(line) is not None and not any(pattern.search(line) for pattern in _REASONS[:2])
 
 
 def names_fatal_signal(lines: Sequence[str]) -> bool:

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 
 import msgspec
 
-from harness.checkers.blackbox import damaged_disks
 from harness.checkers.blackbox.facts import note, notes
 from harness.checkers.case import Case
 from harness.checkers.recording import seconds
@@ -27,8 +26,6 @@ def find(case: Case) -> tuple[list[Violation], list[Excuse]]:
         if rejection.may_be_answer:
             advice = "if that is an answer of the service, return a value, or use raises="
             excused.append(Excuse("outage/refused-key", f"{text}; {advice}"))
-        elif any(damaged_disks.lasting_damage(case, node, time_ns) for node in case.roster.names):
-            excused.append(Excuse("outage/damaged-key", text))
         else:
             details = {"operation": rejection.function, "error": rejection.error}
             proof = _proof(case, rejection, time_ns)

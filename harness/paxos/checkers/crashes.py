@@ -27,6 +27,7 @@ from harness.paxos.checkers.last_members import electorate_of
 from harness.paxos.checkers.positions import final_positions
 from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Verdict, Violation
+from nemesis.evidence import NOT_LANDED
 from nemesis.faults import Trait, kinds_with
 
 NAME = "crashes"
@@ -159,7 +160,8 @@ def _error_exits(case: Case) -> Iterator[tuple[str, int, Any]]:
 
 def _broken_by_plan(case: Case, name: str, time_ns: int, error: str) -> bool:
     """Whether a fault that excuses this exception had begun on that agent by then. That of a step is a note."""
+    injected = (event for event in case.faults if not any(key in event.evidence for key in NOT_LANDED))
     return any(
         event.edge != "end" and event.kind in _CAUSES[error] and name in event.targets and event.time_ns <= time_ns
-        for event in case.faults
+        for event in injected
     )

@@ -13,6 +13,8 @@ from harness.workloads.specified import read_plan, requests
 from harness.workloads.specified.description import describe
 from nemesis.draws import stream
 from nemesis.plan import encode_plan
+from reports.caveats import caveats_of
+from tests.guilty_twins import guilty_twin
 from tests.harness.conformance.generated import SHAPES, Cell, Service, excused, results_of, rules_of, specified
 from tests.harness.conformance.rows import Row
 from tests.harness.conformance.stores import NODES, Declined
@@ -98,13 +100,7 @@ def test_only_a_specification_may_refuse_a_key(tmp_path, monkeypatch):
     assert rules_of(results) == {"recovery/key-unwritable"}
 
 
-def test_key_on_a_damaged_disk_is_a_warning(tmp_path, monkeypatch):
-    monkeypatch.setattr("harness.checkers.blackbox.damaged_disks.lasting_damage", lambda *_: True)
-    results = results_of(REGISTERS, FreezesOldKeys, tmp_path, monkeypatch)
-    assert results.verdict == "PASS", results.sentence
-    assert "row is locked" in excused(results, "outage/damaged-key")
-
-
+@guilty_twin("error/without-fault")
 def test_key_that_only_the_final_restart_frees_fails(tmp_path, monkeypatch):
     class LeaksLock(FreezesOldKeys):
         def restart(self, nodes):
@@ -123,14 +119,20 @@ def test_errors_are_quoted_unless_a_fault_or_a_role_explains_them(habits, is_quo
     assert "was lost" in quote if is_quoted else not quote
 
 
-def test_changes_that_no_query_shows_are_counted(tmp_path, monkeypatch):
+@guilty_twin("unchecked/changes")
+def test_loss_of_changes_that_no_query_shows_is_a_warning(tmp_path, monkeypatch):
+    class DropsLabels(Service):
+        def accept(self, job):
+            if job.f != "label":
+                super().accept(job)
+
     label = """
         @operation(k=key(), text=unique())
         def label(self, k, text):
             self.text = text
     """
-    results = results_of(specified(tmp_path, STRICT + label), Service, tmp_path, monkeypatch)
-    assert "what label changes" in excused(results, "unchecked/changes")
+    results = results_of(specified(tmp_path, STRICT + label), DropsLabels, tmp_path, monkeypatch)
+    assert any("what label changes" in warning.example for warning in caveats_of(results).warnings)
 
 
 def test_changes_beyond_the_limit_of_reads_are_counted(tmp_path, monkeypatch):
@@ -147,6 +149,7 @@ def test_idle_invariant_is_a_warning_beside_another_check(tmp_path, monkeypatch)
     assert "is_drained" in excused(results, "unchecked/invariant")
 
 
+@guilty_twin("unchecked/invariant")
 def test_idle_invariant_alone_is_inconclusive(tmp_path, monkeypatch):
     row = specified(tmp_path, f"        linearizable = False{STRICT}{IDLE_INVARIANT}")
     assert results_of(row, Service, tmp_path, monkeypatch).verdict == "INCONCLUSIVE"

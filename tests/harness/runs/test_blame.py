@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from harness.cli import torture
 from harness.runs.execute import execute
 from nemesis.plan import MILLISECOND, SECOND, Fault
+from tests.guilty_twins import guilty_twin
 from tests.harness.runs.habits import BACKENDS, plan_with, results_of, violations
 
 pytestmark = [pytest.mark.slow, *BACKENDS[0].marks]
@@ -191,6 +192,7 @@ serve()
 
 
 @pytest.mark.parametrize(("after_s", "is_stuck"), [(2, False), (8, True)])
+@guilty_twin("outage/read-only")
 def test_node_that_wrote_long_after_the_fault_may_not_become_read_only(tmp_path, after_s, is_stuck):
     system = IN_FOLDER + "\n    read_only_after = ('disk_full',)"
     plan = plan_with(

@@ -21,6 +21,7 @@ from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.scheduler import Scheduler
 from harness.backends.virtual.kernel.streams import timeval_ns
 from harness.backends.virtual.kernel.tracee import Thread
+from harness.backends.virtual.network.contacts import ContactLog
 from harness.backends.virtual.network.localhost import SharedLocalhost
 from harness.backends.virtual.network.multicast import is_broadcast, is_multicast
 from harness.backends.virtual.network.severing import Severing
@@ -82,6 +83,7 @@ class Network:
         """Likewise, those that wait to break a connection."""
         self.new_tap: Callable[[Any, bool], Any] = lambda sock, is_accepted: None
         """Returns the ``taps.Tap`` of a new TCP socket, or None."""
+        self.contacts = ContactLog()
         self.messages = self.bytes = 0
         self.split_share = 0.0
         self.buffer_bytes = 0

@@ -17,7 +17,6 @@ import select
 import socket
 from _socket import socket as RawSocket
 from contextlib import suppress
-from dataclasses import dataclass
 from types import GeneratorType
 
 from harness.backends.virtual.kernel.descriptors import DONT_WAIT, NO_FLAGS, PEEK, Result
@@ -26,6 +25,7 @@ from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.streams import Stream, kernel_option, queued_bytes
 from harness.backends.virtual.kernel.tracee import Spans, Thread, Waiting, signed, unsigned
 from harness.backends.virtual.kernel.waiting import raise_sigpipe
+from harness.backends.virtual.network.contacts import Traffic
 from harness.backends.virtual.network.links import (
     CLOSE,
     CLOSE_WAIT,
@@ -67,6 +67,7 @@ from harness.backends.virtual.network.tcp_segments import (
     Urgent,
 )
 from harness.backends.virtual.network.tcp_transmitter import Transmitter
+from harness.record.contacts import LATE_NS
 
 FIRST_SYN_RETRY_NS = 10**9
 
@@ -77,18 +78,6 @@ MAX_BACKLOG = 4096
 _INLINE = (socket.SOL_SOCKET, socket.SO_OOBINLINE)
 _LOW_WATER = (socket.SOL_SOCKET, socket.SO_RCVLOWAT)
 _STARTS_KEEPALIVE = (None, (socket.SOL_SOCKET, socket.SO_KEEPALIVE), (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE))
-
-
-@dataclass(slots=True)
-class Traffic:
-    """The activity of a socket until its program closed it. ``request_fate.py`` reads this."""
-
-    has_opened: bool = False
-    has_sent: bool = False
-    has_failed: bool = False
-    peer_has_closed: bool = False
-    received_ns: int = 0
-    closed_ns: int = 0
 
 
 class TcpSocket(InetSocket):
@@ -212,6 +201,7 @@ class TcpSocket(InetSocket):
         if new < 0:
             return new
         self.items.popleft()
+        self.network.contacts.add(thread.process, accepted)
         self.update_readiness(thread, fd)
         accepted._received.deliver()
         if accepted.state == CLOSED:
@@ -250,6 +240,7 @@ class TcpSocket(InetSocket):
         self.local = (self.source_for(remote_ip), port)
         self.state = CONNECTING
         self.tap = self.network.new_tap(self, False)
+        self.network.contacts.add(thread.process, self)
         thread.connected = self
         self.transmitter.retry_ns = FIRST_SYN_RETRY_NS
         self.last_sent_ns = self.machine.scheduler.now
@@ -338,6 +329,7 @@ class TcpSocket(InetSocket):
             return None
         error = self.error
         self.error = 0
+        self.traffic.noticed_ns = self.machine.scheduler.now
         return -error if error else None
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
@@ -375,6 +367,7 @@ class TcpSocket(InetSocket):
     def _send_error(self, thread: Thread, fd: int, flags: int) -> int:
         thread.sent_on = self
         self.traffic.has_sent = True
+        self.traffic.noticed_ns = self.machine.scheduler.now
         error = self.take_error(thread, fd) or errno.EPIPE
         if error == errno.EPIPE:
             raise_sigpipe(thread, flags)
@@ -477,6 +470,7 @@ class TcpSocket(InetSocket):
     def _on_hang_up(self, *, left_data_unread: bool) -> None:
         """The program has closed the socket, or both directions are shut down. The tracer cannot tell which."""
         self.traffic.closed_ns = self.machine.scheduler.now
+        self.traffic.has_read_all = not left_data_unread
         self._drain()
         may_still_have_descriptor = self._sent_fin and not left_data_unread
         self.close_end()
@@ -513,6 +507,7 @@ class TcpSocket(InetSocket):
         """Drop the connection without telling the peer. As on Linux, a reset after the peer's FIN reads as EPIPE."""
         self.error = errno.EPIPE if error == errno.ECONNRESET and self._received.has_fin else error
         self.traffic.has_failed = True
+        self.traffic.noticed_ns = self.machine.scheduler.now
         self.state = CLOSED
         self._connection_lost = True
         self._withdraw_shortcuts()
@@ -635,7 +630,7 @@ class TcpSocket(InetSocket):
             if segment == FIN:
                 self.traffic.peer_has_closed = True
             else:
-                self.traffic.received_ns = self.machine.scheduler.now
+                self._note_data()
             self._received.unread.append(segment)
             self._received.deliver()
         elif segment == RESET and self.state == CONNECTING:
@@ -657,6 +652,12 @@ class TcpSocket(InetSocket):
                 self._listener.put(self)
             else:
                 self.abort()
+
+    def _note_data(self) -> None:
+        now_ns = self.machine.scheduler.now
+        if self.traffic.received_ns <= self.last_sent_ns < now_ns - LATE_NS:
+            self.traffic.late_ns = now_ns
+        self.traffic.received_ns = now_ns
 
     def _plug(self, thread: Thread, fd: int) -> None:
         """Make the descriptor unwritable, so that the program's sends and polls wait."""

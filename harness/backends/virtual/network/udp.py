@@ -156,6 +156,8 @@ class UdpSocket(InetSocket):
             self._after(delay_ns, self._arrive, source, target, address, self._interface_to(ip), data, observed)
         arrives_ns = now_ns + min(delays) if delays else None
         self.network.record_message(now_ns, arrives_ns, machine, target, data)
+        if target.is_node and target is not self.machine:
+            self.network.contacts.datagram_senders.add(self.machine)
         if machine.disk is not None:
             machine.disk.sent(target, arrives_ns)
 

@@ -13,6 +13,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, assert_never
 
+from msgspec.structs import replace
+
 from harness.backends.exits import CRASHES
 from harness.backends.isolation.confinement import confine
 from harness.backends.isolation.network import CLIENTS_ADDRESS
@@ -71,6 +73,7 @@ from harness.backends.virtual.tracer.supervisor import Supervisor, processor_s
 from harness.backends.virtual.tracer.watchdog import Looping
 from harness.errors import Disturbed
 from harness.record import assertions
+from harness.record.contacts import Contacts
 from harness.record.file_operations import write_file_operations
 from harness.redaction.masking import Mask, secrets_of_program
 from harness.redaction.secret_files import secrets_in_texts
@@ -297,6 +300,7 @@ class Simulation:
         machine.powered = True
         self._add_secrets(secrets_of_program(program.command, program.environment))
         self.disk(node).program_starts()
+        self.network.contacts.program_starts(machine, program.name)
         if machine.observer is not None and not machine.processes:
             machine.observer.starts()
         self._execs.node_started(machine, box, program)
@@ -569,6 +573,10 @@ class Simulation:
 
     def services_used_by(self, node: str) -> set[str]:
         return self._requests.services[node]
+
+    def contacts_at_exit(self, node: int, program: str) -> Contacts:
+        services = {name: sorted(used) for name, used in self._requests.services.items() if used}
+        return replace(self.network.contacts.at_exit(self.nodes[node], program), services=services)
 
     def requests_seen(self) -> list[RequestSighting]:
         return self._requests.tally.take()

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.checkers.blackbox.degraded_service import RULE, judge
+from tests.guilty_twins import guilty_twin
 from tests.harness.checkers.blackbox.recordings import Run, ns
 
 RATE = 40
@@ -58,6 +59,7 @@ def slow_from(begin, end=20):
     ],
     ids=["slow", "failing", "late return", "late hiccup", "always slow", "growing state", "never worked"],
 )
+@guilty_twin("outage/stays-degraded")
 def test_only_lasting_degradation_is_a_warning(tmp_path, latency_s, expected):
     assert judged(recorded(tmp_path, latency_s)) == expected
 

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from harness.campaigns.tally import CampaignResult
 from harness.record.results import Verdict
+from tests.guilty_twins import guilty_twin
 from tests.harness.checkers.blackbox.recordings import Run
 
 WORDS = "panic: the lock file is empty"
@@ -67,6 +68,7 @@ def test_process_beside_the_dependency_is_still_checked(tmp_path, breaks):
 
 
 @pytest.mark.parametrize(("read_at", "verdict"), [(9.9, Verdict.FAIL), (10.1, Verdict.INCONCLUSIVE)])
+@guilty_twin("outage/broken-dependency")
 def test_only_earlier_violations_stay(tmp_path, read_at, verdict):
     run = application(tmp_path)
     run.op(read_at, "n1", "read", result=None)

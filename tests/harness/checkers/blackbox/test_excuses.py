@@ -5,12 +5,14 @@ import json
 import pytest
 from msgspec.structs import replace
 
+from harness.record import rewrites
 from harness.record.excuses import RULES, Excuse, added_up
 from harness.record.results import Verdict
 from nemesis.damage import replacement_evidence
 from nemesis.deadline import STARVED
 from nemesis.plan import Timing
 from reports.caveats import caveats_of
+from tests.guilty_twins import excuses_with_marked_twins, guilty_twin
 from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
 
 EDGES = []
@@ -320,7 +322,11 @@ def unreachable_handler_needs_an_injected_error(run, failed_calls):
 
 
 @edge(
-    "state/rollback-after-damage", "agreement/decreased", "wipe", "power", r"never_decreases = {'t': '(?P<value>.+)'}"
+    "state/rollback-after-damage",
+    "agreement/decreased",
+    "wipe",
+    "power",
+    r"never_decreases = {'t': '(?P<value>[0-9]+)'}",
 )
 def rollback_needs_damage(run, kind):
     run.log(1, "n2", "7")
@@ -368,6 +374,96 @@ def declared_quorum_replaces_the_majority(run, size):
 @edge("outage/starved", "recovery/no-progress", {STARVED: {"waited_ns": 80, "starved_ns": 75}}, {})
 def starvation_must_be_measured(run, evidence):
     run.note(20.9, "settled", every_client_progressed=False, **evidence)
+
+
+@edge("outage/refused-key", "recovery/key-unwritable", True, False)
+def only_a_refusal_may_be_the_answer_of_an_old_key(run, may_be_answer):
+    rejection = {"key": "k", "function": "write", "error": "locked", "attempts": 9, "waited_ns": 20 * 10**9}
+    run.note(23.5, rewrites.NOTE, keys=1, rejections=[rejection | {"may_be_answer": may_be_answer}])
+
+
+@edge("outage/damaged-majority", "recovery/key-unwritable", ("n2", "n3"), ("n2",))
+def intact_majority_must_change_old_keys(run, damaged):
+    run.fault("corrupt", 2, 3, *damaged)
+    only_a_refusal_may_be_the_answer_of_an_old_key(run, may_be_answer=False)
+
+
+@edge("outage/needs-restart", "recovery/node-ended", 1, 0)
+def node_may_halt_only_for_an_error_that_it_got(run, failed_calls):
+    run.fault("io_error", 2, 3, "n2")
+    run.rows[-1].evidence["met"] = {"n2": failed_calls}
+    run.note(2.5, "needs_restart", "n2")
+
+
+@edge("outage/tcp-backoff", "recovery/no-progress", 9, 0)
+def backoff_needs_a_lost_packet(run, dropped):
+    run.fault("partition", 2, 9, "n2")
+    run.rows[-1].evidence["dropped"] = dropped
+    verification(run, 12, took_s=3, limit_ns=9 * 10**9, backoff_ns=7 * 10**9, is_late=True)
+
+
+@edge("unknown/action", "durability/lost-write", "v1", None)
+def failed_action_may_not_lose_data(run, found):
+    run.fault("action", 3, 4, "n2")
+    run.rows[-1].evidence["raised"] = {"n2": "TimeoutError"}
+    run.op(3.1, "n1", "write", "v1")
+    run.op(22, "n1", "read", result=found)
+
+
+def loses_peer(run, text="giving up", code=1, peer="n3", services=None):
+    run.fault("terminate", 2, 3, "n3")
+    connection = {"peer": peer, "opened_ns": ns(2.4), "closed_ns": ns(2.5), "received_ns": ns(2.5)}
+    contacts = {"connections": [connection] if peer else [], "services": services or {}}
+    exits(run, 2.5, text, code, cause="terminate", contacts=contacts)
+
+
+@edge("exit/dependency", "crash/unprovoked", "n3", None)
+def process_must_have_used_the_dependency(run, peer):
+    loses_peer(run, peer=peer)
+
+
+@edge("exit/dependency", "crash/unprovoked", {"web": ["n3"]}, {"web": ["cache"]})
+def fault_may_reach_a_process_through_another_service(run, services):
+    loses_peer(run, peer="web", services=services)
+
+
+@edge("exit/dependency", "crash/unprovoked", "Unhandled exception. System.IO.IOException", "bye")
+def abort_for_a_dependency_must_come_from_an_exception(run, text):
+    loses_peer(run, text, code=-6)
+
+
+@edge("exit/io-error", "crash/unprovoked", "Assertion `synced' failed.", "munmap_chunk(): invalid pointer")
+def io_error_does_not_cover_a_corrupted_heap(run, text):
+    run.fault("sync_error", 2, 3, "n2")
+    exits(run, 2.5, text, -6)
+
+
+@edge("exit/unconfirmed", "crash/unprovoked", "no database", "KeyError: 'job'")
+def exit_without_recorded_connections_must_be_deliberate(run, text):
+    run.fault("terminate", 2, 3, "n3")
+    exits(run, 2.5, text, cause="terminate")
+
+
+@edge("exit/failed-start", "crash/unprovoked", False, True)
+def start_is_over_once_the_node_has_read_a_request(run, has_read):
+    run.fault("kill", 1, 2, "n2")
+    exits(run, 2.1, contacts={"has_read_request": has_read})
+
+
+@edge("exit/expected", "crash/unprovoked", "bye", "KeyError: 'term'", "expected_errors = 'lease expired'")
+def expected_line_does_not_cover_a_later_programming_error(run, text):
+    exits(run, 3, f"lease expired\n{text}")
+
+
+@edge("exit/on-request", "crash/unprovoked", "OSError: busy", "KeyError: 'term'")
+def shutdown_does_not_cover_a_programming_error(run, text):
+    run.log(2.1, "n2", text)
+    node_that_is_asked_to_stop_may_fail_but_not_crash(run, {"exit_code": 1})
+
+
+@edge("error/at-shutdown", "crash/panic", "panic: stopped", "double free or corruption (out)")
+def corrupted_heap_counts_even_after_the_test(run, text):
+    run.log(24.1, "n2", text)
 
 
 def swamped(run, latencies_s, start=0):
@@ -464,12 +560,6 @@ def test_leniency_of_a_verification_is_listed_only_if_it_was_needed(tmp_path, ex
         assert [one.rule for one in run.results().excused] == expected
 
 
-def test_restart_of_a_halted_node_is_listed(tmp_path):
-    run = Run(tmp_path)
-    run.note(2.5, "needs_restart", "n2")
-    assert [one.rule for one in run.check("recovery").excused] == ["outage/needs-restart"]
-
-
 @pytest.mark.parametrize(
     ("kind", "last", "listed"), [("disk_full", "read", 1), ("disk_full", "write", 0), ("kill", "read", 0)]
 )
@@ -488,6 +578,7 @@ def test_staying_read_only_is_listed(tmp_path, kind, last, listed):
         ({"given_up": {"n2": "NameError"}}, "", None),
     ],
 )
+@guilty_twin("fault/no-effect")
 def test_fault_must_take_effect_unless_it_was_generated(tmp_path, evidence, scenario, excuses):
     run = Run(tmp_path)
     run.fault("pause", 1, 2, "n3")
@@ -500,20 +591,13 @@ def test_fault_must_take_effect_unless_it_was_generated(tmp_path, evidence, scen
     assert [one.rule for one in check.excused] == (excuses or [])
 
 
-def test_every_excuse_is_tested():
-    """Those of the built-in Paxos are in tests/harness/paxos/checkers."""
-    tested = {case.values[0] for case in EDGES} | {excuse for excuse, *_ in LISTED}
-    tested |= {"outage/read-only", "outage/needs-restart", "unknown/action", "fault/no-effect"}
-    tested.add("exit/reordered-writes")  # in test_refused_disks.py
-    tested.add("outage/stays-degraded")  # in test_degraded_service.py
-    tested |= {"outage/lasting", "outage/unusual-refusal"}  # in test_outage_warnings.py
-    tested |= {"exit/dependency"}  # in test_supervisor.py
-    tested |= {"outage/broken-dependency"}  # in test_dependencies.py
-    tested |= {"outage/late", "outage/refused-key", "outage/damaged-key"}  # in conformance/test_audit.py, like the next
-    tested |= {"error/without-fault", "unchecked/changes", "unchecked/invariant"}
-    tested |= {"state/learner-behind", "unchecked/log-lines"}  # in test_log_agreement.py
-    tested.add("unchecked/role")  # a campaign makes it; see virtual/requests/test_generated.py
-    assert tested == {rule for rule in RULES if not rule.startswith("paxos/")}
+def test_every_excuse_has_a_guilty_twin():
+    assert {case.values[0] for case in EDGES} | set(excuses_with_marked_twins()) == set(RULES)
+
+
+def test_retired_excuse_stays_readable(tmp_path):
+    stored = replace(Run(tmp_path).results(), excused=added_up([Excuse("outage/damaged-key", "locked")]))
+    assert [warning.example for warning in caveats_of(stored).warnings] == ["locked"]
 
 
 def test_failure_names_a_refused_way_to_communicate_first(tmp_path):

@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from reports.caveats import caveats_of
+from tests.guilty_twins import guilty_twin
 from tests.harness.checkers.blackbox.recordings import NODES, Run
 
 
@@ -37,6 +38,7 @@ def warnings(run):
         ("surge", NODES, ["n2", "n3"], 17, False),
     ],
 )
+@guilty_twin("outage/lasting")
 def test_long_outage_is_a_warning_unless_the_faults_explain_it(tmp_path, kind, targets, failing, until, is_warning):
     run = Run(tmp_path)
     run.fault(kind, 2, 17, *targets)
@@ -63,6 +65,7 @@ def test_time_in_which_nobody_asked_is_no_outage(tmp_path):
 
 
 @pytest.mark.parametrize(("error", "expected"), [("ask node 3", []), ("log is stuck", ["outage/unusual-refusal"])])
+@guilty_twin("outage/unusual-refusal")
 def test_follower_must_refuse_as_its_peers_do(tmp_path, error, expected):
     run = Run(tmp_path)
     run.fault("kill", 2, 3, "n3")

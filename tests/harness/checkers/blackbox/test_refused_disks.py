@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.guilty_twins import guilty_twin
 from tests.harness.checkers.blackbox.recordings import Run
 
 
@@ -93,6 +94,7 @@ def test_a_minority_may_refuse_its_disk(scenario, tmp_path):
         a_second_node_is_corrupted,
     ],
 )
+@guilty_twin("exit/reordered-writes")
 def test_other_exits_are_reported(scenario, tmp_path):
     run = Run(tmp_path)
     scenario(run)

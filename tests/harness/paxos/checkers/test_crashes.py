@@ -9,6 +9,7 @@ import pytest
 from harness.paxos.checkers import crashes, liveness
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
+from tests.guilty_twins import guilty_twin
 
 
 def stop(builder: Any, type_: str, text: str = "why") -> None:
@@ -54,6 +55,7 @@ def test_planned_disk_fault_excuses_the_exit_of_the_affected_node(good: Any, typ
 
 
 @pytest.mark.parametrize(("kind", "target"), [("corrupt", "r0"), ("power", "r1"), ("disk_full", "r1")])
+@guilty_twin("paxos/damaged-disk")
 def test_only_a_corruption_fault_excuses_a_damaged_log(good: Any, kind: str, target: str) -> None:
     fault(good, kind, target)
     stop(good, "LogCorrupted")

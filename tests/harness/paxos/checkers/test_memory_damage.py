@@ -6,10 +6,12 @@ from msgspec.structs import replace
 from harness.checkers.recorded import linearizable
 from harness.paxos.checkers.memory_damage import excused_calls
 from harness.record.rows import FaultEvent
+from tests.guilty_twins import guilty_twin
 
 
 @pytest.mark.parametrize("log_grows", [True, False])
 @pytest.mark.parametrize(("answer", "node", "excused"), [("!", 0, True), ("b", 0, False), ("!", 1, False)])
+@guilty_twin("paxos/corrupted-memory")
 def test_lease_read_is_excused_only_for_the_damaged_value_and_node(builder, log_grows, answer, node, excused):
     builder.plan = replace(builder.plan, cluster=replace(builder.plan.cluster, reads="lease"))
     builder.operate(1, "write", "k", "a")

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.guilty_twins import guilty_twin
 from tests.harness.backends.virtual.requests.queue_stack import BUGS, DESIGNS
 
 pytestmark = pytest.mark.slow
@@ -55,6 +56,7 @@ def test_correct_worker_passes_a_complete_table(search, tmp_path, options):
     assert "unchecked/role" not in {excuse["rule"] for excuse in campaign_result(tmp_path)["excused"]}
 
 
+@guilty_twin("unchecked/role")
 def test_role_without_requests_is_a_warning(search, tmp_path, capsys):
     code, _ = search(STACK.with_name("idle_role.py"), "--runs 1 --faults reset --set bug=none --set style=threads")
     assert code == 0
