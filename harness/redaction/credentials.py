@@ -44,7 +44,7 @@ _NAMED_VALUES = [
 _PLACED_VALUES = [
     re.compile(pattern, re.VERBOSE | re.IGNORECASE)
     for pattern in (
-        r"://[^/:@\s]*: (?P<bare>[^/\s]+) @",
+        r"://[^/:\s]*: (?P<bare>[^/\s]+) @",
         r"(?<![\w.-]) [\w.-]++: (?P<bare>[^/\s]+) @(tcp|unix)\(",
         r"""(?<!\S) (-u|--user)[ =]["']? [\w.@-]+: (?P<bare>(?!\d+\b)[^\s"']+)""",
         rf"\b(redis|valkey|keydb)-cli\b [^\n|;&]*? [ ]-a[ ]+ {_VALUE}",

@@ -25,6 +25,7 @@ from harness.redaction.credentials import (
     names_setting,
 )
 from harness.redaction.secret_spellings import FRAGMENT_BYTES, Spelling, spellings_of
+from harness.redaction.url_secrets import has_url_secrets
 
 PLACEHOLDER = re.compile(r"\$\{secret:([^{}]+)\}")
 SHELL_VARIABLE = re.compile(r"\w*PATH|HOME|USER|HOSTNAME|(OLD)?PWD|LANG|LC_\w+|TERM|TZ|PYTEST_\w+|GIT_CONFIG_KEY_\d+|_")
@@ -54,7 +55,7 @@ def looks_secret(name: str, value: str, *, used: bool) -> bool:
 def must_be_withheld(name: str, value: str) -> bool:
     """Whether a variable that the system uses must not be stored. A webhook's path is a secret, however plain it looks."""
     is_webhook = "HOOK" in name.upper() and "://" in value
-    return is_webhook or looks_secret(name, value, used=True) or not value.isprintable()
+    return is_webhook or has_url_secrets(value) or looks_secret(name, value, used=True) or not value.isprintable()
 
 
 def stand_in(name: str) -> str:
@@ -74,7 +75,11 @@ def shell_secrets(used: Collection[str] = ()) -> dict[str, str]:
     """The secrets in this process's environment, as value -> name. ``used``: the names that the system refers to."""
     # If several variables have the same value, the last name wins, so sort the used ones to the end.
     variables = sorted(os.environ.items(), key=lambda item: (item[0] in used, item[0]))
-    return {value: name for name, value in variables if looks_secret(name, value, used=name in used)}
+    return {
+        value: name
+        for name, value in variables
+        if looks_secret(name, value, used=name in used) or has_url_secrets(value)
+    }
 
 
 def secrets_of_program(command: Sequence[str], environment: Mapping[str, str]) -> dict[str, str]:

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from urllib.parse import quote, quote_plus, unquote
 
 from harness.redaction.credentials import credentials_in, is_plain_word, private_keys_in
+from harness.redaction.url_secrets import has_url_secrets
 
 FRAGMENT_BYTES = 8
 """A part of a secret is masked too if it is this long, because a program may cut or wrap its lines."""
@@ -54,7 +55,7 @@ def _parts(value: str) -> list[str]:
 def _spellings_of_part(text: str) -> Iterator[Spelling]:
     data = os.fsencode(text)
     decoded = _decoded(text)
-    is_all_secret = bool(decoded) or not credentials_in(text)
+    is_all_secret = bool(decoded) or not (credentials_in(text) or has_url_secrets(text))
     yield Spelling(data, is_all_secret=is_all_secret, is_literal=True)
     escaped = list(dict.fromkeys(_escaped(text)))
     escaped += [json.dumps(once)[1:-1] for once in escaped]  # a structured log quotes its messages again

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-_URL = re.compile(r"""://(?:(?P<user>[^\s"'/@]++)@)?[^\s"'/?#,]++(?P<rest>[^\s"'<>,]*+)""")
+_URL = re.compile(r"""://(?:(?P<user>[^\s"'/@]++)@)?[^\s"'/?#,]++(?P<rest>[^\s"'<>,?]*+(?:\?[^\s"'<>]*+)?)""")
 _FIELD = re.compile(r"[\w%+~-]{12,}", re.ASCII)
 _SYLLABLE = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+")
 _WORD = re.compile(r"[A-Za-z\d]+")

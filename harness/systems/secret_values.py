@@ -26,6 +26,7 @@ from harness.redaction.credentials import (
 )
 from harness.redaction.masking import PLACEHOLDER, SHELL_VARIABLE, looks_secret, secrets_of_program, shell_secrets
 from harness.redaction.secret_files import likely_secret_files, secrets_in_files, secrets_in_texts
+from harness.redaction.url_secrets import url_secrets
 from harness.systems.containers.compose.env_file import read_env_file
 from harness.systems.containers.compose.variables import Usage, usage_of, variables_of
 from harness.systems.find import folder_of, load
@@ -72,7 +73,20 @@ def secrets_of(plan: Plan, files: Iterable[Path] = ()) -> dict[str, str]:
     if plugin_for(plan).has_system_file:
         for value, name in [*_file_secrets(named_system(plan), files).items(), *(_GIVEN.get() or {}).items()]:
             secrets.setdefault(value, name)
+        return _url_parts(named_system(plan)) | secrets
     return secrets
+
+
+def _url_parts(used: SystemUsed) -> dict[str, str]:
+    """The nodes inherit the shell, so its URLs count even if the system does not name them."""
+    parts: dict[str, str] = {}
+    for name, value in [*sorted(os.environ.items()), *sorted(variables_used(used).values)]:
+        parts |= dict.fromkeys([*url_secrets(value).in_place, *_private_values(value, used)], name)
+    return parts
+
+
+def _private_values(url: str, used: SystemUsed) -> list[str]:
+    return [value for value in url_secrets(url).alone if value not in (used.text or "")]
 
 
 def setting_secrets(plan: Plan) -> dict[str, str]:
@@ -118,7 +132,7 @@ def _is_public(value: str, used: SystemUsed) -> bool:
 
 
 def system_secrets(used: SystemUsed) -> dict[str, str]:
-    """The secrets that the system uses, as value -> name. Of a URL or a command, only the password is one."""
+    """The secrets that the system uses, as value -> name. Of a URL or a command, only parts are."""
     if used.text is None and not used.pickled:  # a bundled system
         return {}
     settings = list(_settings_of_containers(load(used)))
@@ -130,6 +144,9 @@ def system_secrets(used: SystemUsed) -> dict[str, str]:
         if is_secret_name(name) and can_be_secret(value):
             found.append((name, value))
         found += [(inner, value[start:end]) for start, end, inner in credentials_in(value)]
+    for name, value in sorted(usage.values):
+        known = [secret for _, secret in found]
+        found += [(f"{name}_PART", part) for part in _private_values(value, used) if part not in known]
     secrets: dict[str, str] = {}
     for name, value in found:
         if value not in secrets and not _is_public(value, used):

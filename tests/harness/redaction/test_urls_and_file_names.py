@@ -3,13 +3,16 @@
 import random
 import string
 import uuid
+from urllib.parse import quote
 from zipfile import ZipFile
 
 import pytest
 
 from harness import cli
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.redaction.masking import Mask, secrets_of_program
+from harness.redaction.masking import Mask, must_be_withheld, secrets_of_program
+from harness.systems.secret_values import secrets_of
+from nemesis.plan import Cluster, Plan, SystemUsed
 
 URLS = [
     "https://chat.example/hooks/T01/{}",
@@ -24,7 +27,7 @@ from pathlib import Path
 from harness import System
 
 TOKEN = os.environ["API_TOKEN"]
-SCRIPT = 'cat "$0"/seed-*; echo $ALERTS_URL; while :; do echo x >> cache-$API_TOKEN.json; sleep 0.2; done'
+SCRIPT = 'cat "$0"/seed-*; echo $ALERTS_URL "$STORE_URL"; while :; do echo x >> cache-$API_TOKEN.json; sleep 0.2; done'
 
 class Client:
     def echo(self, value):
@@ -76,6 +79,58 @@ def test_ordinary_url_is_no_secret(url):
     assert not secrets_of_program([url], {"SERVICE_URL": url})
 
 
+def generated_url(rng):
+    """Returns a URL, and the words in its credentials and its query. None of them looks random."""
+    words = []
+
+    def text(separators):
+        own = ["".join(rng.choices("bdfgkz", k=rng.choice([5, 8, 10, 14]))) for _ in range(rng.randint(1, 2))]
+        words.extend(own)
+        return rng.choice(separators).join(own)
+
+    credentials = ""
+    if rng.random() < 0.7:
+        password = ":" + text([*"@:/?#,;&=!$' +", "%40"]) if rng.random() < 0.8 else ""
+        credentials = f"{text('@.-')}{password}@"
+    fields = [rng.choice(["id=", "list[]=", ""]) + text([*",@:/=+;'", "%2C"]) for _ in range(rng.randint(0, 3))]
+    scheme = rng.choice(["https", "postgresql+psycopg", "jdbc:mysql"])
+    host = rng.choice(["store.example", "store.example:5432", "[::1]:80", "one.example:1,two.example:2"])
+    query = "?" + "&".join(fields) if fields else ""
+    return f"{scheme}://{credentials}{host}{rng.choice(['', '/', '/orders'])}{query}", words
+
+
+@pytest.fixture
+def plan(tmp_path):
+    (tmp_path / "cache.py").write_text(SYSTEM.replace('os.environ["API_TOKEN"]', "None"))
+    return Plan(
+        cluster=Cluster("system"),
+        system=SystemUsed(
+            str(tmp_path / "cache.py"), text=(tmp_path / "cache.py").read_text(), directory=str(tmp_path)
+        ),
+    )
+
+
+@pytest.mark.parametrize("name", ["ALERTS_URL", "INHERITED"])
+@pytest.mark.parametrize("seeds", [range(20), pytest.param(range(20, 400), marks=pytest.mark.nightly)])
+def test_credentials_and_query_of_a_generated_url_are_masked(plan, monkeypatch, name, seeds):
+    for seed in seeds:
+        url, words = generated_url(random.Random(seed))
+        monkeypatch.setenv(name, url)
+        mask = Mask(secrets_of(plan))
+        respelled = url.partition("://")[2].replace(".example", ".internal")
+        printed = mask.text(f"{url} {quote(url, safe='')} {respelled} {[word for word in words if len(word) > 12]}")
+        assert not [word for word in words if word in printed], url
+        assert must_be_withheld(name, url) == bool(words), url
+
+
+def test_short_setting_in_a_url_hides_no_log_line(plan, monkeypatch):
+    monkeypatch.setenv("ALERTS_URL", "postgres://postgres@store.example/shop?level=panic&id=marmalade")
+    mask = Mask(secrets_of(plan))
+    line = "panic: postgres at store.example/shop"
+    assert mask.text(line) == line
+    assert "marmalade" not in mask.text("unknown id marmalade")
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
@@ -91,6 +146,10 @@ def test_no_output_has_the_secrets(tmp_path, monkeypatch, capsys, command):
     monkeypatch.setenv("API_TOKEN", in_name)
     monkeypatch.setenv("ALERTS_URL", URLS[0].format(in_url))
     monkeypatch.setenv("CHAT_WEBHOOK", URLS[0].format(in_webhook))
+    url, words = generated_url(random.Random(1))
+    assert words
+    secrets += tuple(words)
+    monkeypatch.setenv("STORE_URL", url)
     monkeypatch.chdir(tmp_path)
     (tmp_path / "cache.py").write_text(SYSTEM)
     (tmp_path / "seeds").mkdir()
