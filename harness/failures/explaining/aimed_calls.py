@@ -6,6 +6,7 @@ from harness.checkers.recording import seconds
 from harness.failures.explaining.clues import STRONG
 from harness.failures.explaining.faults import Suspect
 from harness.failures.explaining.subject import Subject
+from harness.failures.explaining.trials import is_shrunk
 from harness.record.rows import RecordedRun
 from nemesis.aim import CALL, FILE_WAYS, cell_of
 from nemesis.faults import Fault
@@ -15,6 +16,7 @@ from nemesis.triggers import event_of
 from reports.wording import count
 
 MAX_CALLS = 2
+_UNPROVEN = "`torture shrink` shows whether the failure needs that."
 _NOUNS = {"create": "creation", "truncate": "truncation", "remove": "removal", "allocate": "allocation"}
 _PREPOSITIONS = {"write": "to", "read": "from", "allocate": "for"}
 _OUTCOMES = {
@@ -31,7 +33,8 @@ def describe_aimed_calls(
 ) -> list[str]:
     """One sentence for each of the last failed calls without which the run passes, or else for each such crash.
 
-    ``passes_without`` reruns the plan without the fault of that index.
+    ``passes_without`` reruns the plan without the fault of that index. That shifts all that follows, so it proves
+    little unless the plan is shrunk. Otherwise only the last such call is named, and it is not blamed.
     """
     blamed = {one.fault.index: one.fault for one in suspects if one.weight >= STRONG}
     errors: dict[int, str] = {}
@@ -57,7 +60,7 @@ def describe_aimed_calls(
     for sentences in (errors, crashes):
         latest = list(sentences)[-MAX_CALLS:]
         if confirmed := [sentences[index] for index in latest if passes_without(index)]:
-            return confirmed
+            return confirmed if is_shrunk(subject) else [f"{confirmed[-1]} {_UNPROVEN}"]
     return []
 
 

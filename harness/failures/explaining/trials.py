@@ -29,9 +29,13 @@ SAME_TIME_NS = 2 * SECOND
 """A similar failure counts as the same if it shows at most this much later."""
 
 
+def is_shrunk(subject: Subject) -> bool:
+    return subject.run.directory.name == SHRUNK_RUN or subject.plan.reproducer is not None
+
+
 def tested(subject: Subject, suspects: Sequence[Suspect], replayer: Replayer) -> list[Suspect]:
     """The suspects, with the weights that reruns have established."""
-    if subject.run.directory.name == SHRUNK_RUN or subject.plan.reproducer is not None:
+    if is_shrunk(subject):
         return [one._replace(weight=CERTAIN) if one.fault.index != UNPLANNED else one for one in suspects]
     needed, harmless = _earlier_reruns(subject)
     calls = count_rows(subject.run.directory) * _trial_ns(subject) // max(1, subject.plan.duration_ns)

@@ -9,8 +9,9 @@ from harness.failures.explaining.faults import Suspect
 from harness.failures.explaining.replayer import Replayer
 from harness.failures.explaining.selection import SHOWN_WEIGHT
 from harness.failures.explaining.subject import Subject
-from harness.failures.explaining.trials import SAME_TIME_NS, plan_without
-from nemesis.faults import Fault, fault_params
+from harness.failures.explaining.trials import SAME_TIME_NS, is_shrunk, plan_without
+from harness.record.rows import UNPLANNED
+from nemesis.faults import Fault, Trait, fault_params, has_trait
 from nemesis.faults.disk_full import SHORT_WRITE
 from nemesis.sites import operation_of
 from nemesis.triggers import event_of
@@ -41,8 +42,10 @@ def oddity_of(fault: Fault) -> Oddity | None:
 
 
 def describe_unusual_disk(subject: Subject, suspects: Iterable[Suspect], replayer: Replayer) -> list[str]:
-    """At most one sentence."""
-    suspected = {one.fault.index for one in suspects if one.weight >= SHOWN_WEIGHT}
+    """At most one sentence. Changing an early fault shifts the whole run, so only a shrunk plan proves anything."""
+    shown = [one.fault for one in suspects if one.weight >= SHOWN_WEIGHT and one.fault.index != UNPLANNED]
+    on_disk = [fault for fault in shown if has_trait(fault.kind, Trait.CUTS_POWER | Trait.FAILS_DISK_CALLS)]
+    suspected = {fault.index for fault in (on_disk if is_shrunk(subject) else on_disk[-1:])}
     faults = [fault for index, fault in enumerate(subject.plan.faults) if index in suspected]
     behaviours = dict.fromkeys(oddity.about for oddity in map(oddity_of, faults) if oddity)
     if not behaviours:
@@ -52,7 +55,7 @@ def describe_unusual_disk(subject: Subject, suspects: Iterable[Suspect], replaye
     recurs = replayer.fails_again(replace(plan, faults=usual), subject, SAME_TIME_NS)
     if recurs:
         return []
-    verb = "may need" if recurs is None else "needs"
+    verb = "may need" if recurs is None or not is_shrunk(subject) else "needs"
     return [f"This run's failure {verb} unusual behaviour of the disk: {'; or '.join(behaviours)}."]
 
 

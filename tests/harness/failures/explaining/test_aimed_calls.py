@@ -83,12 +83,22 @@ def test_explanation_begins_with_the_read_whose_error_was_ignored(tmp_path):
 
 
 @pytest.mark.slow
-def test_only_the_error_that_the_failure_needs_is_blamed_and_called_unusual(tmp_path):
+def test_only_the_error_that_the_failure_needs_is_named(tmp_path):
     system, plan = system_and_plan(tmp_path, "raise", RETRYING_SERVER, TWO_ERRORS)
     summary = harness.explain(record(system, tmp_path / "store", plan=plan).directory).summary
-    (blamed,) = [sentence for sentence in summary if sentence.endswith("failed with EIO.")]
+    (blamed,) = [sentence for sentence in summary if "failed with EIO." in sentence]
     assert "to counter" in blamed
-    assert "needs unusual behaviour of the disk" in summary[-1]
+    assert "torture shrink" in blamed
+    assert "may need unusual behaviour of the disk" in summary[-1]
+
+
+@pytest.mark.slow
+def test_passing_reruns_do_not_blame_an_early_call_of_an_unshrunk_plan(tmp_path, monkeypatch):
+    monkeypatch.setattr("harness.failures.explaining.replayer.Replayer.fails_again", lambda *_: False)
+    system, plan = system_and_plan(tmp_path, "raise", RETRYING_SERVER, TWO_ERRORS)
+    summary = " ".join(harness.explain(record(system, tmp_path / "store", plan=plan).directory).summary)
+    assert "to counter" in summary
+    assert "to notes" not in summary
 
 
 def test_shrinking_tries_the_cell_alone_and_then_adds_its_context():
