@@ -38,6 +38,7 @@ _OMITTED_IF_UNUSED = (
     "workload.examples",
     "workload.audit",
     "workload.patient",
+    "workload.paced",
     "workload.waits",
     "timing.adaptive",
     "steps",

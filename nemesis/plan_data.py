@@ -239,6 +239,11 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     warms_up: bool = False
     """With a ``Consensus``: before the run begins, submit values until one is learned. A search leaves that out."""
+    paced: bool = False
+    """With `patient`: a backlog must shrink at about its earlier pace, and a service restarts after Docker's delays.
+
+    It is set for you, as `audit` is.
+    """
 
 
 class Network(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -400,6 +405,16 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     """
     multicast: bool = False
     """The network carries IPv4 multicast and broadcast. New plans set it. Without it, such calls are refused."""
+    exact_steps: bool = False
+    """`fallocate` is never a `truncate`, `SET STATEMENT` is a request, and PostgreSQL's reply is its ReadyForQuery.
+
+    New plans set it.
+    """
+    reseeds: dict[str, int] = {}
+    """The name of a fault -> the seed of the programs' random numbers and of their timing, once that fault has begun.
+
+    Crash tests use it to try other recoveries from the same crash.
+    """
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

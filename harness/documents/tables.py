@@ -50,6 +50,7 @@ _GENERATED_FIELDS = (
     "workload.examples",
     "workload.audit",
     "workload.patient",
+    "workload.paced",
     "faults.scenario",
     "costs.*",
     "virtual.*",

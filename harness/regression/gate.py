@@ -117,6 +117,8 @@ def _read_plan(line: bytes, where: str, asked: PlanOptions | None) -> Plan:
         plan = replace(plan, workload=replace(plan.workload, audit=False))
     if b'"patient"' not in line:
         plan = replace(plan, workload=replace(plan.workload, patient=False))
+    if b'"paced"' not in line:
+        plan = replace(plan, workload=replace(plan.workload, paced=False))
     if b'"waits"' not in line:
         plan = replace(plan, workload=replace(plan.workload, waits=False))
     return plan if b'"leader_from_logs"' in line else replace(plan, leader_from_logs=False)

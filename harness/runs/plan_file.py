@@ -145,6 +145,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
             "go_statements",
             "whole_requests",
             "mysql_names",
+            "exact_steps",
             "python_bytecode",
         ):
             base["virtual"].pop(newer_field, None)
@@ -153,6 +154,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
         base.pop("leader_from_logs", None)
         base["workload"].pop("audit", None)
         base["workload"].pop("patient", None)
+        base["workload"].pop("paced", None)
     elif _has_stall(written.get("faults")):  # on one processor, Go and tokio run nothing else during a stall
         base["virtual"]["processors"] = max(processor_counts(load(used)))
     if re.search(r"request \S+ to ", str(written.get("faults"))):

@@ -102,7 +102,7 @@ def base_plan(asked: PlanOptions) -> Plan:
     used = replace(used, workload=_workload_spec(asked, used, system) or used.workload)
     set_planned_load(system, PlannedLoad(used.workload))  # the faults that it excludes may depend on the workload
     rate = min(RATE, system.max_rate) if asked.rate is None else asked.rate
-    workload = Workload(clients=asked.clients or Workload().clients, rate=rate, audit=True, patient=True)
+    workload = Workload(clients=asked.clients or Workload().clients, rate=rate, audit=True, patient=True, paced=True)
     nodes = asked.nodes or default_nodes(system)
     node_roles(system, nodes)  # raises if the system's roles do not fit that many nodes
     plan = Plan(
@@ -123,6 +123,7 @@ def base_plan(asked: PlanOptions) -> Plan:
             java_lines=True,
             go_statements=True,
             busy_waits=system.busy_waits is True,  # an older system may use the name for something else
+            exact_steps=True,
             python_bytecode=True,
             multicast=True,
             whole_requests=bool(trusted_names(system)),

@@ -250,13 +250,17 @@ class Volume:
 
     def resize(self, inode: Inode, size: int, allowed: Callable[[], bool] = lambda: True) -> None:
         """``allowed`` runs after the old bytes are saved, so it may do the real resize. It returns False to cancel."""
+        if self._resize(inode, size, allowed):
+            self._observe("truncate", inode)
+
+    def _resize(self, inode: Inode, size: int, allowed: Callable[[], bool] = lambda: True) -> bool:
         fd = self._backing.open(inode)
         now = self.now_ns()
         inode.failed_pages.evict(fd, start=size)
         data_end = max((end for _, end in written_ranges(fd, since=size, until=inode.size)), default=size)
         old = os.pread(fd, data_end - size, size) if self._data.can_hold(data_end - size) else None
         if not allowed():
-            return
+            return False
         if size < inode.size:
             self._make_dirty_again(inode, size, size + 1)  # the kernel zeroes the rest of the last page
         if size <= inode.size:
@@ -270,10 +274,13 @@ class Volume:
         os.ftruncate(fd, size)
         inode.size = size
         inode.mtime_ns = inode.ctime_ns = now
-        self._observe("truncate", inode)
+        return True
 
-    def allocate(self, inode: Inode, offset: int, length: int, mode: int) -> None:
-        """fallocate(2): reserve space, which stays writable when the disk is full, or zero a range."""
+    def allocate(self, inode: Inode, offset: int, length: int, mode: int, *, as_truncation: bool = True) -> None:
+        """fallocate(2): reserve space, which stays writable when the disk is full, or zero a range.
+
+        ``as_truncation``: whether the observer gets a ``truncate`` if the file grows.
+        """
         end = offset + length
         if mode & ~(_KEEP_SIZE | _PUNCH_HOLE | _ZERO_RANGE):
             raise OSError(errno.EOPNOTSUPP, "this way to allocate is not supported")
@@ -288,7 +295,8 @@ class Volume:
         else:
             inode.reserved = merge([*inode.reserved, (offset, end)])
         if end > inode.size and not mode & _KEEP_SIZE:
-            self.resize(inode, end)
+            resize = self.resize if as_truncation else self._resize
+            resize(inode, end)
 
     def written(self, inode: Inode, start: int = 0, end: int = END_OF_FILE) -> list[tuple[int, int]]:
         """The ranges between these offsets that are not holes."""

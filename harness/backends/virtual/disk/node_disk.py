@@ -80,7 +80,7 @@ class Disk:
         (home / "store").mkdir()
         self.volume = Volume(home / "store", uid=0, gid=0, now_ns=lambda: machine.scheduler.now)
         self.operations: deque[FileOperation] = deque(maxlen=MAX_OPERATIONS)
-        self.volume.observer = self._report_sites
+        self.volume.observer = self.report_sites
         self.observer: FileObserverInterface | None = None
         self.counts = dict.fromkeys(COUNTS, 0)
         self.slow_sync_ns = 0
@@ -94,7 +94,7 @@ class Disk:
         self.steps = FileSteps(machine.number, scheduler.sites, scheduler.report, self.volume, self.mappings.copies)
         self.space = Space(self.volume, machine.virtual.disk_mb << 20, lambda: self.mirror.inodes.values())
 
-    def _report_sites(self, operation: str, *paths: str) -> None:
+    def report_sites(self, operation: str, *paths: str, call: FileCall | None = None) -> None:
         """Record a file operation, and report the triggers' patterns (*sites*) that it matches."""
         machine = self.machine
         if not machine.processes:  # the harness is preparing the disk
@@ -107,7 +107,7 @@ class Disk:
         if self.steps.situations is not None:
             self.steps.situations.after(operation, paths)
         if sites := machine.scheduler.sites.file_operation(machine.number, operation, *paths):
-            self.steps.report(FileCall(operation, paths), sites)
+            self.steps.report(call or FileCall(operation, paths), sites)
 
     def program_starts(self) -> None:
         self.volume.program_starts()

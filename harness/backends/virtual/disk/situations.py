@@ -103,7 +103,7 @@ class Situations:
 
     def after(self, operation: str, paths: tuple[str, ...]) -> None:
         is_first_data = operation == "write" and _kind_at(paths[0]) not in (self._files or ())
-        if is_first_data or operation in (*_NAME_CHANGES, "truncate"):
+        if is_first_data or operation in (*_NAME_CHANGES, "truncate", "allocate"):
             self._files = None
         if not self.is_active or operation not in (*CALLS, SEND_UNSYNCED):
             return

@@ -199,7 +199,9 @@ class _ClientEnd(_End):
         self.operation: Operation | None = None
         """The one for which it has last sent something."""
         virtual = requests.virtual
-        self._reader = RequestReader(whole_requests=virtual.whole_requests, mysql_names=virtual.mysql_names)
+        self._reader = RequestReader(
+            whole_requests=virtual.whole_requests, mysql_names=virtual.mysql_names, exact_steps=virtual.exact_steps
+        )
         self._are_replies: deque[bool] = deque()
         """For each waiting segment with data."""
         self._unsent_bytes = 0

@@ -34,7 +34,8 @@ def is_compressed(login: re.Match[bytes]) -> bool:
 
 
 class MySql(Reader):
-    def __init__(self) -> None:
+    def __init__(self, *, exact_steps: bool = True) -> None:
+        self._exact_steps = exact_steps
         self._buffer = bytearray()
         self._prepared: dict[bytes, list[Command]] = {}
         self._awaiting_ids: deque[list[Command]] = deque()
@@ -58,11 +59,11 @@ class MySql(Reader):
             if body[1:2] == b"\x01" and not body.startswith(_NO_ATTRIBUTES):  # their values precede the statement
                 return [Command("SQL")]
             text = body.removeprefix(_NO_ATTRIBUTES).decode(errors="replace")
-            commands = _named(text)
+            commands = self._named(text)
             self._is_uploading = commands == [Command("LOAD")] and bool(_LOCAL_FILE.search(text))
             return commands
         if kind == _PREPARE:
-            self._prepared[_LAST_PREPARED] = _named(body.decode(errors="replace"))
+            self._prepared[_LAST_PREPARED] = self._named(body.decode(errors="replace"))
             self._awaiting_ids.append(self._prepared[_LAST_PREPARED])
         elif kind in (_EXECUTE, _BULK_EXECUTE):
             return self._prepared.get(body[:4], [Command("EXECUTE")])
@@ -91,6 +92,5 @@ class MySql(Reader):
             answer = answer[found.end() :]
         self._answer = answer[-_PREPARED_BYTES:]
 
-
-def _named(text: str) -> list[Command]:
-    return [Command(verb, table) for verb, table in statements_in(text, MYSQL)]
+    def _named(self, text: str) -> list[Command]:
+        return [Command(verb, table) for verb, table in statements_in(text, MYSQL, unwraps=self._exact_steps)]

@@ -27,7 +27,8 @@ _HTTP_STATUS_BYTES = len("HTTP/1.1 200")
 class RequestReader:
     """The arguments are the fields of a plan's ``virtual``."""
 
-    def __init__(self, *, whole_requests: bool = True, mysql_names: bool = True) -> None:
+    def __init__(self, *, whole_requests: bool = True, mysql_names: bool = True, exact_steps: bool = True) -> None:
+        self._exact_steps = exact_steps
         self._whole_requests = whole_requests
         self._mysql_names = mysql_names
         self._reader: Reader | None = None
@@ -57,13 +58,13 @@ class RequestReader:
 
     def _reader_for(self, start: bytes) -> Reader:
         if _POSTGRES_START.match(start):
-            return _Postgres()
+            return _Postgres(exact_steps=self._exact_steps)
         if _REDIS_START.match(start):
             return _Redis()
         if _HTTP_START.match(start):
             return _Http()
         if self._mysql_names and (login := mysql.LOGIN.match(start)) and not mysql.is_compressed(login):
-            return mysql.MySql()
+            return mysql.MySql(exact_steps=self._exact_steps)
         if start.startswith(tls.HANDSHAKE_STARTS):
             return tls.Tls() if self._whole_requests else tls.TlsByFirstRecord()
         return Reader()
@@ -108,7 +109,14 @@ class _Postgres(Reader):
     _PRELIMINARY = frozenset("GNAS123nt")
     """The go-ahead for a COPY, notices and notifications, and the answers to Parse, Bind, Close and Describe."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, exact_steps: bool) -> None:
+        self._exact_steps = exact_steps
+        self._has_request = False
+        """Whether the client has sent a part of a request since its last Query or Sync."""
+        self._has_executed = False
+        """Whether its latest statement came by Execute, and not by Query."""
+        self._unanswered_set_ups = 0
+        """Each of these gets a ReadyForQuery too, which is no reply to a request that was sent along."""
         self._buffer = bytearray(b" ")
         self._prepared: dict[bytes, list[Command]] = {}
         self._portals: dict[bytes, list[Command]] = {}
@@ -118,8 +126,25 @@ class _Postgres(Reader):
         self._answer_bytes_left = 0
 
     def is_reply(self, data: bytes) -> bool:
+        if self._exact_steps:
+            return sum(map(self._ends_request, self._answer_kinds(data))) > 0
         kinds = set(self._answer_kinds(data))
         return bool(kinds & self._FINAL if self._awaits_sync else kinds - self._PRELIMINARY)
+
+    def _ends_request(self, kind: str) -> bool:
+        if kind == "Z" and self._unanswered_set_ups:
+            self._unanswered_set_ups -= 1
+            return False
+        return kind in self._FINAL and not self._unanswered_set_ups
+
+    def _count_set_up(self, kind: str, commands: list[Command]) -> None:
+        if commands or (kind in "cf" and self._has_executed):  # the end of a COPY, whose Sync follows
+            self._has_request = True
+        if kind in "EQ":
+            self._has_executed = kind == "E"
+        if kind in "SQF":  # Sync, Query or FunctionCall
+            self._unanswered_set_ups += not self._has_request
+            self._has_request = False
 
     def _answer_kinds(self, data: bytes) -> Iterator[str]:
         """The types of the server's messages that begin in these bytes."""
@@ -144,7 +169,9 @@ class _Postgres(Reader):
             kind = chr(buffer[0])
             body = bytes(buffer[5 : length + 1])
             del buffer[: length + 1]
-            yield from self._commands(kind, body)
+            commands = self._commands(kind, body)
+            self._count_set_up(kind, commands)
+            yield from commands
 
     def _commands(self, kind: str, body: bytes) -> list[Command]:
         first, _, rest = body.partition(b"\0")

@@ -40,10 +40,18 @@ _BEFORE_TABLE = {
 _SESSION_VERBS = ("SET", "SHOW", "RESET", "DISCARD", "DEALLOCATE", "USE")
 
 
-def statements_in(text: str, dialect: re.Pattern[str] = POSTGRES) -> Iterator[tuple[str, str]]:
-    """The verb and the table of each statement, except those that only set up the session."""
+def statements_in(
+    text: str, dialect: re.Pattern[str] = POSTGRES, *, unwraps: bool = False
+) -> Iterator[tuple[str, str]]:
+    """The verb and the table of each statement, except those that only set up the session.
+
+    ``unwraps``: MariaDB's ``SET STATEMENT … FOR statement`` counts as that statement.
+    """
     for words in _outer_words(text, dialect):
         upper = [word.upper() for word in words]
+        while unwraps and upper[:2] == ["SET", "STATEMENT"] and "FOR" in upper[:-1]:
+            start = upper.index("FOR") + 1
+            del words[:start], upper[:start]
         if upper[0] in _SESSION_VERBS:
             continue
         verb = upper[0]

@@ -30,7 +30,12 @@ CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 OK = mysql(1, bytes(7))
 LOAD = mysql(0, b"\x03load data local infile 'f' into table t")
 PREPARED = [mysql(0, b"\x16update ignore `shop`.`jobs` set a = ?"), mysql(1, b"\0\7\0\0\0" + bytes(7))]
+SET = postgres(b"C", b"SET")
 EXCHANGES = [
+    ("COPY", POSTGRES, [postgres(b"Q", b"set a = 0; copy items from stdin"), SET + GO_AHEAD, ROWS, DONE]),
+    ("COPY", POSTGRES, [postgres(b"Q", b"set a = 0") + COPY, SET + postgres(b"Z") + GO_AHEAD, ROWS, DONE]),
+    ("DELETE FROM t", POSTGRES, [postgres(b"Q", b"delete from t returning a"), postgres(b"D", b"1"), b"", DONE]),
+    ("SELECT FROM t", MYSQL, [mysql(0, b"\x03set statement a=1, b='for' for select a from t for update"), OK]),
     ("COPY", POSTGRES, [COPY, GO_AHEAD, ROWS, DONE]),
     ("COPY", POSTGRES, [COPY + ROWS, GO_AHEAD, b"", DONE]),
     ("COPY", POSTGRES, [COPY, postgres(b"E", b"no such table")]),
