@@ -129,7 +129,7 @@ RULES = {
     ),
     "outage/late": Rule(
         "lagging reads that are [still wrong](#eventually) when the time for recovery ends",
-        "their results keep advancing, and become right without a restart",
+        "their results keep advancing at about the earlier pace, and become right without a restart",
         is_warning=True,
     ),
     "outage/damaged-node": Rule(

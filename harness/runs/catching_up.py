@@ -100,17 +100,18 @@ class CatchingUp:
             answers = {(read.node, read.f, read.key, repr(read.value)): comparable(read.result) for read in reads}
             if any(self._answers.get(read, answer) != answer for read, answer in answers.items()):
                 self._changed_ns = now_ns
-            if self._backlog and self._backlog.has_advanced(part):
-                self._advanced_ns = now_ns
             is_same = answers == self._answers
             self._answers.update(answers.items())
             if is_same and previous in ("wrong", "doubtful"):
                 self.outcome = previous
             elif asks_model and reads:
                 self.outcome = read_series.examine(part, self._began_ns).outcome
+            if self._backlog and self.outcome != "right" and self._backlog.has_advanced(part):
+                self._advanced_ns = now_ns
 
     def _is_changing(self) -> bool:
-        return self._changed_ns is not None and self._run.backend.record_ns() - self._changed_ns < self._limit_ns // 2
+        changed_ns = self._advanced_ns if self._backlog and self._run.plan.workload.paced else self._changed_ns
+        return changed_ns is not None and self._run.backend.record_ns() - changed_ns < self._limit_ns // 2
 
     def _should_wait(self) -> bool:
         if self._reads_once or self.outcome in ("right", "unknown"):
@@ -133,4 +134,5 @@ class CatchingUp:
         if self._advanced_ns is None or now_ns - self._began_ns >= periods * self._limit_ns:
             return 0
         patience_ns = max(self._limit_ns, (self._advanced_ns - self._began_ns) // 2)
-        return self._advanced_ns + patience_ns - now_ns
+        due_ns = self._began_ns + self._limit_ns + self._backlog.allowed_ns
+        return int(min(self._advanced_ns + patience_ns, due_ns)) - now_ns

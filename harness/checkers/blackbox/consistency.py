@@ -13,6 +13,7 @@ from harness.checkers.linearizability.choice import make_model
 from harness.checkers.linearizability.history import NEVER, History
 from harness.checkers.linearizability.outcome import ABOUT, NAME
 from harness.checkers.linearizability.recorded import history_of
+from harness.checkers.linearizability.sequential import Model
 from harness.checkers.linearizability.specified.model import COMPARED, IDLE_INVARIANTS, SpecifiedModel
 from harness.checkers.recorded.linearizable import check_history
 from harness.consistency_levels import WEAK
@@ -54,8 +55,12 @@ def _check_side_load(case: Case, key: str, history: History) -> CheckResult:
     return check_history(case, history, make_model(side_load["model"], side_load["init"]))
 
 
+def model_of(case: Case, workload: dict[str, Any]) -> Model:
+    return make_model(located_name(workload["model"], case.plan), workload["init"], workload.get("level"))
+
+
 def _check_workload(case: Case, workload: dict[str, Any], history: History, *, explains: bool) -> CheckResult:
-    model = make_model(located_name(workload["model"], case.plan), workload["init"], workload.get("level"))
+    model = model_of(case, workload)
     if isinstance(model, SpecifiedModel):
         model.explains = explains
         model.may_swallow_errors = workload.get("may_swallow_errors", True)
