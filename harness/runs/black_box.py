@@ -42,6 +42,7 @@ from harness.systems.hooks import (
     trusted_names,
     undoing_actions,
 )
+from harness.systems.placement import service_of
 from harness.systems.requirements import check_server_version, check_workload_settings
 from harness.systems.resolve import is_bundled, system_of, system_used
 from harness.systems.trusted import trust_in, trusted_programs
@@ -167,6 +168,9 @@ class BlackBoxProcedure:
             self._run.note(declared.TRUSTED_NOTE, (), dict(trusted))
         if plan.workload.patient and (trusted or any(service.restart for service in services_of(self._system))):
             self._run.supervisor = Supervisor(self._run, self._backend)
+        for node in self._backend.cluster.nodes:
+            if (grace_s := service_of(self._system, node).stop_grace_s) is not None:
+                self._run.scheduler.nodes.grace_ns[node.number] = round(grace_s * SECOND)
         if missing := unavailable_kinds(plan, self._system, self._backend.unsupported_kinds()):
             self._run.note(NOT_TESTED, (), missing)
         self._start_nodes()

@@ -206,6 +206,7 @@ def offer_of(plan: Plan, backend: Backend) -> Offer:
         max_value_bytes=0 if is_specified else system.max_value_bytes,  # a specification chooses its own values
         child_kinds=_child_kinds(system) if isinstance(backend, ChildHost) else (),
         is_specified=is_specified,
+        has_services=any(node.service for node in cluster.nodes),
         roles={node.name: node.role for node in cluster.nodes},
         trust=trust_in(system, cluster),
         client_nodes=tuple(node.name for node in client_nodes(system, cluster)),

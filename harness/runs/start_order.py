@@ -6,6 +6,7 @@ the cluster, or it runs a job. Both have the type ``Node``.
 As in Compose, the order applies only to the first start: a node that a fault has stopped restarts without waiting.
 """
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
@@ -17,6 +18,7 @@ from harness.errors import UserError
 from harness.runs.run import Run
 from harness.systems.container import containers
 from harness.systems.placement import first_to_start, image_of, service_of
+from harness.systems.restart_policy import forbidding_policy, restart_delay_ns
 from harness.systems.service import Condition
 from harness.systems.system import Cluster, Node
 from nemesis.plan import SECOND
@@ -53,6 +55,8 @@ class StartOrder:
         self._running_jobs: set[Node] = set()
         self._exits: dict[Node, Evidence] = {}
         """How the latest try of each job ended."""
+        self._exited_ns: dict[Node, int] = {}
+        self._restarts: Counter[Node] = Counter()
         self._health: dict[str, str] = {}
         """Node name -> ``HEALTHY``, or what is wrong with its health check."""
         self._health_process: Helper | None = None
@@ -63,6 +67,7 @@ class StartOrder:
         if job in self._running_jobs:
             self._running_jobs.remove(job)
             self._exits[job] = evidence
+            self._exited_ns[job] = self._backend.now_ns()
         return job is not None
 
     def start_the_rest(self) -> None:
@@ -136,9 +141,17 @@ class StartOrder:
         return bool(due) or self._is_done()
 
     def _retry(self, job: Node) -> None:
-        if not self._services[job].retry:
-            raise UserError(f"{self._set_up.name}: {self._job_failure(job)}\n  if it ran too early, give it retry=True")
-        if self._backend.now_ns() >= self._started_ns[job] + RETRY_NS:
+        service = self._services[job]
+        failure = f"{self._set_up.name}: {self._job_failure(job)}\n  if it ran too early, "
+        if not service.retry and service.restart in ("", "no"):
+            raise UserError(f'{failure}give it restart="on-failure", or depends_on')
+        due_ns = self._started_ns[job] + RETRY_NS
+        if not service.retry:
+            if policy := forbidding_policy(service, self._exits[job].get("code"), self._restarts[job]):
+                raise UserError(f"{failure}allow more restarts than its policy {policy!r} does")
+            due_ns = self._exited_ns[job] + restart_delay_ns(service, self._restarts[job])
+        if self._backend.now_ns() >= due_ns:
+            self._restarts[job] += 1
             self._backend.kill([job.number])
             self._start(job)
 

@@ -19,6 +19,8 @@ from harness.checkers.blackbox.exposure import AFFECTS_ONLY_CLIENTS
 from harness.checkers.blackbox.facts import EXIT_CAUSE, FIRST_BOOT, KEPT_DOWN_BY, node_of, starts
 from harness.record.rows import FaultEvent
 from harness.systems.placement import service_of
+from harness.systems.restart_policy import forbidding_policy, restart_delay_ns
+from harness.systems.service import Service
 from harness.systems.trusted import trusted_programs
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.faults import Trait, kinds_with
@@ -26,7 +28,7 @@ from nemesis.plan import SECOND, Plan
 from nemesis.port import Evidence
 
 FIRST_DELAY_NS = SECOND // 4
-"""The delay doubles with each failed start, up to a quarter of the time for recovery."""
+"""Without a restart policy. The delay doubles with each failed start, up to a quarter of the time for recovery."""
 FIRST_BOOT_RETRIES = 4
 """Counted from when the trusted services listen, because they may still refuse requests for a while."""
 FIRST_BOOT_PROOF_NS = SECOND
@@ -63,19 +65,26 @@ class _Fault:
 @dataclass
 class _Node:
     number: int
-    policy: str
-    """See ``Service.restart``."""
+    service: Service
+    follows_docker: bool
     dependencies: set[str]
     """The nodes that its service declares."""
     started_ns: int = 0
     due_ns: int | None = None
     """When to restart it."""
-    delay_ns: int = FIRST_DELAY_NS
+    failed_starts: int = 0
+    restarts: int = 0
+    """Since the harness itself last started it."""
     has_exited: bool = False
     first_boot_retries: int = 0
 
-    def forbids_restart(self, code: int | None) -> bool:
-        return self.policy == "no" or (self.policy == "on-failure" and code == 0)
+    def forbids_restart(self, code: int | None) -> str:
+        return forbidding_policy(self.service, code, self.restarts)
+
+    @property
+    def keeps_delays(self) -> bool:
+        """Shorter ones would use up its attempts, or contradict its file."""
+        return bool(self.service.max_restarts or self.service.restart_delay_s)
 
 
 class Supervisor:
@@ -86,6 +95,7 @@ class Supervisor:
         self._backend = backend
         self._trusted = trusted_programs(backend.system, backend.cluster)
         self._recovery_ns = max(run.plan.settle_ns, int(backend.system.quiet_s * SECOND))
+        self._longest_delay_ns = max(FIRST_DELAY_NS, self._recovery_ns // 4)
         self._first_exit_ns: int | None = None
         self._faults: dict[int, _Fault] = {}
         self._nodes: dict[str, _Node] = {}
@@ -93,18 +103,21 @@ class Supervisor:
             service = service_of(backend.system, node)
             declared = {other.name for other in backend.cluster.nodes if other.service in service.depends_on}
             if self._trusted or service.restart:
-                self._nodes[node.name] = _Node(node.number, service.restart, declared)
+                follows_docker = bool(service.restart) and run.plan.workload.paced
+                self._nodes[node.name] = _Node(node.number, service, follows_docker, declared)
 
     def retries_first_boot(self, process: str, evidence: Evidence) -> bool:
         """Take an exit before the load, when the dependencies are starting too. Returns whether it will be restarted."""
         node = self._supervised(process)
-        if node is None or node.forbids_restart(evidence.get("code")) or not (self._trusted or node.dependencies):
+        if node is None or node.forbids_restart(evidence.get("code")):
+            return False
+        if not (self._trusted or node.dependencies or node.follows_docker):
             return False
         now_ns = self._backend.record_ns()
         self._first_exit_ns = self._first_exit_ns or now_ns
-        if all(self._backend.listening(node_of(program)) for program in self._trusted):
+        if not node.follows_docker and all(self._backend.listening(node_of(program)) for program in self._trusted):
             node.first_boot_retries += 1
-        is_late = now_ns + node.delay_ns - self._first_exit_ns > self._backend.system.start_timeout_s * SECOND
+        is_late = now_ns + self._delay_ns(node) - self._first_exit_ns > self._backend.system.start_timeout_s * SECOND
         if is_late or node.first_boot_retries > FIRST_BOOT_RETRIES:
             return False
         self._back_off(node, now_ns)
@@ -123,6 +136,7 @@ class Supervisor:
             if stops_nodes and name in row.targets:  # the end of that fault starts it
                 self._schedule(node, None)
             elif row.is_planned and starts(row, name):
+                node.restarts = 0
                 node.started_ns = row.time_ns
             elif row.kind in ("restart", "heal") and name in row.targets and node.due_ns is not None:
                 node.started_ns = row.time_ns
@@ -144,7 +158,7 @@ class Supervisor:
         self._await_uptime(FIRST_BOOT_PROOF_NS, int(self._backend.system.start_timeout_s * SECOND))
         for node in self._nodes.values():
             node.has_exited = False
-            node.delay_ns = FIRST_DELAY_NS
+            node.failed_starts = 0
 
     def await_stable_processes(self) -> None:
         """Wait until the restarted processes are past their start, so that no crash loop goes unnoticed."""
@@ -169,9 +183,9 @@ class Supervisor:
         if self._run.phase == "start":  # ``retries_first_boot`` has decided
             return {} if node.due_ns is None else {EXIT_CAUSE: FIRST_BOOT}
         cause = self._cause(node_of(process), row.time_ns)
-        if node.forbids_restart(row.evidence.get("code")):
-            return {KEPT_DOWN_BY: node.policy} if cause else {}
-        if cause or node.policy:
+        if policy := node.forbids_restart(row.evidence.get("code")):
+            return {KEPT_DOWN_BY: policy} if cause else {}
+        if cause or node.service.restart:
             self._back_off(node, row.time_ns)
         return {EXIT_CAUSE: cause.kind} if cause else {}
 
@@ -201,17 +215,26 @@ class Supervisor:
         """Forget the backoff, which would otherwise use up the application's time for recovery."""
         fault.ended_ns = now_ns
         for name, node in self._nodes.items():
-            if node.delay_ns > FIRST_DELAY_NS and self._disturbs(fault.begin, name):
-                node.delay_ns = FIRST_DELAY_NS
-                if node.due_ns is not None:
-                    self._schedule(node, min(node.due_ns, now_ns + FIRST_DELAY_NS))
+            if not node.failed_starts or node.service.restart_delay_s or not self._disturbs(fault.begin, name):
+                continue
+            if not node.keeps_delays:
+                node.failed_starts = 0
+            if node.due_ns is not None:
+                self._schedule(node, min(node.due_ns, now_ns + min(self._delay_ns(node), self._longest_delay_ns)))
 
     def _back_off(self, node: _Node, now_ns: int) -> None:
         if now_ns - node.started_ns > START_NS:
-            node.delay_ns = FIRST_DELAY_NS
+            node.failed_starts = 0
         node.has_exited = True
-        self._schedule(node, now_ns + node.delay_ns)
-        node.delay_ns = max(FIRST_DELAY_NS, min(2 * node.delay_ns, self._recovery_ns // 4))
+        self._schedule(node, now_ns + self._delay_ns(node))
+        node.failed_starts += 1
+        node.restarts += 1
+
+    def _delay_ns(self, node: _Node) -> int:
+        if not node.follows_docker:
+            return min(FIRST_DELAY_NS << node.failed_starts, self._longest_delay_ns)
+        delay_ns = restart_delay_ns(node.service, node.failed_starts)
+        return delay_ns if node.keeps_delays else min(delay_ns, self._longest_delay_ns)
 
     def _schedule(self, node: _Node, due_ns: int | None) -> None:
         node.due_ns = due_ns

@@ -127,14 +127,11 @@ class Compose:
             raise UserError(f"{self.files[0]} has no active service {name!r}{did_you_mean(name, self._translations)}")
         everyone = list(self._translations.values())
         for translation in everyone:
-            restarts = translation.restart not in ("", "no")
             once = chosen.get(translation.name, runs_once(translation, everyone))
-            translation.service = replace(translation.service, once=once, retry=once and restarts)
+            translation.service = replace(translation.service, once=once)
             with self._project.about(translation.name):
                 if once and translation.replicas > 1:
                     self._project.note("replicas: a service that runs once has only one")
-                if not once:
-                    translation.service = replace(translation.service, restart=translation.restart_policy())
 
     def _adapt_dependencies(self) -> None:
         """Drop the dependencies on services that were left out, and weaken the conditions that cannot be awaited."""

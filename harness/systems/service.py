@@ -5,7 +5,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import AddressValueError, IPv4Address
-from typing import Literal
+from typing import Annotated, Literal
 
 import msgspec
 
@@ -13,6 +13,7 @@ from harness.systems.image import HOSTNAME, Image
 
 Condition = Literal["started", "healthy", "completed"]
 RestartPolicy = Literal["", "no", "on-failure", "always"]
+Seconds = Annotated[float, msgspec.Meta(ge=0, le=86_400)]
 REPLACED_FIELDS = ("entrypoint", "cmd", "healthcheck", "more_volumes", "writable_mounts")
 EXTENDED_FIELDS = ("env", "mounts", "files", "shared")
 
@@ -53,7 +54,13 @@ class Service(msgspec.Struct, frozen=True):
     writable_mounts: Sequence[str] | None = None
     shared: dict[str, str] = {}
     restart: RestartPolicy = ""
-    """Compose's policy for a node that exits: ``no``, ``on-failure`` or ``always``."""
+    """Compose's policy for a node or a job that exits: ``no``, ``on-failure`` or ``always``."""
+    max_restarts: Annotated[int, msgspec.Meta(ge=0)] = 0
+    """How often that policy restarts it. 0: without a limit."""
+    restart_delay_s: Seconds | None = None
+    """The wait before each restart. By default it is 0.1 s, and doubles until a start has lasted for 10 s."""
+    stop_grace_s: Seconds | None = None
+    """How long it may take to shut down before it is killed; by default 10 s."""
 
 
 def role_of(service: Service) -> str:

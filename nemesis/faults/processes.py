@@ -42,8 +42,15 @@ def _host(nodes: Nodes) -> ProcessHost:
 
 def _await_exit(active: Active, nodes: Nodes) -> Evidence:
     """Wait for the targets to exit, for what is left of the grace period that began with SIGTERM."""
-    left_ns = active.begun_ns + int(active.params["grace_ns"]) - nodes.backend.now_ns()
-    return _host(nodes).await_exit(active.targets, max(0, left_ns), active.fault.process)
+    declared_ns = {} if "grace_ns" in active.fault.params else nodes.grace_ns
+    by_grace: dict[int, list[int]] = {}
+    for node in active.targets:
+        by_grace.setdefault(declared_ns.get(node, int(active.params["grace_ns"])), []).append(node)
+    evidence: Evidence = {}
+    for grace_ns, targets in sorted(by_grace.items()):
+        left_ns = active.begun_ns + grace_ns - nodes.backend.now_ns()
+        evidence |= _host(nodes).await_exit(targets, max(0, left_ns), active.fault.process)
+    return evidence
 
 
 class Terminate(Crash):
@@ -126,7 +133,8 @@ GRACE = ParameterSpec(
     10_000_000_000,
     0,
     600_000_000_000,
-    about="when the fault ends, kill the process if it is still running this long after SIGTERM, ns",
+    about="when the fault ends, kill the process if it is still running this long after SIGTERM, ns; "
+    "a service's `stop_grace_s` replaces the default",
 )
 TERMINATE = Kind(
     "terminate",

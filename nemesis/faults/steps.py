@@ -72,6 +72,8 @@ class Nodes:
         """Nodes on which a process has exited, and is about to be restarted by its supervisor."""
         self.crash_stop: set[int] = set()
         """Nodes that are never restarted."""
+        self.grace_ns: dict[int, int] = {}
+        """The nodes that declare how long their shutdown may take."""
         self._restarting = restarting
 
     def gone(self) -> frozenset[int]:

@@ -62,6 +62,8 @@ class Offer(msgspec.Struct, frozen=True):
     """The operations that are not reads."""
     longest_timeout_ns: int = 0
     """The system recovers within this time, so none of its locks and claims can last longer."""
+    has_services: bool = False
+    """Whether its nodes are the services of a Compose file."""
 
     @property
     def is_plain_application(self) -> bool:

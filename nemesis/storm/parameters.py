@@ -60,6 +60,8 @@ def _unsynced(dice: Dice, offer: Offer) -> str:
 def parameters(kind: str, dice: Dice, offer: Offer) -> Parameters:
     if kind == "action":
         return {"name": dice.pick(offer.actions)}
+    if kind == "terminate" and (offer.trust or offer.has_services or "kill" in offer.excluded):
+        return {}  # it gets its whole grace period
     if kind == "power":
         return {"unsynced": _unsynced(dice, offer)}
     if kind == "corrupt" and offer.corruptions != ("bit",):

@@ -50,7 +50,7 @@ def runs_once(translation: Translation, everyone: Sequence[Translation]) -> bool
         return True
     command = " ".join([*(translation.image.entrypoint or ()), *(translation.image.cmd or ())])
     serves = translation.definition.ports or translation.replicas > 1 or len(everyone) == 1
-    if serves or translation.restart in ("always", "unless-stopped") or STAYS_UP.search(command):
+    if serves or translation.restart == "always" or STAYS_UP.search(command):
         return False
     if "bootstrap" in translation.name and "started" in awaited_as:  # the first member of a Consul or Galera cluster
         return False

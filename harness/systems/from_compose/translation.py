@@ -55,7 +55,8 @@ class Translation:
         self.name = name
         self.definition = definition = project.services[name]
         self.replicas = int(project.expand_for_layout(definition.deploy.get("replicas", definition.scale)))
-        self.restart = project.expand(definition.restart).partition(":")[0]
+        self.restart = self.restart_policy()
+        """As the file states it, and so empty by default."""
         self.storage = Storage(project, definition)
         self.image = Image(
             self._image_name(),
@@ -77,7 +78,13 @@ class Translation:
             aliases=self._aliases() or (),
             address=self._address(),
             depends_on=dict(self._dependencies()),
+            restart=self.restart or "no",
+            max_restarts=self._max_restarts(),
+            restart_delay_s=self._duration_s("deploy.restart_policy.delay", self._policy().get("delay", "")),
+            stop_grace_s=self._duration_s("stop_grace_period", definition.stop_grace_period),
         )
+        for key in sorted(self._policy().keys() - {"condition", "max_attempts", "delay"}):
+            project.note(f"deploy.restart_policy.{key}")
         self._note_other_keys()
 
     @property
@@ -85,17 +92,34 @@ class Translation:
         """Whether it runs once and exits, instead of being a node."""
         return self.service.once
 
-    def restart_policy(self) -> RestartPolicy:
-        deployed = self.definition.deploy.get("restart_policy") or {}
+    def _policy(self) -> dict[str, str]:
+        """``deploy.restart_policy``, or else ``restart`` in that form."""
+        deployed = self.definition.deploy.get("restart_policy")
+        if deployed is None:
+            condition, _, attempts = self._project.expand(self.definition.restart).partition(":")
+            return {"condition": condition, "max_attempts": attempts}
         if not isinstance(deployed, dict):
             raise TypeError("deploy.restart_policy must be a mapping, such as {condition: on-failure}")
-        written = deployed.get("condition", "any") if deployed else self.definition.restart
-        name, _, attempts = self._project.expand(written).lower().partition(":")
-        if attempts or deployed.keys() - {"condition"}:
-            self._project.note("restart: the harness chooses the number of attempts and their delays")
+        written = {key: self._project.expand(str(value)) for key, value in deployed.items() if value is not None}
+        return {"condition": "any"} | written
+
+    def restart_policy(self) -> RestartPolicy:
+        name = self._policy()["condition"].lower()
         if name not in RESTART_POLICIES:
-            self._project.note(f"restart: {name} is not a known policy")
-        return RESTART_POLICIES.get(name, "")
+            raise ValueError(f"the restart policy {name!r} is unknown; use no, always, unless-stopped or on-failure")
+        return RESTART_POLICIES[name]
+
+    def _max_restarts(self) -> int:
+        attempts = self._policy().get("max_attempts") or "0"
+        if not attempts.isdecimal():
+            raise ValueError(f"the restart policy's number of attempts must be a whole number, not {attempts!r}")
+        return int(attempts)
+
+    def _duration_s(self, key: str, template: str) -> float | None:
+        text = self._project.expand(template)
+        if text and not re.fullmatch(r"0|((\d+\.?\d*|\.\d+)([num]?s|m|h))+", text):
+            raise ValueError(f"{key} must be a duration such as 10s or 1m30s, not {text!r}")
+        return self._seconds(template) if text else None
 
     def health_timeout_s(self) -> float:
         """How long Compose waits for the service to become healthy."""

@@ -169,3 +169,19 @@ def test_restart_policy_decides(run, monkeypatch, policy, code, fails):
     results = run(RESTART, at_start="time.sleep(1)", at_error=f"sys.exit({code})")
     assert has_crashed(results) == fails
     assert ("restart policy" in results.sentence) == fails
+
+
+@pytest.mark.parametrize(("attempts", "fails"), [(2, True), pytest.param(9, False, marks=pytest.mark.nightly)])
+def test_outage_may_not_outlast_the_attempts(run, monkeypatch, attempts, fails):
+    service = Service("worker", restart="on-failure", max_restarts=attempts)
+    monkeypatch.setattr("harness.runs.supervisor.service_of", lambda *_: service)
+    results = run(RESTART | {"at": "2s"}, at_start="posix.access('has-failed', 0) or time.sleep(1)")
+    assert has_crashed(results) == fails, results.sentence
+
+
+@pytest.mark.parametrize(("grace_s", "is_killed"), [(2, True), pytest.param(None, False, marks=pytest.mark.nightly)])
+def test_slow_shutdown_gets_the_grace_period_of_its_service(run, monkeypatch, grace_s, is_killed):
+    monkeypatch.setattr("harness.runs.black_box.service_of", lambda *_: Service("worker", stop_grace_s=grace_s))
+    saves = "import _signal; _signal.signal(15, lambda *_: (time.sleep(3), sys.exit(0)))"
+    results = run(RESTART | {"target": "role:worker"}, at_start=saves)
+    assert ("exit/on-request" in [excuse.rule for excuse in results.excused]) == is_killed

@@ -68,3 +68,4 @@ class Definition(msgspec.Struct):
     profiles: list[str] = []
     deploy: dict[str, Any] = {}
     scale: str = "1"
+    stop_grace_period: str = ""
