@@ -15,7 +15,7 @@ from tests.harness.conformance.stores import Declined
 
 SEEDS = [pytest.param(seed, marks=pytest.mark.slow if seed < 7 else pytest.mark.nightly) for seed in range(70)]
 HEAD = """
-from harness import Specification, earlier, invariant, key, operation, unique
+from harness import ANY, Specification, earlier, invariant, key, operation, unique
 
 class Generated(Specification):
     def __init__(self):

@@ -5,7 +5,9 @@ import random
 import pytest
 
 from nemesis.chained_scheduler import ChainedScheduler
+from tests.guilty_twins import guilty_twin
 from tests.harness.conformance.generated import SHAPES, Service, excused, generate, results_of, specified
+from tests.harness.conformance.rows import Row
 
 SEEDS = [pytest.param(seed, marks=pytest.mark.slow if seed < 1 else pytest.mark.nightly) for seed in range(14)]
 
@@ -60,3 +62,69 @@ def test_search_learns_the_rate_of_the_workers(tmp_path, monkeypatch):
     )
     [per_second] = rates
     assert 3 <= per_second <= 5
+
+
+class ParksOneJob(Service):
+    """It finishes that job eight times later than it may."""
+
+    parked = None
+    accepted = 0
+
+    def accept(self, job):
+        self.accepted += 1
+        if self.accepted == 3 + self.seed:
+            self.parked = job
+        else:
+            super().accept(job)
+        self.accepted_s = self.clock()
+
+    def work(self):
+        if self.parked and self.clock() > self.accepted_s + 8 * self.recovery_s:
+            self.waiting.append(self.parked)
+            self.parked = None
+        super().work()
+
+
+class CrawlsAfterFault(Service):
+    def restart(self, nodes):
+        self.job_s = 0.8
+
+
+IGNORED_FIELDS = {
+    "field": lambda items, stamp: {"items": items, "as_of": stamp},
+    "pair": lambda items, stamp: [stamp, items],
+    "nested": lambda items, stamp: {"page": {"items": items, "trace": [stamp]}},
+    "in_items": lambda items, stamp: [{"item": item, "age": stamp} for item in sorted(items)],
+    "in_values": dict.fromkeys,
+    "none": lambda items, stamp: items,
+}
+LAYOUTS = [
+    pytest.param(name, marks=pytest.mark.slow if name == "field" else pytest.mark.nightly) for name in IGNORED_FIELDS
+]
+
+
+def results_with_ignored_field(service, layout, folder, monkeypatch, **habits):
+    def spelled(self, result):
+        return IGNORED_FIELDS[layout](result, self.calls)
+
+    plain = SHAPES["whole"].format(key="key()", stale=True)
+    answer = f"from {__name__} import IGNORED_FIELDS; return IGNORED_FIELDS[{layout!r}](set(self.items), ANY)"
+    (folder / "plain").mkdir()
+    state = specified(folder / "plain", plain).state
+    row = Row(specified(folder, plain.replace("return set(self.items)", answer)).workload, state=state)
+    return results_of(row, service, folder, monkeypatch, power_cut=False, recovery_s=1, spelled=spelled, **habits)
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+@pytest.mark.parametrize("service", [ParksOneJob, CrawlsAfterFault])
+@guilty_twin("outage/late")
+def test_stuck_or_crawling_worker_fails_whatever_else_changes(service, layout, tmp_path, monkeypatch):
+    results = results_with_ignored_field(service, layout, tmp_path, monkeypatch)
+    assert results.verdict == "FAIL", results.sentence
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_backlog_with_an_ignored_field_passes(layout, tmp_path, monkeypatch):
+    results = results_with_ignored_field(Service, layout, tmp_path, monkeypatch, job_s=0.2)
+    assert results.verdict == "PASS", results.sentence
+    assert excused(results, "outage/late")
