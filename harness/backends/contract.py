@@ -184,6 +184,12 @@ class MeasuresCoverage(Protocol):
         """Start attributing newly covered source lines to faults: they count as reached only under faults."""
 
 
+@runtime_checkable
+class Reseeds(Protocol):
+    def reseed(self, seed: int) -> None:
+        """See ``Virtual.reseeds``."""
+
+
 class ClientStatus(Protocol):
     """The reports from the clients of a black-box system."""
 

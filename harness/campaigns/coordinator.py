@@ -160,6 +160,7 @@ class Coordinator:
             call = self._queued.popleft()
             if call.digest or not is_over:
                 self._submit(call)
+        self._start_confirmations()
         self._start_shrinks(is_over=is_over or self._exhausted)
         if not is_over or (self._repeats and not self._runner.in_memory):
             self._start_explanation()
@@ -203,6 +204,13 @@ class Coordinator:
             return False
         ongoing = sum(isinstance(call, _Runs) and not call.digest for call in (*self._pool.pending(), *self._queued))
         return self._state.runs + ongoing >= self._state.max_runs
+
+    def _start_confirmations(self) -> None:
+        """The verdict depends on them, so they also start when the search is over."""
+        if self._fail_fast and self._triage.has_new_finding:
+            return
+        while self._has_room() and (job := self._ledger.crash_tests.next_confirmation()):
+            self._pool.submit(job, run_crash_job, job, self._work.code, self._runner, self._work.scratch)
 
     def _start_crash_tests(self) -> None:
         """Only the campaign's first finding may exceed its number of runs."""

@@ -25,9 +25,10 @@ from harness.failures.reproducing.runner import Runner
 from harness.findings.finding import Finding
 from harness.record.campaign_database import RESULT
 from harness.record.campaign_verdict import FINISHED, RUNNING
-from harness.record.excuses import ROLE_WITHOUT_STEPS, Excuse
+from harness.record.excuses import MAX_INCIDENTS, ROLE_WITHOUT_STEPS, UNCONFIRMED_IMAGE, Excuse, Incident
 from harness.record.search_files import EPISODES
 from harness.workers.interrupt import deferred_interrupts
+from nemesis.storm.table.cells import State
 from nemesis.storm.table.request_rows import roles_without_steps
 from nemesis.storm.table.summary import summarize
 
@@ -56,6 +57,8 @@ class Ledger:
         self._page = LivePage(self.store.directory)
         self._committed: CampaignResult | None = None
         self._has_new_files = True
+        self._failed_images: dict[int, str] = {}
+        """The number of a crash test -> the directory of its record."""
         self.crash_tests = Backlog(self.memory, self.store.scratch / "images")
         table = self.state.table = summarize(self.memory.sites.table)
         self.state.inherited_cells = table.cells - table.open if table else 0
@@ -83,9 +86,30 @@ class Ledger:
         """The caller adds their failed runs."""
         with deferred_interrupts():
             self.store.append(LOG, self.crash_tests.finish(job, outcomes))
+            for test, outcome in zip(job.tests, outcomes, strict=False):
+                self._follow_failed_image(test.number, outcome)
             self.state.table = summarize(self.memory.sites.table)
             self.state.processor_s += sum(outcome.processor_s for outcome in outcomes)
             self.state.processor_s -= sum(outcome.row.processor_s for outcome in outcomes if outcome.row)
+
+    def _follow_failed_image(self, number: int, outcome: Outcome) -> None:
+        """Its record is kept until a plan has shown the failure."""
+        unconfirmed = self.memory.sites.table.unconfirmed
+        if row := outcome.failed_image:
+            directory = self._failed_images[number] = str(self.store.keep(Task(row.strategy, row.seed), row))
+            unconfirmed[directory] = row.sentence
+        elif number in self._failed_images and outcome.state in (State.FAILED, State.SUSPECT):
+            directory = self._failed_images.pop(number)
+            del unconfirmed[directory]
+            self.store.release(directory)
+
+    def _unconfirmed_images(self) -> list[Excuse]:
+        """They are part of the table, and so stay with a continued campaign until the build changes."""
+        unconfirmed = self.memory.sites.table.unconfirmed
+        incidents = tuple(Incident(text, text, directory=directory) for directory, text in unconfirmed.items())
+        if not incidents:
+            return []
+        return [Excuse(UNCONFIRMED_IMAGE, incidents[0].example, len(incidents), incidents=incidents[:MAX_INCIDENTS])]
 
     def _count_incidents(self) -> int:
         return sum(len(excuse.incidents) for excuse in self.state.excused)
@@ -190,7 +214,7 @@ class Ledger:
             abandoned=self.abandoned,
             changed_files=state.changed_files,
             more_mismatches=self._more_mismatches,
-            excused=(*map(self._with_kept_runs, state.excused), *self._untested_roles()),
+            excused=(*self._unconfirmed_images(), *map(self._with_kept_runs, state.excused), *self._untested_roles()),
             not_tried=state.not_tried or (),
             refused_calls=tuple(sorted(state.refused_calls)),
             by_strategy=list(state.strategy_totals.values()),

@@ -86,7 +86,7 @@ class CampaignMemory:
 
     def packed(self, lane: tuple[int, int] = (0, 1)) -> bytes:
         """``lane``: see ``Table.lane``."""
-        table = msgspec.structs.replace(self.sites.table, lane=lane, situations={})
+        table = msgspec.structs.replace(self.sites.table, lane=lane, situations={}, unconfirmed={})
         return msgspec.msgpack.encode(_Packet(msgspec.structs.replace(self.sites, table=table), self.coverage))
 
     def note_rebuild(self) -> None:

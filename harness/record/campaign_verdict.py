@@ -3,7 +3,7 @@
 from collections import Counter
 from typing import Any
 
-from harness.record.excuses import BROKEN_DEPENDENCY
+from harness.record.excuses import BROKEN_DEPENDENCY, UNCONFIRMED_IMAGE
 
 RUNNING = "running"
 KILLED = "killed"
@@ -20,7 +20,7 @@ def campaign_verdict(campaign: Any) -> str:
     if campaign.trouble or "ERROR" in undecided:
         return "ERROR"
     mostly_inconclusive = 2 * undecided.get("INCONCLUSIVE", 0) >= campaign.runs
-    return "INCONCLUSIVE" if campaign.interrupted or mostly_inconclusive else "PASS"
+    return "INCONCLUSIVE" if campaign.interrupted or mostly_inconclusive or _unconfirmed(campaign) else "PASS"
 
 
 def campaign_sentence(campaign: Any) -> str:
@@ -37,6 +37,9 @@ def campaign_sentence(campaign: Any) -> str:
         prefix += f"{_counted_findings(campaign)}; "
     if campaign.failures:
         return f"{prefix}{campaign.failures:,} of {runs} broke a rule{others}"
+    if images := _unconfirmed(campaign):
+        tests = "a crash test" if images == 1 else f"{images:,} crash tests"
+        return f"{prefix}{runs}; {tests} broke a rule, but no plan has repeated that{others}"
     if campaign.trouble:
         return f"ended after {runs} without a violation: {campaign.trouble}"
     if campaign.abandoned and not campaign.runs:
@@ -44,6 +47,10 @@ def campaign_sentence(campaign: Any) -> str:
     if campaign.findings:
         return f"{prefix}{runs}, no further violation{others}"
     return f"{prefix}{runs}, no violation{others}"
+
+
+def _unconfirmed(campaign: Any) -> int:
+    return sum(excuse.count for excuse in campaign.excused if excuse.rule == UNCONFIRMED_IMAGE)
 
 
 def _counted_findings(campaign: Any) -> str:

@@ -26,6 +26,7 @@ class Rule(NamedTuple):
 
 BROKEN_DEPENDENCY = "outage/broken-dependency"
 ROLE_WITHOUT_STEPS = "unchecked/role"
+UNCONFIRMED_IMAGE = "unconfirmed/crash-image"
 RULES = {
     "exit/expected": Rule(
         "an exit or a panic",
@@ -188,6 +189,12 @@ RULES = {
         "an outage, or replicas that do not converge",
         "the harness refused a way to communicate, such as raw sockets, and no value has reached another node",
         is_inconclusive=True,
+    ),
+    UNCONFIRMED_IMAGE: Rule(
+        "a violation in a [crash test](../internals/search.md#crash-images)",
+        "its plan has not failed, in up to six recoveries. The whole campaign is then inconclusive",
+        is_inconclusive=True,
+        is_warning=True,
     ),
     "unchecked/changes": Rule(
         "acknowledged changes that were [not read back](#coverage)",

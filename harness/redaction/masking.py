@@ -135,7 +135,13 @@ class Mask:
             self._values.add(value)
             literal = [os.fsencode(value)]
             index = _Index(literal, {}, literal) if self._is_reversible else _index_of(value)
-            self._windows.update(index.windows)
+            harmless = (
+                window
+                for window in index.windows.keys() & self._windows.keys()
+                if not index.windows[window][0].is_all_secret
+            )
+            kept = {window: self._windows[window] for window in harmless}  # a URL must not displace its password
+            self._windows.update(index.windows | kept)
             self._without_window += index.without_window
             for spelling in index.spellings:
                 self._placeholders.setdefault(spelling, placeholder_for(name))
@@ -219,7 +225,7 @@ def _index_of(value: str) -> _Index:
     spellings = spellings_of(value)
     windows: dict[int, tuple[Spelling, int]] = {}
     without_window = []
-    for spelling in spellings:
+    for spelling in sorted(spellings, key=lambda spelling: not spelling.is_all_secret):
         data = spelling.data
         last = len(data) - FRAGMENT_BYTES
         # A key has dozens of long spellings. Every eighth window still finds any 15 bytes of one.

@@ -24,7 +24,7 @@ from typing import Protocol, runtime_checkable
 import msgspec
 from msgspec.structs import replace
 
-from harness.backends.contract import Backend, CannotRun, LimitReached, ListsProcesses, MeasuresCoverage
+from harness.backends.contract import Backend, CannotRun, LimitReached, ListsProcesses, MeasuresCoverage, Reseeds
 from harness.backends.entry import BackendEntry
 from harness.backends.memory import memory_directory
 from harness.backends.probe.abilities import require_linux
@@ -172,7 +172,7 @@ def record_run(
         errors, backend_facts = resolve_name(entry.wraps)(plan, entry.name, directory, adaptive)
         backend_facts = with_opened_files(backend_facts, plan, directory, is_complete=True)
         write_environment(directory, with_variables(facts | backend_facts, plan))
-        _scrub(plan, directory, mask)
+        scrub(plan, directory, mask)
         return RunOutcome(directory, interrupted=False, errors=errors)
     if entry.own_loop:  # a simulator, which needs no `Run`
         entry.own_loop(plan, directory)
@@ -193,11 +193,11 @@ def record_run(
             write_environment(directory, with_variables(facts | backend_facts, plan))
     finally:
         faults.close()
-        _scrub(plan, directory, mask)
+        scrub(plan, directory, mask)
     return _outcome(run, mask)
 
 
-def _scrub(plan: Plan, directory: Path, mask: Mask) -> None:
+def scrub(plan: Plan, directory: Path, mask: Mask) -> None:
     """Add the secrets that only the run has shown to the mask, and remove all of them from its record."""
     if plugin_for(plan).has_system_file:
         mask.add(secrets_of_run(plan, directory))
@@ -581,6 +581,10 @@ class Run:
             self.watchdog.beat()
         if edge == "begin" and isinstance(self.backend, MeasuresCoverage):
             self.backend.fault_begins()
+        if edge == "begin" and row.is_planned and self.plan.virtual.reseeds:
+            seed = self.plan.virtual.reseeds.get(self.scheduler.plan.faults[fault].name)
+            if seed is not None and isinstance(self.backend, Reseeds):
+                self.backend.reseed(seed)
 
     def note(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> None:
         """Record an event that is not a fault of the plan. A full disk must not prevent the run from stopping."""

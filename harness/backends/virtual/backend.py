@@ -162,6 +162,7 @@ class VirtualBackend:
         self.network = simulation.traffic
         self.sites_seen = simulation.sites_seen
         self.steps_seen = simulation.steps_seen
+        self.reseed = simulation.reseed
         self.services_used_by = simulation.services_used_by
         self.request_has_overlapped = simulation.request_has_overlapped
         self.requests_seen = simulation.requests_seen
@@ -253,8 +254,7 @@ class VirtualBackend:
         )
 
     def _resumed_setup(self) -> Setup:
-        """With the run's own seed, the programs would draw the same random ids as in their first start."""
-        return self._setup()._replace(seed=self.plan.seed + self._tracer_ns, now_ns=self._tracer_ns)
+        return self._setup()._replace(now_ns=self._tracer_ns)
 
     def _may_aim_at_reads(self) -> bool:
         events = (event_of(text) for fault in self.plan.faults for text in (fault.trigger, fault.until))

@@ -134,6 +134,8 @@ class Situation(NamedTuple):
     reply_ns: int = 0
     """When the reply that the node has just sent reaches its client."""
     disks: tuple[DiskImage, ...] = ()
+    next_reply_ns: int = 0
+    """When the first message that was sent after it reaches a client; 0 if none does."""
 
     @property
     def key(self) -> str:

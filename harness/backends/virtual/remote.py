@@ -88,6 +88,7 @@ class RemoteSimulation(Remote[Simulation]):
     run = forwarded(Simulation.run)
     run_with_images = forwarded(Simulation.run_with_images)
     start_clock = forwarded(Simulation.start_clock)
+    reseed = forwarded(Simulation.reseed)
     freeze = forwarded(Simulation.freeze)
     finish = forwarded(Simulation.finish)
 

@@ -78,6 +78,8 @@ class Backlog:
         """The calls that the tests may make before the next run."""
         self._started = 0
         self._running: dict[int, CrashTest] = {}
+        self._to_confirm: list[CrashTest] = []
+        """Their images have failed. They count as running."""
         self.inherited: list[Found] = []
         """What an earlier campaign has left. The first run shows whether the build and the faults are the same."""
         for tested in self._table.situations.values():  # the images of an earlier campaign are gone
@@ -176,7 +178,7 @@ class Backlog:
     def untested(self) -> list[Found]:
         """Call this when the campaign ends."""
         for test in list(self._running.values()):
-            self._put_back(test._replace(found=replace(test.found, image=b""), record=b""))
+            self._put_back(test._replace(failure=None, found=replace(test.found, image=b""), record=b""))
         return [*self.inherited, *(replace(one.found, variants=one.variants) for one in self._waiting.values())]
 
     def _hold_unreached_errors(self) -> None:
@@ -194,8 +196,15 @@ class Backlog:
 
     # -- tests
 
+    def next_confirmation(self) -> CrashJob | None:
+        if not self._to_confirm:
+            return None
+        return CrashJob([self._to_confirm.pop(0)], ImageOrder(), self._ways, list(self._reported))
+
     def next_job(self) -> CrashJob | None:
         """None if it is a run's turn."""
+        if job := self.next_confirmation():
+            return job
         tests: list[CrashTest] = []
         while self._credit > 0 and len(tests) < TESTS_PER_JOB:
             candidates = self._candidates()
@@ -241,12 +250,21 @@ class Backlog:
         """The tests without an outcome wait again. Returns the lines for ``LOG``."""
         for test in job.tests[len(outcomes) :]:
             self._put_back(test)
-        lines = [self._finish(test, outcome) for test, outcome in zip(job.tests, outcomes, strict=False)]
+        lines = []
+        for test, outcome in zip(job.tests, outcomes, strict=False):
+            if outcome.failed_image is None:
+                lines.append(self._finish(test, outcome))
+            else:
+                self._credit -= outcome.calls
+                self._to_confirm.append(test._replace(failure=outcome.reported))
         self._hold_unreached_errors()
         self._tidy()
         return msgspec.json.Encoder().encode_lines(lines)
 
     def _put_back(self, test: CrashTest) -> None:
+        if test.failure is not None:
+            self._to_confirm.append(test)
+            return
         del self._running[test.number]
         self._credit += test.estimated_calls
         self._turns.subtract(_features(test.found, test.variant))
@@ -269,7 +287,7 @@ class Backlog:
             tested.add(way, _COUNTS[outcome.state])
             if outcome.state == State.FAILED:
                 tested.failed_runs.setdefault(way, (seed, test.number))
-        if outcome.row is not None and outcome.reported is not None:
+        if outcome.state == State.FAILED and outcome.reported is not None:
             self._reported.append(outcome.reported)
         if outcome.recovery is not None:
             self._add(outcome.recovery)

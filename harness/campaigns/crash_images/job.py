@@ -1,4 +1,8 @@
-"""A worker's crash tests. A failure counts only if the whole plan fails too, which is then an ordinary failed run."""
+"""A worker's crash tests.
+
+A failed image goes back to the campaign at once, with its record, so that no time limit can lose it. The test then
+comes again, to be confirmed: if its whole plan fails too, that is an ordinary failed run.
+"""
 
 import threading
 from contextlib import nullcontext
@@ -19,17 +23,21 @@ from harness.failures.reproducing.runner import Attempt, Runner, discard_record
 from harness.findings.symptoms import failures_in, is_same, is_specific
 from harness.ipc import processor_time
 from harness.record.results import RANK, Verdict
+from harness.runs.checking import check_run
 from harness.runs.crash_images.earlier_record import Record
-from harness.runs.crash_images.plans import Variant, plan_for
+from harness.runs.crash_images.plans import Variant, plan_for, reseeded_plan
 from harness.runs.crash_images.resumed import run_from_image
 from harness.runs.crash_images.taking import Found, Harvest, taking_images
 from harness.temporary import TemporaryDirectory
 from harness.workers.own_process import call_in_own_process
 from harness.workers.transfer import archived, must_have_code
+from nemesis.plan import Plan, load_plan
 from nemesis.reproducer import Symptom
 from nemesis.storm.table.cells import State
 
 _STAYED_DOWN = ("outage/damaged-node", "exit/reordered-writes")
+RECOVERIES = 5
+"""If the plan of a failed image passes, it runs with so many other seeds for what follows the crash."""
 
 
 class CrashTest(NamedTuple):
@@ -38,10 +46,12 @@ class CrashTest(NamedTuple):
     variant: Variant
     record: bytes
     estimated_calls: int
+    failure: "Reported | None" = None
+    """Set once its image has failed."""
 
 
 class Reported(NamedTuple):
-    """An image's failure that its plan has confirmed."""
+    """An image's failure."""
 
     symptom: Symptom
     context: str
@@ -58,6 +68,7 @@ class CrashJob(msgspec.Struct, frozen=True):
     """For the situations of the recoveries."""
     ways: tuple[str, ...]
     reported: list[Reported]
+    """The failures that plans have confirmed."""
 
 
 class Outcome(msgspec.Struct):
@@ -71,10 +82,12 @@ class Outcome(msgspec.Struct):
     recovery: Source | None = None
     calls: int = 0
     processor_s: float = 0.0
+    failed_image: RunRow | None = None
+    """It has the masked record, as an archive."""
 
 
 def run_crash_job(job: CrashJob, code: str, runner: Runner, scratch: Path | None) -> list[Outcome]:
-    """It ends at the first failed plan, so that the campaign learns of it at once. ``scratch`` is as in ``run_task``."""
+    """It ends at the first failure, so that the campaign learns of it at once. ``scratch`` is as in ``run_task``."""
     must_have_code(code)
     if threading.current_thread() is not threading.main_thread():  # backends fork and handle signals
         return cast(list[Outcome], call_in_own_process(run_crash_job, job, code, runner, scratch))
@@ -83,6 +96,8 @@ def run_crash_job(job: CrashJob, code: str, runner: Runner, scratch: Path | None
         for test in job.tests:
             outcome = _Tester(test, job, cast(RecordedRunner, runner), directory).run()
             outcomes.append(outcome)
+            if outcome.failed_image is not None:
+                break
             if outcome.row is not None:
                 if scratch is None:
                     outcome.row = replace(outcome.row, directory="", archive=archived(Path(outcome.row.directory)))
@@ -101,8 +116,10 @@ class _Tester:
     def run(self) -> Outcome:
         began_s = processor_time.used_s()
         with known_coverage(None):
-            if not self._test.found.image or not self._settle_by_image():
-                self._run_plan()
+            if self._test.failure is not None:
+                self._confirm(self._test.failure)
+            elif not self._test.found.image or not self._settle_by_image():
+                self._run_plan(plan_for(self._test.found.moment, self._test.variant))
         self._outcome.processor_s = round(processor_time.used_s() - began_s, 4)
         return self._outcome
 
@@ -114,11 +131,38 @@ class _Tester:
         outcome.remark = attempt.sentence
         if not attempt.symptoms:
             outcome.state = _state_without_failure(attempt)
-            return attempt.verdict is not Verdict.ERROR
-        situation = self._test.found.situation
-        outcome.reported = Reported(attempt.symptoms[0].symptom, situation.context, situation.files)
+            return attempt.verdict not in (Verdict.ERROR, Verdict.FAIL)
         outcome.state = State.SUSPECT
-        return any(earlier.explains(outcome.reported) for earlier in self._job.reported)
+        return True
+
+    def _is_explained(self, failure: Reported) -> bool:
+        return any(earlier.explains(failure) for earlier in self._job.reported)
+
+    def _keep_failure(self, symptom: Symptom, directory: Path) -> None:
+        situation = self._test.found.situation
+        self._outcome.reported = Reported(symptom, situation.context, situation.files)
+        if self._is_explained(self._outcome.reported):
+            return
+        plan = load_plan(directory / "plan.json")
+        sentence = f"{self._test.variant.way} at `{situation.step}`: {check_run(directory).sentence}"
+        row = row_of(
+            Task(plan.strategy, plan.seed), plan, Attempt("", sentence, verdict=Verdict.INCONCLUSIVE, plan=plan)
+        )
+        self._outcome.failed_image = replace(row, crash_test=self._test.number, archive=archived(directory))
+
+    def _confirm(self, failure: Reported) -> None:
+        outcome = self._outcome
+        outcome.reported = failure
+        outcome.state = State.SUSPECT
+        moment, variant = self._test.found.moment, self._test.variant
+        if not self._is_explained(failure):  # another worker may have been quicker
+            others = (reseeded_plan(moment, variant, recovery) for recovery in range(RECOVERIES))
+            for plan in (plan_for(moment, variant), *others):
+                self._run_plan(plan)
+                if outcome.row is not None:
+                    break
+                outcome.state = State.UNCHECKED
+        outcome.remark = f"{failure.symptom.rule}: {Verdict.FAIL}"
 
     def _attempt_image(self) -> Attempt:
         test = self._test
@@ -135,19 +179,21 @@ class _Tester:
                 self._job.order.bytes_left -= sum(len(one.image) for one in harvest.found)
             failed = (result for result in results if result.verdict is Verdict.FAIL)
             violations = [one for result in failed for one in result.violations]
+            symptoms = failures_in(violations, directory, record.started_ns)
+            if symptoms:
+                self._keep_failure(symptoms[0].symptom, directory)
             return Attempt(
                 rule="",
                 sentence="" if worst.verdict is Verdict.PASS else f"{worst.name}: {worst.verdict}",
                 verdict=worst.verdict,
-                symptoms=failures_in(violations, directory, record.started_ns),
+                symptoms=symptoms,
                 excused=tuple(excuse for result in results for excuse in result.excused),
             )
 
-    def _run_plan(self) -> None:
+    def _run_plan(self, plan: Plan) -> None:
         test = self._test
         outcome = self._outcome
         outcome.ran_plan = True
-        plan = plan_for(test.found.moment, test.variant)
         began_s = processor_time.used_s()
         try:
             attempt = self._runner.attempt(plan, self._scratch)
@@ -169,9 +215,6 @@ class _Tester:
         outcome.state = _state_without_failure(attempt) if has_struck or is_cut_short else State.UNREACHED
         if attempt.verdict is not Verdict.PASS:
             outcome.remark = attempt.sentence
-        # The failure may depend on timing. After a reply, though, only the plan knows what the client has received.
-        if outcome.state == State.PASSED and outcome.reported and not test.found.situation.reply_ns:
-            outcome.state = State.UNCHECKED
 
 
 def _state_without_failure(attempt: Attempt) -> State:

@@ -1,7 +1,8 @@
 """What one run contributes to a campaign's crash tests."""
 
 import pickle
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -9,10 +10,14 @@ from msgspec.structs import replace
 
 from harness.clients.resuming import can_resume
 from harness.failures.reproducing.runner import Attempt
+from harness.record.scrubbing import WIRE
 from harness.runs.crash_images.earlier_record import read_record
 from harness.runs.crash_images.taking import Found, Harvest, taking_images
 from harness.workloads.catalogue import find_workload
 from nemesis.storm.table.situations import FIRST_START
+
+READING_NS = 20_000
+"""A client may need this long from the arrival of a reply until it has recorded the answer."""
 
 
 class Source(msgspec.Struct, frozen=True):
@@ -46,4 +51,34 @@ def source_of(harvest: Harvest, run: Path, *, failed_ns: int | None = None, earl
     record = read_record(run, harvest.setup_state, earlier_serial) if any(one.image for one in found) else None
     if record is None or not can_resume(find_workload(record.workload)):
         return Source([replace(one, image=b"") for one in found], b"", harvest.ways, harvest.start_calls)
-    return Source(found, msgspec.msgpack.encode(record), harvest.ways, harvest.start_calls)
+    return Source(
+        list(_with_next_replies(found, run)), msgspec.msgpack.encode(record), harvest.ways, harvest.start_calls
+    )
+
+
+def _with_next_replies(found: list[Found], run: Path) -> Iterator[Found]:
+    """If a later message overtakes a reply, only the plan can tell what the client knew at the crash."""
+    messages = list(_messages_to_clients(run)) if any(one.image and one.situation.reply_ns for one in found) else []
+    for one in found:
+        situation = one.situation
+        if not (one.image and situation.reply_ns):
+            yield one
+            continue
+        later = [arrival_ns for sent_ns, arrival_ns in messages if sent_ns >= situation.time_ns]
+        with suppress(ValueError):
+            later.remove(situation.reply_ns)
+        next_ns = min(later, default=0)
+        is_overtaken = 0 < next_ns < situation.reply_ns + READING_NS
+        yield replace(
+            one, situation=situation._replace(next_reply_ns=next_ns), image=b"" if is_overtaken else one.image
+        )
+
+
+def _messages_to_clients(run: Path) -> Iterator[tuple[int, int]]:
+    """When each was sent, and when it arrived."""
+    with (run / WIRE).open("rb") as lines:
+        for line in lines:
+            if b'"clients"' in line and line.endswith(b"\n"):
+                kind, sent_ns, arrival_ns, source, target, *_ = msgspec.json.decode(line)
+                if kind == "message" and target == "clients" != source and arrival_ns:
+                    yield sent_ns, arrival_ns

@@ -1,5 +1,6 @@
 """The record of a run up to one of its images. The usual checkers then judge the test, with their usual excuses."""
 
+import math
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -89,14 +90,18 @@ def write_past(record: Record, situation: Situation, moment: Moment, directory: 
 
 
 def history_until(history: list[Operation], situation: Situation, nodes: list[str]) -> list[Operation]:
-    """The operations in flight get an unknown outcome, except for the one whose reply has just been sent."""
+    """The operations in flight get an unknown outcome, except for the one whose reply has just been sent.
+
+    That message may also be a header, or the event of a watch. So an answer counts only if no later one can have caused it.
+    """
     crash_ns = situation.time_ns
     past = [row for row in history if row.time_ns <= crash_ns]
     latest = {row.process: row for row in past}
     in_flight = {(row.process, row.seq): row for row in latest.values() if row.type == "invoke"}
     if situation.reply_ns:
         senders = (nodes.index(situation.node), NO_NODE)
-        answers = (row for row in history if row.time_ns >= situation.reply_ns and row.node in senders)
+        until_ns = situation.next_reply_ns or math.inf
+        answers = (row for row in history if situation.reply_ns <= row.time_ns < until_ns and row.node in senders)
         if answer := next((row for row in answers if (row.process, row.seq) in in_flight), None):
             del in_flight[answer.process, answer.seq]
             past.append(replace(answer, time_ns=crash_ns))

@@ -1,5 +1,6 @@
 """Turns a moment of a run into an ordinary plan: the same run, with a fault at that call, and reads after it."""
 
+import zlib
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -66,12 +67,26 @@ def plan_for(moment: Moment, variant: Variant) -> Plan:
     fault = Fault(way.kind, "it", trigger=moment.trigger, duration_ns=DOWN_NS, params=dict(way.params))
     if moment.episode == FIRST_START:
         return replace(plan, faults=(replace(fault, scenario=FIRST_START, while_forming=True),))
-    name = f"strike-{moment.crashes_before + 1}"
+    name = _strike_name(moment)
     # A fault's random stream depends on its from_ns. A few nanoseconds change nothing else.
     from_ns = moment.from_ns + variant.draw
     added = _added_faults(replace(fault, name=name), moment, variant)
     placed = (replace(one, scenario=moment.episode, from_ns=from_ns, wait_ns=moment.wait_ns) for one in added)
     return replace(plan, faults=(*(_cut_off(moment, index, name) for index in moment.kept), *placed))
+
+
+def reseeded_plan(moment: Moment, variant: Variant, recovery: int = 0) -> Plan:
+    """The same crash, with other random numbers and timing after it. An image has recovery 0.
+
+    Without a new seed, the programs on an image would draw the same random ids as in their first start.
+    """
+    plan = plan_for(moment, variant)
+    seed = zlib.crc32(f"{plan.seed}/{moment.time_ns}/{recovery}".encode())
+    return replace(plan, virtual=replace(plan.virtual, reseeds=plan.virtual.reseeds | {_strike_name(moment): seed}))
+
+
+def _strike_name(moment: Moment) -> str:
+    return f"strike-{moment.crashes_before + 1}"
 
 
 def _added_faults(strike: Fault, moment: Moment, variant: Variant) -> Iterator[Fault]:

@@ -17,14 +17,18 @@ from harness.checkers.registry import entries, run_all
 from harness.checkers.verdict import check_since
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun, RowWriter
+from harness.record.store import environment, write_environment, write_plan
+from harness.redaction.masking import Mask
 from harness.runs.black_box import CLIENTS_START_NS, BlackBoxProcedure
 from harness.runs.crash_images.earlier_record import Record, write_past
-from harness.runs.crash_images.plans import Variant, plan_for
+from harness.runs.crash_images.plans import Variant, reseeded_plan
 from harness.runs.crash_images.taking import Found, Image
-from harness.runs.run import Run
+from harness.runs.opened_files import with_opened_files
+from harness.runs.run import Run, scrub
+from harness.systems.secret_values import collecting_given_secrets
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.damage import minority_of
-from nemesis.plan import MILLISECOND
+from nemesis.plan import MILLISECOND, Plan
 from nemesis.port import Evidence
 
 if TYPE_CHECKING:  # the backend can be imported only on Linux
@@ -106,9 +110,10 @@ class _BriefProcedure(_Procedure):
         return not self._final_fault and super().verify()
 
 
+@collecting_given_secrets()
 def run_from_image(found: Found, variant: Variant, record: Record, directory: Path) -> tuple[list[CheckResult], int]:
-    """Returns the results of the checks, and the run's system calls."""
-    plan = replace(plan_for(found.moment, variant), duration_ns=found.moment.time_ns + LEAST_NS)
+    """Returns the results of the checks, and the run's system calls. A failure's record is masked, and has its plan."""
+    plan = replace(reseeded_plan(found.moment, variant), duration_ns=found.moment.time_ns + LEAST_NS)
     plan = replace(plan, virtual=replace(plan.virtual, split_share=0.0, socket_buffer_bytes=0, lazy_threads=True))
     write_past(record, found.situation, found.moment, directory)
     faults = RowWriter(directory / "faults" / "nemesis.rows")
@@ -124,6 +129,18 @@ def run_from_image(found: Found, variant: Variant, record: Record, directory: Pa
     if not run.on_track:
         return [CheckResult("harness", Verdict.ERROR, "; ".join(run.errors) or "the run was ended")], 0
     results = run_all(CHECKS, Case(RecordedRun(directory), plan))
+    if any(result.verdict is Verdict.FAIL for result in results):
+        _complete_record(run, reseeded_plan(found.moment, variant))
     if _has_failed(run) and all(result.verdict is not Verdict.FAIL for result in results):
         results = [CheckResult("verification", Verdict.ERROR, "it has failed, and the reads were left out")]
     return [check_since(record.started_ns, result) for result in results], cast("VirtualBackend", run.backend).calls
+
+
+def _complete_record(run: Run, plan: Plan) -> None:
+    """It gets no digest, because no replay begins at an image."""
+    backend = BACKENDS["virtual"]
+    facts = with_opened_files(run.backend.facts(), plan, run.directory, is_complete=True)
+    facts.pop("digest", None)
+    write_plan(run.directory, plan)
+    write_environment(run.directory, environment() | facts | {"world": backend.world, "backend": backend.name})
+    scrub(plan, run.directory, Mask({}))

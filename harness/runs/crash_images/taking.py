@@ -232,7 +232,9 @@ class _Taker:
             return replace(moment, work=tuple(self._work.values()))
         # The whole plan has another timing after the first crash, so only triggers may describe what follows.
         wait_ns = parent.moment.time_ns + MILLISECOND - from_ns
-        return replace(moment, wait_ns=wait_ns, later=moment.later | moment.armed, crashes_before=1)
+        virtual = replace(parent.moment.plan.virtual, reseeds=moment.plan.virtual.reseeds)  # an image has a gentler one
+        plan = replace(moment.plan, virtual=virtual)
+        return replace(moment, plan=plan, wait_ns=wait_ns, later=moment.later | moment.armed, crashes_before=1)
 
 
 def _context_of(fault: Fault) -> str:

@@ -138,6 +138,8 @@ class Table(msgspec.Struct, omit_defaults=True):
     lane: tuple[int, int] = (0, 1)
     """Which of how many simultaneous runs this is. Each begins with its own share of the cells."""
     situations: dict[str, Tested] = {}
+    unconfirmed: dict[str, str] = {}
+    """The directory of each failed image whose plan has not failed -> its violation."""
 
     @classmethod
     def of_cell(cls, context: Context, cell: Cell, counts: Counts) -> Table:

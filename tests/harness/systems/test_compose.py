@@ -228,7 +228,7 @@ def test_equal_services_become_one_role_and_keep_their_differences(tmp_path):
     system, _ = init(tmp_path, json.dumps({"services": services | {"gate": {"image": "db", "command": "gate"}}}))
     assert system.roles == {"db": 3, "gate": 1}
     assert system.image["db"].env == {"MODE": "raft"}
-    assert system.services[1] == Service("db-2", role="db", env={"ID": "2"})
+    assert system.services[1] == Service("db-2", role="db", env={"ID": "2"}, restart="no")
 
 
 @pytest.mark.parametrize(

@@ -48,6 +48,8 @@ _TIME: Final = 0
 class Scheduler:
     def __init__(self, seed: int) -> None:
         self.seed = seed
+        self._streams_seed = seed
+        self._streams: dict[str, random.Random] = {}
         self.now = BOOT_NS
         self.runnable: list[Thread] = []
         self.events: list[tuple[int, str]] = []
@@ -79,7 +81,14 @@ class Scheduler:
 
     def stream(self, name: str) -> random.Random:
         """A random generator for one purpose, so that draws for one purpose do not shift those for another."""
-        return random.Random(f"{self.seed}/virtual/{name}")
+        stream = self._streams[name] = random.Random(f"{self._streams_seed}/virtual/{name}")
+        return stream
+
+    def reseed(self, seed: int) -> None:
+        """From now on, all streams draw as those of a new run with that seed would."""
+        self._streams_seed = seed
+        for name, stream in self._streams.items():
+            stream.seed(f"{seed}/virtual/{name}")
 
     def at(self, time_ns: int, action: Callable[..., None], *arguments: Any) -> None:
         self._serial += 1

@@ -11,6 +11,7 @@ from harness.backends.virtual.disk.node_disk import Disk
 from harness.backends.virtual.disk.situations import Situations
 from harness.backends.virtual.kernel.scheduler import Scheduler
 from harness.backends.virtual.messages import DiskImage, ImageOrder, Situation
+from harness.backends.virtual.tracer.sandbox import Box
 
 FILES_BYTES = 24 << 20
 STEP_BYTES = 2 << 20
@@ -20,7 +21,8 @@ _STOP = (0, "new situation")
 
 
 class Imaging:
-    def __init__(self, scheduler: Scheduler, disks: Sequence[Disk]) -> None:
+    def __init__(self, scheduler: Scheduler, disks: Sequence[Disk], boxes: Sequence[Box]) -> None:
+        self._boxes = boxes
         self._scheduler = scheduler
         self._disks = disks
         self._followed: list[Situations] = []
@@ -92,6 +94,8 @@ class Imaging:
         files, step = situation.shares
         has_enough = (size - self._zero_bytes) * order.held[files] > FILES_BYTES or size * order.held[step] > STEP_BYTES
         if has_enough or 2 * size > order.bytes_left:
+            return ()
+        if any(box.has_state_outside_disk() for box in self._boxes):  # the image would lack it
             return ()
         disks = tuple(map(images.save, self._disks))
         copied = sum(disk.volume.size for disk in disks)

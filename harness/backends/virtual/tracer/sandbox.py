@@ -140,6 +140,15 @@ class Box:
             self._root = os.open("/", os.O_PATH)
             self._own_folders = FOLDERS.stat()
         self._at_boot = set(self._volatile_files())
+        self._untouched = set(_private_files(str(SCRATCH / name)))
+
+    def has_state_outside_disk(self) -> bool:
+        """Whether the node has files of its own in /tmp or the like, or System V objects. Both outlive a kill."""
+        if set(_private_files(str(SCRATCH / self.name))) != self._untouched:
+            return True
+        with _restoring_namespaces(("ipc",)):
+            enter(self._namespaces["ipc"], Space.IPC)
+            return any(table.read_bytes().count(b"\n") > 1 for table in Path("/proc/sysvipc").glob("*"))
 
     @property
     def root(self) -> Path:
@@ -182,6 +191,20 @@ class Box:
         if self.image is not None:
             unshare(Space.MOUNTS)
             mount_volumes(self.image, FOLDERS / self.name)
+
+
+def _private_files(folder: str) -> Iterator[tuple[str, int]]:
+    """Each path in a node's scratch directory, and when it has changed. The JVM's counters are no state."""
+    with suppress(OSError), os.scandir(folder) as entries:
+        for entry in entries:
+            is_overlays_own = entry.name == "work" and Path(folder, "written").is_dir()
+            if is_overlays_own or entry.name.startswith("hsperfdata_"):
+                continue
+            if entry.is_dir(follow_symlinks=False):
+                yield entry.path, 0
+                yield from _private_files(entry.path)
+            else:
+                yield entry.path, entry.stat(follow_symlinks=False).st_ctime_ns
 
 
 def _wait_for_interface(any_socket: int) -> None:

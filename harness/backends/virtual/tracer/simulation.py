@@ -166,7 +166,7 @@ class Simulation:
             machine.calls_per_turn = calls_per_turn
             if setup.log_files:
                 machine.tap_for = partial(self._tap_for, machine)
-        self.imaging = Imaging(self.scheduler, [self.disk(machine.number) for machine in self.nodes])
+        self.imaging = Imaging(self.scheduler, [self.disk(machine.number) for machine in self.nodes], self._boxes)
         self.stops = Stops(setup.watch.stacks if setup.watch else (), self.scheduler, self.supervisor.log)
         if setup.watch is not None:
             self._observe(ObservationLog(self.directory, setup.watch, self.scheduler, self._previews, self.stops))
@@ -261,6 +261,9 @@ class Simulation:
         outside_signals.check_alive(process for machine in (*self.nodes, self.clients) for process in machine.processes)
         if self.supervisor.watchdog.was_stopped:
             raise Disturbed("the run's processes were stopped and continued from outside")
+
+    def reseed(self, seed: int) -> None:
+        self.scheduler.reseed(seed)
 
     def start_clock(self, started_ns: int | None = None) -> None:
         self.supervisor.watchdog.load_has_begun = True

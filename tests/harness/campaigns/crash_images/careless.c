@@ -14,6 +14,7 @@ struct record { char key[16], value[16]; };
 static struct record records[MOST_KEYS];
 static int keys, log_file, folder;
 static const char *mistake = "";
+static const char *LOCK = "/tmp/careless.lock";
 
 static int makes(const char *name) { return strcmp(mistake, name) == 0; }
 
@@ -70,6 +71,13 @@ static void check_stages(void) {
     if (lseek(file, 0, SEEK_END) == STAGES && access("next", F_OK) == 0) abort();
 }
 
+static void maybe_take_unfinished_log(void) {
+    unsigned char coin;
+    getentropy(&coin, 1);
+    if (coin < 100) rename("next", "log");
+    unlink("next");
+}
+
 static void recover(void) {
     struct record record;
     long length;
@@ -83,6 +91,7 @@ static void recover(void) {
 
 static void compact(void) {
     int flags = O_RDWR | O_CREAT | O_APPEND | (makes("leftover") ? O_EXCL : O_TRUNC);
+    if (makes("outside-lock")) must(creat(LOCK, 0600));
     int file = must(open("next", flags, 0600));
     must(write(file, records, keys * sizeof *records));
     must(fsync(file));
@@ -92,6 +101,7 @@ static void compact(void) {
     must(fsync(folder));
     close(log_file);
     log_file = file;
+    if (makes("outside-lock")) unlink(LOCK);
 }
 
 static void sync_log(const struct record *last) {
@@ -126,6 +136,8 @@ int main(int count, char **arguments) {
     check_format();
     check_session();
     if (makes("last-stage")) check_stages();
+    if (makes("outside-lock") && access(LOCK, F_OK) == 0) abort();
+    if (makes("by-chance")) maybe_take_unfinished_log();
     recover();
     check_failed_record_is_gone();
 

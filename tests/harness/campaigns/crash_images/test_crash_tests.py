@@ -11,11 +11,13 @@ import pytest
 from msgspec.structs import replace
 
 import harness
+from harness.backends.virtual.messages import ImageOrder
 from harness.campaigns.crash_images import job as jobs
 from harness.campaigns.crash_images.backlog import LOG, Backlog
 from harness.campaigns.crash_images.source import source_of
 from harness.campaigns.memory import CampaignMemory
 from harness.failures.reproducing.runner import runner_for
+from harness.record.results import read_results
 from harness.runs.crash_images.plans import plan_for
 from harness.runs.crash_images.taking import Harvest, taking_images
 from nemesis.faults import Fault
@@ -23,6 +25,8 @@ from nemesis.plan import MILLISECOND, SECOND, load_plan
 from nemesis.storm.table.cells import State
 from nemesis.storm.table.situations import FIRST_START, REPLAYED, all_cells
 from nemesis.storm.table.summary import summarize
+from reports.caveats import caveats_of
+from tests.guilty_twins import guilty_twin
 
 pytestmark = pytest.mark.slow
 RUNNER = runner_for("virtual")
@@ -99,6 +103,7 @@ def test_correct_store_passes_every_test_and_the_summary_counts_them(plan, tmp_p
         ("early-reply", "send-unsynced log"),
         ("unsynced-recovery", "send-unsynced log"),
         ("leftover", "next"),
+        ("outside-lock", "next"),
         ("last-stage", "rename next -> log"),
     ],
 )
@@ -110,18 +115,48 @@ def test_mistake_is_found_at_its_step_by_a_plan_that_replays(plan, tmp_path, mis
     assert (again.rule, again.digest) == (row.rule, row.digest)
 
 
-def test_failure_of_an_image_is_neither_reported_nor_a_pass_if_its_plan_passes(plan, tmp_path):
-    campaign = Campaign(plan, tmp_path)
-    job = campaign.backlog.next_job()
-    at_calls = [test for test in job.tests if not test.found.situation.reply_ns]
-    test = max(at_calls, key=lambda test: test.found.moment.time_ns)
-    image = pickle.loads(test.found.image)
-    image.disks[0].volume.contents.clear()
-    job = replace(job, tests=[test._replace(found=replace(test.found, image=pickle.dumps(image)))])
-    with ThreadPoolExecutor(1) as threads:  # as on a Dask worker
-        (outcome,) = threads.submit(jobs.run_crash_job, job, "", RUNNER, None).result()
-    assert (outcome.remark, outcome.ran_plan) == ("durability: FAIL", True)
-    assert (outcome.state, outcome.row) == (State.UNCHECKED, None)
+@guilty_twin("unconfirmed/crash-image")
+def test_failure_that_depends_on_chance_is_confirmed(plan, tmp_path):
+    for seed in range(20):
+        campaign = Campaign(replace(plan, seed=seed), tmp_path, "by-chance", ways=("kill",))
+        found = next(one for one in campaign.source.found if one.image and one.situation.step == "file:create next")
+        test = jobs.CrashTest(1, found, found.variants[0], campaign.source.record, 1)
+        job = jobs.CrashJob([test], ImageOrder(), (), [])
+        (image,) = jobs.run_crash_job(replace(job, ways=("kill",)), "", RUNNER, tmp_path)
+        if image.failed_image:
+            job = replace(job, tests=[test._replace(failure=image.reported)])
+            with ThreadPoolExecutor(1) as threads:  # as on a Dask worker
+                (outcome,) = threads.submit(jobs.run_crash_job, job, "", RUNNER, None).result()
+            assert outcome.state == State.FAILED
+            if outcome.row.plan.virtual.reseeds:
+                assert RUNNER.attempt(outcome.row.plan, tmp_path).digest == outcome.row.digest
+                return
+    pytest.fail("no plan needed another recovery")
+
+
+def test_failed_image_that_no_plan_confirms_is_kept_and_never_passes(system, tmp_path, monkeypatch):
+    take = Backlog._take
+    emptied = []
+
+    def take_one_emptied(backlog, *choice):
+        test = take(backlog, *choice)
+        if emptied or not test.found.image or test.found.moment.time_ns < 100 * MILLISECOND:
+            return test
+        emptied.append(test)
+        image = pickle.loads(test.found.image)
+        image.disks[0].volume.contents.clear()
+        return test._replace(found=replace(test.found, image=pickle.dumps(image)))
+
+    monkeypatch.setattr(Backlog, "_take", take_one_emptied)
+    monkeypatch.setenv("CARELESS_TOKEN", "q7Lm2Xv9Rt4K")
+    result = harness.simulate(system, duration="1s", faults="kill", runs=1, seed=1, jobs=1, store=tmp_path)
+    assert result.verdict == "INCONCLUSIVE"
+    (warning,) = caveats_of(result).warnings
+    assert read_results(Path(warning.directory)).violations
+    record = b"".join(file.read_bytes() for file in Path(warning.directory).rglob("*") if file.is_file())
+    assert b"${secret:CARELESS_TOKEN}" in record
+    assert b"q7Lm2Xv9Rt4K" not in record
+    assert harness.simulate(resume=result.directory, runs=1, jobs=1, store=tmp_path).verdict == "INCONCLUSIVE"
 
 
 def test_node_on_an_image_can_drop_the_data_of_a_failed_sync(plan, tmp_path):
