@@ -13,6 +13,7 @@ from harness.record.log_lines import ABRIDGED, LEFT_OUT
 from harness.record.results import Verdict
 from harness.systems.declared import ROLES_NOTE
 from harness.systems.system import Cluster, Node, System
+from tests.guilty_twins import guilty_twin
 from tests.harness.checkers.blackbox.recordings import NODES, Run
 
 PATTERNS = r"agreement = {'entry': r'^applied (?P<key>\d+): (?P<value>.*)\n', 'leader': r'leads term (?P<key>\d+)'}"
@@ -176,6 +177,7 @@ def test_verdict_and_campaign_count_the_instances_of_two_learners(tmp_path, seed
         ("acceptor", (), "", False),
     ],
 )
+@guilty_twin("state/learner-behind")
 def test_learner_that_falls_behind_is_named(tmp_path, role, keys, named, warns):
     run = Run(tmp_path, ENTRY)
     run.note(-2, ROLES_NOTE, n1="learner", n2="learner", n3=role)
@@ -188,6 +190,7 @@ def test_learner_that_falls_behind_is_named(tmp_path, role, keys, named, warns):
     assert [excuse.rule for excuse in check.excused] == ["state/learner-behind"] * warns
 
 
+@guilty_twin("unchecked/log-lines")
 def test_truncated_log_passes_only_with_a_warning(tmp_path):
     run = Run(tmp_path, ENTRY)
     for node in NODES:
