@@ -31,7 +31,7 @@ ENGINES = {"counting", "values"}
 @pytest.fixture(scope="module")
 def defined():
     rows = re.findall(r"^\| (`.*?`) \| .{15,} \|$", document(), re.MULTILINE)
-    return {name for row in rows for name in re.findall(r"`(\S+?)`", row)} | excuses.RULES.keys()
+    return {name for row in rows for name in re.findall(r"`(\S+?)`", row)} | excuses.KNOWN.keys()
 
 
 @pytest.fixture(scope="module")

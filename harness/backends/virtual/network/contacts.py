@@ -6,8 +6,6 @@ from collections import defaultdict
 from dataclasses import dataclass
 from typing import Protocol
 
-from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import Process
 from harness.record.contacts import Connection, Contacts
 
 CLOSED_PER_PEER = 16
@@ -30,22 +28,32 @@ class Traffic:
     """Set when the program closes it."""
 
 
+class _Machine(Protocol):
+    name: str
+    is_node: bool
+
+
 class _Socket(Protocol):
     """The part of ``tcp.TcpSocket`` that is used here."""
 
-    target: Machine
     traffic: Traffic
     last_sent_ns: int
     end: RawSocket | None
 
+    @property
+    def machine(self) -> _Machine: ...
+
+    @property
+    def target(self) -> _Machine: ...
+
 
 class _Program:
     def __init__(self) -> None:
-        self.opened_ns: dict[Machine, dict[_Socket, int]] = defaultdict(dict)
+        self.opened_ns: dict[_Machine, dict[_Socket, int]] = defaultdict(dict)
         """By peer."""
         self.has_read_request = False
 
-    def forget_old(self, peer: Machine) -> None:
+    def forget_old(self, peer: _Machine) -> None:
         sockets = self.opened_ns[peer]
         if not peer.is_node and not self.has_read_request:
             self.has_read_request = any(map(_has_read, sockets))
@@ -56,30 +64,30 @@ class _Program:
 
 class ContactLog:
     def __init__(self) -> None:
-        self._programs: dict[tuple[Machine, str], _Program] = defaultdict(_Program)
-        self.datagram_senders: set[Machine] = set()
+        self._programs: dict[tuple[_Machine, str], _Program] = defaultdict(_Program)
+        self.datagram_senders: set[_Machine] = set()
 
-    def program_starts(self, machine: Machine, program: str) -> None:
+    def program_starts(self, machine: _Machine, program: str) -> None:
         self._programs.pop((machine, program), None)
 
-    def add(self, process: Process, sock: _Socket) -> None:
-        """The process connects this socket, or has accepted it."""
-        machine = process.machine
-        if not machine.is_node or process.from_hook or sock.target is machine:
+    def add(self, name: str, sock: _Socket, now_ns: int) -> None:
+        """The program of that name connects this socket, or has accepted it."""
+        machine = sock.machine
+        if not machine.is_node or sock.target is machine:
             return
-        program = self._programs[machine, process.program]
+        program = self._programs[machine, name]
         sockets = program.opened_ns[sock.target]
-        sockets[sock] = machine.scheduler.now
+        sockets[sock] = now_ns
         if len(sockets) % (4 * CLOSED_PER_PEER) == 0:
             program.forget_old(sock.target)
 
-    def at_exit(self, machine: Machine, name: str) -> Contacts:
+    def at_exit(self, machine: _Machine, name: str, now_ns: int) -> Contacts:
         program = self._programs[machine, name]
         connections = []
         for peer, sockets in program.opened_ns.items():
             program.forget_old(peer)
             if peer.is_node:
-                connections += [_summary(sock, opened_ns, machine.scheduler.now) for sock, opened_ns in sockets.items()]
+                connections += [_summary(sock, opened_ns, now_ns) for sock, opened_ns in sockets.items()]
         return Contacts(connections, program.has_read_request, machine in self.datagram_senders)
 
 

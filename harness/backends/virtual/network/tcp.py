@@ -201,7 +201,7 @@ class TcpSocket(InetSocket):
         if new < 0:
             return new
         self.items.popleft()
-        self.network.contacts.add(thread.process, accepted)
+        accepted._note_owner(thread)
         self.update_readiness(thread, fd)
         accepted._received.deliver()
         if accepted.state == CLOSED:
@@ -240,7 +240,7 @@ class TcpSocket(InetSocket):
         self.local = (self.source_for(remote_ip), port)
         self.state = CONNECTING
         self.tap = self.network.new_tap(self, False)
-        self.network.contacts.add(thread.process, self)
+        self._note_owner(thread)
         thread.connected = self
         self.transmitter.retry_ns = FIRST_SYN_RETRY_NS
         self.last_sent_ns = self.machine.scheduler.now
@@ -652,6 +652,10 @@ class TcpSocket(InetSocket):
                 self._listener.put(self)
             else:
                 self.abort()
+
+    def _note_owner(self, thread: Thread) -> None:
+        if not thread.process.from_hook:
+            self.network.contacts.add(thread.process.program, self, self.machine.scheduler.now)
 
     def _note_data(self) -> None:
         now_ns = self.machine.scheduler.now

@@ -579,7 +579,7 @@ class Simulation:
 
     def contacts_at_exit(self, node: int, program: str) -> Contacts:
         services = {name: sorted(used) for name, used in self._requests.services.items() if used}
-        return replace(self.network.contacts.at_exit(self.nodes[node], program), services=services)
+        return replace(self.network.contacts.at_exit(self.nodes[node], program, self.scheduler.now), services=services)
 
     def requests_seen(self) -> list[RequestSighting]:
         return self._requests.tally.take()
