@@ -14,7 +14,6 @@ from typing import NamedTuple
 
 import click
 
-from harness.commands.gate import BUDGET_S
 from harness.commands.options import Duration
 from harness.paxos.gate.revision import borrow_compiled, environment_for
 from harness.paxos.gate.sources import PACKAGES
@@ -26,9 +25,12 @@ FAILING = (1, 4)
 ONLY_THE_VERDICT = """
 import json, pathlib, sys
 from harness.api.listener import Listener
+from harness.commands.gate import BUDGET_S
 from harness.paxos.gate.judge import Options, judge
 
-options = Options(pathlib.Path("store"), float(sys.argv[1]), int(sys.argv[2]), "HEAD", keeps_evidence=False)
+budget_s = float(sys.argv[1])
+jobs = int(sys.argv[2])
+options = Options(pathlib.Path("store"), budget_s or BUDGET_S, jobs, "HEAD", keeps_evidence=False, is_complete=not budget_s)
 result = judge(options, Listener())
 print(json.dumps({"schedules": result.schedules, "sentence": result.sentence}))
 sys.exit(result.exit_code)
@@ -59,7 +61,9 @@ def judge_patch(clone: Repository, patch: Path, budget_s: float, jobs: int, resu
     command = [sys.executable, "-c", ONLY_THE_VERDICT, str(budget_s), str(jobs)]
     if results is not None:
         command = [sys.executable, "-m", "harness", "gate", "--base", "HEAD", "--json", "--jobs", str(jobs)]
-        command += ["--budget", f"{budget_s}s", "--store", str(results.absolute() / patch.stem)]
+        command += ["--store", str(results.absolute() / patch.stem)]
+        if budget_s:
+            command += ["--budget", f"{budget_s}s"]
     done = subprocess.run(command, cwd=clone.top, env=environment_for(clone.top), capture_output=True, text=True)
     try:
         printed = json.loads(done.stdout)
@@ -75,10 +79,10 @@ def processor_s() -> float:
 
 @click.command(help=__doc__)
 @click.argument("paths", nargs=-1, required=True, type=click.Path(exists=True, path_type=Path))
-@click.option("--budget", type=Duration(), default=f"{BUDGET_S:g}s", show_default=True, help="The budget of each gate.")
+@click.option("--budget", type=Duration(), help="The budget of each gate.  [default: none]")
 @click.option("--jobs", default=2, show_default=True)
 @click.option("--results", type=click.Path(path_type=Path), help="Write the reports of each gate into this folder.")
-def main(paths: tuple[Path, ...], budget: int, jobs: int, results: Path | None) -> None:
+def main(paths: tuple[Path, ...], budget: int | None, jobs: int, results: Path | None) -> None:
     patches = [patch for path in paths for patch in (sorted(path.glob("*.patch")) if path.is_dir() else [path])]
     scores = []
     with TemporaryDirectory() as scratch:
@@ -88,7 +92,7 @@ def main(paths: tuple[Path, ...], budget: int, jobs: int, results: Path | None) 
         for patch in patches:
             began_s = time.monotonic()
             used_s = processor_s()
-            score = judge_patch(Repository(scratch / "clone"), patch, budget / 1e9, jobs, results)
+            score = judge_patch(Repository(scratch / "clone"), patch, (budget or 0) / 1e9, jobs, results)
             scores.append(score)
             times = f"{time.monotonic() - began_s:.0f} s, {processor_s() - used_s:.0f} processor s"
             mark = "right" if score.is_right else "WRONG"

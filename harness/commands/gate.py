@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 
 BUDGET_S = 170.0
-"""With checking out and the reports, a whole gate then stays below five minutes."""
+"""Without --budget, this sizes the search and the tests. The costs take the time that they need."""
 SECTIONS = {
     "The change": "--base --head --budget --seed --accept",
     "System": "--system --build --set --workload --nodes --known",
@@ -57,8 +57,8 @@ EXAMPLES = {
 @click.option(
     "--budget",
     type=Duration(),
-    help="The processor time of each job. Confirming a regression may take longer. "
-    "With --system: that of the search alone.  [default: 170s; --system: 90s]",
+    help="The processor time of each job. The verdict says what did not fit. Confirming a regression may take longer. "
+    "With --system: that of the search alone.  [default: until all costs are measured; --system: 90s]",
 )
 @click.option(
     "--seed",
@@ -180,6 +180,7 @@ def _judge_change(options: dict[str, Any], jobs: int, store: Path, as_json: bool
     ensure_writable(store / "gate")
     budget_s = options["budget"] / 1e9 if options["budget"] else BUDGET_S
     request = Options(store, budget_s, jobs, options["base"], options["head"], options["accept"], options["seed"])
+    request = replace(request, is_complete=not options["budget"])
     root = project_root()
     with Terminal(quiet=as_json) as terminal:
         result = judge(request, terminal, root)

@@ -16,7 +16,7 @@ from harness.checkers.recorded import evidence
 from harness.checkers.registry import BLACK_BOX_CHECKS
 from harness.commands.list import parameters
 from harness.devtools.markdown import markdown_table
-from harness.documents import api
+from harness.documents import api, gate_costs
 from harness.documents.commands import EXIT_CODES
 from harness.documents.docstrings import field_descriptions
 from harness.paxos.checkers.registry import CHECKERS
@@ -206,6 +206,7 @@ TABLES: dict[str, Callable[[], str]] = {
     "api": api.reference,
     "fields": fields,
     "formats": formats,
+    "gate costs": lambda: markdown_table(gate_costs.HEADINGS, gate_costs.rows()),
     "models": models,
     "maelstrom workloads": maelstrom_workloads,
     "portfolio": portfolio,

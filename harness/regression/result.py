@@ -11,7 +11,7 @@ from harness.regression.change import Change
 from harness.regression.changed_lines import Line
 from harness.regression.units import Unit
 from reports.statistics import RatioInterval
-from reports.wording import count
+from reports.wording import count, joined
 
 Decision = Literal["same", "better", "worse", "unknown"]
 DECISION_WORDS: dict[str, str] = {
@@ -21,6 +21,7 @@ DECISION_WORDS: dict[str, str] = {
     "unknown": "cannot tell",
 }
 MAX_NAMED_METRICS = 4
+_NOT_ABOUT_A_RUN = ("unit-test/", "planted-bug/")
 
 
 class Finding(msgspec.Struct, frozen=True):
@@ -188,6 +189,8 @@ class GateResult(msgspec.Struct, frozen=True):
     """All seeds of the search derive from it. None if there was no search."""
     drift: tuple[Comparison, ...] = ()
     """The comparisons with the change's reference, which is usually the last release."""
+    skipped: tuple[str, ...] = ()
+    """What the gate left out although it may show a regression, as in "3 of 29 cost scenarios". A pass names these."""
 
     @property
     def judged(self) -> list[tuple[Comparison, Sequence[str]]]:
@@ -271,7 +274,7 @@ class GateResult(msgspec.Struct, frozen=True):
     def sentence(self) -> str:
         """The result in one sentence, the most important reason first."""
         if self.broken:
-            return f"{self.broken[0].rule} is broken in {count(len(self.broken), 'run')}: {self.broken[0].sentence}"
+            return self._broken_sentence
         if self.worse:
             return f"Worse than {self._exceeded} in {_listed(self.worse)}."
         if self.interrupted:
@@ -282,9 +285,21 @@ class GateResult(msgspec.Struct, frozen=True):
             return f"Cannot tell: {self.coverage_gap}."
         if self.undecided:
             return f"Cannot tell: too noisy in {', '.join(self.undecided)}."
+        gaps = [f"the gate skipped {joined(self.skipped)}"] if self.skipped else []
         if self.coverage_gap:
-            return f"{self._passing_sentence.removesuffix('.')}, but {self.coverage_gap}."
+            gaps.append(self.coverage_gap)
+        if gaps:
+            return f"{self._passing_sentence.removesuffix('.')}, but {'; '.join(gaps)}."
         return self._passing_sentence
+
+    @property
+    def _broken_sentence(self) -> str:
+        first, *others = self.broken
+        if first.rule.startswith(_NOT_ABOUT_A_RUN):
+            return first.sentence[:1].upper() + first.sentence[1:]
+        if others:
+            return f"{len(self.broken):,} runs broke a rule, the first of them {first.rule}: {first.sentence}"
+        return f"A run broke the rule {first.rule}: {first.sentence}"
 
     @property
     def _passing_sentence(self) -> str:
@@ -298,6 +313,8 @@ class GateResult(msgspec.Struct, frozen=True):
             return f"Worse than {self.base} only in what was accepted: {_listed(accepted)}."
         if noisy := self._within_noise:
             return f"No regression from {self.base} was found; noise leaves {count(len(noisy), 'metric')} undecided."
+        if self.skipped:
+            return f"No regression from {self.base} was found."
         return f"Not worse than {self.base}."
 
 

@@ -12,13 +12,12 @@ Rules
 import traceback
 from typing import Any
 
-from paxos_impl.agent import Agent, ProtocolViolation
-from paxos_impl.learner import Learner
+from paxos_impl.agent import ProtocolViolation
 from paxos_impl.log import StorageFault
 from paxos_impl.node import Node
 from paxos_impl.process.monitor import Monitor, print_to_log
 from paxos_impl.process.network import Network, StopRequested
-from paxos_impl.replica import Replica
+from paxos_impl.replica import learner_of
 
 EXIT_STOPPED = 0
 EXIT_CRASHED = 1
@@ -125,9 +124,3 @@ class EventLoop:
         else:
             self.monitor.log(f"{type(error).__name__}: {error}")
         return self.monitor.on_exit(code, error)
-
-
-def learner_of(agent: Agent) -> Learner | None:
-    if isinstance(agent, Replica):
-        return agent.learner
-    return agent if isinstance(agent, Learner) else None

@@ -12,7 +12,7 @@ from paxos_impl.context import Trace
 from paxos_impl.epochs import EPOCH_KEY
 from paxos_impl.learner import Learner
 from paxos_impl.node import Node
-from paxos_impl.process.host import learner_of
+from paxos_impl.replica import learner_of
 from paxos_impl.sessions import FORGOTTEN
 
 HIGH_BIT = 1 << 40

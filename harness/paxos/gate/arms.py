@@ -1,7 +1,8 @@
 """The *arms* of the search: the ways in which the gate runs the built-in Paxos."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
+from itertools import islice
 from typing import NamedTuple, NoReturn
 
 import msgspec
@@ -57,7 +58,6 @@ _TCP = ("paxos_impl/process/tcp/", "paxos_impl/__main__.py")
 _LIBRARY_API = ("paxos_impl/process/clients/", "paxos_impl/process/cluster.py", "paxos_impl/settings.py")
 _PROCESS_BACKEND = (*IPC, "harness/paxos/backends/processes/")
 _REAL_ONLY = ("paxos_impl/process/", "paxos_impl/ipc/", *_TCP, *_LIBRARY_API, *_PROCESS_BACKEND)
-_USED_BY_SIMULATOR = "paxos_impl/process/host.py"
 
 
 class Arm(NamedTuple):
@@ -96,6 +96,13 @@ def _orders(choice: Choice, _store: str) -> requests.CheckOrders:
     return requests.CheckOrders(_seed_of(choice) * ORDERS_AT_ONCE, ORDERS_AT_ONCE)
 
 
+def variations_of(arm: Arm, parents: Iterator[bytes], seed: int) -> requests.CheckOrders | Check:
+    """A request that varies these plans. Only the two simulated arms report their plans."""
+    if arm is ORDERS:
+        return requests.CheckOrders(seed, ORDERS_AT_ONCE, parents=tuple(islice(parents, ORDERS_AT_ONCE)))
+    return Check(plan=next(parents), variation=seed)
+
+
 def _on_processes(choice: Choice, store: str) -> Check:
     plan = REAL_CHECKS[choice.source] | {"seed": _seed_of(choice)}
     return Check(plan=msgspec.json.encode(plan), store=store, as_released=True)
@@ -122,7 +129,7 @@ def _server(choice: Choice, store: str) -> requests.CheckServer:
 
 
 def _is_simulated(path: str) -> bool:
-    return path == _USED_BY_SIMULATOR or not path.startswith(_REAL_ONLY)
+    return not path.startswith(_REAL_ONLY)
 
 
 def _is_in_library(path: str) -> bool:

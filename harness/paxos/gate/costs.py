@@ -1,26 +1,4 @@
-"""Measures the cost scenarios in both revisions. ``harness.regression.driver`` decides how often.
-
-The costs, with their tolerances:
-
-* syncs per command (5 %): of files and of the directory
-* bytes written, bytes read per command (5 %, 10 %): on the disk
-* messages, bytes sent per command (3 %, 5 %): those of clients included
-* work per command (10 %): statements run in nodes and clients. A turn of a comprehension counts as one, and so do four
-  elements that `min`, `sorted`, `in` or the like go through.
-* bytes allocated per command (15 %): the most new memory that each step of a node holds at once
-* sleeps per command (10 %): calls of `time.sleep`
-* memory kept (15 %): the mean size of all that nodes, clients and modules can reach
-* memory growth (25 % or 2 kB): for each attribute, how far its smallest size late in the run exceeds its largest size
-  early in it
-* disk used (15 %): the mean size of all files
-* median, mean latency (5 %, 8 %): in virtual time, from the scheduled start
-* replica lag (20 % or 1 ms): the mean time since another replica applied the slot that this one needs next
-* longest wait for a success (20 % or 10 ms): between two successful operations
-* wait after a fault (20 % or 15 ms): the mean time from its end to the next success
-* operations lost (10 % or 1 point): the share that did not succeed
-* relative processor time (40 %): of the nodes for each command, as a multiple of a fixed piece of work that runs
-  between their steps. It is the one cost that is not exact, and catches a long C call that allocates nothing.
-"""
+"""Measures the cost scenarios in both revisions. ``harness.regression.driver`` decides how often."""
 
 import time
 from collections.abc import Iterable, Iterator, Sequence
@@ -36,7 +14,6 @@ from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Session
 from harness.paxos.meters.requests import ALLOCATED, Failed, Request, Sample
 from harness.regression.driver import confirm_costs
 from harness.regression.samples import FIRST_SEED, Cost, Scenario
-from reports.wording import count, joined
 
 AnyScenario = CostScenario | LibraryScenario
 
@@ -50,12 +27,6 @@ OVERTIME = 0.5
 class _Pair(NamedTuple):
     scenario: AnyScenario
     seed: int
-
-
-def _named(scenarios: Sequence[str]) -> str:
-    if len(scenarios) > 3:
-        return f"{count(len(scenarios), 'cost scenario')}, such as {scenarios[0]!r}"
-    return f"the costs of {joined([repr(name) for name in scenarios])}"
 
 
 class CostStage:
@@ -78,6 +49,9 @@ class CostStage:
 
     def has_regression(self, accepted: Sequence[str]) -> bool:
         return any(samples.has_regression(accepted) for samples in self.samples)
+
+    def has_measured(self, name: str) -> bool:
+        return bool(self._samples[name].head)
 
     def probe(self, name: str) -> Answer:
         """Run a scenario with the probes. In the simulator, that run is checked."""
@@ -102,8 +76,6 @@ class CostStage:
             confirming_from = session.spent()
             confirm_costs(self.samples, self._add_pairs, session.seed, accepted)
             until = min(latest, until + session.spent() - confirming_from)
-        if skipped := [name for name in names if name not in self._begun]:
-            session.notes.append(f"the budget left no time for {_named(skipped)}")
         allocating = [self.scenarios[samples.name] for samples in self.samples if samples.has_grown(ALLOCATED)]
         if allocating and isinstance(allocating[0], CostScenario):
             self._find_allocating_functions(allocating[0])
@@ -159,7 +131,7 @@ class CostStage:
 
     def _add_pairs(self, samples: Scenario, seeds: Sequence[int]) -> bool:
         if self.is_real and self._session.is_late:
-            self._session.notes.append(f"no time was left to decide {_named([samples.name])}")
+            self._session.skipped.append(f"the runs that would decide {samples.name!r}")
             return False
         failed = self._measure(_Pair(self.scenarios[samples.name], seed) for seed in seeds)
         return not failed
@@ -175,12 +147,19 @@ class CostStage:
                 self._explain_failure(pair, head)
             elif isinstance(base, Failed):
                 failed.add(name)
-                self._session.notes.append(f"the base cannot run the scenario {name!r}: {base.sentence}")
+                self._note_failed_base(name, base)
             else:
                 self._samples[name].head.append(head)
                 if base is not None:
                     self._samples[name].base.append(base)
         return failed
+
+    def _note_failed_base(self, name: str, failure: Failed) -> None:
+        sentence = f"the base cannot run the scenario {name!r}: {failure.sentence}"
+        if self._session.is_complete and not self.has_measured(name):
+            self.unknown.append(f"{sentence}; to pass without it, give a --budget")
+        else:
+            self._session.notes.append(sentence)
 
     def _explain_failure(self, pair: _Pair, failure: Failed) -> None:
         """A run with all checks shows whether the system or the measuring has failed."""

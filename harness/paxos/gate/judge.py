@@ -94,6 +94,8 @@ class Options(msgspec.Struct, frozen=True):
     """By default, it is derived from the change."""
     keeps_evidence: bool = True
     """Whether a run that breaks a rule is stored and explained."""
+    is_complete: bool = False
+    """Measure every cost scenario that executes the change. The budget then sizes only the other stages."""
 
 
 def judge(options: Options, listener: Listener, root: Path = PACKAGE_ROOT) -> GateResult:
@@ -217,6 +219,7 @@ def _session(
             began,
             seed,
             reference=reference,
+            is_complete=options.is_complete,
         )
 
 
@@ -283,7 +286,10 @@ class _Gate:
         self._tests.run_nearest()
         search.run(self._after(SIMULATOR_SHARE), only=[arms.SIMULATOR])
         share = max(QUICK_TESTS_SHARE, MIN_QUICK_TESTS_S / (session.jobs * session.budget_s))
-        self._tests.run(QUICK, self._after(share if self._affects_runs else max(share, 1.0)))
+        until = self._after(share if self._affects_runs else max(share, 1.0))
+        if session.is_complete:
+            self._tests.run_reaching()
+        self._tests.run(QUICK, until)
         search.finish()
         session.uncharged_s = search.charged_s([arms.TESTS])
 
@@ -320,6 +326,8 @@ class _Gate:
             session.notes.append(f"the search was cut short, to end within {session.limit_s:.0f} s")
         search.finish()
         session.notes += self._tests.notes
+        session.skipped += self._tests.skipped
+        self._costs.conclude()
 
     def _can_affect(self, arm: arms.Arm, what: str) -> bool:
         can_affect = self._scope.can_affect(arm.can_run)
@@ -376,6 +384,7 @@ class _Gate:
                 why = "no time was left"
         if not self._result.drift:
             session.notes.append(not_compared(change.reference, why or "all of its runs failed"))
+            session.skipped.append(f"the comparison with {change.reference.commit.short}")
 
     def _drift_meters(self, reference: Revision) -> Meters:
         session = self._session
@@ -404,8 +413,8 @@ class _Gate:
     @property
     def result(self) -> GateResult:
         comparisons: list[Comparison] = []
-        unknown = [sentence for stage in self._costs.stages for sentence in stage.unknown]
-        unknown += self._search.unknown
+        unknown = [*self._costs.unknown, *self._search.unknown]
+        skipped = self._costs.skipped + ([] if self._session.is_complete else self._session.skipped)
         notes = [*self._search.notes, *self._session.notes]
         if self._unmeasured:
             notes.append(f"not measured, because their runs use no changed file: {joined(self._unmeasured)}")
@@ -421,6 +430,7 @@ class _Gate:
             comparisons=tuple(comparisons),
             unknown=tuple(unknown),
             notes=tuple(notes),
+            skipped=tuple(dict.fromkeys(skipped)),
             reach=self._search.reach,
             tracked=first_round.findings if first_round else (),
         )

@@ -89,6 +89,7 @@ class PlantedBugStage:
         note = f"the changed harness still finds {count(found, 'planted bug')}"
         if skipped := len(self._requests) - found - len(unusable):
             note += f"; the budget left no time for {skipped} more"
+            session.skipped.append(count(skipped, "planted bug"))
         session.notes.append(note)
         if unusable:
             session.notes.append(f"neither the change nor its base found these planted bugs: {joined(unusable)}")

@@ -43,7 +43,10 @@ class RecoveryStage:
             self.unknown.append(f"{BASELINE} was measured with other plans; renew it with `make baseline`")
             return
         order = sorted(range(len(self._plans)), key=lambda index: index % _STRIDE)
-        self.rounds.run([order[:plans] for plans in ROUNDS], at_least=MIN_PLANS, eager=True, enough=len(order))
+        at_least = ROUNDS[0] if self._session.is_complete else MIN_PLANS
+        self.rounds.run([order[:plans] for plans in ROUNDS], at_least=at_least, eager=True, enough=len(order))
+        if (missing := ROUNDS[0] - len(self.rounds.pairs)) > 0:
+            self._session.skipped.append(f"{missing} of {ROUNDS[0]} plans with faults")
         if self._unaffected:
             some = f"{self._unaffected} of {count(len(self.rounds.pairs), 'stored plan')}"
             self._session.notes.append(f"{some} entered no changed function, and so were not run on the base")

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.paxos.gate import arms
 from harness.paxos.gate.arms import ARMS, Arm
+from harness.paxos.gate.corpus import Corpus
 from harness.paxos.gate.real_checks import ask_until_certain, blame
 from harness.paxos.gate.revision import Answer
 from harness.paxos.gate.scenarios import CostScenario
@@ -28,6 +29,9 @@ MIN_SIMULATED_RUNS = len(arms.STRATEGIES)
 MIN_ORDER_REQUESTS = 3
 MIN_TOURS = 2
 """For a change to the library."""
+MIN_TRIES_IN_VAIN = 3
+VARIED = "a variation of a plan that reached a rare line"
+"""In place of a source."""
 
 
 @dataclass
@@ -37,6 +41,7 @@ class _Account:
     arm: Arm
     aim: Aim
     tally: Tally
+    corpus: Corpus
     is_open: bool
     """Whether it takes part in the search."""
     started: int = 0
@@ -55,6 +60,16 @@ class _Account:
         if self.arm is arms.TESTS:
             return WAITING_RUNS_PER_JOB - 1  # they compute more than they wait
         return 1 if self.arm.is_real_time else WAITING_RUNS_PER_JOB
+
+    def learn(self, choice: Choice, answer: Answer) -> None:
+        """Note what a request has executed, to aim the next ones."""
+        is_varied = choice.source == VARIED
+        self.tally.record(answer.executed)
+        if not is_varied:
+            self.aim.record(choice, answer.executed)
+        if isinstance(answer.value, Checked):
+            for plan, executed in zip(answer.value.plans, answer.value.executed or [answer.executed], strict=False):
+                self.corpus.record(plan, executed, is_varied=is_varied)
 
 
 class _Run(NamedTuple):
@@ -75,9 +90,10 @@ class Search:
     def _new_account(self, arm: Arm) -> _Account:
         scope = self._scope
         aim = Aim(arm.sources, scope.lines, self._session.seed)
+        corpus = Corpus(self._changed, self._session.seed)
         # The TCP server in virtual time is slow, and the simulator checks the protocol better.
         is_open = scope.is_in_library if arm is arms.SERVER else scope.can_affect(arm.can_run)
-        account = _Account(arm, aim, Tally(arm.weight, arm.can_run), is_open or arm is arms.TESTS)
+        account = _Account(arm, aim, Tally(arm.weight, arm.can_run), corpus, is_open or arm is arms.TESTS)
         if account.is_open and (why := _why_unavailable(arm)):
             self._close(account, why)
         return account
@@ -90,7 +106,7 @@ class Search:
         accounts = [self._accounts[arm.name] for arm in sorted(only, key=lambda arm: not arm.is_real_time)]
         while True:
             while self._has_room() and (account := self._next_account(accounts, until)):
-                self._start(account, account.aim.choose())
+                self._start_next(account)
             is_computing = any(not run.account.arm.is_real_time for run in self._running.values())
             if not is_computing and not self._next_account(accounts, until):
                 return
@@ -143,7 +159,7 @@ class Search:
             if account.started < self._minimum(account.arm):
                 return account
         left_s = self._session.left_s(until)
-        candidates = [account for account in accounts if account.mean_s < left_s]
+        candidates = [one for one in accounts if one.mean_s < left_s and not self._is_beside_the_change(one)]
         for account in candidates:
             if not account.started:
                 return account
@@ -166,6 +182,22 @@ class Search:
         if arm is arms.TOURS and self._scope.is_in_library:
             return MIN_TOURS
         return int(arm is arms.PROCESSES or self._scope.is_in_library)
+
+    def _is_beside_the_change(self, account: _Account) -> bool:
+        """Whether it has tried each of its sources and entered no changed function, while another arm has."""
+        tally = account.tally
+        has_tried_all = tally.tries >= max(MIN_TRIES_IN_VAIN, len(account.arm.sources))
+        if not self._scope.is_confined or not has_tried_all or tally.tries_by_line:
+            return False
+        return any(self._accounts[arm.name].tally.tries_by_line for arm in ARMS)
+
+    def _start_next(self, account: _Account) -> None:
+        has_had_minimum = account.started >= self._minimum(account.arm)
+        if has_had_minimum and (seed := account.corpus.next_variation()):
+            request = arms.variations_of(account.arm, account.corpus.parents(), seed)
+            self._submit(_Run(account, Choice(VARIED, seed), request))
+        else:
+            self._start(account, account.aim.choose())
 
     def _start(self, account: _Account, choice: Choice) -> None:
         self._submit(_Run(account, choice, account.arm.request(choice, str(self._session.scratch))))
@@ -206,8 +238,7 @@ class Search:
             self._close(account, "this revision lacks that")
             return
         what = _describe(run)
-        account.aim.record(run.choice, answer.executed)
-        account.tally.record(answer.executed)
+        account.learn(run.choice, answer)
         if isinstance(run.request, CheckTests) and isinstance(outcome, Checked) and not outcome.is_cut_short:
             self.finished_tests.append(run.request)
         if not isinstance(outcome, Failed) and outcome.undecided:
@@ -249,6 +280,8 @@ class Search:
         notes = [one for account in self._accounts.values() if account.runs for one in _first_of(account.undecided)]
         if unused := [arm.name for arm in ARMS if not self._scope.can_affect(arm.can_run)]:
             notes.insert(0, f"not searched, because they use no changed file: {joined(unused)}")
+        if beside := [arm.name for arm in ARMS if self._is_beside_the_change(self._accounts[arm.name])]:
+            notes.append(f"not searched further, because their runs entered no changed function: {joined(beside)}")
         return notes
 
     @property

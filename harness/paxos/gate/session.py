@@ -23,7 +23,9 @@ Result = TypeVar("Result")
 WAITING_RUNS_PER_JOB = 3
 """Runs in real time mostly wait, so a job makes several at once. Each is charged that part of its duration at least."""
 LIMIT_S = 272.0
-"""The real time after which the gate ends, whatever it is doing. That leaves time to clean up and report in five minutes."""
+"""With a budget, the real time after which the gate ends, whatever it is doing."""
+COMPLETE_LIMIT_S = 2400.0
+"""Without one, the limit is only there to end a gate that hangs."""
 LIMIT_IN_BUDGETS = 1.6
 """A long budget has a later limit."""
 LAST_RUNS_S = 45.0
@@ -85,6 +87,10 @@ class Session:
     """The second commit to compare with, usually the last release."""
     uncharged_s: float = 0.0
     """The time that comes on top of the budget."""
+    is_complete: bool = False
+    """Whether every cost scenario that executes the change is measured, however long that takes."""
+    skipped: list[str] = field(default_factory=list)
+    """What the budget had no time for, apart from costs and tests. See ``GateResult.skipped``."""
 
     def _used_s(self) -> float:
         revisions = (self.head, self.probed, self.base, self.reference)
@@ -99,7 +105,7 @@ class Session:
 
     @property
     def limit_s(self) -> float:
-        return max(LIMIT_S, LIMIT_IN_BUDGETS * self.budget_s)
+        return max(COMPLETE_LIMIT_S if self.is_complete else LIMIT_S, LIMIT_IN_BUDGETS * self.budget_s)
 
     @property
     def until_late_s(self) -> float:

@@ -1,11 +1,13 @@
-"""Runs the newer code's own tests in batches, the nearest to the change first.
+"""Runs the newer code's own tests in batches, first those that reach the change, and of these the nearest.
 
 The tests of the Paxos run with the probes. Those of the harness need the whole project, so they run in ``code``.
 """
 
+import math
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from harness.paxos.gate.entered_functions import EnteredFunctions
 from harness.paxos.gate.nearest_tests import SYSTEM_TESTS, NearestTests
 from harness.paxos.gate.search import Search
 from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Session
@@ -34,9 +36,14 @@ class UnitTestStage:
         self._nearest = NearestTests(code)
         changed = [*(path for path in scope.files if path.startswith(SYSTEM)), *scope.harness]
         files = self._nearest.of_change(changed, _functions(scope.lines))
-        self._files = {QUICK: files, SLOW: list(filter(self._nearest.has_slow_tests, files))}
-        self._waiting = {marks: list(files) for marks, files in self._files.items()}
+        beside = EnteredFunctions(code).beside(_functions(scope.lines))
+        slow = list(filter(self._nearest.has_slow_tests, files))
+        self._files = {QUICK: sorted(files, key=beside.__contains__), SLOW: slow}
+        self._spared = beside if scope.is_confined else set()
+        """Their quick tests run only to look for a function that nothing else has entered."""
+        self._waiting = {marks: self._wanted(marks) for marks in self._files}
         self._probed = {file for file in files if scope.is_in_system and file.startswith(SYSTEM_TESTS)}
+        self._reaching = self._probed - beside
         if changed and not files:
             session.notes.append("no unit test was run, because tests/ has none for the changed files")
 
@@ -47,19 +54,36 @@ class UnitTestStage:
             self._search.run_tests([self._batch(QUICK, files, MAX_BATCH_S)])
         self._search.finish()
 
+    def run_reaching(self) -> None:
+        """All quick tests of the Paxos that may reach the change, whatever the budget."""
+        self._waiting[QUICK] = self._wanted(QUICK)  # a batch may have been cut short
+        while files := [file for file in self._waiting[QUICK] if file in self._reaching]:
+            self._search.run_tests([self._batch(QUICK, files, math.inf)])
+
     def run(self, marks: str, until: float) -> None:
         self._search.run_tests(self._batches(marks, until))
 
     def run_for_unentered(self) -> None:
         """Whether a function was entered must not depend on the budget, so this ignores it."""
         self._search.run_tests(self._batches_for_unentered())
+        self._waiting[QUICK] = [file for file in self._waiting[QUICK] if file not in self._spared]
 
     @property
     def notes(self) -> Iterator[str]:
         for marks, kind in ((QUICK, "quick"), (SLOW, "slow")):
-            if left := self._unfinished(marks):
+            if left := self._wanted(marks):
                 some = f"{len(left)} of {count(len(self._files[marks]), 'file')}"
                 yield f"the budget left no time for the {kind} tests in {some}, such as {left[0]}"
+        if spared := self._spared.intersection(self._unfinished(QUICK)):
+            yield f"the quick tests in {count(len(spared), 'file')} were not run, as they entered no changed function before"
+
+    @property
+    def skipped(self) -> list[str]:
+        files = {*self._wanted(QUICK), *self._wanted(SLOW)}
+        return [f"tests in {count(len(files), 'file')}"] if files else []
+
+    def _wanted(self, marks: str) -> list[str]:
+        return [file for file in self._unfinished(marks) if marks == SLOW or file not in self._spared]
 
     def _unfinished(self, marks: str) -> list[str]:
         finished = {file for batch in self._search.finished_tests if batch.marks == marks for file in batch.files}

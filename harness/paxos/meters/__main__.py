@@ -34,6 +34,7 @@ from harness.paxos.meters import (
 )
 from harness.paxos.meters.plans import plan_from
 from harness.paxos.meters.requests import Check, Checked, Failed, Measure, Request
+from harness.paxos.meters.variations import varied
 from nemesis.plan import Plan, encode_plan
 from nemesis.strategies import STRATEGIES, generate
 
@@ -149,7 +150,7 @@ def _check(request: Check) -> Checked | Failed:
     run, observed = simulated.observe(plan)
     checked = Checked(observed=observed if request.observe else None)
     if not run.violations:
-        return checked
+        return replace(checked, plans=(encode_plan(plan),)) if request.strategy or request.variation else checked
     first = run.violations[0]
     return replace(checked, rule=first.rule, sentence=first.sentence, plan=encode_plan(plan))
 
@@ -159,6 +160,8 @@ def _plan_of(request: Check) -> Plan:
         plan = generate(request.strategy, request.seed)
     else:
         plan = plan_from(request.plan, as_released=request.as_released, real_timeouts=request.real_timeouts)
+    if request.variation:
+        plan = varied(plan, request.variation)
     return replace(plan, name="gate", seed=plan.seed + request.salt)
 
 

@@ -28,6 +28,29 @@ LAG = "replica lag"
 GAP = "longest wait for a success"
 RECOVERY = "wait after a fault"
 LOST = "operations lost"
+DEFINITIONS = {
+    SYNCS: "of files and of the directory",
+    WRITTEN: "to the disk",
+    READ: "from the disk",
+    MESSAGES: "including those to clients",
+    SENT: "the size of those messages",
+    DELAYABLE: "sends that the kernel may hold back",
+    WORK: "statements run; a turn of a comprehension counts as one, and so do four elements that `min` or the like visits",
+    ALLOCATED: "the most new memory that each step of a node holds at once",
+    PROCESSOR: "of the nodes for each command, as a multiple of a fixed piece of work; it catches a long C call",
+    SLEEPS: "calls of `time.sleep`",
+    MEMORY: "the mean size of all that nodes, clients and modules can reach",
+    LEAK: "for each attribute, how far its smallest size late in the run exceeds its largest size early in it",
+    GROWING: "the number of collections that grow throughout the run",
+    DISK: "the mean size of all files",
+    OPEN_FILES: "the nodes' file descriptors",
+    MEDIAN: "from when an operation was due",
+    MEAN: "from when an operation was due",
+    LAG: "the mean time since another replica applied the slot that this one needs next",
+    GAP: "between two successful operations",
+    RECOVERY: "the mean time from its end to the next success",
+    LOST: "the share that did not succeed",
+}
 
 KILL = "a node is down"
 RESTART = "a node restarts"
@@ -71,6 +94,8 @@ class Check(msgspec.Struct, frozen=True):
     """Switch on what the revision's users get, but a stored plan lacks."""
     real_timeouts: bool = False
     """Use the revision's timeouts for real processes."""
+    variation: int = 0
+    """Above 0, it seeds a small change to the plan's faults."""
 
 
 class CheckOrders(msgspec.Struct, frozen=True):
@@ -79,6 +104,8 @@ class CheckOrders(msgspec.Struct, frozen=True):
     first_seed: int
     runs: int
     store: str = ""
+    parents: tuple[bytes, ...] = ()
+    """If given, each run varies one of these plans, and none is generated."""
 
 
 class CheckLibrary(msgspec.Struct, frozen=True):
@@ -174,6 +201,8 @@ class Checked(msgspec.Struct, frozen=True):
     failed_test: str = ""
     is_cut_short: bool = False
     """Some tests did not fit into their time."""
+    plans: tuple[bytes, ...] = ()
+    """The plan of each run, if it was generated or varied in the simulator, and all have passed."""
 
 
 class Measure(msgspec.Struct, frozen=True):

@@ -43,7 +43,7 @@ def check(request: CheckTests) -> Checked:
     checked = Checked(runs=len(outcomes), executed=executed, is_cut_short=is_cut_short)
     for outcome in outcomes:
         if outcome.failure:
-            sentence = f"{outcome.test} fails: {outcome.failure}"
+            sentence = f"the test {outcome.test} fails: {outcome.failure}"
             return replace(checked, rule=TEST_FAILED, sentence=sentence, failed_test=outcome.test)
     if trouble and not is_cut_short:
         return replace(checked, rule=TEST_FAILED, sentence=f"pytest {trouble}. It ran {' '.join(request.files)}")

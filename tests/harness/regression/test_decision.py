@@ -219,7 +219,7 @@ def result(*decisions: tuple[str, bool], **more: object) -> GateResult:
             result(("worse", True), broken=(Broken("plan 1", "agreement/two-values", "Slot 1 has two."),)),
             1,
             "FAIL",
-            "agreement/two-values is broken in 1 run: Slot 1 has two.",
+            "A run broke the rule agreement/two-values: Slot 1 has two.",
         ),
     ],
 )

@@ -14,7 +14,7 @@ from nemesis.plan import Costs
 from paxos_impl.context import Trace
 from paxos_impl.marker import is_marker
 from paxos_impl.node import Node
-from paxos_impl.process.host import learner_of
+from paxos_impl.replica import learner_of
 from paxos_impl.sessions import StateMachine
 
 KB = 1000

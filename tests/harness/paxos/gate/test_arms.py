@@ -14,11 +14,7 @@ from harness.record.own_commit import PACKAGE_ROOT
 from paxos_impl import NotExecuted, OutcomeUnknown
 
 LIST_IMPORTS = """
-import importlib, sys, types
-import paxos_impl.process
-for name in sys.argv[2:]:
-    stub = sys.modules[name] = types.ModuleType(name)
-    stub.learner_of = None
+import importlib, sys
 importlib.import_module(sys.argv[1])
 print(*(module.__file__ for module in list(sys.modules.values()) if getattr(module, "__file__", None)), sep="\\n")
 """
@@ -26,17 +22,17 @@ print(*(module.__file__ for module in list(sys.modules.values()) if getattr(modu
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("arm", "module", "stubbed"),
+    ("arm", "module"),
     [
-        (arms.SIMULATOR, "harness.paxos.backends.simulated.simulation", ["paxos_impl.process.host"]),
-        (arms.PROCESSES, "harness.paxos.backends.processes.agent_process", []),
-        (arms.PROCESSES, "harness.paxos.clients.process", []),
-        (arms.CLUSTER, "paxos_impl.process.cluster", []),
+        (arms.SIMULATOR, "harness.paxos.backends.simulated.simulation"),
+        (arms.PROCESSES, "harness.paxos.backends.processes.agent_process"),
+        (arms.PROCESSES, "harness.paxos.clients.process"),
+        (arms.CLUSTER, "paxos_impl.process.cluster"),
     ],
 )
-def test_arm_imports_no_file_that_it_is_said_not_to_use(arm, module, stubbed):
+def test_arm_imports_no_file_that_it_is_said_not_to_use(arm, module):
     """Otherwise the gate would skip a stage that a change to that file affects."""
-    command = [sys.executable, "-c", LIST_IMPORTS, module, *stubbed]
+    command = [sys.executable, "-c", LIST_IMPORTS, module]
     files = subprocess.run(command, cwd=PACKAGE_ROOT, capture_output=True, text=True, check=True).stdout.splitlines()
     paths = [file.removeprefix(f"{PACKAGE_ROOT}/") for file in files if not file.endswith("__init__.py")]
     system = [path for path in paths if path.startswith("paxos_impl/")]

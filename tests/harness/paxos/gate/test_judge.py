@@ -414,7 +414,7 @@ def test_scenario_shows_the_slow_recovery_that_it_is_about(name, cost, path, old
     ("claim", "exit_code", "named"),
     [
         ("double(2) == 4", 3, "function halve in paxos_impl/process/tcp/numbers.py never ran"),
-        ("double(2) == 5", 1, "tests/paxos_impl/test_numbers.py::test_numbers fails: assert 4 == 5"),
+        ("double(2) == 5", 1, "The test tests/paxos_impl/test_numbers.py::test_numbers fails: assert 4 == 5"),
         pytest.param("halve(double(2)) == 2", 0, "", marks=pytest.mark.nightly),
     ],
 )

@@ -1,12 +1,20 @@
 """Which tests and planted bugs a change gets."""
 
+from types import SimpleNamespace
+
 import pytest
 
-from harness.paxos.gate import planted_bugs
+from harness.errors import UserError
+from harness.paxos.gate import arms, planted_bugs
+from harness.paxos.gate.entered_functions import RECORD, EnteredFunctions
 from harness.paxos.gate.nearest_tests import NearestTests
+from harness.paxos.gate.search import Search
+from harness.paxos.gate.sources import Scope
+from harness.paxos.gate.unit_tests import UnitTestStage
 from harness.paxos.meters.planted_bugs import missing
 from harness.paxos.meters.requests import FindBug
 from harness.record.own_commit import PACKAGE_ROOT
+from harness.regression.changed_lines import Line
 
 TESTS = {
     "nemesis/test_aim.py": "",
@@ -32,6 +40,61 @@ def test_each_changed_file_gets_its_nearest_test_first(files, names, tmp_path):
         (tmp_path / "tests" / path).write_text(text)
     ordered = NearestTests(tmp_path).of_change(files, [("paxos_impl/disk.py", "Log.compact")])
     assert [path.rpartition("/test_")[2].removesuffix(".py") for path in ordered] == names
+
+
+def scope_in(module, function, is_confined=True):
+    path = f"paxos_impl/{module}.py"
+    return Scope([path], [Line(path, 1, function, changed=True)], is_confined)
+
+
+@pytest.mark.parametrize(
+    ("scope", "names"),
+    [
+        pytest.param(scope_in("log", "sync"), "cd", id="known function"),
+        pytest.param(scope_in("log", "sync", is_confined=False), "cdab", id="more than functions"),
+        pytest.param(scope_in("log", "new"), "bcd", id="new function"),
+        pytest.param(scope_in("new", "new"), "abcd", id="new module"),
+    ],
+)
+def test_tests_that_entered_the_change_or_were_edited_come_first(scope, names, tmp_path):
+    (tmp_path / RECORD).parent.mkdir(parents=True)
+    entered = {"a": ("node", "step"), "b": ("log", "read"), "c": ("log", "sync"), "d": ("node", "step")}
+    for name, (module, function) in entered.items():
+        test = f"tests/paxos_impl/test_{name}.py"
+        (tmp_path / test).touch()
+        EnteredFunctions(tmp_path).record(test, [(f"paxos_impl/{module}.py", function)])
+    (tmp_path / "tests/paxos_impl/test_d.py").write_text("edited = True")
+    batches = []
+    search = SimpleNamespace(run_tests=batches.extend, finish=lambda: None, finished_tests=batches)
+    UnitTestStage(SimpleNamespace(until_late_s=100, scratch=tmp_path), scope, search, tmp_path).run_nearest()
+    assert [file for batch in batches for file in batch.files] == [f"tests/paxos_impl/test_{name}.py" for name in names]
+
+    batches.clear()
+    UnitTestStage(SimpleNamespace(until_late_s=100, scratch=tmp_path), scope, search, tmp_path).run_reaching()
+    assert sum(len(batch.files) for batch in batches) == (len(names) if scope.is_confined else 2)
+
+
+@pytest.mark.parametrize("text", ["<<<<<<<", "[]", '{"functions": {}, "tests": {"a.py": "no number"}}'])
+def test_damaged_record_of_entered_functions_is_reported(text, tmp_path):
+    (tmp_path / RECORD).parent.mkdir(parents=True)
+    (tmp_path / RECORD).write_text(text)
+    with pytest.raises(UserError, match="make baseline"):
+        EnteredFunctions(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("is_confined", "by_others", "goes_on"), [(True, [0], False), (True, [], True), (False, [0], True)]
+)
+def test_arm_that_never_enters_the_change_leaves_its_time_to_one_that_does(
+    is_confined, by_others, goes_on, monkeypatch
+):
+    monkeypatch.setattr("harness.paxos.gate.search._why_unavailable", lambda arm: None)
+    session = SimpleNamespace(seed=0, notes=[], until_late_s=100, left_s=lambda until: 100)
+    search = Search(session, scope_in("log", "sync", is_confined))
+    search._accounts[arms.SIMULATOR.name].tally.record(by_others)
+    orders = search._accounts[arms.ORDERS.name]
+    orders.started = orders.tally.tries = 10
+    assert (search._next_account([orders], 1.0) is orders) == goes_on
 
 
 @pytest.mark.slow
