@@ -47,8 +47,22 @@ class FaultModel(msgspec.Struct, frozen=True):
         """Whether the agents are the processes that a single node forks."""
         return len(self.nodes) == 1
 
+    @property
+    def applicable_kinds(self) -> tuple[str, ...]:
+        """A power cut needs a restart, and `reorder` makes messages late, as `delay` would."""
+        needless = {"delay"} if self.restarting else {"delay", "power"}
+        return tuple(sorted(self.kinds - needless))
+
     def spare(self, role: str) -> int:
         return max(0, len(self.roles[role]) - self.needed[role])
+
+    def serving_quorums(self) -> list[tuple[list[str], int]]:
+        """The nodes of each role, and how many a request needs. Two learners stay alive only to be compared."""
+        quorums = []
+        for role, nodes in self.roles.items():
+            is_pair = len(nodes) == 2 and len(self.roles) > 1
+            quorums.append((list(nodes), 1 if is_pair else self.needed[role]))
+        return quorums
 
     def in_words(self) -> str:
         return f"{self._crashes()}; {self._messages()}"

@@ -21,7 +21,7 @@ from nemesis.plan import MILLISECOND, SECOND
 
 SCALES_MS = (200, 100, 200, 800, 100, 400, 20)
 """A guess at the program's timeout. Delays are multiples of it."""
-RESTARTS = 5
+RESTARTS = 4
 PAUSES = 3
 SLOT_NS = 2500 * MILLISECOND
 """The usual time for one fault and its aftermath, if they come one by one."""
@@ -50,18 +50,22 @@ class _Search:
     def partial_broadcasts(self) -> Iterator[Fault]:
         """Each request reaches only some acceptors in time."""
         yield from self._noise(lost_requests=0.3, request_delay=1, reply_delay=0.5)
+        yield from self._restart_in_first_ballot()
 
-    def quick_restarts(self) -> Iterator[Fault]:
-        """Requests from before a restart arrive after it."""
-        yield from self._noise(lost_requests=0.15, request_delay=2.5, reply_delay=0)
+    def late_requests(self) -> Iterator[Fault]:
+        """Requests from before a restart arrive after it. Nothing is lost, so even a program without retries gets on."""
+        if self._model.is_one_program:
+            yield from self._late(self._model.nodes, WITHIN, 0.3, 0.1)
+            yield from self._late(self._model.nodes, WITHIN, 0.05, 5)
+        else:
+            yield from self._noise(lost_requests=0, request_delay=3, reply_delay=0)
         for _ in range(RESTARTS):
             yield from self._restart(self._some_of_a_role(), self._up_to(self._duration_ns))
 
     def late_replies(self) -> Iterator[Fault]:
         """Replies arrive in a later ballot, or after the proposer's restart."""
         yield from self._noise(lost_requests=0.3, request_delay=1, reply_delay=5)
-        for node in self._model.takers:
-            yield from self._restart([node], self._up_to(2 * self._scale_ns))
+        yield from self._restart_in_first_ballot()
 
     def leader_changes(self) -> Iterator[Fault]:
         """A stable leader gets a rival only if it is away for long."""
@@ -125,7 +129,7 @@ class _Search:
             yield from self._on_links("delay", nodes, way, delay_ns=0, jitter_ns=int(probability * jitter_ns))
 
     def _on_links(self, kind: str, nodes: Sequence[str], way: str, **params: Parameter) -> Iterator[Fault]:
-        if nodes and self._of(kind):
+        if nodes and self._of(kind) and params.get("probability") != 0:
             params["way"] = WITHIN if self._model.is_one_program else way
             target = "all" if len(nodes) == len(self._model.nodes) else _target(nodes)
             yield Fault(kind, target, at_ns=0, duration_ns=UNTIL_THE_END, params=params)
@@ -137,6 +141,12 @@ class _Search:
         node = choice(self._draw, self._model.restarting)
         peers = next(nodes for nodes in self._model.roles.values() if node in nodes)
         return choice(self._draw, (peers, peers, (node,)))
+
+    def _restart_in_first_ballot(self) -> Iterator[Fault]:
+        """A proposer that forgets its ballots repeats the first one."""
+        if self._model.restarting and not self._model.is_one_program:
+            takers = [node for node in self._model.takers if node in self._model.restarting]
+            yield from self._restart(takers, self._scale_ns // 2 + self._up_to(self._scale_ns))
 
     def _restart(self, nodes: Sequence[str], at_ns: int) -> Iterator[Fault]:
         kinds = self._of("kill", "power", "power")
@@ -156,7 +166,7 @@ class _Search:
 
 _SCENARIOS = (
     ("partial broadcasts", _Search.partial_broadcasts),
-    ("quick restarts", _Search.quick_restarts),
+    ("late requests", _Search.late_requests),
     ("late replies", _Search.late_replies),
     ("partial broadcasts", _Search.partial_broadcasts),
     ("leader changes", _Search.leader_changes),

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from harness.checkers import not_tested, refused_calls
 from harness.checkers.blackbox import dependencies, failovers
-from harness.checkers.blackbox.facts import final_fault
+from harness.checkers.blackbox.facts import final_fault, note
 from harness.checkers.blackbox.logged_errors import warnings_of
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
@@ -38,6 +38,7 @@ from harness.record.results import (
     worst,
 )
 from harness.record.rows import RecordedRun
+from harness.systems import consensus
 from harness.systems.resolve import system_title
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
@@ -113,7 +114,7 @@ def assemble(
         environment=dict(environment),
         warnings=warnings_of(case),
         excused=in_one_run(excuse for check in checks for excuse in check.excused),
-        not_tried=not_tried(plan, _effective_faults(case, faults), [*missing, *dependencies.pointless_faults(case)]),
+        not_tried=_not_tried(case, faults, missing),
         refused_calls=refused,
         files=files_in(directory),
     )
@@ -122,6 +123,13 @@ def assemble(
 def files_in(directory: Path) -> dict[str, str]:
     """The entries of ``FILES`` that exist in the run directory."""
     return {name: about for name, about in FILES.items() if (directory / name).exists()}
+
+
+def _not_tried(case: Case, faults: Sequence[FaultResult], missing: Mapping[str, str]) -> tuple[str, ...]:
+    """If the system has declared a fault model, the kinds outside it are no gap."""
+    untried = not_tried(case.plan, _effective_faults(case, faults), [*missing, *dependencies.pointless_faults(case)])
+    in_model = note(case, consensus.NOTE).get("kinds", untried)
+    return tuple(name for name in untried if name in in_model)
 
 
 def _effective_faults(case: Case, faults: Sequence[FaultResult]) -> list[Fault]:

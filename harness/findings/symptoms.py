@@ -91,7 +91,8 @@ def failures_in(violations: Sequence[Violation], directory: Path, started_ns: in
     # After a crash, the report that the node has ended adds nothing.
     relevant = [one for one in violations if not (has_crashed and one.rule == LATE_EXIT)]
     if any(one.rule == TWO_VALUES for one in violations):
-        relevant = [one for one in relevant if not is_early_warning(one) and one.rule not in _LIVENESS_RULES]
+        lesser_rules = (*_LIVENESS_RULES, "validity/not-submitted")
+        relevant = [one for one in relevant if not is_early_warning(one) and one.rule not in lesser_rules]
     distinct = _without_consequences([_failure(one, logs, started_ns) for one in relevant])
     return tuple(sorted(distinct, key=lambda one: one.symptom.kind == OUTAGE))
 

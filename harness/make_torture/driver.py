@@ -142,6 +142,7 @@ def _perform(part: Part, progress: PartProgress) -> RunResult | CampaignResult:
     with part.parse() as context, _as_command_line(part):
         options = dict(context.params)
         as_json = options.pop("as_json")
+        options.pop("summary", None)
         result = simulate.perform(progress, **options)[0] if part.is_simulated else run.perform(progress, **options)
         if as_json:
             emit(run.json_summary(result, progress.warnings))

@@ -50,6 +50,8 @@ class Consensus(System):
     """The number of acceptors, if a node runs several. By default, the nodes of the roles that print votes."""
     vote_quorum: ClassVar[int] = 0
     """How many votes of one ballot choose a value. By default, a majority of the acceptors."""
+    start_delay_s: ClassVar[float] = 0.25
+    """Seconds between the starts of two roles, and before the first value."""
     log_files: ClassVar[tuple[str, ...]] = ()
     """Files in ``node.folder`` whose lines count as printed, such as ``("learner*.log",)``."""
     restarts: ClassVar[bool | tuple[str, ...]] = ()
@@ -74,7 +76,7 @@ class Consensus(System):
         raise NotImplementedError
 
     def ready(self, node: Node, cluster: Cluster) -> bool:
-        """Whether this node can take values. Define it if your program needs more than half a second to start."""
+        """Whether this node can take values. It is polled after the start."""
         return True
 
 
@@ -105,6 +107,8 @@ class Declaration(msgspec.Struct, frozen=True, omit_defaults=True):
     is_real_time: bool = False
     fault_model: str = ""
     """In words."""
+    kinds: tuple[str, ...] = ()
+    """The kinds of fault that it includes."""
 
 
 def defines(system: System, name: str) -> bool:

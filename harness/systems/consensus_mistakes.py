@@ -58,6 +58,8 @@ def _types(system: Consensus) -> Iterator[str]:
     for name in ("single_decree", "skips_instances", "lossy_links", "shared_localhost"):
         if not isinstance(getattr(system, name), bool):
             yield f"{name} must be True or False, not {getattr(system, name)!r}"
+    if type(system.start_delay_s) not in (int, float) or not 0 <= system.start_delay_s <= system.start_timeout_s:
+        yield f"start_delay_s must be a number of seconds up to start_timeout_s, not {system.start_delay_s!r}"
     for name in ("acceptors", "vote_quorum"):
         value = getattr(system, name)
         if type(value) is not int or value < 0:

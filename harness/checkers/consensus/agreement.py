@@ -19,6 +19,10 @@ from harness.record.results import CheckResult, Coverage, Verdict, Violation
 
 NAME = "agreement"
 ABOUT = "All learners learn the same value in each instance."
+_STOPPED_BY_FAULTS = (
+    "under these faults, no two learners learned the same instance; if that is frequent, let the program run for "
+    "longer, or set lossy_links = False"
+)
 _LINES_SEARCHED = 2000
 
 
@@ -33,7 +37,10 @@ def check(case: Case) -> CheckResult:
     compared = len(values.compared)
     stats = {"slots": len(values.first), "compared": compared, "fault_model": record.declared.fault_model}
     if not violations and not compared:
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, _why_not_compared(record), (), stats, ABOUT)
+        why = _why_not_compared(record)
+        if case.plan.strategy:  # a generated plan comes after a trial of the patterns
+            why = _STOPPED_BY_FAULTS
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, why, (), stats, ABOUT)
     coverage = Coverage(compared, len(values.first), "instances", why="only one learner learned the others")
     return conclude(NAME, ABOUT, case, (), violations, _summary(record), stats, coverage)
 

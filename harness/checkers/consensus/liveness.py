@@ -26,9 +26,14 @@ from harness.checkers.consensus.record import ConsensusRecord, Step, record_of
 from harness.checkers.recording import Recording, listed, seconds
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.consensus import CATCH_UP, PROGRESS
+from nemesis.faults import KINDS, Trait, fault_params, has_trait
+from nemesis.plan import SECOND
 
 ABOUT_PROGRESS = "After the faults, and beside a dead minority, new values are learned."
 ABOUT_CATCH_UP = "After the faults, each living learner learns what the others have learned."
+TCP_NOTE = "listens_on_tcp"
+AFTER_LAST_MESSAGE_NS = 3 * SECOND
+"""The agents get at least this time after the last message that a fault may have held up."""
 QUEUE_LOCK = "a process that is killed while it holds the lock of a Queue blocks the others"
 
 
@@ -49,7 +54,21 @@ class Liveness:
 
     def is_overdue(self, debt: Debt) -> bool:
         seen_ns = self._case.notes(ALIVE_NOTE)[-1].time_ns - self._case.started_ns
-        return seen_ns - debt.since_ns >= self._case.plan.settle_ns
+        settle_ns = self._case.plan.settle_ns
+        return seen_ns >= max(debt.since_ns + settle_ns, self._last_late_message_ns() + AFTER_LAST_MESSAGE_NS)
+
+    def _last_late_message_ns(self) -> int:
+        """Delays add up. TCP doubles its timeout at each loss, so it may stay silent for as long as the losses lasted."""
+        sent_ns = delays_ns = 0
+        for fault in self._run.faults:
+            if KINDS[fault.kind].device != "link":
+                continue
+            params = fault_params(self._case.plan.faults[fault.index])
+            delays_ns += int(params.get("delay_ns", 0)) + int(params.get("jitter_ns", 0))
+            backs_off = has_trait(fault.kind, Trait.LOSES_PACKETS) and self._case.notes(TCP_NOTE)
+            silence_ns = fault.end_ns - fault.start_ns if backs_off else 0
+            sent_ns = max(sent_ns, fault.end_ns + silence_ns)
+        return sent_ns + delays_ns
 
     def debts(self, check: str) -> list[Debt]:
         if self.why_not_demanded(check):
@@ -67,7 +86,7 @@ class Liveness:
         if not self.record.decisions and not self._case.plan.faults:
             return "no line matched `learned`"
         alive = Counter(declared.roles[node] for node in self._alive)
-        crashed = {node for fault in self._run.faults if fault.kind in ("kill", "power") for node in fault.nodes}
+        crashed = {node for fault in self._run.faults if has_trait(fault.kind, Trait.RESTARTS) for node in fault.nodes}
         for node in sorted(crashed - self._alive.keys()):
             role = declared.roles[node]
             if alive[role] < declared.needed[role]:
@@ -149,6 +168,8 @@ class Liveness:
         )
         if self.late_requests:
             text += f" and {len(self.late_requests)} more values were submitted"
+        if instances := list(self.record.values.first):
+            text += f"; the last instance that a learner printed was {instances[-1]}"
         if down:
             text += f"; only {listed(down)} stayed down"
         if any(killed_children(self._case, node) for node in self._alive):

@@ -17,9 +17,10 @@ from nemesis.plan import SECOND, Plan
 STRATEGY = "noise"
 RATE = 20.0
 """Values a second in real time, and in plans that you write."""
-SEARCH_RATES = (2.0, 4.0, 4.0)
+SEARCH_RATES = (2.0, 2.0, 3.0)
 REAL_TIME_NS = 30 * SECOND
-SEARCH_NS = 15 * SECOND
+SEARCH_NS = 20 * SECOND
+FIRST_RUN_NS = 8 * SECOND
 CALM_NS = 5 * SECOND
 
 
@@ -46,7 +47,7 @@ def with_faults(plan: Plan, *, virtual: bool, duration_ns: int | None, kinds: tu
     if kinds:
         model = replace(model, kinds=frozenset(kinds))
     if virtual:
-        duration_ns = duration_ns or SEARCH_NS
+        duration_ns = duration_ns or (SEARCH_NS if plan.seed else FIRST_RUN_NS)
         faults = noise.search_faults(model, plan.seed, duration_ns, plan.settle_ns)
     else:
         duration_ns = duration_ns or REAL_TIME_NS

@@ -15,7 +15,7 @@ import psutil
 from harness.backends.contract import BackendError, BlackBoxBackend
 from harness.backends.startup import SetUp
 from harness.checkers.case import Case
-from harness.checkers.consensus.liveness import Liveness
+from harness.checkers.consensus.liveness import TCP_NOTE, Liveness
 from harness.checkers.consensus.lives import ALIVE_NOTE, FINISHED_NOTE
 from harness.checkers.consensus.record import record_of
 from harness.clients.submissions import READY
@@ -40,13 +40,15 @@ from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.port import Evidence
 
 LOAD_START_NS = 30 * SECOND
-STAGE_NS = 250 * MILLISECOND
-"""The least time between the starts of two roles."""
-MAX_BUSY_STAGES = 12
+MAX_BUSY_NS = 3 * SECOND
+"""How long the start of a role may keep its processes busy. One that polls never falls idle."""
+PAUSE_NS = 250 * MILLISECOND
 FIRST_POLL_NS = 500 * MILLISECOND
 MAX_RECOVERIES = 5
 """While a backlog shrinks, the run goes on for at most this multiple of the recovery time."""
 TOTALS_S = 1.0
+TOTALS_SHARE = 0.02
+"""The progress display reads all logs, and may take this share of the time."""
 
 
 class ConsensusProcedure:
@@ -123,12 +125,12 @@ class ConsensusProcedure:
             needed=self._model.needed,
             is_real_time=not run.is_deterministic,
             fault_model=self._model.in_words(),
+            kinds=self._model.applicable_kinds,
             **copied,
         )
         run.note(consensus.NOTE, (), msgspec.to_builtins(declaration))
         run.note(declared.NOTE, (), msgspec.to_builtins(declared.declared_by(system)))
-        quorums = [(list(nodes), self._model.needed[role]) for role, nodes in self._model.roles.items()]
-        run.note(declared.QUORUM_NOTE, (), {"quorums": quorums})
+        run.note(declared.QUORUM_NOTE, (), {"quorums": self._model.serving_quorums()})
         if missing := unavailable_kinds(run.plan, system, self._backend.unsupported_kinds()):
             run.note(NOT_TESTED, (), missing)
 
@@ -148,10 +150,11 @@ class ConsensusProcedure:
 
     def _let_start(self) -> None:
         """In real time, also wait a while for the programs to fall idle."""
-        for _ in range(MAX_BUSY_STAGES):
-            self._run.sleep(STAGE_NS)
+        self._run.sleep(int(self._system.start_delay_s * SECOND))
+        for _ in range(MAX_BUSY_NS // PAUSE_NS):
             if not any(_is_busy(pid) for name in self._run.names for pid in self._backend.processes(name)):
                 break
+            self._run.sleep(PAUSE_NS)
         if self._set_up.ended:
             self._set_up.must_be_ready()
 
@@ -162,7 +165,9 @@ class ConsensusProcedure:
         self._backend.send_to_clients("prepare")
         timeout_s = self._system.start_timeout_s
         self._run.wait_until(lambda: state() == READY or bool(self._set_up.ended), int(timeout_s * SECOND))
-        self._let_start()
+        self._run.sleep(PAUSE_NS)  # for client programs to start
+        if self._set_up.ended:
+            self._set_up.must_be_ready()
         if state() != READY:
             raise UserError(f"{self._set_up.name}: not ready within {timeout_s:g} s (start_timeout_s): {state()}")
 
@@ -191,10 +196,11 @@ class ConsensusProcedure:
             self._backend.send_to_clients(f"avoid {number}")
 
     def totals(self) -> dict[str, int] | None:
-        if self._run.phase != "torture" or self._run.is_deterministic or time.monotonic() < self._next_totals_s:
+        began_s = time.monotonic()
+        if self._run.phase != "torture" or began_s < self._next_totals_s:
             return None
-        self._next_totals_s = time.monotonic() + TOTALS_S
         types = Counter(str(row.type) for row in self._history())
+        self._next_totals_s = began_s + max(TOTALS_S, (time.monotonic() - began_s) / TOTALS_SHARE)
         return {name: types[name] for name in ("invoke", "ok", "fail", "info")}
 
     # -- the end
@@ -205,15 +211,17 @@ class ConsensusProcedure:
             return
         self._avoid_dead_nodes()
         self._backend.send_to_clients("probe")
+        if any(map(self._backend.listening, run.names)):
+            run.note(TCP_NOTE, (), {})
         waited_ns = 0
-        while waited_ns < MAX_RECOVERIES * run.plan.settle_ns:
+        while waited_ns < MAX_RECOVERIES * run.plan.settle_ns + run.plan.duration_ns:
             pause_ns = min(max(FIRST_POLL_NS, waited_ns), run.plan.settle_ns // 4)
             run.sleep(pause_ns)
             waited_ns += pause_ns
             if self._has_settled(waited_ns):
                 break
         self._backend.send_to_clients("stop")
-        run.sleep(STAGE_NS)
+        run.sleep(PAUSE_NS)
 
     def _has_settled(self, waited_ns: int) -> bool:
         run = self._run

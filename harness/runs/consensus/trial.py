@@ -23,7 +23,7 @@ RATE = 4.0
 def try_without_faults(plan: Plan, backend: str, store: Path) -> None:
     """Raises UserError if the checks would have nothing to look at. A violation is left for the search to report."""
     load = replace(plan.workload, clients=1, rate=min(plan.workload.rate, RATE), warms_up=False)
-    calm = replace(plan, faults=(), duration_ns=DURATION_NS, workload=load)
+    calm = replace(plan, faults=(), strategy="", duration_ns=DURATION_NS, workload=load)
     directory = new_run_directory(store, plan.name, plan.seed)
     results = execute(calm, store, backend=backend, directory=directory, report=False).results
     if results.interrupted:
