@@ -4,24 +4,14 @@ from collections.abc import Collection
 
 import msgspec
 
-_EFFECTS = {
-    "kill": (),
-    "power": ("kill",),
-    "pause": (),
-    "stutter": ("pause",),
-    "drop": (),
-    "partition": ("drop",),
-    "duplicate": ("delay", "reorder"),  # the copy is late
-    "delay": ("reorder",),  # when it ends, new datagrams overtake old ones
-    "reorder": ("delay",),
-}
-"""Each usual kind of fault -> the kinds whose effects it has too."""
-USUAL_KINDS = frozenset(_EFFECTS)
+from nemesis.exclusions import ruled_out
+
+USUAL_KINDS = frozenset({"kill", "power", "pause", "stutter", "drop", "partition", "duplicate", "delay", "reorder"})
 _MESSAGE_FATES = {"reorder": "late", "drop": "lost", "duplicate": "duplicated"}
 
 
 def allowed_kinds(excluded: Collection[str]) -> frozenset[str]:
-    return frozenset(kind for kind, effects in _EFFECTS.items() if {kind, *effects}.isdisjoint(excluded))
+    return USUAL_KINDS.difference(ruled_out(excluded))
 
 
 class FaultModel(msgspec.Struct, frozen=True):

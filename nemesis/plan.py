@@ -31,6 +31,7 @@ _OMITTED_IF_UNUSED = (
     *("system", "costs", "storm", "reproducer", "virtual", "cluster.reads", "cluster.spares", "cluster.names"),
     *("limits.checksum_every", "workload.bound", "workload.malformed", "workload.pinned", "workload.generation"),
     "leader_from_logs",
+    "spares_parents",
     "cluster.shared_localhost",
     "cluster.roles",
     "workload.warms_up",

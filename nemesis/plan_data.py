@@ -490,6 +490,8 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     calls: tuple[Call, ...] = ()
     """With a specification: the clients make these calls and no others, instead of the load that `workload` describes."""
+    spares_parents: bool = False
+    """With `system`: a node is not restarted because a `kill` has hit its child. It is set if `kill` is excluded."""
 
     @property
     def built_in(self) -> bool:

@@ -97,6 +97,7 @@ class Scheduler:
             {index: fault.trigger for index, fault in self._own_faults() if fault.trigger is not None}
         )
         self.nodes = Nodes(backend, plan.client_links_faulty, self._triggers.on_restart)
+        self.nodes.spares_parents = plan.spares_parents
         for index, fault in self._own_faults():
             if fault.at_ns is not None:
                 self._due.add(fault.at_ns, BEGIN, index)

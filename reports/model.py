@@ -21,7 +21,7 @@ import numpy as np
 import numpy.typing as npt
 
 from harness.checkers.case import Case
-from harness.checkers.recorded.availability import service_level_of
+from harness.checkers.recorded.availability import UNMEASURED, service_level_of
 from harness.record.availability import Attempt, Availability, weak_reads_in, window_width_ns
 from harness.record.fault_reach import NodeEvent
 from harness.record.latency import is_in_percentiles, unstarted_due_ns
@@ -139,6 +139,11 @@ class RunModel:
     def is_black_box(self) -> bool:
         """Whether the run tested a program that a system file describes."""
         return bool(self.plan.get("system"))
+
+    @property
+    def why_unmeasured(self) -> str:
+        """Why the clients' answers give neither latency nor availability; usually empty."""
+        return str(self.results.metrics.get(UNMEASURED, "")) if self.results else ""
 
     @property
     def all_faults(self) -> tuple[FaultResult, ...]:

@@ -228,6 +228,8 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
     """The key figures, as (name, value, explanation)."""
     if model.steps:
         return [("steps", wording.count(len(model.steps)), "without a clock, so only safety is checked")]
+    if model.why_unmeasured:
+        return [("served", "—", model.why_unmeasured)]
     level = model.service_level
     latency = model.in_percentiles["latency_ns"].to_numpy(float)
     served = f"{wording.count(level.served)} of {wording.count(level.due, 'due operation')}"

@@ -70,7 +70,7 @@ def draw_all(model: RunModel) -> tuple[list[Path], list[str]]:
     for name, draw in PICTURES.items():
         path = model.directory / name
         try:
-            picture = draw(model)
+            picture = None if model.why_unmeasured and name != "spacetime.png" else draw(model)
             if picture is None:
                 path.unlink(missing_ok=True)
             else:

@@ -13,6 +13,7 @@ from harness.systems.hooks import cluster_sizes, other_sizes, roles_of, trusted_
 from harness.systems.resolve import is_bundled, named_system, system_of
 from harness.systems.settings import Between
 from harness.systems.system import defines_digest, defines_leader, offers, replaces_nodes
+from nemesis.exclusions import ruled_out
 from nemesis.plan import Plan
 from nemesis.sites import FILE
 from nemesis.storm.effects import STATE_WORDS, never_seen
@@ -56,7 +57,7 @@ def gaps_of(plan: Plan) -> Gaps:
     return Gaps(
         threshold=not any(isinstance(values, Between) for values in system.settings.values()),
         snapshot_action=not any(STATE_WORDS.search(action) for action in system.actions),
-        replace=fails_over and not replaces_nodes(system) and "wipe" not in system.excluded_faults,
+        replace=fails_over and not replaces_nodes(system) and "wipe" not in ruled_out(system.excluded_faults),
         leader=fails_over and not defines_leader(system) and "elected" not in system.log_events,
         digest=is_replicated and not defines_digest(system),
         delete=takes_extras and "write" in methods and "delete" not in methods,

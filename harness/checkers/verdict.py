@@ -110,7 +110,7 @@ def assemble(
         faults=tuple(_fault_since(started, fault) for fault in faults),
         verifications=tuple(_fault_since(started, step) for step in steps if step.kind == VERIFY),
         counts=counts(case),
-        metrics=measured | availability.metrics(checks) | {"due_latency_ns": quantiles(_due_latencies_ns(case))},
+        metrics=measured | {"due_latency_ns": quantiles(_due_latencies_ns(case))} | availability.metrics(checks),
         environment=dict(environment),
         warnings=warnings_of(case),
         excused=in_one_run(excuse for check in checks for excuse in check.excused),

@@ -37,7 +37,7 @@ def why_unavailable(steady: Plan, backend: str, cell: Cell) -> str:
     tolerates = plugin_for(steady).tolerates
     for needed in (kind, "kill") if cell.on == ALL_AND_KILL else (kind,):
         if tolerates is not None and not tolerates(steady, needed):
-            return f"the system file lists {needed} in excluded_faults"
+            return f"the system file rules out {needed} in excluded_faults"
     return find_backend(steady, backend).unsupported_kinds().get(kind, "")
 
 

@@ -48,7 +48,8 @@ RULES = {
     ),
     "exit/child-killed": Rule(
         "an exit or a panic",
-        "a fault that has [killed a child of this process](your-system.md#forked-processes) is still active",
+        "a fault that has [killed a child of this process](your-system.md#forked-processes) is still active, and the "
+        "system does not exclude `kill`",
     ),
     "exit/dependency": Rule(
         "an exit or a panic, after which the harness restarts the process",

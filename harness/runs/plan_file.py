@@ -152,6 +152,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
         base["virtual"].pop("multicast", None)
         base["virtual"].pop("busy_waits", None)
         base.pop("leader_from_logs", None)
+        base.pop("spares_parents", None)
         base["workload"].pop("audit", None)
         base["workload"].pop("patient", None)
         base["workload"].pop("paced", None)

@@ -24,7 +24,8 @@ from harness.workloads.catalogue import specified_workload
 from nemesis.adaptive_scheduler import AdaptiveScheduler
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.children import CHILD, ChildHost, is_child
-from nemesis.faults import KINDS, KINDS_ON_CHILD, KindsWhere, Trait, has_trait, kinds_with
+from nemesis.exclusions import ruled_out
+from nemesis.faults import KINDS, KINDS_ON_CHILD, KindsWhere, Trait, kinds_with
 from nemesis.faults.messages import WITHIN
 from nemesis.faults.processes import ProcessHost
 from nemesis.faults.verify import VERIFY
@@ -140,13 +141,7 @@ def unavailable_kinds(plan: Plan, system: System, unsupported: Mapping[str, str]
 
 def excluded_kinds(system: System) -> tuple[str, ...]:
     """Return the fault kinds that the system excludes, and those that have the same effects."""
-    excluded = tuple(system.excluded_faults)
-    specific_errors = Trait.FILLS_DISK | Trait.STRIKES_ONCE
-    if any(has_trait(kind, specific_errors) for kind in excluded):
-        excluded += tuple(kinds_with(Trait.FAILS_DISK_CALLS, without=specific_errors))
-    if "reset" in excluded:
-        excluded += tuple(kinds_with(Trait.RESETS_PEERS | Trait.RESETS_CLIENTS))
-    return tuple(dict.fromkeys(excluded))
+    return ruled_out(tuple(system.excluded_faults))
 
 
 def impossible_kinds(
@@ -200,6 +195,7 @@ def offer_of(plan: Plan, backend: Backend) -> Offer:
         corruptions=tuple(sorted(system.corruptions)),
         outage_limit_ns=max(plan.settle_ns, int(system.failover_s * SECOND)),
         quorums=tuple((len(nodes), size) for nodes, size in quorums_of(system, cluster)),
+        promises_quorum=bool(system.quorum_sizes),
         replaces_nodes=replaces_nodes(system) and system.test_first_boot,
         forming_kinds=_forming_kinds(system, cluster) if "stall" not in unsupported else (),
         prepares_nodes=has_hook(system, "prepare"),
@@ -235,7 +231,7 @@ def _forming_kinds(system: System, cluster: Cluster) -> tuple[str, ...]:
 def _child_kinds(system: System) -> tuple[str, ...]:
     """Raises UserError."""
     if system.child_faults is None:
-        return tuple(kind for kind in KINDS_ON_CHILD if kind not in system.excluded_faults)
+        return tuple(kind for kind in KINDS_ON_CHILD if kind not in excluded_kinds(system))
     if not set(system.child_faults) <= set(KINDS_ON_CHILD):
         allowed = tuple(KINDS_ON_CHILD)
         raise UserError(f"child_faults must be a tuple with some of {allowed}, not {system.child_faults!r}")

@@ -30,6 +30,7 @@ from harness.workloads.specified.keys import PROVABLE_UNANSWERED, keys_retire
 from nemesis import storage
 from nemesis.dates import fixed_date
 from nemesis.draws import choice, stream
+from nemesis.exclusions import ruled_out
 from nemesis.plan import SECOND, Cluster, Plan, Storm, SystemUsed, Virtual, Workload, validate
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
@@ -111,7 +112,8 @@ def base_plan(asked: PlanOptions) -> Plan:
         settle_ns=int((system.recovery_s + _extra_recovery_s(used.workload)) * SECOND),
         timing=replace(TIMING, operation_timeout_ns=int(system.operation_timeout_s * SECOND)),
         workload=workload,
-        final_power_cut="power" not in system.excluded_faults,
+        final_power_cut="power" not in ruled_out(system.excluded_faults),
+        spares_parents="kill" in system.excluded_faults and "kill" not in (asked.kinds or ()),
         system=replace(used, plugin=""),
         durable_first_boot=not system.test_first_boot,
         leader_from_logs=not defines_leader(system),

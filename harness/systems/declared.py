@@ -42,6 +42,7 @@ class Declared(msgspec.Struct, frozen=True, omit_defaults=True):
     read_only_after: tuple[str, ...] = ()
     cluster_sizes: tuple[int, ...] = ()
     """Without the usual size."""
+    quorum_sizes: dict[str, int] = {}
 
 
 def declared_by(system: System) -> Declared:
@@ -55,6 +56,7 @@ def declared_by(system: System) -> Declared:
         digest=defines_digest(system),
         read_only_after=tuple(system.read_only_after),
         cluster_sizes=other_sizes(system),
+        quorum_sizes=dict(system.quorum_sizes),
     )
 
 

@@ -51,7 +51,9 @@ class Etcd(System):
     isolated = True
     complete_watches = True
     missing = "apt install etcd-server"
-    agreement: ClassVar[dict[str, str]] = {"leader of term": r"elected leader (?P<value>\w+) at term (?P<key>\d+)"}
+    agreement: ClassVar[dict[str, str]] = {
+        "leader of term": r"(?:elected leader|changed leader from \w+ to) (?P<value>\w+) at term (?P<key>\d+)"
+    }
     never_decreases_until_restart: ClassVar[dict[str, str]] = {"term": r"became \w+ at term (?P<value>\d+)"}
     version_command = ("etcd", "--version")
     settings: ClassVar[dict[str, tuple[str, ...]]] = {

@@ -11,6 +11,7 @@ from harness.systems.ignored_members import ignored_members
 from harness.systems.member_checks import misspelt_hooks
 from harness.systems.planned_load import PlannedLoad
 from harness.systems.system import System, set_planned_load
+from nemesis.exclusions import ruled_out
 from nemesis.plan import Plan, SystemUsed
 
 
@@ -56,7 +57,7 @@ def is_bundled(plan: Plan) -> bool:
 
 
 def tolerates(plan: Plan, kind: str) -> bool:
-    return kind not in system_of(plan).excluded_faults
+    return kind not in ruled_out(system_of(plan).excluded_faults)
 
 
 def likely_mistakes(plan: Plan) -> Iterable[str]:

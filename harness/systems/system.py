@@ -178,7 +178,8 @@ class System:
     """Seconds that the default strategy waits for a new leader. Set it to 0 if the system never fails over."""
     excluded_faults: tuple[str, ...] = ()
     """Fault kinds that the system does not claim to tolerate. The default strategy uses them only if ``--faults`` names
-    them. Listing ``power`` also disables the power cut at the end of a run."""
+    them, and avoids their effects in other kinds. Listing ``power``
+    or ``kill`` also disables the power cut at the end of a run."""
     child_faults: tuple[str, ...] | None = None
     """Which of ``kill``, ``pause`` and ``stutter`` the default strategy aims at the processes that the program forks.
     By default those that ``excluded_faults`` does not list."""

@@ -2,7 +2,7 @@
 
 Only the program can start a killed child again, and a correct program need not. So if it has not replaced the child
 when the fault ends, the whole node is restarted, as a service manager would do. At worst, killing a child therefore
-amounts to killing its node.
+amounts to killing its node. With ``Plan.spares_parents``, the node goes on without the child instead.
 """
 
 from collections.abc import Sequence
@@ -72,6 +72,13 @@ class KillChild(OnChild):
     def hit(self, host: ChildHost, active: Active, node: int, pid: int) -> Evidence:
         return host.kill_child(node, pid)
 
+    def inject(self, active: Active, nodes: Nodes) -> Evidence:
+        is_generated = bool(active.fault.scenario)
+        if is_generated and nodes.has_lost_child:
+            why = "a killed child was never replaced, and a second might cost the majority"
+            return {"process": active.fault.process, "nobody": why, HIT: {}}
+        return super().inject(active, nodes)
+
     def heal(self, active: Active, nodes: Nodes) -> Evidence:
         incomplete = []
         for node, name in zip(active.targets, active.names, strict=True):
@@ -81,6 +88,11 @@ class KillChild(OnChild):
             if killed and _count(killed["title"], _host(nodes).children(node)) < killed["alike"]:
                 incomplete.append(node)
         if not incomplete:
+            return {}
+        if nodes.spares_parents:
+            nodes.has_lost_child = True
+            down = {view.id for view in nodes.backend.agents() if not view.up}
+            nodes.crash_stop.update(node for node in incomplete if node in down and not nodes.down.get(node))
             return {}
         restart = replace(active, targets=incomplete)
         Crash().inject(restart, nodes)

@@ -67,7 +67,8 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     must_serve: bool = False
     """The other nodes must keep serving writes during this `partition`, `pause` or crash.
 
-    The run fails if they do so at first, and then serve none for both `recovery_s` and `failover_s`.
+    The run fails if they serve none for both `recovery_s` and `failover_s`, although they did at first, or satisfy
+    the declared `quorum_sizes`.
     """
     while_forming: bool = False
     """Inject this `kill`, `power`, `pause` or `partition` before the load, while the cluster first forms.

@@ -74,6 +74,10 @@ class Nodes:
         """Nodes that are never restarted."""
         self.grace_ns: dict[int, int] = {}
         """The nodes that declare how long their shutdown may take."""
+        self.spares_parents = False
+        """See ``Plan.spares_parents``."""
+        self.has_lost_child = False
+        """Whether a spared node has not replaced a killed child."""
         self._restarting = restarting
 
     def gone(self) -> frozenset[int]:

@@ -4,6 +4,7 @@ from nemesis.aliases import LEADER
 from nemesis.storm.episode import Opening
 from nemesis.storm.kinds import WITHHOLD
 from nemesis.storm.parameters import Parameters
+from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import COMPLETE, scenario
 from nemesis.storm.script import Script
 from nemesis.storm.tuning import SMALLEST_CLUSTER
@@ -16,6 +17,7 @@ from nemesis.verification import DEAD_CONNECTION_NS
     needs=(WITHHOLD,),
     min_nodes=SMALLEST_CLUSTER,
     traits=COMPLETE,
+    unless=(Trait.RELIABLE_LINKS,),
     model="Open vSwitch 14b2b0aad",
 )
 def dead_connections(script: Script) -> Opening:

@@ -64,6 +64,8 @@ class Offer(msgspec.Struct, frozen=True):
     """The system recovers within this time, so none of its locks and claims can last longer."""
     has_services: bool = False
     """Whether its nodes are the services of a Compose file."""
+    promises_quorum: bool = False
+    """Whether the system has declared its ``quorums``, and so must serve with no more nodes than that."""
 
     @property
     def is_plain_application(self) -> bool:

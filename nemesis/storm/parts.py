@@ -95,6 +95,8 @@ class Trait(StrEnum):
     """Trusted services keep the state."""
     ELECTIONS_VISIBLE = "elections visible"
     SPARE_NODES = "spare nodes"
+    RELIABLE_LINKS = "reliable links"
+    """The system rules out connections that go silent."""
     ALONE = "alone"
     """The cluster has one member."""
     SHRUNK = "shrunk"

@@ -116,7 +116,10 @@ class Player:
             self._survey.end(self.roles(self._struck_alias()))
 
     def _hold_minority(self) -> Steps:
-        """If the other nodes serve nothing at all, the system needs the absent ones, and waiting would be wasted."""
+        """If the other nodes serve nothing at all, the system needs the absent ones, and waiting would be wasted.
+
+        That is a violation only if it has declared a quorum.
+        """
         live = self._live
         index = next(index for index in self.faults.indexes if live.plan.faults[index].must_serve)
         began_ns = live.plan.faults[index].at_ns or 0
@@ -125,7 +128,7 @@ class Player:
         yield lambda: live.now_ns >= began_ns + live.plan.faults[index].least_ns + GRID_NS
         has_served = successes(live.totals()) > before
         self._knowledge.note_effect(effects.SERVICE, worked=has_served)
-        if not has_served and index in live.active():
+        if not has_served and index in live.active() and not self._scene.offer.promises_quorum:
             live.end_now(index)
 
     def poll(self) -> None:

@@ -73,6 +73,10 @@ class Scene:
     def has(self, *kinds: str) -> bool:
         return any(kind in self.kinds for kind in kinds)
 
+    def rules_out(self, *kinds: str) -> bool:
+        """Whether the system excludes one of these kinds, and the user has not asked for it."""
+        return any(kind in self.offer.excluded and not self.has(kind) for kind in kinds)
+
     def avoids(self, episode: Episode) -> bool:
         """Whether this run leaves out the episode's scenario, or one of its sites."""
         return bool(self.avoided) and not self.avoided.isdisjoint(features_in(episode))

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from nemesis.aliases import LEADER
+from nemesis.exclusions import effects_of_parameters
 from nemesis.faults import KINDS, Fault, Parameter, fault_params
 from nemesis.plan import SECOND
 from nemesis.storage import REORDERING_MODES
@@ -60,7 +61,7 @@ class Script:
         params: Mapping[str, Parameter] | None = None,
         **fields: Any,
     ) -> None:
-        """Add a fault, unless the run lacks its kind.
+        """Add a fault, unless the run lacks its kind, or the system excludes its effect.
 
         It starts at ``at_ns``, or with ``on`` at the first such event after that time. ``params`` override the random
         parameters of the kind. ``fields`` are further fields of ``Fault``: ``after_ns``, ``until``, ``linger_ns``,
@@ -80,6 +81,10 @@ class Script:
         if target.startswith("@"):
             target = f"agent:{target}"
         chosen = parameters(kind, self.dice, self.scene.offer) | dict(params or {})
+        if self.scene.rules_out(*effects_of_parameters(kind, chosen)):
+            if "senders" not in chosen:
+                return
+            chosen["senders"] = "wait"  # the messages are still late
         if chosen.get("unsynced") in REORDERING_MODES and fields["name"] != STRIKE:
             chosen["unsynced"] = "torn"  # reordering excuses a failed start, which other parts are there to expose
         if len(self.cluster.nodes) == 1 and "way" in KINDS[kind].params:

@@ -8,6 +8,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from nemesis.exclusions import EFFECTS_ON_SENDERS
 from nemesis.storm import sweeps, transfers, tuning
 from nemesis.storm.catalogue import stimuli_for
 from nemesis.storm.compaction import compacting_action, likely_stimuli
@@ -141,6 +142,7 @@ def with_system_traits(scene: Scene) -> Scene:
         Trait.APPLICATION: scene.offer.is_plain_application,
         Trait.THREADS: has_threads(scene.knowledge),
         Trait.ONE_PROCESSOR: bool(scene.knowledge.count(LINES_KNOWN)) and not scene.can_stall_lines,
+        Trait.RELIABLE_LINKS: scene.rules_out(*EFFECTS_ON_SENDERS["silence"]),
         Trait.ALONE: len(scene.cluster.members) == 1,
         Trait.SHRUNK: scene.cluster.has_shrunk_too_far,
         Trait.NO_FAILOVER: _lacks_failover(scene),

@@ -180,7 +180,7 @@ def lacks_child(case: Case, name: str, time_ns: int) -> bool:
             active.discard(row.fault)
             if starts(row, node):
                 active.clear()
-    return bool(active)
+    return bool(active) and not case.plan.spares_parents
 
 
 def starts(row: FaultEvent, node: str) -> bool:

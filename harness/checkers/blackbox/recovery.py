@@ -6,7 +6,8 @@ Rules
 * recovery/operation-stuck: every kind of operation that has succeeded succeeds again, at the nodes that served it,
   within `recovery_s` after the faults are healed and in each `verify` step. With dead connections, it has 180 s more.
 * recovery/key-unwritable: a key that the load has used takes another change within `recovery_s` at the end of the run.
-* recovery/majority-stalled: nodes that have served writes during a fault with `must_serve` keep serving them.
+* recovery/majority-stalled: during a fault with `must_serve`, the other nodes keep serving writes, if they have served
+  some or satisfy `quorum_sizes`.
   They may pause for `recovery_s` or `failover_s`, whichever is longer.
 * recovery/consumer-stalled: after the faults are healed, every consumer reaches the end from its own offset,
   and every open watch delivers new changes.

@@ -10,6 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from harness.checkers.blackbox.blind_clients import why_unmeasured
 from harness.checkers.blackbox.facts import note
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
@@ -32,6 +33,8 @@ ABOUT = (
 )
 NOT_SIMULATED = "it finds no violations"
 """Why the simulator skips this check at the end of its runs."""
+UNMEASURED = "unmeasured"
+"""In the stats and the metrics: why the clients' answers say nothing about the service."""
 NOTABLE_FACTOR = 1.5
 """The summary names reads or writes if their outages exceed those of all operations by this factor."""
 CAUSES_NAMED = 3
@@ -60,6 +63,9 @@ def check(case: Case) -> CheckResult:
     if case.plan.steps:
         why = "a plan with steps has no clock"
         return CheckResult(NAME, Verdict.PASS, why, about=ABOUT, coverage=Coverage(0, 0, "operations", why=why))
+    if why := why_unmeasured(case):
+        nothing = Coverage(0, 0, "operations", why=why)
+        return CheckResult(NAME, Verdict.PASS, why, stats={UNMEASURED: why}, about=ABOUT, coverage=nothing)
     level = service_level_of(case)
     stats = _stats(level, level.overall) | {
         "by_kind": {kind: _stats(level, measured) for kind, measured in level.by_kind.items()},
@@ -80,6 +86,9 @@ def metrics(checks: Sequence[CheckResult]) -> dict[str, Any]:
     stats = _stats_among(checks)
     named_otherwise = ("share", "window_ns", "windows", "by_kind", "traceback")
     figures = {name: value for name, value in stats.items() if name not in named_otherwise}
+    if UNMEASURED in stats:
+        figures |= {name: {} for name in ("latency_ns", "due_latency_ns", "recovery_ns")}
+        figures |= dict.fromkeys(("served_share", "availability"))
     return figures | {"availability_by_kind": stats.get("by_kind", {})}
 
 

@@ -20,7 +20,7 @@ VIRTUAL = pytest.param("virtual", marks=needs_virtual_time)
 pytestmark = pytest.mark.slow
 
 
-def run(directory, backend, *faults, lost_child="respawn"):
+def run(directory, backend, *faults, lost_child="respawn", spares_parents=False):
     """Each fault is (kind, process). They follow each other, a second apart."""
     duration_ns = (len(faults) + 1) * SECOND
     settings = (f"lost_child={lost_child}",)
@@ -29,7 +29,10 @@ def run(directory, backend, *faults, lost_child="respawn"):
         Fault(kind, at_ns=step * SECOND + 300 * MILLISECOND, duration_ns=700 * MILLISECOND, process=process)
         for step, (kind, process) in enumerate(faults)
     )
-    return execute(replace(plan, faults=planned), directory, backend=backend, report=False)
+    assert plan.spares_parents  # the system excludes `kill`
+    return execute(
+        replace(plan, faults=planned, spares_parents=spares_parents), directory, backend=backend, report=False
+    )
 
 
 def starts(done):
@@ -81,6 +84,23 @@ def test_node_that_does_not_replace_its_child_is_restarted_and_passes(tmp_path, 
     done = run(tmp_path, backend, ("kill", "child:worker"), lost_child=lost_child)
     assert done.results.verdict is Verdict.PASS, done.results.sentence
     assert len(starts(done)) == 2
+
+
+@needs_virtual_time
+@pytest.mark.parametrize(("lost_child", "verdict"), [("ignore", Verdict.PASS), ("1", Verdict.FAIL)])
+def test_killed_child_restarts_no_node_that_excludes_kills(tmp_path, lost_child, verdict):
+    done = run(tmp_path, "virtual", ("kill", "child:janitor"), lost_child=lost_child, spares_parents=True)
+    assert done.results.verdict is verdict, done.results.sentence
+    assert len(starts(done)) == 1
+
+
+@needs_virtual_time
+def test_search_leaves_at_most_one_child_dead(tmp_path):
+    plan = plan_for(PlanOptions(str(FILE), ("lost_child=ignore",), seed=1, kinds=(), rate=10, duration_ns=2 * SECOND))
+    first = Fault("kill", at_ns=0, duration_ns=SECOND // 2, process="child:janitor", scenario="kill of a child")
+    faults = (first, replace(first, at_ns=SECOND, process="child:worker"))
+    results = execute(replace(plan, faults=faults), tmp_path, backend="virtual", report=False).results
+    assert (results.verdict, [fault.landed for fault in results.faults]) == (Verdict.PASS, [True, False])
 
 
 @needs_virtual_time

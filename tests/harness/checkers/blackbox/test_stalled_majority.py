@@ -1,9 +1,9 @@
-"""A majority must keep serving during a minority's fault, if it has shown that it can."""
+"""A majority must keep serving during a minority's fault, if it has shown or declared that it can."""
 
 import pytest
 from msgspec.structs import replace
 
-from tests.harness.checkers.blackbox.recordings import Run
+from tests.harness.checkers.blackbox.recordings import NODES, Run
 
 RULE = "recovery/majority-stalled"
 
@@ -40,3 +40,30 @@ def test_second_fault_excuses_the_stall(tmp_path):
     run = stalled(tmp_path)
     run.fault("pause", 4, 18, "n2")
     assert run.rules("recovery") == []
+
+
+def never_served(directory, quorum=(NODES, 2), sent_to="n1"):
+    run = Run(directory, f"quorum_sizes = {{'all': {quorum[1]}}}")
+    run.note(-2, "quorum", quorums=[quorum])
+    run.settle_ns = 10 * 10**9
+    run.fault("pause", 1, 19, "n3")
+    run.faults[0] = replace(run.faults[0], must_serve=True)
+    for second in range(2, 18):
+        run.op(second, sent_to, "write", f"v{second}", outcome="info")
+    return run
+
+
+def test_declared_quorum_must_serve_from_the_start_unless_another_node_is_down(tmp_path):
+    run = never_served(tmp_path)
+    assert run.rules("recovery") == [RULE]
+    run.note(0.5, "exit", "n2", code=0, said="")
+    assert RULE not in run.rules("recovery")
+
+
+@pytest.mark.parametrize(
+    "near_miss",
+    [{"quorum": (NODES, 3)}, {"quorum": (NODES[:2], 1)}, {"sent_to": "n3"}],
+    ids=["no quorum is left", "the absent node's role has none", "only the absent node was asked"],
+)
+def test_near_misses_of_a_declared_quorum_pass(tmp_path, near_miss):
+    assert never_served(tmp_path, **near_miss).rules("recovery") == []
