@@ -89,7 +89,7 @@ def check_black_box(case: Case) -> tuple[CheckResult, ...]:
     return tuple(specified_durability.confirmed(explain_all(case, results)))
 
 
-def run_all(checkers: Iterable[tuple[str, str, Check]], case: Case) -> list[CheckResult]:
+def run_all(checkers: Iterable[tuple[str, str, Callable[[Case], CheckResult | None]]], case: Case) -> list[CheckResult]:
     results = (guarded(name, about, check, case) for name, about, check in checkers)
     return [result for result in results if result is not None]
 

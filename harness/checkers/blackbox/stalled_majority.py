@@ -72,7 +72,7 @@ def _has_declared_quorum(case: Case, run: Recording, fault: InjectedFault) -> bo
     if not declared(case).quorum_sizes or note(case, "workload").get("contended"):  # a lock may rightly be refused
         return False
     covered = {node for nodes, _ in note(case, QUORUM_NOTE).get("quorums", ()) for node in nodes}
-    if not covered.issuperset(filter(fault.hit, run.nodes)):
+    if any(fault.hit(node) and node not in covered for node in run.nodes):
         return False
     middle_ns = case.started_ns + (fault.start_ns + fault.end_ns) // 2
     conditions = ConditionsOverTime(case.plan, case.faults, (), case.ended_ns).at(middle_ns)

@@ -96,7 +96,7 @@ def _await_end(thread: Thread, end: Description, fd: int, event: int, flags: int
 
 def _in_kernel(thread: Thread, target: Description, target_fd: int) -> Waiting:
     if isinstance(target, PlainFile):
-        if target.tap is not None:
+        if target.log_tap is not None:
             raise OSError(errno.EINVAL, "the copy would bypass the log")  # programs fall back to read and write
         target.write(thread, target_fd, spans=[], flags=0)  # records the time of the change
     return retry_in_kernel(thread)

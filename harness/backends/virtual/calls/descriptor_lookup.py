@@ -43,7 +43,7 @@ def describe(thread: Thread, fd: int) -> Description:
         os.close(own_fd)
         description = _describe_special_file(machine, kind, status)
     if kind == stat.S_IFREG and machine.tap_for is not None:
-        description.tap = machine.tap_for(os.readlink(f"/proc/{thread.tid}/fd/{fd}"))  # noqa: PTH115
+        description.log_tap = machine.tap_for(os.readlink(f"/proc/{thread.tid}/fd/{fd}"))  # noqa: PTH115
     process.files[fd] = description
     return description
 

@@ -62,8 +62,8 @@ def write_at(thread: Thread, fd: int, address: int, size: int, offset: int, *_: 
     file = describe(thread, signed(fd))
     if isinstance(file, DiskFile):
         return file.write_at(thread, fd, thread.read(address, size), offset)
-    if file.tap is not None:
-        file.tap(thread, thread.read(address, size))
+    if file.log_tap is not None:
+        file.log_tap(thread, thread.read(address, size))
     return UNLOGGED
 
 
@@ -85,8 +85,8 @@ def write_vector_with_flags(
         return file.write_at(thread, fd, thread.gather(spans), explicit_offset, sync_flags(flags))
     if offset == _CURRENT_POSITION:
         return file.write(thread, fd, spans, NO_FLAGS)
-    if file.tap is not None:
-        file.tap(thread, thread.gather(spans))
+    if file.log_tap is not None:
+        file.log_tap(thread, thread.gather(spans))
     return UNLOGGED
 
 

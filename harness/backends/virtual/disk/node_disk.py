@@ -443,8 +443,8 @@ class DiskFile(Description):
         disk.counts["writes"] += 1
         disk.counts["written_bytes"] += written
         disk.machine.log_data(thread, data)
-        if self.tap is not None:
-            self.tap(thread, data[:written])
+        if self.log_tap is not None:
+            self.log_tap(thread, data[:written])
         if disk.observer is not None:
             disk.observer.wrote(thread, inode, at, data[:written], asked, size_before)
         disk.machine.scheduler.report(disk.machine.number, "appended")

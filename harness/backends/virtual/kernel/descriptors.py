@@ -34,7 +34,7 @@ DONT_WAIT = int(socket.MSG_DONTWAIT)
 WAIT_FOR_ALL = int(socket.MSG_WAITALL)
 PEEK = int(socket.MSG_PEEK)
 
-Tap = Callable[[Thread, bytes], None]
+LogTap = Callable[[Thread, bytes], None]
 """Takes what a thread has written into its program's log."""
 
 
@@ -44,7 +44,7 @@ class Description:
     is_host_file = False
     """Whether the result of fstat is the same in every run."""
     is_socket = False
-    tap: Tap | None = None
+    log_tap: LogTap | None = None
     """Set for a regular file that is one of the system's ``log_files``."""
     _flags = 0
     _flags_version: int | None = None
@@ -79,8 +79,8 @@ class PlainFile(Description):
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:
         thread.machine.file_metadata.modified_ns[self.key] = thread.machine.wall()
         self.is_host_file = False
-        if self.tap is not None:
-            self.tap(thread, thread.gather(spans))
+        if self.log_tap is not None:
+            self.log_tap(thread, thread.gather(spans))
         return UNLOGGED
 
 
@@ -95,7 +95,7 @@ class Output(Description):
     The program sees a terminal or pipe, but the tracer captures writes directly.
     """
 
-    def __init__(self, take: Tap) -> None:
+    def __init__(self, take: LogTap) -> None:
         self.take = take
 
     def write(self, thread: Thread, fd: int, spans: Spans, flags: int) -> Result:

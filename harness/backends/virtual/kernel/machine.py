@@ -21,7 +21,7 @@ from nemesis.trust import Trust
 
 if TYPE_CHECKING:
     from harness.backends.virtual.disk.node_disk import Disk
-    from harness.backends.virtual.kernel.descriptors import Description, Tap
+    from harness.backends.virtual.kernel.descriptors import Description, LogTap
     from harness.backends.virtual.kernel.interfaces import InterleavingInterface, ObserverInterface, SupervisorInterface
     from harness.backends.virtual.kernel.scheduler import Scheduler
     from harness.backends.virtual.network.links import Network
@@ -81,7 +81,7 @@ class Machine:
         """A real socket in the machine's network namespace, used for ioctl queries about its network interfaces."""
 
         # Optional hooks
-        self.tap_for: Callable[[str], Tap | None] | None = None
+        self.tap_for: Callable[[str], LogTap | None] | None = None
         """Set if the system has ``log_files``. It gets the path of a file."""
         self.consulted: dict[bytes, bool] | None = None
         """Set while its disk is being prepared: each path of the host that it has used -> whether it has opened it."""

@@ -25,7 +25,7 @@ from harness.backends.virtual.disk.node_disk import Disk
 from harness.backends.virtual.kernel import outside_signals
 from harness.backends.virtual.kernel.call_log import CallLog
 from harness.backends.virtual.kernel.clock import ClockPages
-from harness.backends.virtual.kernel.descriptors import Output, Tap
+from harness.backends.virtual.kernel.descriptors import LogTap, Output
 from harness.backends.virtual.kernel.limits import CHECK_EVERY_NS, check_limits, memory_used
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.scheduler import Scheduler
@@ -363,7 +363,7 @@ class Simulation:
         self._running[machine, name] = _RunningProgram(log, streams, process.pid, take)
         return process
 
-    def _tap_for(self, machine: Machine, path: str) -> Tap | None:
+    def _tap_for(self, machine: Machine, path: str) -> LogTap | None:
         def take(thread: Thread, data: bytes) -> None:
             if not thread.process.from_hook:
                 self._running[machine, thread.process.program].take(path, thread, data)
