@@ -1,6 +1,7 @@
 """The gate's plans for a user's system.
 
-Each plan has one fault, followed by time to recover. Times are fixed, because a plan that adapted to the system would
+Each plan has one fault, unless the system excludes them all, followed by time to recover.
+Times are fixed, because a plan that adapted to the system would
 hide a slowdown. The file names neither the system nor its timeouts, so the gate always measures the current system
 file.
 """
@@ -37,19 +38,23 @@ def system_plan(seed: int, base: Plan, duration_ns: int) -> dict[str, Any]:
     """The fault hits the leader, or a random node if the system has none, and lasts for half of the run."""
     if own_plan := plugin_for(base).recovery_plan:
         return dict(own_plan(base, seed, duration_ns))
-    nodes = base.cluster.nodes
-    kinds = [kind for kind in KINDS if nodes > 1 or kind != "partition"]
-    kind = kinds[seed % len(kinds)]
+    tolerates = plugin_for(base).tolerates
+    possible = [kind for kind in KINDS if base.cluster.nodes > 1 or kind != "partition"]
+    kinds = [kind for kind in possible if tolerates is None or tolerates(base, kind)]
     duration_ms = duration_ns // MILLISECOND
-    at_ms = between(stream(f"{seed}/gate"), duration_ms // 8, duration_ms // 4)
-    fault: dict[str, Any] = {"kind": kind, "target": "leader", "at": f"{at_ms}ms", "duration": f"{duration_ms // 2}ms"}
-    if kind == "partition":
-        fault["params"] = {"shape": "isolate"}
     return {
         "seed": seed,
         "duration": f"{duration_ms}ms",
         "final_power_cut": False,
         "leader_from_logs": True,
         "workload": {"rate": RATE, "pinned": True},  # unpinned, recovery would measure how long clients block
-        "faults": [fault],
+        "faults": [_fault(kinds[seed % len(kinds)], seed, duration_ms)] if kinds else [],
     }
+
+
+def _fault(kind: str, seed: int, duration_ms: int) -> dict[str, Any]:
+    at_ms = between(stream(f"{seed}/gate"), duration_ms // 8, duration_ms // 4)
+    fault: dict[str, Any] = {"kind": kind, "target": "leader", "at": f"{at_ms}ms", "duration": f"{duration_ms // 2}ms"}
+    if kind == "partition":
+        fault["params"] = {"shape": "isolate"}
+    return fault
