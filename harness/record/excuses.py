@@ -64,8 +64,8 @@ RULES = {
     ),
     "exit/unconfirmed": Rule(
         "an exit or a panic",
-        "`exit/dependency` or `exit/clean` would hold, but the record cannot show whether the fault reached the "
-        "process, as in real time or over UDP",
+        "`exit/dependency`, `exit/clean` or `exit/failed-start` would hold, but the record cannot show whether the "
+        "fault or a request reached the process, as in real time",
         is_warning=True,
     ),
     "exit/failed-start": Rule(

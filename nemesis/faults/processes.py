@@ -42,7 +42,7 @@ def _host(nodes: Nodes) -> ProcessHost:
 
 def _await_exit(active: Active, nodes: Nodes) -> Evidence:
     """Wait for the targets to exit, for what is left of the grace period that began with SIGTERM."""
-    declared_ns = {} if "grace_ns" in active.fault.params else nodes.grace_ns
+    declared_ns = nodes.grace_ns if active.params["grace_ns"] == GRACE.default else {}  # plans spell out defaults
     by_grace: dict[int, list[int]] = {}
     for node in active.targets:
         by_grace.setdefault(declared_ns.get(node, int(active.params["grace_ns"])), []).append(node)

@@ -16,6 +16,7 @@ Rules
   or makes 250,000 system calls while time stands still.
 """
 
+import math
 import signal
 from collections.abc import Iterator
 from itertools import takewhile
@@ -31,6 +32,7 @@ from harness.checkers.blackbox.excused_exits import (
     fatal_signal,
     forbidding_policy,
     is_expected,
+    may_have_read_request,
     rule_for_exit,
     rule_for_stop,
     unfinished_restart,
@@ -133,6 +135,8 @@ def _check_exits(
             return _with_reason(crash, case, ended), excuses
         if rule == "exit/failed-start" and was_cured_by_fault(case, _stop(case, ended)):
             return _cannot_restart(case, run, [ended]), excuses
+        if rule == "exit/failed-start" and may_have_read_request(case, _stop(case, ended)):
+            rule = "exit/unconfirmed"
         excuses.append(_excuse(rule, case, ended))
     return None, excuses
 
@@ -161,7 +165,10 @@ def requested_exits(case: Case) -> Iterator[Exit]:
         for node, outcome in row.evidence.get("stopped", {}).items():
             code = outcome.get("exit_code")
             name = _stopped_program(case, row, node)
-            yield Exit(time_ns, name, code, "" if code in (None, *CLEAN_CODES) else last_output(case, name, time_ns))
+            asked_ns = min(one.time_ns for one in case.faults if one.fault == row.fault) - case.started_ns
+            since_ns = -math.inf if code in CRASH_CODES else asked_ns - ROUNDING_NS
+            output = "" if code in (None, *CLEAN_CODES) else last_output(case, name, time_ns, since_ns)
+            yield Exit(time_ns, name, code, output)
 
 
 def _stopped_program(case: Case, row: FaultEvent, node: str) -> str:
@@ -174,8 +181,9 @@ def _stopped_program(case: Case, row: FaultEvent, node: str) -> str:
     return stopped[0] if stopped and all(source in names for source in stopped) else node
 
 
-def last_output(case: Case, name: str, time_ns: int) -> str:
-    lines = [line.text for line in case.logs.lines if name in (line.node, line.source) and line.time_ns < time_ns]
+def last_output(case: Case, name: str, time_ns: int, since_ns: float = -math.inf) -> str:
+    own = (line for line in case.logs.lines if name in (line.node, line.source))
+    lines = [line.text for line in own if since_ns <= line.time_ns < time_ns]
     return "\n".join(lines[-_LAST_LINES:])
 
 

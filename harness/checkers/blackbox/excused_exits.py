@@ -249,6 +249,16 @@ def _gave_up_starting(case: Case, stop: Stop) -> bool:
     return is_quick or bool(_exposure(case, stop).to_any(_faults_between(case, downtime.up_ns, stop.time_ns)))
 
 
+def may_have_read_request(case: Case, stop: Stop) -> bool:
+    """Without recorded connections: whether a call to the restarted node ended otherwise than those to the dead one."""
+    downtime = unfinished_restart(case, stop)
+    if downtime is None or _contacts(case, stop) is not None:
+        return False
+    while_down = {call.error for call in _calls_at(case, stop.process, downtime.down_ns, downtime.up_ns)}
+    calls = _calls_at(case, stop.process, downtime.up_ns, stop.time_ns)
+    return any(call.type == "info" and call.error not in while_down for call in calls)
+
+
 def was_cured_by_fault(case: Case, stop: Stop) -> bool:
     """Whether the node seems to have rejected its files, and started only after a fault had changed them."""
     downtime = unfinished_restart(case, stop)

@@ -51,14 +51,19 @@ class Exposure:
 
     def to_any(self, begins: list[FaultEvent]) -> Reach:
         """Takes the first row of each fault."""
-        return max(map(self._to, begins), default=Reach.NO)
+        reach = Reach.NO
+        for begin in reversed(begins):
+            reach = max(reach, self._to(begin))
+            if reach is Reach.YES:
+                break
+        return reach
 
     def _to(self, begin: FaultEvent) -> Reach:
         ends = [row for row in self._case.faults if row.fault == begin.fault and row.edge == "end"]
         if begin.kind in AFFECTS_ONLY_CLIENTS or not _may_have_effect(begin, ends):
             return Reach.NO
         fault = _Fault(begin, max((row.time_ns for row in ends), default=math.inf))
-        if self._acts_within_node(begin) and not self._has_got_over(fault):
+        if self._acts_within_node(fault) and not self._has_got_over(fault):
             return Reach.YES
         if self._contacts is not None and self._shows_in_connections(fault, self._contacts):
             return Reach.YES
@@ -66,13 +71,16 @@ class Exposure:
             return Reach.NO
         return self._without_connections(fault)
 
-    def _acts_within_node(self, begin: FaultEvent) -> bool:
+    def _acts_within_node(self, fault: _Fault) -> bool:
         """Disk errors and the process's own restart have other rules, unless they hit a program beside it."""
+        begin = fault.begin
         if not hits(begin, self._process) or _is_on_network(begin):
             return False
         if not has_trait(begin.kind, Trait.RESTARTS | Trait.FAILS_DISK_CALLS):
-            return True
-        return "process" in begin.evidence or self._is_beside_trusted()
+            return fault.end_ns >= self._started_ns
+        if "process" in begin.evidence:
+            return self._process != f"{node_of(self._process)}.{begin.evidence['process']}"
+        return self._is_beside_trusted()
 
     def _is_beside_trusted(self) -> bool:
         return node_of(self._process) in map(node_of, trusted(self._case))

@@ -466,6 +466,19 @@ def corrupted_heap_counts_even_after_the_test(run, text):
     run.log(24.1, "n2", text)
 
 
+@edge("exit/unconfirmed", "crash/unprovoked", {}, {"contacts": {"has_read_request": True}})
+def exit_at_the_first_request_is_at_least_a_warning(run, evidence):
+    run.fault("kill", 1, 2, "n2")
+    fails(run, 2.09, "ConnectionError: closed", "info")
+    exits(run, 2.1, **evidence)
+
+
+@edge("exit/on-request", "crash/unprovoked", 1, 2.1)
+def error_that_was_survived_is_not_charged_to_the_shutdown(run, at):
+    run.log(at, "n2", "KeyError: 'term'")
+    node_that_is_asked_to_stop_may_fail_but_not_crash(run, {"exit_code": 1})
+
+
 def swamped(run, latencies_s, start=0):
     """Some requests are served after these times, and all later ones time out."""
     run.history.clear()
