@@ -20,7 +20,7 @@ TOOLS = re.compile(
     # Utilities
     r"|sleep|cat|cp|mv|rm|ln|ls|mkdir|mktemp|chmod|chown|touch|stat|sync|find|xargs|grep|sed|[gm]?awk"
     r"|cut|tr|head|tail|tee|wc|sort|expr|seq|date|id|uname|hostname|dirname|basename|readlink|realpath"
-    r"|getconf|getent|locale|df|du|dd|ps|ss|ip|lsof|tar|gzip|rsync|socat|curl|openssl|logger"
+    r"|getconf|getent|ldconfig|locale|df|du|dd|ps|ss|ip|lsof|tar|gzip|rsync|socat|curl|openssl|logger"
     r"|echo|printf|test|true|false|ld)"
     # An optional suffix, as in python3.11, beam.smp or erlexec
     r"(-?\d[\w.]*|[._]\w+|exec)?"
