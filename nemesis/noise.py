@@ -23,6 +23,7 @@ SCALES_MS = (200, 100, 200, 800, 100, 400, 20)
 """A guess at the program's timeout. Delays are multiples of it."""
 RESTARTS = 4
 PAUSES = 3
+LEAST_SLOTS = 5
 SLOT_NS = 2500 * MILLISECOND
 """The usual time for one fault and its aftermath, if they come one by one."""
 
@@ -184,7 +185,7 @@ def one_by_one(model: FaultModel, kinds: Sequence[str], seed: int, duration_ns: 
     turns = {role: cycle(sample(draw, nodes, len(nodes))) for role, nodes in model.roles.items()}
     pairs = [(kind, role) for kind, role in product(kinds, model.roles) if _heals(model, kind, role)]
     victims = _crash_stop_victims(model, draw()) if "kill" in kinds else []
-    repeats = max(1, (duration_ns // SLOT_NS - len(victims)) // max(1, len(pairs)))
+    repeats = max(1, (max(LEAST_SLOTS, duration_ns // SLOT_NS) - len(victims)) // max(1, len(pairs)))
     passing = [(kind, next(turns[role])) for kind, role in sample(draw, pairs, len(pairs)) * repeats]
     hits = passing + [("kill", node) for node in victims]
     slot_ns = duration_ns // max(1, len(hits))

@@ -70,7 +70,8 @@ def black_box_tasks(named: str | SystemUsed, given: dict[str, Any], backend: str
         with loading(system_used(plan_options).name):
             plan = plan_for(replace(plan_options, seed=seed))
         # The scheduler adapts generated plans during the run. Avoid that in virtual time, where replays must be exact.
-        return _task(replace(plan, settle_ns=given.get("settle_ns", plan.settle_ns)), generated=not virtual)
+        adapts = not virtual and plugin_for(plan).checks_answers  # it goes by the clients' answers
+        return _task(replace(plan, settle_ns=given.get("settle_ns", plan.settle_ns)), generated=adapts)
 
     return task
 

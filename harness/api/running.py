@@ -116,6 +116,9 @@ def run(
     make_task = task_maker(start.system, given, listener, backend=backend, campaign=not single)
     if single:
         task = make_task(given.get("seed"))
+        lifetime_ns = _trial(task.make_plan(), given, backend, Path(store), listener)
+        if lifetime_ns and given.keys().isdisjoint(("duration_ns", "faults")):  # later faults would hit nothing
+            task = task_maker(start.system, given | {"duration_ns": lifetime_ns}, listener, backend=backend)(task.seed)
         notes = _preflight(task.make_plan(), given, backend, Path(store), listener)
         return _single(task, backend, Path(store), listener, notes)
     seed = given["seed"] if "seed" in given else make_task(None).seed
@@ -209,23 +212,29 @@ def _shrink_s(shrink_for: Duration | None) -> float | None:
     return nanoseconds("shrink_for", shrink_for) / 1e9
 
 
+def _trial(plan: Plan, given: dict[str, Any], backend: str | None, store: Path, listener: Listener) -> int | None:
+    """See ``Plugin.trial``. A stored plan runs as it is."""
+    trial = plugin_for(plan).trial
+    if trial is None or "plan" in given:
+        return None
+    listener.busy("trying the system without faults")
+    lifetime_ns: int | None = trial(plan, named_backend(plan, backend), store)
+    return lifetime_ns
+
+
 def _preflight(plan: Plan, given: dict[str, Any], backend: str | None, store: Path, listener: Listener) -> list[str]:
     """Find the mistakes in a specification before the first fault. A stored plan runs as it is. Raises UserError.
 
     Returns its notes. They say what is not tested, so the result repeats them.
     """
     notes: list[str] = []
-    if "plan" in given:
+    if "plan" in given or plugin_for(plan).trial:
         return notes
 
     def tell(note: str) -> None:
         notes.append(note)
         listener.note(note)
 
-    if trial := plugin_for(plan).trial:
-        listener.busy("trying the system without faults")
-        trial(plan, named_backend(plan, backend), store)
-        return notes
     if hint := _missing_trust(plan):
         tell(hint)
     workload = likely_workload(system_used(plan).workload)
@@ -297,6 +306,7 @@ def _campaign(
     first = make_task(seed).make_plan()
     system = named_system(first)
     _bind_memory_to_system(start, Path(system.name).name)
+    _trial(first, start.given, backend, store, listener)
     preflight_notes = _preflight(first, start.given, backend, store, listener)
     warn_of_limits(first, backend, listener)
     jobs = jobs or default_jobs(runner, cluster)

@@ -87,6 +87,7 @@ def assemble(
     measured = metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability.availability_of(case))
     summary = sentence(verdict, checks, faults, case.calls, interrupted=interrupted, steps=len(plan.steps))
     if verdict is Verdict.PASS:
+        summary = _agreement_sentence(counted, faults) or summary
         summary += availability.mention(checks) + not_tested.mention(checks, missing)
     elif verdict is Verdict.FAIL:
         summary = refused_calls.mention(refused) + summary
@@ -187,8 +188,7 @@ def sentence(
         if steps:
             played = "one step" if steps == 1 else f"{steps:,} steps"
             return f"All {len(worst_checks)} checks passed: {ok:,} operations succeeded in {played} without a clock."
-        effective = sum(fault.landed for fault in faults)
-        conditions = {0: "no fault", 1: "one fault"}.get(effective, f"{effective} faults") + failovers.mention(checks)
+        conditions = _effective(faults) + failovers.mention(checks)
         return f"All {len(worst_checks)} checks passed: {ok:,} operations succeeded under {conditions}."
     if not worst_checks:
         return "The run was interrupted; what was recorded shows no violation."
@@ -207,6 +207,23 @@ def sentence(
     }[verdict]
     text = f"{begin}{others}: {first.summary}".rstrip(".") + "."
     return ("Interrupted; " if interrupted else "") + text
+
+
+def _agreement_sentence(passed: Sequence[CheckResult], faults: Sequence[FaultResult]) -> str:
+    """For a system that declares a fault model. Its evidence is the instances, and not the operations."""
+    stats = next((check.stats for check in passed if "fault_model" in check.stats), None)
+    if stats is None:
+        return ""
+    instances = "one instance" if stats["compared"] == 1 else f"{stats['compared']:,} instances"
+    return (
+        f"All {len(passed)} checks passed: the learners agreed on {instances} under {_effective(faults)}. "
+        f"Assumed: {stats['fault_model']}."
+    )
+
+
+def _effective(faults: Sequence[FaultResult]) -> str:
+    effective = sum(fault.landed for fault in faults)
+    return {0: "no fault", 1: "one fault"}.get(effective, f"{effective} faults")
 
 
 def counts(case: Case) -> dict[str, Any]:

@@ -93,6 +93,8 @@ def failures_in(violations: Sequence[Violation], directory: Path, started_ns: in
     if any(one.rule == TWO_VALUES for one in violations):
         lesser_rules = (*_LIVENESS_RULES, "validity/not-submitted")
         relevant = [one for one in relevant if not is_early_warning(one) and one.rule not in lesser_rules]
+    if any(one.rule == "progress/stalled" for one in violations):  # a learner cannot catch up without progress
+        relevant = [one for one in relevant if one.rule != "catch-up/learner-behind"]
     distinct = _without_consequences([_failure(one, logs, started_ns) for one in relevant])
     return tuple(sorted(distinct, key=lambda one: one.symptom.kind == OUTAGE))
 

@@ -62,6 +62,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """Whether a ``System`` describes it. Such a system has files, variables and secrets of its own."""
     checks_answers: bool = True
     """Whether the verdict rests on the clients' answers, so that a run needs some from the time of its faults."""
+    children_are_agents: bool = False
+    """Whether a fault on a forked process takes away one agent among many, and so leaves a majority."""
     has_planted_bugs: bool = False
     sends_malformed_requests: bool = False
     inapplicable_faults: tuple[str, ...] = ()
@@ -82,7 +84,10 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     warnings: EntryPoint | None = None
     """``(plan) -> Iterable[str]``: likely mistakes in the system's definition."""
     trial: EntryPoint | None = None
-    """``(plan, backend, store)``: tries the system before its first fault. Raises UserError for a mistake in it."""
+    """``(plan, backend, store) -> int | None``: tries the system without faults, and raises UserError for a mistake.
+
+    If its program has ended by itself, it returns after how many nanoseconds.
+    """
     tolerates: EntryPoint | None = None
     """``(plan, kind) -> bool``: whether shrinking may bring a fault of this kind into the plan. None means never."""
     strategies: dict[str, PluginStrategy] = {}

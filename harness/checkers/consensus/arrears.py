@@ -15,7 +15,7 @@ def missed_decisions(values: LearnedValues[str, Step], learner: str, due_ns: int
 
 def lagging_learner(run: Recording, learner: str, missed: Sequence[Step], rule: str) -> Violation:
     first = missed[0]
-    text = f"{learner} never learned instance {first.instance}, which {first.agent} learned at {seconds(first.time_ns)}"
+    text = f"{learner} did not learn instance {first.instance}, which {first.agent} learned at {seconds(first.time_ns)}"
     if len(missed) > 1:
         text += f" ({len(missed)} instances are missing)"
     return run.violation(text, first.line, rule=rule, anomaly="Learner left behind")

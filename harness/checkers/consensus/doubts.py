@@ -28,6 +28,8 @@ class Doubts:
     """Acceptor -> when it may have crashed or ended."""
     holds: dict[str, list[Period]] = field(default_factory=dict)
     """Acceptor -> the disjoint periods in which it may have stood still, in order."""
+    never_restarted: set[str] = field(default_factory=set)
+    """These cannot act as if they had forgotten a step, so each of their lines counts."""
 
     def margin_end_ns(self, acceptor: str, time_ns: int) -> int:
         """When the acceptor has certainly run for the margin, from this time on."""
@@ -39,6 +41,8 @@ class Doubts:
 
     def may_be_lost(self, step: Step) -> bool:
         """Whether a crash may have come before the step was stored or sent."""
+        if step.agent in self.never_restarted:
+            return False
         end_ns = self.margin_end_ns(step.agent, step.time_ns)
         from_ns = step.time_ns - self.margin_ns  # in real time, the last line is stamped after the kill
         return any(from_ns <= crash_ns <= end_ns for crash_ns in self.crashes_ns.get(step.agent, ()))
@@ -62,4 +66,7 @@ def doubts_in(case: Case, record: ConsensusRecord, acceptors: dict[str, str], st
         lines = [step.line for step in steps if step.agent == acceptor]
         doubts.crashes_ns[acceptor] = [*crash_times(case, node, lines), case.ended_ns - case.started_ns]
         doubts.holds[acceptor] = merged(holds[node])
+        is_respawned = bool(lines) and lines[-1].time_ns > doubts.crashes_ns[acceptor][0]
+        if not is_respawned and all(file.incarnation == 1 for file in case.logs.files if file.node == node):
+            doubts.never_restarted.add(acceptor)
     return doubts

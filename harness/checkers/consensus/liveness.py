@@ -217,7 +217,9 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
     if why := liveness.why_not_demanded(name):
         return CheckResult(name, Verdict.PASS, why, about=about, coverage=Coverage(0, 0, coverage.unit, why=why))
     debts = liveness.debts(name)
-    violations = [debt.violation for debt in debts if liveness.is_overdue(debt)]
+    advice = f". If the program retries less often than every {case.plan.settle_ns / 1e9:g} s, raise recovery_s"
+    overdue = (debt.violation for debt in debts if liveness.is_overdue(debt))
+    violations = [replace(violation, sentence=violation.sentence + advice) for violation in overdue]
     if debts and not violations:
         why = "the agents were still working off a backlog when the run ended; lower max_rate, or raise recovery_s"
         return CheckResult(name, Verdict.INCONCLUSIVE, why, about=about)

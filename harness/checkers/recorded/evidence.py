@@ -111,7 +111,9 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     if why := _why_inconclusive(case, faults):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, why, (), stats, ABOUT)
     operations = "1 operation" if stats["ok_inside"] == 1 else f"{stats['ok_inside']:,} operations"
-    summary = f"{_describe_effects(faults)}; {operations} succeeded during faults (summed per fault)"
+    summary = _describe_effects(faults)
+    if case.calls:
+        summary += f"; {operations} succeeded during faults (summed per fault)"
     coverage = Coverage(stats["landed"], len(faults), "faults")
     excused = in_one_run(_excuses(faults))
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage, excused=excused)

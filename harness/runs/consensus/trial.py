@@ -5,33 +5,44 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from harness.backends.registry import BACKENDS
+from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
 from harness.checkers.consensus import agreement, validity, votes
+from harness.checkers.consensus.lives import ALIVE_NOTE, FINISHED_NOTE
 from harness.checkers.consensus.record import quoted, record_of
 from harness.errors import UserError
 from harness.record.results import Results, Verdict
 from harness.record.rows import RecordedRun
 from harness.record.store import new_run_directory
 from harness.runs.execute import execute
-from harness.systems.resolve import named_system
+from harness.systems.consensus import load_hook
+from harness.systems.resolve import named_system, system_of
 from nemesis.plan import SECOND, Plan
 
 DURATION_NS = SECOND
+LONGEST_LIFETIME_NS = 10 * SECOND
 RATE = 4.0
 
 
-def try_without_faults(plan: Plan, backend: str, store: Path) -> None:
+def try_without_faults(plan: Plan, backend: str, store: Path) -> int | None:
     """Raises UserError if the checks would have nothing to look at. A violation is left for the search to report."""
     load = replace(plan.workload, clients=1, rate=min(plan.workload.rate, RATE), warms_up=False)
-    calm = replace(plan, faults=(), strategy="", duration_ns=DURATION_NS, workload=load)
+    measures_lifetime = not BACKENDS[backend].deterministic and not load_hook(system_of(plan))
+    duration_ns = LONGEST_LIFETIME_NS if measures_lifetime else DURATION_NS
+    calm = replace(plan, faults=(), strategy="", duration_ns=duration_ns, workload=load)
     directory = new_run_directory(store, plan.name, plan.seed)
     results = execute(calm, store, backend=backend, directory=directory, report=False).results
     if results.interrupted:
         raise KeyboardInterrupt
-    if mistake := _mistake(Case(RecordedRun(directory), calm), results):
+    case = Case(RecordedRun(directory), calm)
+    if mistake := _mistake(case, results):
         name = named_system(plan).name
         raise UserError(f"{name}: in a run without faults, {mistake}\n  The agents' output is in {directory / 'logs'}")
     shutil.rmtree(directory)
+    if not measures_lifetime or note(case, ALIVE_NOTE) or not case.notes(FINISHED_NOTE):
+        return None
+    return case.notes(FINISHED_NOTE)[-1].time_ns - case.started_ns
 
 
 def _mistake(case: Case, results: Results) -> str:

@@ -1,0 +1,112 @@
+"""Whole runs of small consensus programs."""
+
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+
+import harness
+from harness.backends.probe.abilities import why_no_virtual_time
+from harness.examples import own_paxos
+
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
+
+QUEUES = """
+import sys, time
+from multiprocessing import Process, Queue
+
+def learn(name, inbox):
+    for value in iter(inbox.get, None):
+        print(name, "learned", value)
+
+if __name__ == "__main__":
+    inboxes = {name: Queue() for name in ("L1", "L2", "L3")}
+    for name, inbox in inboxes.items():
+        Process(target=learn, args=(name, inbox)).start()
+    for value in (*range(10), None):
+        time.sleep(0.1)
+        for inbox in inboxes.values():
+            inbox.put(value)
+"""
+QUEUES_SYSTEM = """
+import sys
+from pathlib import Path
+from harness import Consensus
+
+class Queues(Consensus):
+    nodes = 1
+    learned = r"(?P<agent>L.) learned (?P<value>.*)"
+
+    def command(self, node, cluster):
+        return [sys.executable, "-S", Path(__file__).with_name("main.py")]
+"""
+
+
+@pytest.fixture
+def example(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for name in ("agents.py", "my_paxos.py"):
+        shutil.copy(Path(own_paxos.__file__).with_name(name), name)
+    edit("my_paxos.py", "sys.executable,", 'sys.executable, "-S",')
+    edit("my_paxos.py", "    restarts =", "    recovery_s = 3\n    restarts =")
+
+
+@pytest.fixture
+def queues(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("main.py").write_text(QUEUES)
+    Path("my_paxos.py").write_text(QUEUES_SYSTEM)
+
+
+def edit(name, old, new):
+    text = Path(name).read_text()
+    assert old in text
+    Path(name).write_text(text.replace(old, new))
+
+
+def run(*faults, duration="2s"):
+    return harness.run("my_paxos.py", backend="virtual", faults=list(faults), duration=duration, rate=8, seed=1)
+
+
+def kill(target, duration="100ms", **fields):
+    return {"kind": "kill", "target": target, "at": "500ms", "duration": duration, **fields}
+
+
+@pytest.mark.usefixtures("example")
+def test_only_declared_roles_restart_and_figures_come_from_the_learners():
+    result = run(kill("agent:proposer1"), kill("agent:acceptor1,acceptor2", "3s"), duration="5s")
+    assert result.verdict == "PASS", result.results.sentence
+    logs = result.directory / "logs"
+    assert {path.name for path in logs.glob("*.2.log")} == {"acceptor1.2.log", "acceptor2.2.log"}
+    printed = [set(re.findall(r"learned (\d+)", path.read_text())) for path in logs.glob("learner*")]
+    agreement = next(check for check in result.results.checks if check.name == "agreement")
+    assert agreement.coverage.checked == len(set.intersection(*printed))
+    assert result.results.metrics["served_share"] < 0.9
+    assert harness.replay(result.directory).exact
+
+
+@pytest.mark.usefixtures("example")
+def test_paxos_that_waits_for_all_acceptors_stalls_beside_a_dead_one():
+    edit("my_paxos.py", '("acceptor",)', "()")
+    edit("agents.py", 'COUNTS["acceptor"] // 2 + 1', 'COUNTS["acceptor"]')
+    assert [violation.rule for violation in run(kill("agent:acceptor1")).violations] == ["progress/stalled"]
+
+
+@pytest.mark.usefixtures("queues")
+def test_program_may_end_and_lose_an_agent_and_gets_no_made_up_figures():
+    result = run(kill("all", process="child:3"))
+    assert result.verdict == "PASS", result.results.sentence
+    assert not list(result.directory.glob("logs/*.2.log"))
+    assert "served_share" not in result.results.metrics
+    assert not result.results.metrics["latency_ns"]
+
+
+@pytest.mark.usefixtures("queues")
+@pytest.mark.parametrize(
+    ("old", "new", "advice"), [(") learned", ") learnt", "most similar"), ("?P<agent>", "", "<agent>")]
+)
+def test_pattern_that_compares_nothing_is_refused(old, new, advice):
+    edit("my_paxos.py", old, new)
+    with pytest.raises(harness.UserError, match=advice):
+        harness.simulate("my_paxos.py", runs=1)

@@ -1,0 +1,55 @@
+"""A mistake in a ``Consensus`` class is refused with a message that names it."""
+
+import pytest
+
+from harness import UserError
+from harness.runs.system_plan import PlanOptions, plan_for
+from nemesis.plan import SystemUsed, decode_plan, encode_plan, members
+
+SYSTEM = """
+from harness import Consensus
+class Mine(Consensus):
+    roles = {"acceptor": 3, "proposer": 2}
+    learned = r"decided (?P<value>.*)"
+    def command(self, node, cluster): return ["true"]
+    """
+
+
+def plan_with(line, **options):
+    return plan_for(PlanOptions(SystemUsed("mine.py", text=SYSTEM + line), seed=5, virtual=True, **options))
+
+
+@pytest.mark.parametrize(
+    ("line", "advice"),
+    [
+        ("learned = ''", "what a learner prints"),
+        ("learned = '(?P<key>.) (?P<value>.)'", "unknown group 'key'"),
+        ("learned = '(.*)'", "(?P<value>"),
+        ("learned = '('", "not a regular expression"),
+        ("restart = True", "did you mean restarts"),
+        ("restarts = 'acceptor'", "('acceptor',)"),
+        ("restarts = ('acceptors',)", "'acceptor'"),
+        ("lossy_links = 'no'", "True or False"),
+        ("waived = ('agreement',)", "catch-up, progress"),
+        ("promised = '(?P<ballot>.)'", "needs the votes"),
+        ("accepted = '(?P<ballot>.) (?P<value>.)'", "single_decree"),
+        ("def submit(self, value): ...", "submit(self, value, node, cluster)"),
+        ("def submit(self, value, node, cluster): ...", "client_roles"),
+        ("def digest(self, node, cluster): ...", "no effect"),
+    ],
+)
+def test_mistake_is_refused(line, advice):
+    with pytest.raises(UserError) as raised:
+        plan_with(line)
+    assert advice in str(raised.value)
+
+
+def test_stored_plan_names_its_nodes_by_role():
+    plan = decode_plan(encode_plan(plan_with("", nodes=4)))
+    assert [name for name, _ in members(plan.cluster)] == ["acceptor1", "acceptor2", "proposer1", "proposer2"]
+
+
+def test_reliable_links_lose_and_repeat_nothing():
+    lossy = {"drop", "partition", "duplicate"}
+    assert not lossy.isdisjoint(fault.kind for fault in plan_with("").faults)
+    assert lossy.isdisjoint(fault.kind for fault in plan_with("lossy_links = False").faults)
