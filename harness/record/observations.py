@@ -37,6 +37,8 @@ class Watch(NamedTuple):
     """The numbers of the observations at which to take stacks. The replay ends after the last."""
     until_ns: int | None = None
     """When the replay may end, without a verdict."""
+    receipts: bool = False
+    """Also observe pipes and Unix sockets, and which process reads each message."""
 
 
 class Observation(msgspec.Struct, kw_only=True, tag=True, omit_defaults=True):
@@ -57,6 +59,7 @@ class Message(Observation):
     """The bytes of one send."""
 
     peer: str
+    """Empty for a pipe or a Unix socket."""
     connection: int
     """Equal for both directions of a TCP connection; 0 for UDP."""
     size: int
@@ -67,6 +70,10 @@ class Message(Observation):
     """All of its bytes, unless there are too many."""
     arrived_ns: int | None = None
     """When its last byte reached a socket of the peer. The reader fills this in."""
+    pid: int = 0
+    """The sending process; 0 if it is unknown."""
+    queued_for_ns: int = 0
+    """How long before this write to a pipe its thread was woken, as a Queue's feeder is by ``put``."""
 
 
 class ServiceRequest(Observation):
@@ -82,6 +89,13 @@ class ServiceRequest(Observation):
 
 class Arrival(Observation):
     message: int
+
+
+class Receipt(Observation):
+    """A process reads a message."""
+
+    message: int
+    pid: int
 
 
 Operation = Literal["write", "sync", "truncate", "create", "remove", "rename", "read"]
@@ -203,7 +217,7 @@ class Waits(Observation):
 
 Observed = (
     Lifecycle | Message | Arrival | FileCall | SyncEnd | FailedCall | FileUndone | FileCorrupted | CopyChange | Waits
-    | Secrets | ServiceRequest
+    | Secrets | ServiceRequest | Receipt
 )  # fmt: skip
 
 

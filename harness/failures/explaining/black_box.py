@@ -21,6 +21,7 @@ from harness.failures.explaining.clues import Clue, Clues
 from harness.failures.explaining.counters import add_forgotten_counter
 from harness.failures.explaining.crashes import add_crash
 from harness.failures.explaining.differences import describe_differences
+from harness.failures.explaining.disputes.account import Account
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.explain import MAX_LINES, Progress
 from harness.failures.explaining.fault_lines import FaultLines
@@ -136,8 +137,10 @@ def _why_different(plan: Plan, run: Path, replay: Path) -> str:
 
 def _unobserved(subject: Subject, replayer: Replayer, why: str) -> Explanation:
     """What the record alone shows."""
-    scene = Scene(subject, Evidence(()))
     roots = Clues(notes=[f"{why} These events come from the record alone."])
+    if subject.disputed_instance:
+        return _of_dispute(Account(subject, Evidence(())), Taken(), replayer, roots.notes)
+    scene = Scene(subject, Evidence(()))
     add_proof(subject, roots)
     add_states(subject, roots)
     clues = walk(scene, roots)
@@ -147,6 +150,10 @@ def _unobserved(subject: Subject, replayer: Replayer, why: str) -> Explanation:
 
 def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, notes: list[str]) -> Explanation:
     evidence = read_evidence(replay, subject)
+    if subject.disputed_instance:
+        account = Account(subject, evidence)
+        taken = take_stacks(subject, evidence, account.proposal_clues(), replay, replayer)
+        return _of_dispute(account, taken, replayer, notes)
     if _application_roles(subject.plan) and (drawn := SideBySide(subject, replay).draw()):
         return _with_requests(
             subject, drawn, take_stacks(subject, evidence, drawn.clues, replay, replayer), replayer, notes
@@ -183,6 +190,13 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
     events = [clue.event for clue in (*selection.shown, *selection.more)]
     sources = find_sources(replayer.plan, events, chain.from_iterable(taken.stacks.values()), roots.notes)
     return replace(_assemble(subject, roots, selection, replayer, exact=not notes), sources=sources)
+
+
+def _of_dispute(account: Account, taken: Taken, replayer: Replayer, why_inexact: list[str]) -> Explanation:
+    explanation = account.explanation(taken)
+    notes = [*why_inexact, *explanation.notes, *dict.fromkeys(taken.problems), *_settings_note(replayer.plan)]
+    sources = find_sources(replayer.plan, explanation.events, chain.from_iterable(taken.stacks.values()), notes)
+    return replace(explanation, notes=tuple(notes), exact=not why_inexact, replays=replayer.count, sources=sources)
 
 
 def _with_requests(subject: Subject, drawn: Drawn, taken: Taken, replayer: Replayer, notes: list[str]) -> Explanation:

@@ -16,6 +16,7 @@ from harness.record.observations import (
     Lifecycle,
     Message,
     Observed,
+    Receipt,
     Secrets,
     SyncEnd,
     Waits,
@@ -40,6 +41,7 @@ class Evidence:
     def __init__(self, observations: Iterable[Observed], zero_ns: int = 0, until_ns: int = 0) -> None:
         self.messages: deque[Message] = deque(maxlen=MAX_RECENT)
         self.file_calls: deque[FileCall] = deque(maxlen=MAX_RECENT)
+        self.receipts: deque[Receipt] = deque(maxlen=MAX_RECENT)
         self.carrying: list[Message] = []
         """The first messages that contain a followed value."""
         self.copy_changes: deque[tuple[CopyChange, FileCall | None]] = deque(maxlen=MAX_SPECIAL)
@@ -82,6 +84,8 @@ class Evidence:
         match observation:
             case Message():
                 self._add_message(observation)
+            case Receipt():
+                self.receipts.append(observation)
             case FileCall():
                 self.file_calls.append(observation)
                 self._count_content(observation)

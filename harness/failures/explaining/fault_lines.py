@@ -39,9 +39,9 @@ class FaultLines:
                 self._errors[row.fault] = str(error)
 
     def clues(self, weighted: Iterable[Suspect]) -> list[Clue]:
-        return [Clue(min(one.weight, CERTAIN), self._event(one.fault), likeness=str(one.fault)) for one in weighted]
+        return [Clue(min(one.weight, CERTAIN), self.event(one.fault), likeness=str(one.fault)) for one in weighted]
 
-    def _event(self, fault: InjectedFault) -> Event:
+    def event(self, fault: InjectedFault) -> Event:
         subject = self._subject
         text = str(fault)
         length = self._length(fault)

@@ -51,7 +51,7 @@ class Payloads:
         self._values: dict[int, list[Any] | None] = {}
         self._kinds: dict[int, str] = {}
 
-    def _decoded(self, payload: Payload) -> list[Any] | None:
+    def decoded(self, payload: Payload) -> list[Any] | None:
         if payload.number not in self._values:
             self._values[payload.number] = decode(payload.content)
         return self._values[payload.number]
@@ -87,7 +87,7 @@ class Payloads:
         return f"{text[:limit]}…" if text and is_cut else text
 
     def _rendered(self, payload: Payload, limit: int) -> str:
-        values = self._decoded(payload)
+        values = self.decoded(payload)
         if values is None:
             return ""
         text = self._render(values, limit)
@@ -98,9 +98,12 @@ class Payloads:
     def _render(self, values: list[Any], limit: int) -> str:
         return render(values, self._evidence.mask, limit, self._wanted)
 
+    def is_public(self, word: str) -> bool:
+        return self._evidence.mask.text(word) == word
+
     def kind(self, message: Message) -> str:
         if message.number not in self._kinds:
-            values = self._decoded(message)
+            values = self.decoded(message)
             kind = kind_of_values(values) if values else kind_of_bytes(message.content or message.preview)
             self._kinds[message.number] = shape(self._evidence.headings.get(message.number, "")) + kind
         return self._kinds[message.number]
@@ -108,24 +111,24 @@ class Payloads:
     def kinds(self, message: Message) -> set[str]:
         """The kind of each message in this send, which may hold several."""
         heading = shape(self._evidence.headings.get(message.number, ""))
-        return {self.kind(message), *(heading + kind for kind in kinds_of_records(self._decoded(message) or ()))}
+        return {self.kind(message), *(heading + kind for kind in kinds_of_records(self.decoded(message) or ()))}
 
     def numbers(self, payload: Payload) -> set[int]:
-        values = self._decoded(payload)
+        values = self.decoded(payload)
         if values is None:
             return numbers_in(self.readable(payload, QUOTED_CHARACTERS))
         return {leaf for leaf in leaves(values) if isinstance(leaf, int)}
 
     def identifiers(self, message: Message) -> set[str | bytes]:
         """The fields that may name a request: single words that are long, and have a digit."""
-        texts = (leaf for leaf in leaves(self._decoded(message)) if not isinstance(leaf, int))
+        texts = (leaf for leaf in leaves(self.decoded(message)) if not isinstance(leaf, int))
         return {
             text for text in texts if _is_identifier(text if isinstance(text, bytes) else text.encode(errors="replace"))
         }
 
     def counters(self, message: Message) -> set[tuple[object, int]]:
         """The outermost fields that hold a number, by name. One of them may number the requests."""
-        records = (value for value in self._decoded(message) or () if isinstance(value, dict))
+        records = (value for value in self.decoded(message) or () if isinstance(value, dict))
         return {(name, value) for record in records for name, value in record.items() if type(value) is int and value}
 
     def is_routine(self, message: Message) -> bool:

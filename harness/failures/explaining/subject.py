@@ -15,9 +15,11 @@ from harness.checkers.recording import Op, Recording
 from harness.failures.explaining.differences import Difference, differences_in
 from harness.failures.explaining.digests import Digests, digests_until
 from harness.findings.symptoms import CRASH, OUTAGE, failures_in, is_similar
+from harness.plugins.registry import plugin_for
 from harness.record.observations import Moment, Watch
 from harness.record.results import Results, Violation, leading_violation, read_results
 from harness.record.rows import RecordedRun
+from harness.systems import consensus
 from harness.workloads.specified.calls import is_call
 from nemesis.plan import MILLISECOND, SECOND, Plan, load_plan
 from nemesis.reproducer import Symptom
@@ -59,6 +61,13 @@ class Subject:
     @property
     def is_outage(self) -> bool:
         return self.symptom.kind == OUTAGE
+
+    @property
+    def disputed_instance(self) -> str:
+        """The instance in which a ``Consensus`` system has broken a rule of safety, or ""."""
+        is_consensus = plugin_for(self.plan).name == consensus.PLUGIN
+        is_safety_rule = self.violation.rule.startswith(("agreement/", "vote/", "decision/", "validity/"))
+        return str(self.violation.details.get("instance", "")) if is_consensus and is_safety_rule else ""
 
     @cached_property
     def proof(self) -> list[dict[str, Any]]:
@@ -246,7 +255,7 @@ class Subject:
         times_ns = (self.healthy_ns, self.stuck_ns) if self.is_outage else ()
         moments = tuple(Moment(node, self.zero_ns + time_ns) for time_ns in times_ns for node in self.run.nodes)
         disk = Moment(self.nodes[0], self.zero_ns + self.until_ns) if self.is_crash and self.nodes else None
-        return Watch(tuple(self.values | self.blamed_values), moments, disk)
+        return Watch(tuple(self.values | self.blamed_values), moments, disk, receipts=bool(self.disputed_instance))
 
 
 def subject_of(directory: Path, symptom: Symptom | None = None) -> Subject | None:

@@ -51,6 +51,8 @@ class Datagram(NamedTuple):
     interface: int
     arrived_ns: int
     data: bytes
+    observed: int
+    """Its number in an observed replay."""
 
 
 class UdpSocket(InetSocket):
@@ -249,7 +251,7 @@ class UdpSocket(InetSocket):
         with_room = [sock for sock in receivers if isinstance(sock, UdpSocket) and sock._has_room()]
         for sock in with_room:
             sock._queued_bytes += len(data) + OVERHEAD_BYTES
-            sock.put(Datagram(self, source, ip, interface, target.wall(), data))
+            sock.put(Datagram(self, source, ip, interface, target.wall(), data, observed))
         if with_room and target.observer is not None:
             target.observer.arrived(observed)
 
@@ -288,6 +290,8 @@ class UdpSocket(InetSocket):
         if not flags & PEEK:
             self._queued_bytes -= len(self.items.popleft().data) + OVERHEAD_BYTES
             self.update_readiness(thread, fd)
+            if self.machine.observer is not None:
+                self.machine.observer.read_datagram(thread, datagram.observed)
         size = thread.scatter(spans, datagram.data)
         self.write_address(thread, name, size_at, datagram.source)
         if header:

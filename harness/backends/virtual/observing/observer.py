@@ -18,6 +18,7 @@ from harness.backends.virtual.network.tcp import TcpSocket
 from harness.backends.virtual.observing.files import FileObserver
 from harness.backends.virtual.observing.log import ObservationLog, values_of
 from harness.backends.virtual.observing.pending import waits_of
+from harness.backends.virtual.observing.receipts import Inbox, Receipts
 from harness.backends.virtual.observing.values import value_words
 from harness.record.observations import (
     DISK_AT_START,
@@ -27,6 +28,7 @@ from harness.record.observations import (
     Lifecycle,
     Message,
     Observation,
+    Receipt,
 )
 from harness.redaction.masking import CONTEXT_BYTES
 
@@ -46,7 +48,7 @@ class _Stream:
 
     connection: int
     sent_bytes: int = 0
-    arrived_bytes: int = 0
+    inbox: Inbox = field(default_factory=Inbox)
     in_flight: deque[tuple[int, int]] = field(default_factory=deque)
     """For each message: the offset at which it ends, and its number."""
     tail: bytes = b""
@@ -63,6 +65,7 @@ class Observer:
         self._log = log
         self._last_return_ns: dict[int, int] = {}
         self.files = FileObserver(machine.name, machine.disk.volume, log) if machine.disk else None
+        self._receipts = Receipts(machine.name, log, _inbox_of) if log.watch.receipts and machine.is_node else None
         for node, time_ns in log.watch.moments:
             if node == machine.name:
                 machine.scheduler.at(time_ns, self._record_waits)
@@ -73,6 +76,7 @@ class Observer:
         """``thread`` is None if the send was deferred, so that the thread has gone on since."""
         stream = _stream_of(sock)
         message = self._message(sock.target, stream.connection, data, stream.tail)
+        message.pid = thread.process.pid if thread else 0
         tail_bytes = max(self._log.finder.longest_bytes, CONTEXT_BYTES)
         stream.tail = (stream.tail + data[-tail_bytes:])[-tail_bytes:]
         stream.sent_bytes += len(data)
@@ -80,14 +84,22 @@ class Observer:
 
     def received(self, sender: TcpSocket, size: int) -> None:
         stream = _stream_of(sender)
-        stream.arrived_bytes += size
-        while stream.in_flight and stream.in_flight[0][0] <= stream.arrived_bytes:
-            _, number = stream.in_flight.popleft()
+        stream.inbox.arrived_bytes += size
+        while stream.in_flight and stream.in_flight[0][0] <= stream.inbox.arrived_bytes:
+            end, number = stream.in_flight.popleft()
             self.arrived(number)
+            if self._receipts is not None:
+                stream.inbox.messages.append((end, number))
 
     def sent_datagram(self, thread: Thread, target: Machine, data: bytes) -> int:
         """Returns the number to pass to the receiver's ``arrived``."""
-        return self._log.add(self._machine.name, self._message(target, 0, data, b""), thread)
+        message = self._message(target, 0, data, b"")
+        message.pid = thread.process.pid
+        return self._log.add(self._machine.name, message, thread)
+
+    def read_datagram(self, thread: Thread, number: int) -> None:
+        if self._receipts is not None:
+            self._log.add(self._machine.name, Receipt(number, thread.process.pid))
 
     def add(self, observation: Observation, thread: Thread | None) -> None:
         self._log.add(self._machine.name, observation, thread)
@@ -127,6 +139,8 @@ class Observer:
         """The kernel may still have to execute the call; see ``calls/table.py``."""
         self._last_return_ns[thread.tid] = self._machine.scheduler.now
         self._log.stops.call_returns(thread, arguments)
+        if self._receipts is not None:
+            self._receipts.call_returns(thread, arguments, result)
         name = NAMES.get(thread.syscall, "")
         if self.files is None or not (name == "read" or result in _DISK_ERRORS):
             return
@@ -184,6 +198,10 @@ def _write_offset(thread: Thread, name: str, arguments: Sequence[int], file: Dis
     if name.startswith("pwrite") and arguments[3] >= 0:
         return arguments[3]
     return os.lseek(file.own_fd, 0, os.SEEK_CUR)
+
+
+def _inbox_of(receiver: TcpSocket) -> Inbox:
+    return _stream_of(receiver.peer).inbox if receiver.peer else Inbox()
 
 
 def _stream_of(sock: TcpSocket) -> _Stream:

@@ -51,7 +51,9 @@ def decode_named(data: bytes) -> list[Any] | None:
     data = _decompressed(data)
     if (documents := _attempt(_json_values, data)) is not None:
         return documents
-    readings = (_attempt(read, data) for read in (_msgpack_values, _cbor_values, _pickle_values))
+    if pickled := _attempt(_pickle_values, data):  # its opcodes leave no doubt, even without names
+        return pickled
+    readings = (_attempt(read, data) for read in (_msgpack_values, _cbor_values))
     return _only([values for values in readings if values and _is_named(values)])
 
 

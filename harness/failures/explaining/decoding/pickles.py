@@ -1,6 +1,6 @@
 """Reads the plain data in a pickle. Unlike ``pickle.loads``, it imports nothing and calls nothing.
 
-A call that the pickle asks for appears as a list of the function's name and its arguments.
+A call that the pickle asks for appears as a ``Call``.
 """
 
 import pickletools
@@ -12,13 +12,16 @@ _CONSTANTS = {"NONE": None, "NEWTRUE": True, "NEWFALSE": False}
 _LITERALS = {
     *("BININT", "BININT1", "BININT2", "LONG1", "BINFLOAT"),
     *("BINUNICODE", "SHORT_BINUNICODE", "BINSTRING", "SHORT_BINSTRING", "BINBYTES", "SHORT_BINBYTES"),
-    "GLOBAL",
 }
 _GATHERED = {"EMPTY_TUPLE": 0, "EMPTY_LIST": 0, "EMPTY_SET": 0, "TUPLE1": 1, "TUPLE2": 2, "TUPLE3": 3}
-_GATHERED |= {"REDUCE": 2, "NEWOBJ": 2, "BUILD": 2}
 """Opcode -> how many values it takes from the stack. They become a list."""
+_MAX_REPEATED_ITEMS = 3
 _REPEATED = "…"
 """In place of a second reference to a container. Following those could take exponential time."""
+
+
+class Call(list[Any]):
+    """The name of a class or function, its arguments, and the state of the new object."""
 
 
 def read_pickle(data: bytes) -> Any:
@@ -37,6 +40,14 @@ def read_pickle(data: bytes) -> Any:
     raise ValueError("data after the pickle")
 
 
+def _repeated(value: Any) -> Any:
+    """What a second reference to the value shows. A short tuple of plain values, such as a ballot, is harmless."""
+    if not isinstance(value, dict | list):
+        return value
+    is_short_tuple = type(value) is list and 0 < len(value) <= _MAX_REPEATED_ITEMS
+    return tuple(value) if is_short_tuple and all(isinstance(item, int | str) for item in value) else _REPEATED
+
+
 class _Reader:
     def __init__(self) -> None:
         self.stack: list[Any] = []
@@ -48,12 +59,14 @@ class _Reader:
             self.stack.append(_CONSTANTS[opcode])
         elif opcode in _LITERALS:
             self.stack.append(argument)
+        elif opcode == "GLOBAL":
+            self.stack.append(argument.rpartition(" ")[2])
         elif opcode in _GATHERED:
             self.stack.append(self._take(_GATHERED[opcode]))
         elif opcode in ("BINPUT", "LONG_BINPUT", "MEMOIZE"):
             value = self.stack[-1]
             index = len(self._memo) if argument is None else argument
-            self._memo[index] = _REPEATED if isinstance(value, dict | list) else value
+            self._memo[index] = _repeated(value)
         elif opcode in ("BINGET", "LONG_BINGET"):
             self.stack.append(self._memo[argument])
         elif opcode == "MARK":
@@ -68,7 +81,14 @@ class _Reader:
             case "TUPLE" | "FROZENSET":
                 self.stack.append(self._take_marked())
             case "STACK_GLOBAL":
-                self.stack.append(" ".join(self._take(2)))
+                _module, name = self._take(2)
+                self.stack.append(name)
+            case "REDUCE" | "NEWOBJ":
+                name, arguments = self._take(2)
+                self.stack.append(Call([name, *arguments]))
+            case "BUILD":
+                state = self.stack.pop()
+                self.stack[-1].append(state)
             case "APPEND" | "APPENDS" | "ADDITEMS":
                 items = self._take(1) if opcode == "APPEND" else self._take_marked()
                 self.stack[-1].extend(items)

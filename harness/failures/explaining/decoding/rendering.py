@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from harness.failures.explaining.decoding.formats import MAX_DEPTH, Tagged, decode_named, is_printable
 from harness.failures.explaining.decoding.framing import Marker
+from harness.failures.explaining.decoding.pickles import Call
 from harness.redaction.credentials import can_be_secret, is_secret_name, looks_random
 from harness.redaction.masking import Mask, placeholder_for
 
@@ -87,6 +88,8 @@ class _Renderer:
             case dict():
                 is_too_deep = depth >= self._detail.depth and not _is_small(value)
                 return "{" + self._hint(value) + "}" if is_too_deep else self._map(value, depth + 1)
+            case Call([str(name), *arguments]):
+                return f"{self._text(name, MAX_DEPTH)}({self._list(arguments, depth + 1)[1:-1]})"
             case list() | tuple():
                 return self._list(value, depth + 1)
             case str():
