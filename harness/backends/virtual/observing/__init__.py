@@ -4,6 +4,7 @@ A search has no observer: ``Machine.observer`` is None then.
 
     log.py       numbers and stores the observations (``harness/record/observations.py``)
     observer.py  one machine's messages, starts and failed calls
+    receipts.py  its pipes, and which of its processes reads each message
     files.py     its file operations, and what a power cut undoes
     copies.py    the copies of the followed values on its disk
     values.py    finds those values in bytes

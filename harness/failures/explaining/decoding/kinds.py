@@ -6,13 +6,15 @@ from itertools import islice
 from typing import Any
 
 from harness.failures.explaining.decoding.formats import is_printable
+from harness.failures.explaining.decoding.pickles import Call
 
 MAX_FIELDS = 16
 ENVELOPE_FIELDS = 4
 """A map of at most this many fields may only wrap the real message."""
 MAX_TYPE_NUMBER = 64
 OPENING_WORDS = 2
-_WORD = re.compile(r"[A-Za-z_-]{1,24}")
+_WORD = re.compile(r"[A-Za-z_-]{1,24}|[A-Za-z_]{0,8}[12][ABab]")
+"""A type has no digit, unless it is a phase of Paxos, such as 2a."""
 _VARIABLE = re.compile(r"\w*\d\w*|[^ -~]+", re.ASCII)
 
 
@@ -55,15 +57,24 @@ def kind_of_bytes(data: bytes) -> str:
 
 def _features(record: dict[Any, Any] | list[Any], depth: int) -> Iterator[str]:
     fields = record.items() if isinstance(record, dict) else enumerate(record)
+    may_be_envelope = depth > 1 and len(record) <= ENVELOPE_FIELDS
     for position, (name, value) in enumerate(islice(fields, MAX_FIELDS)):
         label = str(name) if isinstance(name, int) else shape(str(name)[:40])
         is_type_number = not position and isinstance(name, int) and isinstance(value, int) and value < MAX_TYPE_NUMBER
         if isinstance(value, bool) or is_type_number or (isinstance(value, str) and _WORD.fullmatch(value)):
             yield f"{label}={value}"
-        elif isinstance(value, dict) and depth > 1 and len(record) <= ENVELOPE_FIELDS:
+        elif may_be_envelope and type(record) is list and _has_type(value):
+            inner_depth = depth if isinstance(value, Call) else 1  # an object's fields lie one level deeper
+            yield f"{label}({' '.join(_features(value, inner_depth))})"
+        elif may_be_envelope and isinstance(value, dict):
             yield f"{label}({' '.join(_features(value, depth - 1))})"
         else:
             yield label
+
+
+def _has_type(value: Any) -> bool:
+    """Whether it is a list that begins with a word, as the message in ``(sender, ("prepare", 3))`` does."""
+    return isinstance(value, list) and bool(value) and isinstance(value[0], str) and bool(_WORD.fullmatch(value[0]))
 
 
 def leaves(value: Any, depth: int = 4) -> Iterator[int | str | bytes]:

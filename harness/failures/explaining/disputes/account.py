@@ -57,9 +57,8 @@ class Account:
         summary = (*self._ballots(), *map(self._proposal_sentence, self._causes.proposals))
         agents = {name for event in shown for name in (event.node, event.peer) if name}
         proposers = {self._names[proposal.sender] for proposal in self._causes.all_proposals}
-        sentence = self._subject.violation.sentence
         return Explanation(
-            headline=sentence[:1].upper() + sentence[1:] if sentence.startswith("in ") else sentence,
+            headline=self._subject.violation.sentence.removesuffix(".") + ".",
             rule=self._subject.violation.rule,
             summary=summary,
             events=shown,
@@ -99,20 +98,23 @@ class Account:
         copies = (one for one in delivery.statement.deliveries if one.receiver == delivery.receiver)
         again = " again" if any(one.time_ns < delivery.time_ns for one in copies) else ""
         took_ns = delivery.time_ns - sent_ns(message)
-        late = f", {took_ns // MILLISECOND:,} ms late" if took_ns >= LATE_NS else ""
-        text = f"from {sender}{again}{late}{self._payloads.quoted(message)}"
-        text = f"{listed([str(one) for one in reactions])}, on this {text}" if reactions else f"got {text}"
+        late = f" ({took_ns // MILLISECOND:,} ms late)" if took_ns >= LATE_NS else ""
+        text = f"got {self._payloads.quoted(message).removeprefix(': ')} from {sender}{again}{late}"
+        if reactions:
+            text += f", and {listed([str(one) for one in reactions])}"
         receiver = self._names[delivery.receiver]
         data = self._payloads.unfolded(message)
         return Event(delivery.time_ns, receiver, text, peer=sender, sent_ns=sent_ns(message), data=data)
 
     def _proposal_event(self, proposal: Statement, with_stack: Event) -> Event:
-        addressees = [self._names[agent] for agent in proposal.addressees]
+        text = f"sent {self._values(proposal)}"
+        if proposal.addressees and not self._dispute.is_one_program:
+            text += f" to {listed([agent.node for agent in proposal.addressees])}"
         return replace(
             with_stack,
             time_ns=proposal.time_ns,
             node=self._names[proposal.sender],
-            text=f"sent {self._values(proposal)}" + (f" to {listed(addressees)}" if addressees else ""),
+            text=text,
             data=self._payloads.unfolded(proposal.message),
             is_key=bool(self._rivals_known_to(proposal)),
         )

@@ -84,8 +84,11 @@ class Causes:
     def all_proposals(self) -> list[Statement]:
         """The first broadcast that has a value, and all messages like it."""
         with_value = [one for one in self.statements if self.values_in(one)]
-        first = next((one for one in with_value if len(one.copies) > 1), None) or next(iter(with_value), None)
-        return [one for one in with_value if first and self._is_like(one, first)]
+        if not with_value:
+            return []
+        first = next((one for one in with_value if len(one.copies) > 1), with_value[0])
+        replies = [one for one in with_value if one.sender in first.addressees and len(one.copies) == 1]
+        return [one for one in with_value if self._is_like(one, first) and one not in replies]
 
     @cached_property
     def proposals(self) -> list[Statement]:

@@ -13,6 +13,8 @@ Steps 2 to 4 repeat while the plan has many faults or rarely fails.
 
 With a specification, a script of calls replaces the load as soon as it fails too (``scripting/``), and steps 2 to 4 then
 happen there. That is tried before and after step 1 if the plan has few faults, and in any case at the end.
+
+The plan of a ``Consensus`` has steps of its own (``noisy_plans.py``).
 """
 
 import itertools
@@ -27,6 +29,7 @@ from harness.failures.reproducing.shrinking.cells import cells_alone
 from harness.failures.reproducing.shrinking.excerpt import WARM_UP_NS
 from harness.failures.reproducing.shrinking.halving import halve
 from harness.failures.reproducing.shrinking.narrowing import narrow_interleavings
+from harness.failures.reproducing.shrinking.noisy_plans import is_consensus, reduce_noisy_plan, with_time_to_fail
 from harness.failures.reproducing.shrinking.refiner import GOOD_RATE, WORKABLE_RATE, Refiner
 from harness.failures.reproducing.shrinking.remover import Remover
 from harness.failures.reproducing.shrinking.rewrites import FEW_FAULTS
@@ -62,9 +65,13 @@ class BlackBoxTactics:
         return True
 
     def variation(self, plan: Plan, number: int) -> Plan:
-        return variation(plan, number, MILD)
+        varied = variation(plan, number, MILD)
+        return with_time_to_fail(varied) if is_consensus(plan) else varied
 
     def reduce(self, best: Best) -> None:
+        if is_consensus(best.plan):
+            reduce_noisy_plan(best)
+            return
         state = ShrinkState(best, deterministic=self.deterministic)
         calls = CallReducer(state)
         if best.plan.calls:  # the other steps would move the faults away from their calls
