@@ -43,7 +43,7 @@ disputes/ explains a ``Consensus`` system by the ballots and messages of one ins
 From the roots to the lines:
 
     clues.py      a candidate line, and its weight
-    walk.py       follows the dependences
+    walk.py       follows what events depend on (dependences.py), and what a node's state does (node_state.py)
     faults.py     the faults that have acted on those events; trials.py tests them in reruns
                   fault_lines.py describes them
     selection.py  folds repeats, and cuts off the rest
