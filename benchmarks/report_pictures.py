@@ -13,6 +13,7 @@ from benchmarks.chromium import Browser
 
 DOCS = ROOT / "docs"
 WIDTH = 1100
+WIDE = 1400
 MARGIN = 20
 STALE_READ = {
     "duration": "6s",
@@ -20,6 +21,22 @@ STALE_READ = {
     "faults": [{"kind": "partition", "target": "leader", "at": "2s", "duration": "3s"}],
 }
 DEAD_STREAM = ROOT / "benchmarks/hunt/etcd-dead-stream/plan.json"
+OWN_PAXOS = ROOT / "harness/examples/own_paxos"
+IGNORES_VOTES = ("max(votes)[1] if votes else self.pending[0]", "self.pending[0]")
+SEPARATED_LEARNERS = {
+    "duration": "1s",
+    "workload": {"rate": 10, "operations": 2, "warms_up": False},
+    "faults": [
+        {"kind": "drop", "target": target, "at": "0s", "duration": "1s", "params": {"peer": peer, "probability": 1}}
+        for target, peer in (("agent:learner1", "proposer2"), ("agent:learner2", "proposer1"))
+    ],
+}
+EXPLANATION_BOX = """(() => {
+    const cause = document.querySelector("#cause");
+    const top = cause.parentElement.getBoundingClientRect().top + 20;
+    const trail = cause.querySelector(".trail").getBoundingClientRect();
+    return {x: trail.left + scrollX, y: top + scrollY, width: trail.width, height: trail.bottom - top + 18};
+})()"""
 COUNTEREXAMPLE_BOX = """(() => {
     const title = document.querySelector("#counterexample h3").getBoundingClientRect();
     const caption = document.querySelector("#counterexample .stepper").previousElementSibling;
@@ -38,11 +55,23 @@ def failed_run(store: Path, plan: Path, *options: str) -> Path:
     return store / "latest"
 
 
-def counterexample_picture(report: Path, profile: Path) -> bytes:
+def disagreement_picture(scratch: Path) -> bytes:
+    """The explanation for the example Paxos, if its proposers ignore the votes in their promises."""
+    folder = Path(shutil.copytree(OWN_PAXOS, scratch / "own_paxos"))
+    agents = folder / "agents.py"
+    agents.write_text(agents.read_text(encoding="utf-8").replace(*IGNORES_VOTES), encoding="utf-8")
+    plan = folder / "plan.json"
+    plan.write_text(json.dumps(SEPARATED_LEARNERS), encoding="utf-8")
+    run = failed_run(folder / "store", plan, f"--system={folder / 'my_paxos.py'}", "--seed=1")
+    subprocess.run([sys.executable, "-m", "harness", "explain", run], capture_output=True, check=True)
+    return picture_of(run / "report.html", EXPLANATION_BOX, folder / "profile", WIDE)
+
+
+def picture_of(report: Path, find_box: str, profile: Path, width: int = WIDTH) -> bytes:
     browser = Browser("chromium", profile)
     try:
-        browser.open(report, width=WIDTH)
-        box = browser.run(COUNTEREXAMPLE_BOX)
+        browser.open(report, width=width)
+        box = browser.run(find_box)
         clip = {
             "x": box["x"] - MARGIN,
             "y": box["y"] - MARGIN // 2,
@@ -61,7 +90,8 @@ def main() -> None:
         plan = scratch / "plan.json"
         plan.write_text(json.dumps(STALE_READ), encoding="utf-8")
         run = failed_run(scratch / "raft", plan, "--system=raft_kv --bug read-without-quorum", "--seed=1")
-        (DOCS / "failure.png").write_bytes(counterexample_picture(run / "report.html", scratch / "profile"))
+        (DOCS / "failure.png").write_bytes(picture_of(run / "report.html", COUNTEREXAMPLE_BOX, scratch / "profile"))
+        (DOCS / "disagreement.png").write_bytes(disagreement_picture(scratch))
 
         run = failed_run(scratch / "etcd", DEAD_STREAM, "--system=etcd", "--set=recovery=prompt")
         shutil.copyfile(run / "timeline.png", DEAD_STREAM.with_name("timeline.png"))

@@ -53,7 +53,13 @@ class Causes:
         return self._conversation.trigger(self._conversation.printer_of(one), one.step.time_ns)
 
     def grounds_of(self, statement: Statement) -> list[Delivery]:
-        return self._grounds(statement.sender, statement.time_ns)
+        """A reply rests on its request alone. Before a proposal, even a message of another kind may be a promise."""
+        grounds = self._grounds(statement.sender, statement.time_ns)
+        if not grounds or statement in self.all_proposals:
+            return grounds
+        latest = grounds[0].statement
+        is_reply = statement.addressees == [latest.sender] or latest in self.all_proposals
+        return grounds[:1] if is_reply else [one for one in grounds if self._is_like(one.statement, latest)]
 
     def _grounds(self, agent: Agent, time_ns: int) -> list[Delivery]:
         """The latest comes first."""
@@ -82,13 +88,16 @@ class Causes:
 
     @cached_property
     def all_proposals(self) -> list[Statement]:
-        """The first broadcast that has a value, and all messages like it."""
-        with_value = [one for one in self.statements if self.values_in(one)]
-        if not with_value:
-            return []
-        first = next((one for one in with_value if len(one.copies) > 1), with_value[0])
-        replies = [one for one in with_value if one.sender in first.addressees and len(one.copies) == 1]
-        return [one for one in with_value if self._is_like(one, first) and one not in replies]
+        """The first broadcast of each value, and the later messages like it."""
+        found = set()
+        for value in self._dispute.values:
+            with_value = [one for one in self.statements if value in self.values_in(one)]
+            if not with_value:
+                continue
+            first = next((one for one in with_value if len(one.copies) > 1), with_value[0])
+            replies = [one for one in with_value if one.sender in first.addressees and len(one.copies) == 1]
+            found |= {first, *(one for one in with_value if self._is_like(one, first) and one not in replies)}
+        return sorted(found, key=lambda one: one.time_ns)
 
     @cached_property
     def proposals(self) -> list[Statement]:
@@ -121,26 +130,28 @@ class Causes:
             statement = self._first_telling(delivery.statement)
             if statement in self.all_proposals:
                 steps_left = 1 + STEPS_OF_PHASE_ONE
-            grounds = self.grounds_of(statement)
-            is_reaction = grounds and statement.time_ns - grounds[0].time_ns <= REACTION_NS
-            if is_reaction or self.values_in(statement) or self._dispute.is_one_program:  # there, senders are held
-                queue += [(ground, steps_left - 1) for ground in grounds]
+            if self._is_reaction(statement) or self.values_in(statement):
+                queue += [(ground, steps_left - 1) for ground in self.grounds_of(statement)]
         return list(found)
+
+    def _is_reaction(self, statement: Statement) -> bool:
+        """Within one program, a fault may hold the sender between its grounds and its message."""
+        grounds = self.grounds_of(statement)
+        return bool(grounds) and (self._dispute.is_one_program or statement.time_ns - grounds[0].time_ns <= REACTION_NS)
 
     def _grounds_of_print(self, one: Print) -> list[Delivery]:
         trigger = self.trigger_of(one)
         if trigger and one.verb != "learned":
             return [trigger]
         grounds = self._grounds(self._conversation.printer_of(one), one.step.time_ns)
-        if trigger and (not grounds or one.step.value in self.values_in(trigger.statement)):
-            return [trigger, *grounds]
+        if trigger and trigger not in grounds and (not grounds or one.step.value in self.values_in(trigger.statement)):
+            return [trigger]
         return grounds
 
     def _first_telling(self, statement: Statement) -> Statement:
         """A message that helps a learner catch up repeats what its sender has known since an earlier one."""
         values = self.values_in(statement)
-        grounds = self.grounds_of(statement)
-        is_new = statement in self.statements and any(self.values_in(ground.statement) for ground in grounds)
+        is_new = statement in self.statements and self._is_reaction(statement)
         if not values or is_new or statement in self.all_proposals:
             return statement
         earlier = (one for one in self.statements if one.sender == statement.sender and one.time_ns < statement.time_ns)

@@ -1,0 +1,81 @@
+"""The explanation of a disputed instance, and the shrinking before it."""
+
+import json
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+
+import harness
+from harness.failures.reproducing.recorded_runner import RecordedRunner
+from harness.failures.reproducing.shrinking.runs import ShrinkRuns
+from harness.failures.reproducing.shrinking.shrinker import Shrinker
+from nemesis.plan import SECOND, load_plan
+from reports.explanation import explanation_text
+from tests.harness.failures.explaining.recording import record
+
+pytestmark = pytest.mark.slow
+nightly = pytest.mark.nightly
+PROGRAM = Path(__file__).with_name("forgetful_paxos.py")
+SYSTEM = r"""
+import sys
+from harness import Consensus
+
+class Forgetful(Consensus):
+    nodes = 1
+    learned = r"(?P<agent>\w+) learned (?P<instance>\d+) (?P<value>.*)"
+
+    def command(self, node, cluster):
+        return [sys.executable, "-S", *{arguments!r}]
+"""
+VOTES = r"""
+    acceptors = 3
+    promised = r"(?P<agent>\w+) promised (?P<instance>\d+) (?P<ballot>\d+)"
+    accepted = r"(?P<agent>\w+) accepted (?P<instance>\d+) (?P<ballot>\d+) (?P<value>.*)"
+"""
+NOISE = {"kind": "reorder", "target": "all", "at_ns": 0, "duration_ns": -1, "params": {"way": "within"}}
+
+
+def failed_run(folder, transport, encoding, attributes="", faults=(NOISE,)):
+    arguments = [shutil.copy(PROGRAM, folder), transport, encoding]
+    (folder / "system.py").write_text(SYSTEM.format(arguments=arguments) + attributes)
+    (folder / "plan.json").write_text(json.dumps({"duration": "10s", "faults": faults}))
+    return record(str(folder / "system.py"), folder / "store", plan=folder / "plan.json").directory
+
+
+@pytest.mark.parametrize(
+    ("transport", "encoding"),
+    [
+        ("queue", "pickle"),
+        ("udp", "text"),
+        pytest.param("tcp", "json", marks=nightly),
+        pytest.param("unix", "pickle", marks=nightly),
+    ],
+)
+def test_ignored_promises_are_shown_between_named_agents(tmp_path, transport, encoding):
+    explanation = harness.explain(failed_run(tmp_path, transport, encoding))
+    text = explanation_text(explanation)
+    assert explanation.exact, text
+    ignored = [event for event in explanation.events if event.is_key and event.peer]
+    assert {(event.peer, event.node) for event in ignored} == {(f"acceptor A{n}", "proposer P2") for n in "123"}, text
+    assert all("promise" in event.text and "v11" in event.text for event in ignored)
+    assert set(re.findall(r"\bv\d\d\b", text)) == {"v11", "v21"}, text
+    assert {"proposer P1", "learner L1", "learner L2"} < set(explanation.nodes)
+
+
+def test_ballots_are_shown_also_without_a_replay(tmp_path):
+    run = failed_run(tmp_path, "queue", "pickle", VOTES, faults=())
+    (tmp_path / PROGRAM.name).write_text("")
+    explanation = harness.explain(run)
+    assert not explanation.exact
+    first, second = explanation.summary
+    assert "Ballot 1" in first and "`v11`" in first and "Ballot 2" in second and "`v21`" in second
+    assert sum(event.text == "promised ballot 2" for event in explanation.events) == 3
+
+
+def test_shrinking_removes_needless_noise_and_ends_at_the_failure(tmp_path):
+    plan = load_plan(failed_run(tmp_path, "queue", "pickle") / "plan.json")
+    result = Shrinker(plan, 10, runs=ShrinkRuns(RecordedRunner("virtual"), scratch=tmp_path)).shrink()
+    assert (result.rule, result.plan.faults, result.minimal) == ("agreement/two-values", (), True)
+    assert result.plan.duration_ns < 2 * SECOND
