@@ -71,6 +71,7 @@ INNER_LAYERS = {
         {"disk", "network"},
         {"kernel"},
         {"messages"},
+        {"questions", "crash_images"},
     ),
 }
 """Package -> the layers of its parts, from the top down."""

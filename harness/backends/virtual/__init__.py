@@ -8,7 +8,7 @@ The modules in this folder run in the harness's process:
     backend.py      implements the backend contract, with process_faults.py, device_faults.py and traced_clients.py
     launcher.py     keeps a long-lived process that forks one tracer for each run
     remote.py       the tracer's methods that the harness may call
-    messages.py     what the two processes send each other
+    messages.py     what the two processes send each other, with questions.py and crash_images.py
     code_sites.py   chooses the source lines that get breakpoints
     preparer.py     initialises a trusted node's disk once, in a tracer of its own
     python_compiler.py  compiles the modules that Python programs import

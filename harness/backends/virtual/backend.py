@@ -29,24 +29,15 @@ from harness.backends.lines.own_code import OwnCode
 from harness.backends.logged_leader import LoggedLeader
 from harness.backends.probe.abilities import require_virtual_time
 from harness.backends.virtual.code_sites import CodeSites, forget_line_tables
+from harness.backends.virtual.crash_images import DiskImage, Situation
 from harness.backends.virtual.device_faults import NO_SUCH_FAULT, DeviceFaults, unsupported_kinds
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.backends.virtual.inspection import INSPECTION, Frozen, describe_frozen
-from harness.backends.virtual.messages import (
-    BOOT_NS,
-    FOLDERS,
-    PROCESS_ENDED,
-    SCRATCH,
-    DiskImage,
-    Ended,
-    Request,
-    Setup,
-    Situation,
-    Stop,
-)
+from harness.backends.virtual.messages import BOOT_NS, FOLDERS, PROCESS_ENDED, SCRATCH, Ended, Request, Setup
 from harness.backends.virtual.nodes import MachineControl, SavedNode
 from harness.backends.virtual.preparer import Preparer
 from harness.backends.virtual.process_faults import ProcessFaults
+from harness.backends.virtual.questions import Stop
 from harness.backends.virtual.stacks.loops import name_place
 from harness.backends.virtual.stacks.reader import StackReader
 from harness.backends.virtual.stacks.stack import Stacks

@@ -27,7 +27,7 @@ from harness.backends.lines.coverage import Coverage, ProgramCoverage, from_bits
 from harness.backends.lines.java.libraries import LibraryFinder, fingerprint
 from harness.backends.lines.own_code import OwnCode
 from harness.backends.lines.table import EMPTY, LineTable, site_error
-from harness.backends.virtual.messages import Binary, BreakpointOffsets, ClassProbes, CoverageHit, JavaClass
+from harness.backends.virtual.questions import Binary, BreakpointOffsets, ClassProbes, CoverageHit, JavaClass
 from harness.errors import UserError
 from nemesis.faults import Fault, Parameter
 from nemesis.faults.interleave import named_places

@@ -26,22 +26,24 @@ from harness.backends.restored_files import RESTORATION
 from harness.backends.virtual.kernel import x86_64
 from harness.backends.virtual.messages import (
     BOOT_NS,
-    Binary,
-    BreakpointOffsets,
-    ClassProbes,
     Descriptor,
-    JavaClass,
     LimitExceeded,
-    LoopingThread,
-    PythonModule,
     Reply,
     Request,
     Setup,
-    Stop,
     Unsupported,
     receive_descriptor,
 )
 from harness.backends.virtual.python_compiler import PythonCompiler
+from harness.backends.virtual.questions import (
+    Binary,
+    BreakpointOffsets,
+    ClassProbes,
+    JavaClass,
+    LoopingThread,
+    PythonModule,
+    Stop,
+)
 from harness.errors import Disturbed
 from harness.ipc import processor_time
 from harness.ipc.syscalls import pidfd_send_signal

@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness.backends.virtual.messages import ImageOrder
+from harness.backends.virtual.crash_images import ImageOrder
 from harness.campaigns.crash_images.job import CrashJob, CrashTest, Outcome, Reported
 from harness.campaigns.crash_images.shelf import NOTHING, Shelf
 from harness.campaigns.crash_images.source import Source

@@ -13,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.backends.virtual.code_sites import known_coverage
-from harness.backends.virtual.messages import ImageOrder
+from harness.backends.virtual.crash_images import ImageOrder
 from harness.campaigns.crash_images.source import Source, source_of
 from harness.campaigns.tasks import RunRow, Task, row_of
 from harness.errors import UserError

@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from harness.backends.virtual.messages import Situation
+from harness.backends.virtual.crash_images import Situation
 from harness.clients.resuming import EARLIER_HISTORY
 from harness.record.availability import READS
 from harness.record.log_lines import STAMP

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple, cast
 import msgspec
 from msgspec.structs import replace
 
-from harness.backends.virtual.messages import DiskImage, ImageOrder, Situation
+from harness.backends.virtual.crash_images import DiskImage, ImageOrder, Situation
 from harness.runs.crash_images.plans import Moment, Variant
 from harness.runs.crash_images.variants import REORDERING, variants_of
 from harness.runs.run import STEPPER, Run

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from harness.backends.disk_model.copies import VolumeCopy, digest_after_cut
 from harness.backends.memory import memory_directory
-from harness.backends.virtual.messages import Situation
+from harness.backends.virtual.crash_images import Situation
 from harness.runs.crash_images.plans import Moment, Variant, plan_for
 from nemesis.aim import FILE_WAYS
 from nemesis.disk_risks import SEND_UNSYNCED

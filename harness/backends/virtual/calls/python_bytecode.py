@@ -13,7 +13,7 @@ import struct
 from harness.backends.python_command import ROOT
 from harness.backends.virtual.calls.paths import resolved_path, tracer_path
 from harness.backends.virtual.kernel.tracee import Thread
-from harness.backends.virtual.messages import PythonModule
+from harness.backends.virtual.questions import PythonModule
 
 HIDDEN = b""
 MAX_SOURCE_BYTES = 16 << 20

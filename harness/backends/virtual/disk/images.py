@@ -4,9 +4,9 @@ import stat
 
 from harness.backends.disk_model import copies
 from harness.backends.disk_model.volume import Volume
+from harness.backends.virtual.crash_images import DiskImage
 from harness.backends.virtual.disk.node_disk import Disk
 from harness.backends.virtual.kernel.identity import Owner
-from harness.backends.virtual.messages import DiskImage
 from nemesis.port import Evidence
 
 

@@ -16,8 +16,8 @@ from itertools import islice
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.unsynced import SECTOR_BYTES
 from harness.backends.disk_model.volume import Volume
+from harness.backends.virtual.crash_images import Situation
 from harness.backends.virtual.disk.file_calls import FileCall
-from harness.backends.virtual.messages import Situation
 from nemesis.aim import AFTER, FILE_WAYS
 from nemesis.disk_risks import SEND_UNSYNCED
 from nemesis.file_names import shape_of

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from harness.backends.virtual.kernel.tracee import Process
 from harness.backends.virtual.kernel.x86_64 import BREAKPOINT, PAGE
-from harness.backends.virtual.messages import BreakpointOffsets
+from harness.backends.virtual.questions import BreakpointOffsets
 
 
 class Image:

@@ -9,7 +9,7 @@ from harness.backends.virtual.kernel.descriptors import Description
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.scheduler import Scheduler
 from harness.backends.virtual.kernel.tracee import Process, Thread, Waiting
-from harness.backends.virtual.messages import PythonModule
+from harness.backends.virtual.questions import PythonModule
 
 
 class RunnerInterface(Protocol):

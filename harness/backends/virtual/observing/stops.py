@@ -16,7 +16,8 @@ from harness.backends.virtual.kernel.scheduler import Scheduler
 from harness.backends.virtual.kernel.thread_state import states_of
 from harness.backends.virtual.kernel.tracee import Process, Thread, bit
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from harness.backends.virtual.messages import PROCESS_ENDED, ProcessState, Stop, ThreadState
+from harness.backends.virtual.messages import PROCESS_ENDED
+from harness.backends.virtual.questions import ProcessState, Stop, ThreadState
 from harness.backends.virtual.runtimes.java_agent import is_java_launcher
 
 DUMP_NS = 10**9

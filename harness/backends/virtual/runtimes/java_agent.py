@@ -21,7 +21,8 @@ from pathlib import Path
 from harness.backends.virtual.kernel.code_mappings import Image, Mapping, write_breakpoints
 from harness.backends.virtual.kernel.tracee import Process, Thread
 from harness.backends.virtual.kernel.x86_64 import ARGUMENTS, RESULT, STACK
-from harness.backends.virtual.messages import CLOCK, ClassProbes, JavaClass
+from harness.backends.virtual.messages import CLOCK
+from harness.backends.virtual.questions import ClassProbes, JavaClass
 from harness.backends.virtual.runtimes.record import JVM, LINE_PROBES, Runtime, Runtimes, executable
 
 CLASS_LOADS = 0x4A415601

@@ -10,7 +10,7 @@ from harness.backends.lines.go import main_names, package_of
 from harness.backends.lines.go_table import GoCall, GoTable
 from harness.backends.lines.own_code import OwnCode, is_generic, is_go_standard_library, is_in_go_project
 from harness.backends.virtual.kernel.x86_64 import FRAME_POINTER, INSTRUCTION
-from harness.backends.virtual.messages import ThreadState
+from harness.backends.virtual.questions import ThreadState
 from harness.backends.virtual.stacks.process import StoppedProcess
 from harness.backends.virtual.stacks.stack import MAX_DEPTH, Call, Stack, origin_of
 

@@ -3,7 +3,7 @@
 import re
 
 from harness.backends.lines.own_code import OwnCode
-from harness.backends.virtual.messages import ProcessState
+from harness.backends.virtual.questions import ProcessState
 from harness.backends.virtual.stacks.stack import MAX_DEPTH, Call, Stack, origin_of
 from harness.backends.virtual.stacks.tools import NoStacks
 

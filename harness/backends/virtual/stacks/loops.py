@@ -4,7 +4,7 @@ from collections.abc import Callable
 from posixpath import basename
 
 from harness.backends.virtual.kernel.x86_64 import INSTRUCTION, STACK
-from harness.backends.virtual.messages import LoopingThread, Stop
+from harness.backends.virtual.questions import LoopingThread, Stop
 from harness.backends.virtual.runtimes.record import printable
 from harness.backends.virtual.stacks.stack import Stacks, own_frames
 from harness.record.explanation import Frame

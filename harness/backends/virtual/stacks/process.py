@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 import psutil
 
-from harness.backends.virtual.messages import ThreadState
+from harness.backends.virtual.questions import ThreadState
 from harness.backends.virtual.runtimes.record import executable
 from harness.systems.containers.images.layers import resolve_in
 

@@ -7,7 +7,7 @@ from posixpath import basename
 from harness.backends.lines.elf import MALFORMED, Elf
 from harness.backends.lines.go_table import find_go_table, is_go
 from harness.backends.lines.own_code import OwnCode
-from harness.backends.virtual.messages import ProcessState, Stop
+from harness.backends.virtual.questions import ProcessState, Stop
 from harness.backends.virtual.stacks.go import GoProgram
 from harness.backends.virtual.stacks.jvm import jvm_stacks
 from harness.backends.virtual.stacks.native import NativeStacks

@@ -20,7 +20,7 @@ from harness.backends.virtual.kernel.code_mappings import Image, Mapping, write_
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.tracee import ALL_CHILDREN, SINGLESTEP, Process, Thread, Waiting, ptrace
 from harness.backends.virtual.kernel.x86_64 import ARGUMENTS, INSTRUCTION
-from harness.backends.virtual.messages import Binary, BreakpointOffsets, CoverageHit, SurveyHit
+from harness.backends.virtual.questions import Binary, BreakpointOffsets, CoverageHit, SurveyHit
 from harness.backends.virtual.runtimes.java_agent import PROBE_HIT, JavaAgent
 from harness.backends.virtual.runtimes.record import Runtimes
 

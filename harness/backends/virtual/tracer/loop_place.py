@@ -11,7 +11,7 @@ from contextlib import suppress
 from harness.backends.virtual.kernel.thread_state import states_of
 from harness.backends.virtual.kernel.tracee import ALL_CHILDREN, INTERRUPT, Thread, ptrace
 from harness.backends.virtual.kernel.x86_64 import CALL_NUMBER, INSTRUCTION, STACK
-from harness.backends.virtual.messages import CoverageHit, LoopingThread, ProcessState, ThreadState
+from harness.backends.virtual.questions import CoverageHit, LoopingThread, ProcessState, ThreadState
 from harness.backends.virtual.runtimes.java_agent import is_java_launcher
 from harness.backends.virtual.runtimes.record import printable
 from harness.backends.virtual.tracer import spinning

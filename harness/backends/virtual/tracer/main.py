@@ -25,19 +25,15 @@ from typing import Any, NoReturn
 
 from harness.backends.isolation.namespaces import die_with_parent, set_process_name, unshare_all
 from harness.backends.virtual.messages import (
-    Binary,
     Descriptor,
-    JavaClass,
     LimitExceeded,
-    LoopingThread,
-    PythonModule,
     Reply,
     Request,
     Setup,
-    Stop,
     Unsupported,
     receive_descriptor,
 )
+from harness.backends.virtual.questions import Binary, JavaClass, LoopingThread, PythonModule, Stop
 from harness.backends.virtual.runtimes.cpython import socket_module_patches
 from harness.backends.virtual.tracer.client_starter import ClientStarter
 from harness.backends.virtual.tracer.simulation import Simulation

@@ -21,6 +21,7 @@ from harness.backends.isolation.network import CLIENTS_ADDRESS
 from harness.backends.log_files import is_log_file
 from harness.backends.output import OutputLog, open_streams
 from harness.backends.virtual.calls.signals import send_signal
+from harness.backends.virtual.crash_images import Situation
 from harness.backends.virtual.disk.node_disk import Disk
 from harness.backends.virtual.kernel import outside_signals
 from harness.backends.virtual.kernel.call_log import CallLog
@@ -40,10 +41,8 @@ from harness.backends.virtual.messages import (
     Ended,
     LimitExceeded,
     Loop,
-    LoopingThread,
     Program,
     Setup,
-    Situation,
 )
 from harness.backends.virtual.network.links import Address, Network
 from harness.backends.virtual.observing.log import ObservationLog
@@ -52,6 +51,7 @@ from harness.backends.virtual.observing.previews import Previews
 from harness.backends.virtual.observing.stops import Stops
 from harness.backends.virtual.prepared.capture import Capture
 from harness.backends.virtual.prepared.contents import Entry, write_contents
+from harness.backends.virtual.questions import LoopingThread
 from harness.backends.virtual.requests.connections import Requests
 from harness.backends.virtual.runtimes.go_idle_threads import monitor_misses
 from harness.backends.virtual.tracer import faults, sandbox

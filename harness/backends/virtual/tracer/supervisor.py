@@ -33,7 +33,7 @@ from harness.backends.virtual.kernel.tracee import (
     ptrace_event,
 )
 from harness.backends.virtual.kernel.waiting import IGNORED_BY_DEFAULT
-from harness.backends.virtual.messages import PythonModule
+from harness.backends.virtual.questions import PythonModule
 from harness.backends.virtual.runtimes import go_runtime
 from harness.backends.virtual.runtimes.record import Runtimes
 from harness.backends.virtual.runtimes.shortcuts import SHORTCUT_HANDLERS

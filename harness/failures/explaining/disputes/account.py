@@ -52,8 +52,6 @@ class Account:
         shown, more = self._steps()
         for proposal, clue in zip(self._causes.proposals, self.proposal_clues(), strict=True):
             shown.append(self._proposal_event(proposal, taken.attach(clue).event))
-        shown = _in_order([*self._faults(shown), *shown])
-        more = _in_order([*more, *self._unread()])[-MAX_MORE_EVENTS:]
         summary = (*self._ballots(), *map(self._proposal_sentence, self._causes.proposals))
         agents = {name for event in shown for name in (event.node, event.peer) if name}
         proposers = {self._names[proposal.sender] for proposal in self._causes.all_proposals}
@@ -61,8 +59,8 @@ class Account:
             headline=self._subject.violation.sentence.removesuffix(".") + ".",
             rule=self._subject.violation.rule,
             summary=summary,
-            events=shown,
-            more_events=more,
+            events=_in_order([*self._faults(shown), *shown]),
+            more_events=_in_order([*more, *self._unread()])[-MAX_MORE_EVENTS:],
             nodes=tuple(sorted(agents, key=lambda name: (name not in proposers, name))),
             notes=tuple(self._notes()),
         )

@@ -7,8 +7,8 @@ import sys
 import pytest
 
 from harness.backends.virtual import python_compiler
-from harness.backends.virtual.messages import PythonModule
 from harness.backends.virtual.python_compiler import PythonCompiler
+from harness.backends.virtual.questions import PythonModule
 
 IMPORT = """
 import sys

@@ -1,6 +1,6 @@
 """The crash tests that wait in a campaign, and their order."""
 
-from harness.backends.virtual.messages import Situation
+from harness.backends.virtual.crash_images import Situation
 from harness.campaigns.crash_images.backlog import Backlog
 from harness.campaigns.crash_images.source import Source
 from harness.campaigns.memory import CampaignMemory

@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 import harness
-from harness.backends.virtual.messages import ImageOrder
+from harness.backends.virtual.crash_images import ImageOrder
 from harness.campaigns.crash_images import job as jobs
 from harness.campaigns.crash_images.backlog import LOG, Backlog
 from harness.campaigns.crash_images.source import source_of

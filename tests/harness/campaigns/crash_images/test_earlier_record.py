@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness.backends.virtual.messages import Situation
+from harness.backends.virtual.crash_images import Situation
 from harness.record.rows import Operation
 from harness.runs.crash_images.earlier_record import history_until
 
