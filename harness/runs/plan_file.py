@@ -154,6 +154,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
         base.pop("leader_from_logs", None)
         base.pop("spares_parents", None)
         base["workload"].pop("audit", None)
+        base["workload"].pop("warms_up", None)
         base["workload"].pop("patient", None)
         base["workload"].pop("paced", None)
     elif _has_stall(written.get("faults")):  # on one processor, Go and tokio run nothing else during a stall
