@@ -33,7 +33,7 @@ SEPARATED_LEARNERS = {
 }
 EXPLANATION_BOX = """(() => {
     const cause = document.querySelector("#cause");
-    const top = cause.parentElement.getBoundingClientRect().top + 20;
+    const top = document.querySelector("h1").getBoundingClientRect().top - 6;
     const trail = cause.querySelector(".trail").getBoundingClientRect();
     return {x: trail.left + scrollX, y: top + scrollY, width: trail.width, height: trail.bottom - top + 18};
 })()"""

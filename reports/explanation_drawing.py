@@ -15,6 +15,7 @@ from harness.record.explanation import Event, Explanation, Frame, Source
 _ANSWERED = re.compile(r"answered |\w+\(.*\) (returned|raised) ")
 CLIENTS = "clients"
 COLUMN_PX = 64
+NARROW_COLUMN_PX = 28
 MAX_WIDTH_PX = 440
 MAX_IDLE_COLUMNS = 15
 """With more nodes than this, those without an event get no lane."""
@@ -91,8 +92,9 @@ class Drawing:
         self.columns = list(self._columns.values())
         self.without_lane = [node for node in explanation.nodes if node not in self._columns]
         self.has_disks = any(column.disk_x is not None for column in self.columns)
-        self.width_px = min(MAX_WIDTH_PX, COLUMN_PX * len(self.columns))
         self.is_crowded = len(self.columns) > MAX_ROOMY_COLUMNS
+        column_px = NARROW_COLUMN_PX if self.is_crowded and not self.has_disks else COLUMN_PX
+        self.width_px = min(MAX_WIDTH_PX, column_px * len(self.columns))
         longest = max((len(column.label) for column in self.columns), default=0)
         self.has_level_names = not self.is_crowded and longest <= MAX_LEVEL_NAME
         self.head_px = 34 if self.has_level_names else 20 + LETTER_PX * longest
