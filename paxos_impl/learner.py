@@ -20,6 +20,7 @@ from paxos_impl.learning.catch_up import CatchUpClient
 from paxos_impl.learning.checksums import Checksums
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.fetcher import SnapshotFetcher
+from paxos_impl.learning.journal import Journal
 from paxos_impl.learning.scans import Scans
 from paxos_impl.learning.schedule import SnapshotSchedule
 from paxos_impl.learning.server import CatchUpServer
@@ -54,6 +55,8 @@ from paxos_impl.tally import QuorumTest, Tally
 SCAN_SLOTS = 256
 """How many slots after the first missing one are compared with this node's votes in one step."""
 REPORT_SLOTS = 32
+REPORT_TIMEOUTS = 2
+"""A separate learner reports its progress after that many slots, or after this many election timeouts."""
 
 
 class Learner(Agent):
@@ -68,6 +71,7 @@ class Learner(Agent):
         self.checksums = checksums = self.make(Checksums, chosen, applier, scans, self.use_snapshot, self.discard_state)
         self.snapshots = snapshots = self.make(Snapshots, chosen, applier, scans, checksums)
         self.schedule = self.make(SnapshotSchedule, chosen, applier, checksums, snapshots)
+        self.journal = self.make(Journal, chosen)
         self.server = self.make(CatchUpServer, chosen, checksums, snapshots)
         self.fetcher = self.make(SnapshotFetcher, chosen)
         self.catch_up = self.make(CatchUpClient, chosen, self.fetcher)
@@ -84,13 +88,14 @@ class Learner(Agent):
         if not self.config.collapsed:
             self.handlers[Probe] = lambda source, message: self._send_position()
         self._reported_slot = 0
+        self._reported_ns = 0
         self._leader_ballot = NO_BALLOT
         self.on_timer("position", self.report_position)
         self.on_timer("kept", self.on_peers_silent)
         self.on_timer("rebuild", self.on_rebuild_due)
 
     def start(self) -> None:
-        """A restart has lost the slots after the last snapshot, so earlier reports are too high."""
+        """A restart loses the slots that were not logged yet, so earlier reports may be too high."""
         if self.config.adaptive and not self.config.collapsed:
             self._send_position()
 
@@ -129,6 +134,8 @@ class Learner(Agent):
                 self.catch_up.commit_source = source  # an old leader serves nothing, whatever it has committed
             if "position" not in self.context.timers:
                 self.report_position()
+            if self.config.adaptive:
+                self.journal.write_if_due(self.snapshots.applied_bytes)
 
     def report_position(self) -> None:
         """With separate roles, report the applied slot, so that the next phase 1 can start after it.
@@ -138,11 +145,17 @@ class Learner(Agent):
         if self.snapshots.is_large():
             self._send_position()
             self.set_timer("position", self.config.heartbeat_ns)
-        elif self.config.adaptive and self.applier.applied - self._reported_slot >= REPORT_SLOTS:
+        elif self.config.adaptive and self._is_report_outdated():
             self._send_position()
+
+    def _is_report_outdated(self) -> bool:
+        slots = self.applier.applied - self._reported_slot
+        age_ns = abs(self.context.now_ns - self._reported_ns)  # the clock may be set back
+        return slots >= REPORT_SLOTS or (slots > 0 and age_ns >= REPORT_TIMEOUTS * self.config.election_timeout_ns)
 
     def _send_position(self) -> None:
         self._reported_slot = self.applier.applied
+        self._reported_ns = self.context.now_ns
         for proposer in self.config.proposers:
             self.send(proposer, Applied(self.applier.applied, self.scans.summing is not None))
 
@@ -191,7 +204,7 @@ class Learner(Agent):
         return slot in self.chosen.decided and not (self.checksums.damaged and "rebuild" in self.context.timers)
 
     def apply(self, slot: int) -> None:
-        self.applier.execute(slot, self.chosen.decided[slot], self.answers_clients())
+        self.applier.execute(slot, self.chosen.decided[slot], self.answers_clients() and not self.chosen.recovering)
         self.on_applied(slot)
 
     def on_applied(self, slot: int) -> None:
@@ -254,6 +267,7 @@ class Learner(Agent):
         if self.snapshots.checkpoint_wanted and not self.context.log.checkpointing:
             self.snapshots.checkpoint_wanted = False
             self.snapshots.write_checkpoint()
+            self.journal.continue_after(self.snapshots.slot, self.snapshots.logged_before)
 
     def on_checkpoint_durable(self, slot: int) -> None:
         """The log is compacted only after the snapshot is durable.
@@ -319,6 +333,7 @@ class Learner(Agent):
             self.snapshots.note_recovered(checkpoint.state)
             chosen.floor = self.snapshots.slot
         self.replay_log(checkpoint, records)
+        self.journal.continue_after(chosen.learned, self.snapshots.applied_bytes)
 
     def replay_log(self, checkpoint: Checkpoint, records: list[AnyRecord]) -> None:
         """Apply the log's chosen values after the current state."""

@@ -85,7 +85,7 @@ class ChosenRecord(Record, frozen=True, tag=4):
 
 
 class CommitRecord(Record, frozen=True, tag=6):
-    """A commit index that cannot wait for the next VoteRecord. It is written only after a change of members."""
+    """A commit index that cannot wait for the next VoteRecord. It follows a change of members, or a journal's batch."""
 
     commit: int
 

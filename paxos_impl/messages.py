@@ -188,7 +188,7 @@ class Probe(Message, frozen=True, tag=40):
 
 
 class ProbeReply(Message, frozen=True, tag=41):
-    """A separate acceptor adds how long its syncs take, because a separate proposer rarely syncs."""
+    """``sync_ns``: how long the acceptor's syncs take. Its promises and votes wait for them, unlike this reply."""
 
     number: int
     sync_ns: int = 0

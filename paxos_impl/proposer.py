@@ -31,6 +31,7 @@ from paxos_impl.messages import (
     Nack,
     Pace,
     PaceReply,
+    Prepare,
     PreVoteReply,
     ProbeReply,
     Promise,
@@ -95,6 +96,7 @@ class Proposer(Agent):
         }
         self.prepared_ns = 0
         self.heartbeat_due_ns = 0
+        self.heartbeat_sent_ns = 0
         self.latest_heartbeat = (NO_BALLOT, 0)
         """The ballot and number of the latest one received. With adaptive timeouts, earlier ones are no sign of life."""
         if self.config.adaptive:
@@ -127,6 +129,7 @@ class Proposer(Agent):
             timed.on_clock_set_back(by_ns)
         self.prepared_ns -= by_ns
         self.heartbeat_due_ns -= by_ns
+        self.heartbeat_sent_ns -= by_ns
 
     # -- becoming leader, and stepping down ---------------------------------------------------------------------------
 
@@ -259,7 +262,7 @@ class Proposer(Agent):
         if self.leadership.state == PREPARING:
             if self.config.adaptive:
                 self.round_trips.check_links({})
-            self.collector.retransmit(self.quorums.electors())
+            self.collector.retransmit(self.round_trips.spacing.take_due(Prepare, self.quorums.electors()))
             self.set_timer("retransmit", self.prepare_interval_ns())
         elif self.leadership.state == LEADING:
             if not self.config.adaptive:
@@ -278,12 +281,24 @@ class Proposer(Agent):
         elif not self.followers.hears_quorum():
             self.election.abdicate("no quorum heard for an election timeout")
         elif self.config.adaptive:
-            self.send_timed_heartbeat()
+            self.send_or_skip_heartbeat()
         else:
             self.send_heartbeat()
 
+    def send_or_skip_heartbeat(self) -> None:
+        """Heartbeats must not fill a slow link: late answers get two per round trip, or at least per election timeout."""
+        self.round_trips.ticks += 1
+        interval_ns = min(self.round_trips.lateness_ns(), self.config.election_timeout_ns) // 2
+        if self.context.now_ns - self.heartbeat_sent_ns >= interval_ns:
+            self.heartbeat_sent_ns = self.context.now_ns
+            self.send_timed_heartbeat()
+        else:
+            self.set_heartbeat_timer()
+
     def send_timed_heartbeat(self) -> None:
-        """The report goes first, because a congested link drops the end of a burst."""
+        """A stalled Accept and the report go first, because a congested link drops the end of a burst."""
+        if self.slots.proposals and self.phases.resends.note_heartbeat_due(self.round_trips.lateness_ns()):
+            self.phases.retransmit()
         beat = self.followers.beat + 1
         self.round_trips.begin(beat, self.heartbeat_due_ns)
         self.takeover.report(beat, self.slots.commit, has_backlog=self.phases.held_back_slot > self.slots.commit)
@@ -305,8 +320,11 @@ class Proposer(Agent):
         for agent in range(len(self.config.names)):
             self.send(agent, message)
         if "heartbeat" not in self.context.timers:  # unless this is an extra heartbeat for a read
-            self.set_timer("heartbeat", self.config.heartbeat_ns)
-            self.heartbeat_due_ns = self.context.timers["heartbeat"]
+            self.set_heartbeat_timer()
+
+    def set_heartbeat_timer(self) -> None:
+        self.set_timer("heartbeat", self.config.heartbeat_ns)
+        self.heartbeat_due_ns = self.context.timers["heartbeat"]
 
     def begin_beat(self) -> None:
         """Number the next heartbeat, and note when it is sent."""
@@ -326,6 +344,7 @@ class Proposer(Agent):
     def on_heartbeat_reply(self, source: int, message: HeartbeatReply) -> None:
         if self.followers.is_sign_of_life(source, message):
             self.followers.hear(source)
+            self.round_trips.spacing.note_answer(source, message.beat)
             if message.beat in self.round_trips.open:
                 self.round_trips.note_answer(source, message.beat)
             if self.slots.proposals and self.config.adaptive and self.phases.resends.note_answer(source, message.beat):
@@ -414,7 +433,7 @@ class Proposer(Agent):
         self.learners.note_request(source, message.slot)
         if self.learners.needs_skipped_slot(source, message.slot):
             self.election.step_down(f"no learner has slot {message.slot}, which phase 1 left out")
-            self.learners.forget_applied()
+            self.learners.forget_applied(message.slot)
             self.begin_phase_1()
         else:
             self.learners.send_values(source, message.slot)

@@ -18,13 +18,15 @@ AGREEMENT = {
     "paxos_impl/tally.py": "",
     "paxos_impl/learner.py": """
         start on_clock_set_back on_heartbeat report_position on_applied answers_clients on_local_read may_read_locally
-        on_snapshot_page on_peers_silent on_state_checksum use_snapshot forget_checksums discard_state on_rebuild_due""",
+        on_snapshot_page on_peers_silent on_state_checksum use_snapshot forget_checksums discard_state on_rebuild_due
+        _is_report_outdated""",
     "paxos_impl/learning/chosen.py": "_brief",
     "paxos_impl/learning/server.py": "keep_for begin_compaction cut_slot",
     "paxos_impl/proposer.py": """
         start on_clock_set_back prepare_interval_ns on_leading on_request is_full take flush _flush_as_leader pump
         on_votes_overdue on_retransmit_due on_heartbeat_due send_timed_heartbeat send_heartbeat begin_beat on_heartbeat
-        on_heartbeat_reply confirm_reads is_catch_up_stalled count_stable_of_reachable on_catch_up resign""",
+        on_heartbeat_reply confirm_reads is_catch_up_stalled count_stable_of_reachable on_catch_up resign
+        send_or_skip_heartbeat set_heartbeat_timer""",
     "paxos_impl/proposing/collector.py": "ask_for_more retransmit is_silent on_clock_set_back",
     "paxos_impl/proposing/leadership.py": "other_leader is_log_long",
     "paxos_impl/proposing/learner_watch.py": """

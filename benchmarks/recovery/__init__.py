@@ -1,6 +1,6 @@
 """Whether the service of the built-in Paxos returns to its earlier level after a short fault.
 
-About 2 % of the plans of `torture simulate` test this. They leave out restarts of separate learners on links of limited
-bandwidth. `python -m benchmarks.recovery` is stricter: every window must reach 95 % of the throughput, and stay within
+About 2 % of the plans of `torture simulate` test this.
+`python -m benchmarks.recovery` is stricter: every window must reach 95 % of the throughput, and stay within
 1.5 times the earlier p90 (with `--tcp`, plus a heartbeat interval).
 """

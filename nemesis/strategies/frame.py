@@ -70,6 +70,13 @@ class Frame(msgspec.Struct, frozen=True):
     is_extended: bool = False
     """The caller adds load or faults, so the plan must leave capacity for them."""
 
+    @property
+    def is_free(self) -> bool:
+        """Whether the plan is simulated, and its strategy alone chooses the load, the limits and all times."""
+        if self.workload or self.limits or self.duration_ns or self.base.timing != Timing():
+            return False
+        return not self.real_time and not self.is_extended
+
     def with_load(self, plan: Plan, **changes: Any) -> Plan:
         """Change the plan's workload, unless the caller has fixed it.
 

@@ -61,7 +61,7 @@ class ChosenValues(Component):
         raise ProtocolViolation(f"slot {slot}: {_brief(known)} is chosen, and now {_brief(value)} too")
 
     def log_chosen(self, slot: int, value: Value) -> None:
-        """Log the chosen value if the log has another value for this slot, or none. Separate learners keep no log."""
+        """Log the chosen value if the log has another value for this slot, or none. Separate learners use ``Journal``."""
         if not self.config.collapsed or self.recovering:
             return
         if slot in self.votes:

@@ -60,7 +60,7 @@ class Snapshots(Component):
     # -- sizes --------------------------------------------------------------------------------------------------------
 
     def logged_bytes(self) -> int:
-        """The bytes chosen so far. A separate learner process has no log, so it counts what it applied."""
+        """The bytes chosen so far. A separate learner does not log all of them, so it counts what it applied."""
         return self.context.log.end if self.config.collapsed else self.applied_bytes
 
     def grown_bytes(self) -> int:
@@ -160,10 +160,7 @@ class Snapshots(Component):
     # -- writing ------------------------------------------------------------------------------------------------------
 
     def write_checkpoint(self) -> None:
-        """A separate learner process writes only checkpoints.
-
-        After a restart it fetches later values from its peers.
-        """
+        """A separate learner's checkpoint has only the snapshot. ``Journal`` logs the later values."""
         slot = self.slot
         self.context.log.start_checkpoint(
             replace(EMPTY_CHECKPOINT, slot=slot, state=self.data, floor=slot, commit=slot)

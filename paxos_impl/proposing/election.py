@@ -223,7 +223,7 @@ class Election(Component):
             has_resigned = self.leadership.leader_ballot == self.resigned == self.leadership.ballot != NO_BALLOT
             if has_resigned and self.polls == 1 and self.resignations.is_due(self.context.now_ns):
                 self._announce_resignation()  # the last one may have been lost
-        for acceptor in self.quorums.electors():
+        for acceptor in self.round_trips.spacing.take_due(PreVote, self.quorums.electors()):
             if acceptor not in self.pre_votes:
                 self.send(acceptor, PreVote(self.polled, self.position()))
         if self.config.adaptive:

@@ -1,6 +1,6 @@
 """Learner watch: the progress of each learner, and the chosen values that a proposer keeps for them.
 
-It is needed with separate roles (the ``classic`` deployment), where learners are processes that store only snapshots.
+It is needed with separate roles (the ``classic`` deployment), where learners are processes of their own.
 
 Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
 * Slots are **stable** when a majority of the reachable learners has them in durable snapshots. The leader keeps all
@@ -10,7 +10,7 @@ Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
   one. So its phase 1 **skips the slots that a learner has applied**, if that learner has just reported them.
   With ``Config.adaptive`` that holds for any state, and for the latest report however old: an outage blocks new ones.
 * That learner may restart, or be gone. If a learner **cannot get such a slot from any peer**, the leader begins phase 1
-  again, for all slots that are not stable.
+  again, for all slots that are not stable, or with ``Config.adaptive`` from that slot on.
 """
 
 from typing import NamedTuple
@@ -163,9 +163,12 @@ class LearnerWatch(Component):
         is_overdue = self.context.now_ns - request.at_ns >= self.config.election_timeout_ns
         return is_overdue and self.was_skipped(slot)
 
-    def forget_applied(self) -> None:
-        """Make the next phase 1 cover all slots that are not stable."""
-        self.applied = {}
+    def forget_applied(self, slot: int = 1) -> None:
+        """Make the next phase 1 cover the slots from this one on, unless they are stable."""
+        if self.config.adaptive:
+            self.applied = {one: TimedSlot(min(last, slot - 1), at_ns) for one, (last, at_ns) in self.applied.items()}
+        else:
+            self.applied = {}
 
     # -- chosen values ------------------------------------------------------------------------------------------------
 

@@ -7,7 +7,8 @@ Rules
   each copy takes the place of one that has left the network. (A leader whose heartbeats get no answers steps down.)
 * Losses rarely come alone, so each one buys **guesses** for a few slots: the first open slot, which all others wait for, is
   repeated as soon as its votes are overdue. A guess buys no further ones.
-* Without guesses, a small first slot is still repeated after each retransmission interval without any progress.
+* A **stalled** first slot is repeated just ahead of each heartbeat, which could otherwise take the last room in a full link
+  every time. A small one is stalled after a retransmission interval and a round trip, a large one after repeated losses.
 """
 
 from paxos_impl.component import Component
@@ -16,6 +17,7 @@ from paxos_impl.proposing.slots import Proposal, Slots
 
 GUESSES_PER_LOSS = 16
 GUESSED_BYTES_MAX = 1 << 10
+STALLED_LOSSES = 2
 GRACES_PER_HEARTBEAT = 5
 LOSSY_TIMEOUTS = 10
 """Unused guesses expire this many election timeouts after the last loss."""
@@ -38,7 +40,10 @@ class Resends(Component):
         """For how many more slots this leader may guess."""
         self.waiting_slot = 0
         """The first open slot, when that was last overdue."""
-        self.waiting_since_ns = 0
+        self.blocking: Proposal | None = None
+        """The first open proposal at the latest heartbeat."""
+        self.blocking_since_ns = 0
+        self.is_stalled = False
         self.lost_ns = 0
 
     def note_answer(self, source: int, beat: int) -> bool:
@@ -47,10 +52,28 @@ class Resends(Component):
         first = next(iter(self.slots.proposals.values()))
         return beat > first.beat and source not in first.accepted_by
 
+    def note_heartbeat_due(self, lateness_ns: int) -> bool:
+        """Returns whether the first open slot is stalled. The next ``take_due`` then returns it."""
+        now_ns = self.context.now_ns
+        first = next(iter(self.slots.proposals.values()))
+        if first is not self.blocking:
+            self.blocking = first
+            self.blocking_since_ns = now_ns
+        waited_ns = abs(now_ns - self.blocking_since_ns)  # the clock may be set back
+        if first.size_bytes <= GUESSED_BYTES_MAX:
+            self.is_stalled = waited_ns >= max(self.config.retransmit_ns, lateness_ns)
+        elif first.losses >= STALLED_LOSSES:
+            self.is_stalled = True
+            first.losses -= 1  # so each further copy needs another loss
+        return self.is_stalled
+
     def take_due(self) -> list[int]:
         """The slots to repeat now."""
         now_ns = self.context.now_ns
         proposals = self.slots.proposals
+        if self.is_stalled:
+            self.is_stalled = False
+            return [next(iter(proposals))]
         overdue = [slot for slot, proposal in proposals.items() if now_ns - proposal.sent_ns >= self.overdue_ns]
         if lost := self._take_lost(overdue):
             self.guesses = GUESSES_PER_LOSS
@@ -63,16 +86,13 @@ class Resends(Component):
         return [slot for slot in self._guess(overdue) if proposals[slot].size_bytes <= GUESSED_BYTES_MAX]
 
     def _guess(self, overdue: list[int]) -> list[int]:
-        now_ns = self.context.now_ns
-        first, proposal = next(iter(self.slots.proposals.items()))
+        first = next(iter(self.slots.proposals))
         if first not in overdue:
             return []
         if first != self.waiting_slot:
             self.waiting_slot = first
-            self.waiting_since_ns = now_ns
             self.guesses = max(0, self.guesses - 1)
-        is_stalled = now_ns - max(self.waiting_since_ns, proposal.sent_ns) >= self.config.retransmit_ns
-        return [first] if self.guesses or is_stalled else []
+        return [first] if self.guesses else []
 
     def _take_lost(self, overdue: list[int]) -> list[int]:
         now_ns = self.context.now_ns
@@ -86,6 +106,7 @@ class Resends(Component):
                 if 0 <= now_ns - since_ns < self.grace_ns:
                     self.suspects[proposal] = since_ns
                 else:
+                    proposal.losses += 1
                     lost.append(slot)
         return lost
 

@@ -22,6 +22,7 @@ from paxos_impl.component import Component
 from paxos_impl.context import Context
 from paxos_impl.messages import Probe, ProbeReply
 from paxos_impl.proposing.quorums import Quorums
+from paxos_impl.proposing.spacing import Spacing
 
 OPEN_ROUNDS_MAX = 256
 """Older rounds are forgotten. So a round trip of more heartbeat intervals than this is not measured."""
@@ -38,6 +39,7 @@ _UNKNOWN_NS = 1 << 62
 class _Round:
     due_ns: int
     sent_ns: int
+    ticks: int
     answered: set[int] = field(default_factory=set)
     sync_ns: int = 0
     """The longest sync that the answers have reported."""
@@ -59,8 +61,11 @@ class RoundTrips(Component):
     def __init__(self, context: Context, quorums: Quorums) -> None:
         super().__init__(context)
         self.quorums = quorums
+        self.spacing = Spacing(context)
         self.open: dict[int, _Round] = {}
         """The incomplete rounds, oldest first. A heartbeat's key is its number, and a probe's is negative."""
+        self.ticks = 0
+        """How often a heartbeat was due. Unlike the clock, this stands still during a pause."""
         self.probes = 0
         self.probed_ns: int | None = None
         self.needs_detours = False
@@ -68,7 +73,7 @@ class RoundTrips(Component):
         self.heard_directly: set[int] = set()
         """The nodes that are known to answer without a detour."""
         self.quorum_sync_ns = 0
-        """How long the syncs of separate acceptors take, according to the latest complete round of probes."""
+        """How long the syncs of other acceptors take, according to the latest complete round of probes."""
         self.latest_ns = 0
         """The round trip of the latest complete round."""
         self.completed_ns = 0
@@ -95,14 +100,17 @@ class RoundTrips(Component):
 
     def on_probe_reply(self, source: int, message: ProbeReply) -> None:
         self.heard_directly.add(source)
+        self.spacing.note_answer(source, -message.number)
         if (round_ := self.open.get(-message.number)) is not None:
-            round_.sync_ns = max(round_.sync_ns, message.sync_ns)
+            if source != self.node:  # ``SyncTimes`` knows this node's disk better
+                round_.sync_ns = max(round_.sync_ns, message.sync_ns)
             self.note_answer(source, -message.number)
 
     def begin(self, key: int, due_ns: int) -> None:
         if len(self.open) >= OPEN_ROUNDS_MAX:
             del self.open[next(iter(self.open))]
-        self.open[key] = _Round(due_ns, self.context.now_ns)
+        self.open[key] = _Round(due_ns, self.context.now_ns, self.ticks)
+        self.spacing.note_round(key)
 
     def note_answer(self, source: int, key: int) -> None:
         """The round must be open."""
@@ -121,7 +129,7 @@ class RoundTrips(Component):
             if oldest is round_ or now_ns - oldest.due_ns <= self.config.election_timeout_ns:  # else an earlier outage
                 self.samples.append(_Sample(now_ns, round_.sent_ns - oldest.due_ns, round_trip_ns))
         if key > 0:
-            running_ns = (1 + len(self.open)) * self.config.heartbeat_ns  # each heartbeat since then has begun a round
+            running_ns = (1 + self.ticks - round_.ticks) * self.config.heartbeat_ns
             self.latest_ns = min(round_trip_ns, running_ns)
         if key < 0:
             self.needs_detours = False  # a probe is never relayed
@@ -129,8 +137,12 @@ class RoundTrips(Component):
             self._drop_old_samples()  # a leader does that with each heartbeat, in ``pace_ns``
 
     def note_phase_1(self, took_ns: int) -> None:
-        """It took a round trip and a sync of a quorum, so longer measurements of those are outdated."""
-        self.latest_ns = min(self.latest_ns, took_ns)
+        """It took a round trip and a sync of a quorum, so longer measurements of those are outdated.
+
+        On full links it may be the only measurement. But it may include a pause, so it raises the round trip only a little.
+        """
+        self.latest_ns = min(max(self.latest_ns, self.config.election_timeout_ns // 2), took_ns)
+        self.completed_ns = self.context.now_ns
         self.quorum_sync_ns = min(self.quorum_sync_ns, took_ns)
 
     def _drop_old_samples(self) -> None:
@@ -171,7 +183,7 @@ class RoundTrips(Component):
     def allowance_ns(self, since_ns: int, for_acceptors: bool = True) -> int:
         """How much longer than an election timeout a wait may last, if it began at ``since_ns``.
 
-        The disks of separate acceptors delay only their own answers, and not the heartbeats of a leader.
+        The disks of other acceptors delay only their own answers, and not the heartbeats of a leader.
         """
         is_current = self.completed_ns + self.latest_ns >= since_ns
         round_trip_ns = self.latest_ns if is_current else 0
@@ -181,7 +193,7 @@ class RoundTrips(Component):
         return round_trip_ns + syncs_ns + self.context.slow_work.allowance_ns(self.context.now_ns)
 
     def _quorum_syncs_ns(self, since_ns: int) -> int:
-        """Two syncs of separate acceptors, if they were asked about them recently."""
+        """Two syncs of other acceptors, if they were asked about them recently."""
         is_current = self.completed_ns + 2 * self.quorum_sync_ns >= since_ns
         return 2 * self.quorum_sync_ns if is_current else 0
 
@@ -190,6 +202,12 @@ class RoundTrips(Component):
         best_ns = min(map(_round_trip_of, self.samples), default=self.latest_ns)
         expected_ns = best_ns + self.context.syncs.latest_ns
         return max(2 * expected_ns, self.config.heartbeat_ns // RESENDS_PER_HEARTBEAT)
+
+    def lateness_ns(self) -> int:
+        """How long a quorum's answers take; 0 if they are prompt. Once they are late, a missing one counts as later still."""
+        if self.latest_ns <= 2 * self.config.heartbeat_ns:
+            return 0
+        return max(self.latest_ns, self._longest_open_ns())
 
     def pace_ns(self) -> int | None:
         """How long this node would take to get a value chosen; None if it has not measured that lately."""
@@ -216,6 +234,7 @@ class RoundTrips(Component):
 
     def on_clock_set_back(self, by_ns: int) -> None:
         """Measurements across the jump would be wrong, so start again."""
+        self.spacing.on_clock_set_back(by_ns)
         self.open = {}
         self.samples.clear()
         self.probed_ns = None

@@ -14,7 +14,7 @@ from paxos_impl.messages import Command, Value, wire_bytes
 class Proposal:
     """A slot in flight. ``members`` is set only if the membership can change."""
 
-    __slots__ = ("accepted_by", "beat", "members", "sent_ns", "size_bytes", "value")
+    __slots__ = ("accepted_by", "beat", "losses", "members", "sent_ns", "size_bytes", "value")
 
     def __init__(self, value: Value, sent_ns: int, members: Membership | None = None) -> None:
         self.value = value
@@ -22,6 +22,7 @@ class Proposal:
         self.sent_ns = sent_ns
         self.beat = 0
         """The number of the last heartbeat before it was sent."""
+        self.losses = 0
         self.members = members
         self.accepted_by: set[int] = set()
 

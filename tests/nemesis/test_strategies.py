@@ -97,7 +97,9 @@ def test_settings_fixed_by_the_caller_are_kept() -> None:
 
 def test_random_plans_are_short_and_have_three_or_five_nodes() -> None:
     plans = [generated("portfolio", seed) for seed in range(200)]
-    ordinary = [plan for plan in plans if plan.strategy not in ("molasses", "margins", "calm", *SHORT)]
+    ordinary = [
+        plan for plan in plans if plan.strategy not in ("molasses", "lasting-faults", "margins", "calm", *SHORT)
+    ]
     assert all(plan.duration_ns <= 3.2 * SECOND for plan in plans if plan.strategy in ("calm", *SHORT))
     assert all(800 * MILLISECOND <= plan.duration_ns <= 2400 * MILLISECOND for plan in ordinary)
     assert {plan.cluster.deployment for plan in ordinary} == {"collapsed", "classic"}
@@ -121,6 +123,7 @@ def test_portfolio_includes_every_weighted_strategy() -> None:
         "second_try",
         "long_promise",
         "heavy",
+        "lasting-faults",
     }
 
 

@@ -25,6 +25,8 @@ class OldBug(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     adaptive: bool = False
     """Whether the bug needs adaptive timeouts."""
     slow: bool = False
+    remains_with_fixed_timeouts: bool = False
+    """Plans with fixed timeouts must replay as they ran, so they do not get this fix."""
 
     def edited_source(self):
         """The source of the function's module without the fix."""

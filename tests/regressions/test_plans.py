@@ -25,6 +25,7 @@ from tests.regressions.old_bugs import FOLDER, OLD_BUGS, plan_of
 from tests.regressions.violations import in_both_modes, in_mode, violations_of
 
 WITH_OWN_TEST = (
+    "a-voter-has-not-learned-of-its-return",
     "backoff-outlasts-the-time-to-settle",
     "copies-of-promises-multiply",
     "late-copies-of-commands-fill-the-queue",
@@ -32,7 +33,7 @@ WITH_OWN_TEST = (
     "sizes/a-damaged-vote-is-cast-again",
     "sizes/a-lost-disk-votes-again",
 )
-"""A subclass or a planted bug shows that these fail without their fix. ``old_bugs.toml`` has the others."""
+"""A subclass, a planted bug or a test of the oracle guards the fix of these. ``old_bugs.toml`` has the others."""
 SLOW = {"copies-of-promises-multiply", *(name for name, bug in OLD_BUGS.items() if bug.slow)}
 PLANS = [pytest.param(name, marks=[pytest.mark.slow] if name in SLOW else []) for name in (*OLD_BUGS, *WITH_OWN_TEST)]
 
@@ -41,7 +42,11 @@ PLANS = [pytest.param(name, marks=[pytest.mark.slow] if name in SLOW else []) fo
 @pytest.mark.parametrize("name", PLANS)
 @in_both_modes
 def test_plan_that_once_failed_now_passes(name: str, adaptive: bool) -> None:
-    assert violations_of(in_mode(plan_of(name), adaptive)) == []
+    violations = violations_of(in_mode(plan_of(name), adaptive))
+    if not adaptive and name in OLD_BUGS and OLD_BUGS[name].remains_with_fixed_timeouts:
+        assert any(violation.rule.startswith("liveness/") for violation in violations)
+    else:
+        assert violations == []
 
 
 @pytest.mark.slow

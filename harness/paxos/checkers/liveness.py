@@ -25,6 +25,8 @@ Rules
   A single late timeout is a violation.
 * liveness/stays-degraded: in the simulator, with adaptive elections, throughput and latency return to their earlier
   level after a short fault, if the load uses at most 80 % of the capacity.
+* liveness/stalled: in the simulator, with adaptive elections, writes keep succeeding during lasting faults whenever a
+  quorum can talk and sync. No gap exceeds ten election timeouts plus ten times what a commit takes under those faults.
 * liveness/gap: in the simulator, every slot below a decided one is decided.
 * liveness/log-not-cut: in the simulator, logs are compacted as far as the snapshots allow.
 * liveness/not-rejoined: in the simulator, a replica that lost its disk is readmitted after the faults are healed.

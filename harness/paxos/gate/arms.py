@@ -30,6 +30,7 @@ STRATEGIES = {
     "multi_ops": 1.0,
     "epochs": 0.7,
     "sizes": 1.0,
+    "lasting-faults": 1.0,
     "malformed": 0.4,
     "resumed-election": 0.6,
     "long_promise": 0.6,

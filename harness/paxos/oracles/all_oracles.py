@@ -26,11 +26,12 @@ from harness.paxos.oracles.ballots import Ballots
 from harness.paxos.oracles.catch_ups import CatchUps
 from harness.paxos.oracles.checksum_quorums import Comparisons, ConfirmedSnapshots
 from harness.paxos.oracles.checksums import Checksums
+from harness.paxos.oracles.claims import Claims
 from harness.paxos.oracles.compaction import Floors, GoneLearners
 from harness.paxos.oracles.confirmations import Confirmations
 from harness.paxos.oracles.counted_promises import CountedPromises
 from harness.paxos.oracles.counted_votes import CountedVotes
-from harness.paxos.oracles.decisions import NO_INCARNATION, Decisions
+from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.durable_promises import DurablePromises
 from harness.paxos.oracles.durable_votes import DurableVotes
 from harness.paxos.oracles.elections import Elections
@@ -46,6 +47,7 @@ from harness.paxos.oracles.memberships import Memberships
 from harness.paxos.oracles.open_slots import OpenSlots
 from harness.paxos.oracles.operator_answers import OperatorAnswers
 from harness.paxos.oracles.oracle import Handler, Oracle, Sink, in_turn
+from harness.paxos.oracles.progress import NO_INCARNATION
 from harness.paxos.oracles.promises import Promises
 from harness.paxos.oracles.reads import Reads
 from harness.paxos.oracles.recall import Recall
@@ -108,6 +110,7 @@ class OnlineOracles:
         self.wanted: set[str] = set()
         """High-volume kinds of event, which are reported only while a check needs them."""
         self._add_core(quorum, first or {})
+        self.claims = Claims(sink, self._votes, self._decisions)
         elections = None
         if learners:
             elections = Elections(sink, self._votes.promises, election_timeout_ns, self._decisions, lag_slots)
@@ -179,6 +182,7 @@ class OnlineOracles:
             Retransmissions(sink, counted_votes, decisions, retransmit_ns, blocked_ns, self.wanted, adaptive),
             Confirmations(sink, self._memory),
             Floors(sink),
+            self.claims,
         )
         if self.voters.isdisjoint(learners) and timeout_ns:
             self._add_oracles(GoneLearners(sink, learners, timeout_ns))

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.paxos.strategies.order_moves import StepWriter
-from harness.paxos.strategies.order_themes import LIMITS, Theme, choose_theme
+from harness.paxos.strategies.order_themes import DEPOSED_LEADERS, DEPOSED_SHARE, LIMITS, Theme, choose_theme
 from nemesis.draws import Draw, between, choice, stream
 from nemesis.plan import SECOND, Cluster, Limits, Plan, Workload
 from nemesis.strategies.frame import Frame, cluster_of
@@ -32,7 +32,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     if frame.reads == "lease":
         raise UserError(f"strategy {NAME} has no clock, and leases need one; use --reads index, or another strategy")
     draw = stream(f"{seed}/{NAME}")
-    theme = choose_theme(draw)
+    theme = DEPOSED_LEADERS if stream(f"{seed}/{NAME}/deposed")() < DEPOSED_SHARE else choose_theme(draw)
     limits = {name: choice(draw, values) for name, values in {**LIMITS, **theme.limits}.items()}
     workload = Workload(
         clients=choice(draw, (2, 2, 3, 4)), keys=choice(draw, (1, 1, 2)), mix=dict(choice(draw, _MIXES))

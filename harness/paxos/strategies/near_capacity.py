@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from harness.checkers.outages.service_return import HIGHEST_UTILIZATION, drain_ns, goal_for, lingering_ns
 from harness.paxos.strategies.script import inject
 from nemesis.draws import Draw, choice, stream, weighted
-from nemesis.faults import KINDS, Fault, Trait, kinds_with
+from nemesis.faults import KINDS, Fault
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import SECOND, Costs, Disk, Limits, Network, Plan, Reads, Timing, Workload, playing
 from nemesis.strategies.frame import VALUES_PER_PAGE, Frame, framed, stepped
@@ -33,7 +33,6 @@ LIBRARY_TIMING = Timing(
 )
 _READS: tuple[Reads, ...] = ("log", "log", "index", "lease")
 _FAULTS = KINDS_AND_WEIGHTS | {"drop": 6.0}
-_RESTARTING = kinds_with(Trait.CRASHES | Trait.FAILS_DISK_CALLS)
 _TARGETS = ("leader", "leader", "all", "all", "one", "minority", "others")
 _FEWEST_VALUES_PER_TIMEOUT = 12
 _MESSAGE_BYTES = 60
@@ -55,23 +54,7 @@ def generate(seed: int, frame: Frame) -> Plan:
 
 def is_drawn(seed: int, frame: Frame) -> bool:
     """Whether the portfolio has such a plan for this seed. It never has if the caller fixes what the plan must tune."""
-    if frame.workload or frame.limits or frame.duration_ns or frame.base.timing != Timing():
-        return False
-    if frame.real_time or frame.is_extended:
-        return False
-    return stream(f"{seed}/near-capacity/picked")() < SHARE and not _replays_over_full_links(seed, frame)
-
-
-def _replays_over_full_links(seed: int, frame: Frame) -> bool:
-    """Whether the plan meets a documented limitation. The benchmark runs such plans too, and counts their misses.
-
-    A separate learner keeps no log. After a restart it fetches all values since its last snapshot, so the length of
-    that log, and not of the fault, decides when the service returns.
-    """
-    plan = generate(seed, frame)
-    fault = plan.faults[-1]
-    may_restart_learner = fault.kind in _RESTARTING and fault.target != "leader"
-    return resource_of(seed) == "bytes" and plan.cluster.deployment == "classic" and may_restart_learner
+    return frame.is_free and stream(f"{seed}/near-capacity/picked")() < SHARE
 
 
 def resource_of(seed: int) -> str:

@@ -29,6 +29,7 @@ WITH_NON_VOTER = 0.7
 """The chance of each learner, spare or separate proposer to take part in a step."""
 WITH_DETOURS = 0.1
 """The share of adaptive plans that deliver relayed messages. These are many, and most only repeat a direct message."""
+_OLD_DELIVERIES: tuple[Action, ...] = ("late", "repeat", "repeat")
 
 
 class StepWriter:
@@ -74,6 +75,7 @@ class StepWriter:
             "elect": self._elect,
             "term": self._term,
             "duel": self._duel,
+            "deposed": self._answer_deposed_leader,
             "request": self._request,
             "retry": self._retry,
             "give_up": self._give_up,
@@ -147,6 +149,23 @@ class StepWriter:
         self._add("request", self._victim, [], count=between(self._draw, 1, 2))
         self._witnesses = {self._victim}
         self._elect(wins=True)
+
+    def _answer_deposed_leader(self) -> None:
+        """The victim lags, leads, and is replaced unawares. Its old messages then get answers from the later ballot."""
+        self._victim = victim = self._choose(self._proposers, 1, {self._leader})[0]
+        self._condition = "away"
+        self._request()
+        self._visit()
+        self._condition = "ordinary"
+        self._elect(victim, wins=True)
+        self._condition = "away"
+        self._depose()
+        self._request()
+        for _ in range(between(self._draw, 2, 5)):
+            peer = self._choose(self._voters, 1)[0]
+            self._add(choice(self._draw, _OLD_DELIVERIES), peer, [victim], rounds=1)
+            self._add("request", victim, [])
+        self._condition = "ordinary"
 
     # -- the leader's work
 

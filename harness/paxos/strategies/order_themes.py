@@ -140,6 +140,17 @@ THEMES = {
         limits={"max_sessions": (1, 2, 4096)},
     ),
 }
+DEPOSED_LEADERS = Theme(
+    weight=0.0,
+    moves={"deposed": 3.0, "request": 1.0, "late": 0.3},
+    completed=(0.9, 1.0),
+    at_old_leader=0.0,
+    stragglers=(0.0, 0.0, 0.3),
+    deployment=("collapsed",) * 7 + ("classic",),
+    limits={"window": (4, 8), "keep_slots": (0, 8, 8)},
+)
+DEPOSED_SHARE = 0.06
+"""The share of plans with that theme. It is chosen apart from the others, so that their seeds keep their plans."""
 
 
 def choose_theme(draw: Draw) -> Theme:

@@ -6,12 +6,12 @@ Accepts, because many bugs show when leaders change with values in flight.
 
 A few plans add an optional feature: processing costs, a damaged disk, local reads, membership changes, checksums,
 multi-key operations, epochs, large values, malformed requests, or several of these. A few others run near a capacity,
-with a single short fault.
+with a single short fault, or under faults that last.
 """
 
 from msgspec.structs import replace
 
-from harness.paxos.strategies import near_capacity
+from harness.paxos.strategies import lasting_faults, near_capacity
 from harness.paxos.strategies.checksums import draws_checksums, with_checksums
 from harness.paxos.strategies.combined_features import combines_features, with_combined_features
 from harness.paxos.strategies.conflicting_values import scenario
@@ -47,9 +47,10 @@ def generate(seed: int, frame: Frame) -> Plan:
     if draws_heavy(seed, frame):
         plan = generate_by_name("large-values", seed, frame)
         return replace(plan, faults=(*plan.faults, cut_if_unsynced(plan)))
-    if near_capacity.is_drawn(seed, frame):
-        plan = near_capacity.generate(seed, frame)
-        return replace(plan, faults=(*plan.faults, cut_if_unsynced(plan)))
+    for long_runs in (near_capacity, lasting_faults):
+        if long_runs.is_drawn(seed, frame):
+            plan = long_runs.generate(seed, frame)
+            return replace(plan, faults=(*plan.faults, cut_if_unsynced(plan)))
     plan = plain(seed, frame)
     if combines_features(plan):
         return with_combined_features(plan, frame)

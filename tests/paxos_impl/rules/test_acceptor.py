@@ -131,11 +131,11 @@ def test_lagging_candidate_is_denied(keep_slots, window):
     assert grants(ClockedNode("acceptor"), learned=0)
 
 
-@pytest.mark.parametrize(("role", "sync_ns"), [("acceptor", MS), ("replica", 0)])
-def test_probe_is_answered_unless_the_disk_was_lost(role, sync_ns):
+@pytest.mark.parametrize("role", ["acceptor", "replica"])
+def test_probe_is_answered_unless_the_disk_was_lost(role):
     node = ClockedNode(role)
     node.note_syncs(MS)
-    assert node.ask(0, Probe(7)) == [(0, ProbeReply(7, sync_ns))]
+    assert node.ask(0, Probe(7)) == [(0, ProbeReply(7, MS))]
     node.context.forgot = "disk lost"
     assert not node.ask(0, Probe(8))
     assert not node.ask(0, PreVote(OLD))

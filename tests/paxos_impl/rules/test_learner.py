@@ -3,7 +3,7 @@
 import pytest
 
 from paxos_impl.defaults import HEARTBEAT_NS
-from paxos_impl.learner import REPORT_SLOTS
+from paxos_impl.learner import REPORT_SLOTS, REPORT_TIMEOUTS
 from paxos_impl.messages import (
     BUSY,
     FIRST_CLIENT_ADDRESS,
@@ -59,11 +59,23 @@ def test_latest_leader_is_asked_for_values_that_an_old_one_has_committed():
 @pytest.mark.parametrize("adaptive", [False, True])
 def test_adaptive_learner_reports_every_few_slots(adaptive):
     node = LearningNode(adaptive=adaptive)
+    node.start()
     node.learn(*[NO_OP] * (REPORT_SLOTS - 1))
     assert not of_type(Applied, node.ask(0, HEARTBEAT))
     node.learn(NO_OP)
     assert of_type(Applied, node.ask(0, HEARTBEAT), to=1) == [Applied(REPORT_SLOTS)] * adaptive
     assert not of_type(Applied, node.ask(0, HEARTBEAT))
+
+
+def test_slow_progress_is_reported_after_a_while():
+    node = LearningNode(adaptive=True)
+    assert not of_type(Applied, node.ask(0, HEARTBEAT))
+    node.start()
+    node.learn(NO_OP)
+    node.wait(REPORT_TIMEOUTS * node.config.election_timeout_ns - 1)
+    assert not of_type(Applied, node.ask(0, HEARTBEAT))
+    node.wait(1)
+    assert of_type(Applied, node.ask(0, HEARTBEAT), to=1) == [Applied(1)]
 
 
 def test_learner_with_a_large_state_reports_on_a_timer():

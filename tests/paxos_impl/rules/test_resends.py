@@ -7,7 +7,13 @@ from paxos_impl.messages import (
     Accepted,
 )
 from paxos_impl.proposing.phases import REPEATED_BYTES
-from paxos_impl.proposing.resends import GRACES_PER_HEARTBEAT, GUESSED_BYTES_MAX, GUESSES_PER_LOSS, LOSSY_TIMEOUTS
+from paxos_impl.proposing.resends import (
+    GRACES_PER_HEARTBEAT,
+    GUESSED_BYTES_MAX,
+    GUESSES_PER_LOSS,
+    LOSSY_TIMEOUTS,
+    STALLED_LOSSES,
+)
 from paxos_impl.proposing.round_trips import RESENDS_PER_HEARTBEAT
 from tests.paxos_impl.agreement.one_node import old_votes, proposed_slots, value
 from tests.paxos_impl.rules.clocked_node import (
@@ -108,18 +114,24 @@ def test_guesses_expire(excess_ns, slots):
 
 
 @pytest.mark.parametrize(("size", "slots"), [(1, [1]), (GUESSED_BYTES_MAX, [])])
-def test_small_first_slot_is_repeated_after_each_interval_without_progress(size, slots):
+def test_small_first_slot_goes_ahead_of_each_heartbeat_after_an_interval_without_progress(size, slots):
     node = proposing(2, size)
-    node.note_syncs(TIMEOUT)
-    assert not repeated(node, RETRANSMIT)
+    for _ in range(RETRANSMIT // BEAT):
+        assert not proposed_slots(node.expire("heartbeat"))
     for _ in range(2):
-        assert not repeated(node, RETRANSMIT - 1)
-        assert repeated(node, 1) == slots
+        first, *_ = sent = node.expire("heartbeat")
+        assert proposed_slots(sent) == proposed_slots([first]) == slots
+        assert not repeated(node, OVERDUE)
 
 
-def test_stalled_slot_is_not_repeated_whenever_it_is_overdue():
-    node = proposing()
-    assert [repeated(node, after_ns) for after_ns in (OVERDUE, RETRANSMIT, OVERDUE)] == [[], [1], []]
+def test_large_first_slot_goes_ahead_of_one_heartbeat_after_repeated_losses():
+    node = proposing(size=GUESSED_BYTES_MAX)
+    for _ in range(STALLED_LOSSES):
+        assert not proposed_slots(node.expire("heartbeat"))
+        node.answer_heartbeat(3, 4)
+        assert proposed_slots(node.expire("overdue")) == [1]
+    assert proposed_slots(node.expire("heartbeat")) == [1]
+    assert not proposed_slots(node.expire("heartbeat"))
 
 
 @pytest.mark.parametrize(("size", "slots"), [(1, [1, 2, 3]), (REPEATED_BYTES // 2, [1, 2])])

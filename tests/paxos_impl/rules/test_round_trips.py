@@ -63,6 +63,7 @@ def test_only_the_latest_rounds_stay_open():
 def test_leader_counts_only_the_time_in_which_it_sent_heartbeats(beats, allowance_ns):
     node, trips = measuring()
     for beat in range(1, beats + 1):
+        trips.ticks += 1
         trips.begin(beat, node.now_ns)
     node.wait(5 * BEAT)
     complete(trips, 1)
@@ -88,8 +89,8 @@ def test_allowance_is_a_round_trip_two_syncs_and_a_slow_command(sync_ns, for_acc
     assert trips.allowance_ns(node.now_ns, for_acceptors) == allowance_ns
 
 
-@pytest.mark.parametrize(("took_ns", "expected"), [(5, (5, 5)), (50, (10, 20))])
-def test_quick_phase_1_outdates_slow_measurements(took_ns, expected):
+@pytest.mark.parametrize(("took_ns", "expected"), [(5, (5, 5)), (50, (50, 20)), (TIMEOUT, (TIMEOUT // 2, 20))])
+def test_phase_1_counts_as_a_measurement(took_ns, expected):
     node, trips = measuring()
     node.measure(10, sync_ns=20)
     node.campaign()

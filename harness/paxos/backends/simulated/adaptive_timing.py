@@ -96,8 +96,7 @@ class AdaptiveTiming:
     def received_probe_reply(self, process: SimulatedProcess, sender: Sender, message: ProbeReply) -> None:
         source, _ = sender
         self.received_answer(process, source)
-        if process.spec.role == "proposer":
-            self._excuse(process, self.sync_ns.get(source, 0))
+        self._excuse(process, self.sync_ns.get(source, 0))
 
     def received_relayed(self, process: SimulatedProcess, relay: int, source: int) -> None:
         """A detour is as slow as its parts."""

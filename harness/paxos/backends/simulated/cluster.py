@@ -132,6 +132,7 @@ class SimulatedCluster:
         )
         if self.seen_messages.adaptive is not None:
             self.network.on_delay = self.seen_messages.adaptive.delayed_message
+        self._check_claims = observer.oracles.claims.check if observer.checks and not observer.as_recorded else None
         self._digest_block = observer.block
         # Handlers take (agent, incarnation, time, ballot, slot, value, extra). A sync has only the first three.
         self._on_sync_begun = observer.handler("sync_begun")
@@ -238,6 +239,7 @@ class SimulatedCluster:
         outbox = gate.outbox
         gate.outbox = []
         on_send = self.seen_messages.on_send
+        checked = None
         for target, message in outbox:
             if self.watched:
                 kind = SENT_KINDS.get(type(message))
@@ -246,6 +248,9 @@ class SimulatedCluster:
             report = on_send.get(type(message))
             if report is not None:
                 report(process, target, message)
+            if message is not checked and self._check_claims is not None:  # a broadcast is checked once
+                checked = message
+                self._check_claims(process.id, self.loop.now_ns, message)
             self.network.send(process.sender, target, message)
 
     def _deliver(self, target: int, sender: Sender, message: AnyMessage) -> None:

@@ -28,7 +28,7 @@ class SimulatedNemesis:
         self.faults: list[FaultEvent] = []
         self.leader_at: dict[int, str] = {}
         """The name of the leader when each fault began, keyed by fault index; empty if there was no leader."""
-        self._stutters = Stutters(cluster)
+        self.stutters = Stutters(cluster)
         self.scheduler = Scheduler(cluster.plan, self, self.record)
         cluster.watched = self.scheduler.watched_kinds
         cluster.trigger = self._trigger
@@ -109,14 +109,14 @@ class SimulatedNemesis:
     def pause(self, agents: list[int]) -> Evidence:
         for agent in agents:
             self.processes[agent].paused = True
-            self._stutters.hold(self.processes[agent])
+            self.stutters.hold(self.processes[agent])
         return {"stopped": len(agents)}
 
     def resume(self, agents: list[int]) -> Evidence:
         missed = 0
         for agent in agents:
             process = self.processes[agent]
-            self._stutters.release(process)
+            self.stutters.release(process)
             if process.paused:
                 missed += len(process.waiting)
                 self.cluster.resume(process)
@@ -125,7 +125,7 @@ class SimulatedNemesis:
     def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
         share = steps_as(kind, Slowdown).share(params)
         if kind == "stutter" and self.cluster.plan.exact_slowdowns:
-            self._stutters.begin(fault, agents, share, int(params["period_ns"]))
+            self.stutters.begin(fault, agents, share, int(params["period_ns"]))
             return {"stutters": True}
         cost_ns = int(USUAL_STEP_NS * (1.0 - share) / share)  # the wait per step, if it runs only ``share`` of the time
         for agent in agents:
@@ -133,7 +133,7 @@ class SimulatedNemesis:
         return {"step_cost_ns": cost_ns}
 
     def unslow(self, fault: int, kind: str, agents: list[int]) -> Evidence:
-        self._stutters.end(fault)
+        self.stutters.end(fault)
         for agent in agents:
             self.processes[agent].step_costs_ns.pop(fault, None)
         return {}

@@ -16,7 +16,7 @@ from typing import Any, Unpack
 import msgspec
 
 from harness.checkers.case import Case
-from harness.paxos.backends.simulated import degradation
+from harness.paxos.backends.simulated import degradation, stalls
 from harness.paxos.backends.simulated.cluster import RESTART_NS, Options, SimulatedCluster
 from harness.paxos.backends.simulated.faults import SimulatedNemesis
 from harness.paxos.backends.simulated.final_reads import compare_learners
@@ -179,7 +179,15 @@ class Simulation:
             self.cluster.start(process)
         self._start_clients()
         self.nemesis.schedule()
+        if self.observer.checks and not self.observer.as_recorded and stalls.applies_to(self.plan):
+            self._watch_for_stalls()
         self.loop.run_until(self.plan.duration_ns)
+
+    def _watch_for_stalls(self) -> None:
+        watch = stalls.StallWatch(self.nemesis)
+        for time_ns in range(0, self.plan.duration_ns, self.plan.timing.election_timeout_ns):
+            self.loop.run_until(time_ns)
+            watch.check()
 
     def _heal_and_drain_network(self) -> None:
         self._heal()

@@ -34,6 +34,13 @@ class Stutters:
     def release(self, process: SimulatedProcess) -> None:
         self._held.pop(process.id, None)
 
+    def is_held(self, process: SimulatedProcess) -> bool:
+        return self._held.get(process.id) == process.incarnation
+
+    def stopped_ns(self, process: SimulatedProcess) -> int:
+        """For how long at a time the active stutters stop this agent."""
+        return sum(stutter.stopped_ns for stutter in self._active.values() if process in stutter.processes)
+
     def _stop(self, fault: int, *_unused: Any) -> None:
         stutter = self._active.get(fault)
         if stutter is None:
@@ -51,5 +58,5 @@ class Stutters:
         if stutter is None:
             return
         for process in stutter.processes:
-            if process.paused and self._held.get(process.id) != process.incarnation:
+            if process.paused and not self.is_held(process):
                 self._cluster.resume(process)

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from harness.paxos.oracles.electorate import Term
 from tests.harness.checkers.conftest import Trace, X
 
 ALL = (0, 1, 2)
@@ -133,5 +134,18 @@ def test_voter_is_judged_by_what_it_had_learned_at_the_request_that_it_grants(is
     if is_asked_again:
         trace(1, "told_denial", (2, 0))
         trace(1, "heard_pre_vote", (2, 0))
+    grant(trace, 1, (2, 0), led_by=((1, 2), 0))
+    assert [rule for rule in trace.rules if rule.startswith("election/")] == rules
+
+
+@pytest.mark.parametrize(("returns_in_slot", "rules"), [(4, ["election/lagging"]), (5, [])])
+def test_voter_may_grant_a_lagging_candidate_until_it_learns_of_its_own_return(returns_in_slot, rules) -> None:
+    trace = Trace(learners=ALL, lag_slots=1)
+    trace.oracles.electorate.window = 1
+    trace.oracles.electorate.terms += [Term(2, bits=0b101, quorum=2), Term(returns_in_slot, bits=0b111, quorum=2)]
+    for agent in ALL:
+        trace(agent, "started", None, 0, None, {"role": "replica", "commit": 3 if agent == 1 else 0})
+    poll(trace, (2, 0))
+    trace(1, "heard_pre_vote", (2, 0))
     grant(trace, 1, (2, 0), led_by=((1, 2), 0))
     assert [rule for rule in trace.rules if rule.startswith("election/")] == rules

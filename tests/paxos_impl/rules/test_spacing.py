@@ -1,0 +1,31 @@
+"""Heartbeats and repeated requests leave room on a link whose answers come late."""
+
+import pytest
+
+from paxos_impl.messages import Heartbeat, Pace, PreVote
+from tests.paxos_impl.rules.clocked_node import BEAT, HOUR, TIMEOUT, ClockedNode, leading, targets
+
+
+@pytest.mark.parametrize(("round_trip_ns", "wait_ns"), [(BEAT, 2 * BEAT), (HOUR, TIMEOUT)])
+def test_only_a_peer_that_answers_late_is_asked_less_often(round_trip_ns, wait_ns):
+    node = ClockedNode()
+    late, _, silent = node.config.acceptors
+    node.measure(round_trip_ns)
+    take_due = node.proposer.round_trips.spacing.take_due
+    assert take_due(PreVote, [late, silent]) == [late, silent]
+    node.wait(wait_ns - 1)
+    assert take_due(PreVote, [late, silent]) == [silent]
+    assert take_due(Pace, [late]) == [late]
+    node.wait(1)
+    assert take_due(PreVote, [late]) == [late]
+    node.set_clock_back()
+    assert take_due(PreVote, [late]) == [late]
+
+
+@pytest.mark.parametrize(
+    ("round_trip_ns", "sent"), [(2 * BEAT, [1, 1, 1, 1]), (3 * BEAT, [1, 0, 1, 0]), (HOUR, [1, 0, 0, 1])]
+)
+def test_heartbeats_slow_down_while_answers_are_late(round_trip_ns, sent):
+    node = leading()
+    node.proposer.round_trips.latest_ns = round_trip_ns
+    assert [targets(Heartbeat, node.expire("heartbeat")).count(3) for _ in sent] == sent
