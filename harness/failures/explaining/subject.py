@@ -66,7 +66,7 @@ class Subject:
     def disputed_instance(self) -> str:
         """The instance in which a ``Consensus`` system has broken a rule of safety, or ""."""
         is_consensus = plugin_for(self.plan).name == consensus.PLUGIN
-        is_safety_rule = self.violation.rule.startswith(("agreement/", "vote/", "decision/", "validity/"))
+        is_safety_rule = not self.violation.rule.startswith((consensus.CATCH_UP, consensus.PROGRESS))
         return str(self.violation.details.get("instance", "")) if is_consensus and is_safety_rule else ""
 
     @cached_property

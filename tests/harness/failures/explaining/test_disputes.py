@@ -6,12 +6,15 @@ import shutil
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 import harness
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
-from nemesis.plan import SECOND, load_plan
+from harness.runs.plan_file import complete_plan
+from harness.runs.system_plan import PlanOptions, plan_for
+from nemesis.plan import SECOND, encode_plan, load_plan
 from reports.explanation import explanation_text
 from tests.harness.failures.explaining.recording import record
 
@@ -79,3 +82,10 @@ def test_shrinking_removes_needless_noise_and_ends_at_the_failure(tmp_path):
     result = Shrinker(plan, 10, runs=ShrinkRuns(RecordedRunner("virtual"), scratch=tmp_path)).shrink()
     assert (result.rule, result.plan.faults, result.minimal) == ("agreement/two-values", (), True)
     assert result.plan.duration_ns < 2 * SECOND
+
+
+def test_stored_plan_is_read_back_as_it_ran(tmp_path):
+    (tmp_path / "system.py").write_text(SYSTEM.format(arguments=[]))
+    plan = plan_for(PlanOptions(str(tmp_path / "system.py"), seed=1, virtual=True))
+    plan = replace(plan, workload=replace(plan.workload, warms_up=False))
+    assert complete_plan(encode_plan(plan), "plan.json") == plan
