@@ -14,6 +14,7 @@ from harness.commands.pass_screen import MAX_FINDINGS, abbreviated, fault_names,
 from harness.findings.finding import Finding
 from harness.record.excuses import RULES
 from harness.record.results import Verdict
+from nemesis.faults import Trait, kinds_with
 from nemesis.steps import TIMED_RUNS
 from nemesis.storm.table.summary import TableSummary
 from reports.caveats import caveats_of
@@ -181,7 +182,7 @@ def _main_faults(result: CampaignResult) -> tuple[str, ...]:
 
 def _untried_faults(result: CampaignResult) -> list[str]:
     """``not_tried`` knows only the faults of runs. If there were crash tests, the table says which crashes are left."""
-    in_table = ("kill", "power") if result.table and result.table.crashes else ()
+    in_table = kinds_with(Trait.CRASHES) if result.table and result.table.crashes else ()
     return [name for name in result.not_tried if name.partition("/")[0] not in (*in_table, TIMED_RUNS)]
 
 

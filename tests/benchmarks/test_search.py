@@ -135,11 +135,13 @@ def test_faults_while_the_cluster_forms_are_no_episode(tmp_path, monkeypatch):
     assert json.loads((tmp_path / "7.json").read_text())["episodes"] == [[5, "1: election"]]
 
 
+@pytest.mark.slow
 def test_error_quotes_the_campaign_because_its_directory_may_be_temporary(tmp_path):
     with pytest.raises(ClickException, match="--nonesuch"):
         run_campaign(ROOT, "--nonesuch", 1, 600, tmp_path / "1")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mechanism", ABLATIONS)
 def test_ablation_replaces_only_names_that_exist(mechanism):
     """After a renaming, it would otherwise change nothing, and the mechanism would seem useless."""

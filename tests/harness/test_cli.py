@@ -290,6 +290,7 @@ def test_shrink_checks_its_output_directory_first(call: Call, bad: Path) -> None
     assert "replays" not in ended.err and "with --out" in ended.err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("number", "code"), [(errno.ENOSPC, 2), (errno.EACCES, 2), (errno.EBADF, 70)])
 def test_disk_error_is_reported_in_one_line(
     call: Call, monkeypatch: pytest.MonkeyPatch, number: int, code: int
@@ -331,6 +332,7 @@ def test_harness_error_exits_with_70(call: Call, good: Path, monkeypatch: pytest
 # What the commands say.
 
 
+@pytest.mark.slow
 def test_simulate_prints_a_campaign_summary(call: Call) -> None:
     ended = call("simulate", *SHORT, "--runs", 3, "--jobs", 1, "--strategy", "calm", "--nodes", 3, "--json")
     told = ended.json
@@ -431,6 +433,7 @@ def test_violation_is_reported_even_if_a_full_disk_truncates_the_record(
         assert "could not write its record; free space" in ended.out
 
 
+@pytest.mark.slow
 def test_nondeterministic_planted_bug_is_a_user_error(call: Call, tmp_path: Path, good: Path) -> None:
     chance = BUGS.replace("return True", "import random; return random.random() < 0.7 and super().is_quorum(*args)")
     (tmp_path / "bugs.py").write_text(chance)
@@ -450,6 +453,7 @@ def test_replay_runs_a_plan_file(call: Call, good: Path, bad: Path) -> None:
     assert "election/no-pre-vote" in ended.out
 
 
+@pytest.mark.slow
 def test_replay_in_lockstep_gives_the_same_digest(call: Call, bad: Path) -> None:
     here, there = (call("replay", bad, "--world", world, "--json").json for world in ("simulated", "lockstep"))
     assert here["digest"] == there["digest"]
@@ -464,6 +468,7 @@ def test_replay_reports_whether_it_matches_the_recording(call: Call, failed_run:
     assert call("replay", failed_run).code == 3
 
 
+@pytest.mark.slow
 def test_shrink_prints_the_remaining_faults(call: Call, bad: Path, tmp_path: Path) -> None:
     ended = call("shrink", bad, "--out", "small", "--no-explain")
     assert ended.code == 0
@@ -791,6 +796,7 @@ def test_matrix_prints_each_round_and_the_bugs_found_in_it(
     assert "2 of 2 trials ended; a larger --budget" in ended.out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["--power", "--confirm", "--write"])
 def test_interrupted_matrix_compares_confirms_and_writes_nothing(
     call: Call, monkeypatch: pytest.MonkeyPatch, how: str
@@ -968,6 +974,7 @@ def test_error_for_a_piped_history_does_not_name_the_temporary_file(call: Call) 
     assert ended.err.startswith("torture: standard input, line 1: expected a history")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("answer", [3, 4])
 def test_history_can_be_read_from_a_pipe(call: Call, answer: int) -> None:
     ended = check_piped(call, write_then_read(answer))

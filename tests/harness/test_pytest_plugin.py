@@ -156,6 +156,7 @@ def write_own_packages(pytester: pytest.Pytester, *packages: str) -> None:
         (pytester.mkpydir(package) / "gate.py").write_text("OWNER = 'project'")
 
 
+@pytest.mark.slow
 def test_project_with_its_own_harness_and_reports_packages_still_works(
     pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
 ) -> None:

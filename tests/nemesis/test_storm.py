@@ -255,6 +255,7 @@ def test_plans_are_valid_for_a_system_with_a_slow_failover():
         validate(storm(Model(failover_ns=28 * SECOND), seed, ("partition", "clock_jump", "delay", "slow_sync")))
 
 
+@pytest.mark.slow
 def test_plans_that_use_knowledge_from_earlier_runs_replay_without_it(campaign):
     _, models, plans = campaign
     for model, plan in zip(models[-4:], plans[-4:], strict=True):
@@ -271,6 +272,7 @@ def test_campaign_uses_all_scenario_parts_and_fault_kinds_except_corrupt_and_wip
     assert not unplayed_parts(campaign[2])
 
 
+@pytest.mark.slow
 def test_rare_and_frequent_trigger_sites_get_about_equally_many_faults(campaign):
     strikes = {site: sum(kinds.values()) for site, kinds in campaign[0].strikes.items()}
     assert strikes["file:rename new -> snap-*"] > strikes["file:sync log"] / 3  # it occurs 20 times less often
@@ -282,6 +284,7 @@ def test_first_surge_has_no_strike_so_that_it_shows_the_periodic_work(campaign):
     assert "file:rename new -> snap-*" in campaign[0].sites["surge"]
 
 
+@pytest.mark.slow
 def test_clients_are_kept_away_from_a_snapshot_of_the_leader_until_the_strike(campaign):
     struck_at_rest = 0
     for model, plan in zip(*campaign[1:], strict=True):
@@ -306,6 +309,7 @@ def withheld(campaign, part):
             yield plan.faults[index], model.rows, begin, end
 
 
+@pytest.mark.slow
 def test_old_messages_reach_a_leader_after_its_successor_is_elected_and_while_it_is_cut_off(campaign):
     outlasted = 0
     for fault, rows, begin, end in withheld(campaign, "messages after an election"):
@@ -324,6 +328,7 @@ def test_only_the_withholding_counts_as_the_strike_of_its_episode(campaign):
     assert {fault.kind for fault in strikes if "withhold strike" in fault.scenario} == {"withhold"}
 
 
+@pytest.mark.slow
 def test_overtaken_messages_are_released_at_a_site_of_their_receiver_but_not_within_their_window(campaign):
     released_at_site = 0
     for fault, _, begin, end in withheld(campaign, "overtaken messages"):
@@ -362,6 +367,7 @@ class Timers(Model):
             scheduler.observe(self.leads, "replica", "leader", 0, self.now)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [3, 5])
 @favouring("comeback")
 def test_replaced_leader_gets_its_old_replies_when_it_leads_again_without_a_quorum(nodes):
@@ -388,6 +394,7 @@ def test_campaign_learns_the_election_log_line_and_uses_it_to_end_faults(campaig
     assert any(fault.until == "log:won at" for plan in campaign[2][-4:] for fault in plan.faults)
 
 
+@pytest.mark.slow
 def test_only_the_first_run_of_a_campaign_measures_the_failover(campaign):
     assert [plan.faults[0].scenario == "1: first failover" for plan in campaign[2][:4]] == [True, False, False, False]
 
@@ -403,6 +410,7 @@ def test_every_episode_is_verified_before_the_next_begins(campaign):
                 unverified = None
 
 
+@pytest.mark.slow
 def test_episodes_have_unique_labels_and_end_with_a_verification(campaign):
     for plan in campaign[2]:
         last_faults = list({fault.scenario: fault for fault in plan.faults}.values())
@@ -478,6 +486,7 @@ def test_no_fault_follows_a_failed_verification():
     assert plan.faults[-1].kind == "verify"
 
 
+@pytest.mark.slow
 def test_an_action_is_undone_on_the_same_node(campaign):
     removals = undone = 0
     for model, plan in zip(*campaign[1:], strict=True):
@@ -637,6 +646,7 @@ def test_partition_outlasts_a_slow_failover_even_if_the_leader_is_unknown():
 
 
 @pytest.mark.parametrize("kind", OFFERED)
+@pytest.mark.sampled
 def test_storm_can_be_restricted_to_any_single_fault_kind(kind: str) -> None:
     model = Model()
     storm(model, 1, (kind,), seconds=1)
@@ -712,6 +722,7 @@ def test_invalid_chained_fault_gives_a_specific_error(fields: dict[str, Any], na
         validate(plan_of(faults=(Fault("kill", **{"at_ns": 0, "duration_ns": 1, **fields}),)))
 
 
+@pytest.mark.slow
 @favouring("steady load")
 def test_cluster_comes_to_rely_on_writes_that_a_node_took_during_a_disk_error():
     """Only the node and one peer get them: the lagging node returns after the error, when that peer leaves."""
@@ -744,6 +755,7 @@ class Announcing(Model):
             self._reach(scheduler, self.leads, ["said:elected"])
 
 
+@pytest.mark.slow
 def test_episodes_take_the_node_that_last_logged_its_election_for_the_leader():
     model = Announcing()
     offer = Offer(("kill", "partition"), log_events=("elected",), failover_ns=45 * SECOND)

@@ -169,6 +169,7 @@ def test_second_promotion_has_another_voter(monkeypatch):
     assert all(first != second for first, second in repeated)
 
 
+@pytest.mark.slow
 @favouring("state transfer", "steady load")
 def test_only_the_follower_that_has_installed_a_snapshot_is_then_left_to_campaign():
     model = Installing(SECOND)

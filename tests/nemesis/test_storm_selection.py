@@ -49,6 +49,7 @@ def test_favoured_scenario_gets_three_times_the_share_of_another():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("costly", ["compact", "remove", "add"])
+@pytest.mark.sampled
 def test_costly_action_gets_less_than_half_the_time_also_as_an_extra_or_an_undo(costly):
     class Copying(Model):
         sent = 0
@@ -115,6 +116,7 @@ def test_blame_moves_to_the_feature_that_all_failures_share():
     assert not blamed(["power"], ["pause"], ["partition"])
 
 
+@pytest.mark.slow
 def test_three_shallow_findings_end_few_runs_and_the_report_says_what_was_left_out(tmp_path):
     """Each kind but one fails any run that has it."""
     campaign, blame = CampaignMemory(), Blame()

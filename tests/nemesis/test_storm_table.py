@@ -163,6 +163,7 @@ def test_summary_counts_the_faults_in_the_record_and_claims_no_more(filled):
     assert not re.search(r"\b(each|every|complete)\b", sentence, re.IGNORECASE)
 
 
+@pytest.mark.slow
 def test_step_that_only_follows_an_error_is_listed_without_a_route():
     class Tidy(Program):
         def record(self, edge, index, kind, *rest):
@@ -184,6 +185,7 @@ def test_stored_table_with_crashes_and_causes_keeps_its_cells_and_can_be_complet
     assert {cell.fault for cell in summarize(memory.table).unreached_cells} == set(WAYS)
 
 
+@pytest.mark.slow
 def test_costly_action_does_not_take_most_of_a_campaign(monkeypatch):
     usual = Outcome.cost.fget
     monkeypatch.setattr(Outcome, "cost", property(lambda one: 2000 if "flush" in one.scenario else usual(one)))
@@ -230,6 +232,7 @@ class Fragile(Program):
         return report
 
 
+@pytest.mark.slow
 def test_failed_cell_is_named_and_the_others_are_still_filled():
     memory, _ = fill(Fragile)
     (failed,) = summarize(memory.table).failed_cells
@@ -251,6 +254,7 @@ def test_cell_that_ends_each_run_without_a_verdict_is_given_up():
     assert summary.filled == summary.cells - 1
 
 
+@pytest.mark.slow
 def test_step_that_no_fault_hits_is_reported_as_not_reached():
     class Elusive(Program):
         def _reach(self, scheduler, node, sites):
@@ -302,6 +306,7 @@ def test_summary_names_the_faults_that_no_cell_has(filled):
     assert not any(way in unused for way in WAYS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("checked_ns", "has_passed", "failed_ns", "expected"),
     [
@@ -369,6 +374,7 @@ class Receiving(Installing):
         super()._reach(scheduler, node, sites)
 
 
+@pytest.mark.slow
 @favouring("state transfer")
 def test_each_step_of_a_transfer_fails():
     memory, _ = fill(Receiving, kinds=("io_error", "kill", "surge"))
@@ -394,6 +400,7 @@ def parts_and_kinds(make, first_seed=1):
     return found
 
 
+@pytest.mark.slow
 def test_cluster_gets_cells_and_elections_from_the_start():
     assert {"table", "election", "partition"} <= parts_and_kinds(lambda: Program(nodes=3), first_seed=0)
 
@@ -442,6 +449,7 @@ class Reloading(Receiving):
 
 
 @pytest.mark.parametrize("first_snapshot", range(6))
+@pytest.mark.sampled
 def test_restart_is_not_taken_for_a_transfer(first_snapshot):
     _, learned = play(Reloading(first_snapshot), Memory(), first_snapshot, kinds=("io_error", "kill", "surge"))
     assert STATE_TRANSFER.tried(Knowledge(learned))

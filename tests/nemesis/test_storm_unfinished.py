@@ -31,6 +31,7 @@ def test_stimulus_whose_disk_errors_hit_nothing_is_reported(monkeypatch):
     assert "restart" not in reported
 
 
+@pytest.mark.slow
 @favouring("forgotten vote")
 def test_stimulus_whose_triggers_never_fire_is_reported():
     class NeverReelects(Model):

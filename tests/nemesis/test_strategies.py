@@ -95,6 +95,7 @@ def test_settings_fixed_by_the_caller_are_kept() -> None:
             assert plan.workload == Workload(clients=1)
 
 
+@pytest.mark.slow
 def test_random_plans_are_short_and_have_three_or_five_nodes() -> None:
     plans = [generated("portfolio", seed) for seed in range(200)]
     ordinary = [
@@ -396,6 +397,7 @@ def test_lost_replies_strategy_duplicates_requests_after_the_client_timeout() ->
     assert all(plan.limits.max_sessions == plan.workload.clients <= 2 for plan, _ in again)
 
 
+@pytest.mark.slow
 def test_short_client_timeouts_leave_time_for_two_commands() -> None:
     """A client that gives up sooner can neither open a session nor have an operation executed, and comes back as a
     new client for ever."""
@@ -546,6 +548,7 @@ def test_slow_everything_faults_last_until_the_heal() -> None:
 
 
 @pytest.mark.parametrize("strategy", [name for name in STRATEGIES if name != "message-orders"])
+@pytest.mark.sampled
 def test_session_limit_is_at_least_the_number_of_clients(strategy: str) -> None:
     """With fewer sessions than clients, clients push out each other's sessions for ever, which looks like a lack of
     progress."""
@@ -579,6 +582,7 @@ def test_portfolio_plans_cut_power_when_a_node_has_announced_unsynced_state() ->
     assert all(plan.faults[-1].kind == "power" for plan in plans)
 
 
+@pytest.mark.slow
 def test_some_plans_kill_a_candidate_permanently_after_its_prepare() -> None:
     plans = [generated("fast_uniform", seed) for seed in range(400)]
     told: list[tuple[Plan, list[Fault]]] = []

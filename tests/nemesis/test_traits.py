@@ -35,6 +35,7 @@ OTHER_LISTS = {
     "harness/backends/observers/links.py": "its own expectation of these kinds, whatever they declare",
     "harness/backends/virtual/device_faults.py": "disk operations",
     "harness/checkers/histories/faults.py": "Jepsen's names",
+    "harness/commands/campaign_screen.py": "the faults whose absence matters most",
     "harness/failures/explaining/trail.py": "disk operations",
     "harness/failures/reproducing/shrinking/rewrites.py": "chooses replacements for a stall",
     "harness/make_torture/leader_costs.py": "words for what one strategy chooses",

@@ -151,6 +151,7 @@ class _TakesCopies(Requests):
         return self.in_progress.get(command.client) == command.seq
 
 
+@pytest.mark.slow
 def test_stored_plan_still_catches_duplicate_commands_filling_the_queue() -> None:
     plan = plan_of("late-copies-of-commands-fill-the-queue")
     world = Simulation(plan, parts=replace(CORRECT, requests=_TakesCopies))

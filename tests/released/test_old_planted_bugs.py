@@ -25,6 +25,7 @@ def run(name, seed):
 
 
 @pytest.mark.parametrize("id_", ["P38", "P14", "E17", "L29", "N02", "R07"])
+@pytest.mark.sampled
 def test_planted_bug_in_the_old_api_gives_the_same_run_as_in_the_new_api(id_):
     runs = (run(id_, seed) for seed in range(40))
     new = next(one for one in runs if one.violations)

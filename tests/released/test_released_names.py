@@ -136,7 +136,7 @@ def test_every_old_name_in_the_table_resolves() -> None:
         "853b0cb",
         pytest.param("0bcf380", marks=pytest.mark.slow),
         pytest.param("836d97cc", marks=pytest.mark.slow),
-        "e597d581",
+        pytest.param("e597d581", marks=pytest.mark.slow),
         "15cb03db",
     ],
 )

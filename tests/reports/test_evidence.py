@@ -43,6 +43,7 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.slow
 @settings(derandomize=True, deadline=None, max_examples=60)
 @given(st.dictionaries(KEYS, VALUES, max_size=5))
 def test_any_stored_evidence_becomes_one_line(evidence):

@@ -57,6 +57,7 @@ def test_png_palette_reduction_preserves_every_outcome_colour(make_run: MakeRun)
         assert (np.abs(pixels - legend).max(axis=2) <= 6).sum() > 20, outcome
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("story", ["hostile", pytest.param("interrupted", marks=pytest.mark.slow)])
 def test_plots_render_for_every_sample_run(make_run: MakeRun, story: str) -> None:
     written, warnings = draw_all(load(make_run(story, operations=120)))

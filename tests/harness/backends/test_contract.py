@@ -145,6 +145,7 @@ def test_each_fault_kind_is_injected_or_refused_as_the_backend_declares(entry: B
 
 @pytest.mark.slow
 @each(REAL_TIME)
+@pytest.mark.sampled
 def test_a_frozen_backend_is_an_error_of_the_harness(
     entry: BackendEntry, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

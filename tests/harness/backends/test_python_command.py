@@ -6,10 +6,13 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from harness.backends.python_command import ROOT, python
 from tests.screen import without_progress
 
 
+@pytest.mark.slow
 def test_subprocess_ignores_a_harness_directory_in_the_working_directory(tmp_path: Path) -> None:
     for package in ("harness", "paxos_impl", "nemesis"):
         (tmp_path / package).mkdir()

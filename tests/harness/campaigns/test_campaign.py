@@ -176,6 +176,7 @@ def test_fixed_options_apply_to_every_generated_plan() -> None:
     assert (plan.duration_ns, plan.settle_ns, plan.workload) == (350_000_000, 1_300_000_000, load)
 
 
+@pytest.mark.slow
 def test_failures_are_grouped_by_rule_and_the_first_of_each_group_is_saved_and_checked(tmp_path: Path) -> None:
     tasks = [small(0), failing(1), failing(2), small(3)]
     result = run_campaign(iter(tasks), store=tmp_path, jobs=1)
@@ -224,6 +225,7 @@ def test_hanging_run_is_a_failure(tmp_path: Path, planted: Callable[[str], Plant
         ("RAISES", "harness/worker", "SystemError: cannot tell"),
     ],
 )
+@pytest.mark.sampled
 def test_exit_or_error_in_tested_code_fails_its_run_but_does_not_end_the_campaign(
     tmp_path: Path, planted: Callable[[str], Plant], bug: str, rule: str, sentence: str
 ) -> None:
@@ -244,6 +246,7 @@ def fail_seed_3(monkeypatch: pytest.MonkeyPatch, why: Exception) -> None:
     monkeypatch.setattr(simulation, "simulate", short_of_something)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("why", [MemoryError(), OSError(24, "Too many open files")])
 def test_machine_errors_are_not_failures(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, why: Exception) -> None:
     fail_seed_3(monkeypatch, why)
@@ -283,6 +286,7 @@ def test_nondeterministic_user_planted_bug_is_a_user_error(tmp_path: Path, plant
         run_campaign(iter([small(5, planted("RANDOM"))]), store=tmp_path, jobs=1)
 
 
+@pytest.mark.slow
 def test_interrupt_keeps_and_checks_the_finished_runs(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
     def endless() -> Iterator[Task]:
         yield from [failing(0), *(small(seed) for seed in range(1, 5)), small(5, planted("CTRL_C"))]

@@ -69,6 +69,7 @@ def known(tmp_path_factory):
 
 
 @pytest.mark.parametrize("options", [{}, {"jobs": 3}, {"make_executor": lambda: local_executor(1)}])
+@pytest.mark.sampled
 def test_three_bugs_give_three_findings_although_two_share_a_symptom(tmp_path, options):
     result = campaign(tmp_path, "clock", "disk", "full", **options)
     assert {one.sentence: one.count for one in result.findings} == {"clock": 2, "disk": 2, "full": 1}

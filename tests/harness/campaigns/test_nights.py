@@ -76,6 +76,7 @@ def stored(store):
     return json.loads((store / "campaign/latest/campaign.json").read_text())
 
 
+@pytest.mark.slow
 def test_finding_is_followed_from_build_to_build(tmp_path):
     program = tmp_path / "program"
     found = night(tmp_path, Built(program, "full"), FAILING)
@@ -122,6 +123,7 @@ def test_finding_is_shrunk_before_its_run_is_repeated(tmp_path):
     assert max(shrinking) < whole
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_rebuilt_again", [False, True])
 def test_passed_retest_is_not_repeated_on_the_same_build(tmp_path, monkeypatch, is_rebuilt_again):
     program = tmp_path / "program"

@@ -135,6 +135,7 @@ def test_some_generated_plans_allow_unsynced_first_boot_files_to_be_lost(tmp_pat
     assert not complete_plan(b"{}", "an older plan", PlanOptions(str(system_file(tmp_path)))).durable_first_boot
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("duration", [pytest.param("1s", marks=pytest.mark.nightly), "60s"])
 def test_a_run_without_faults_in_which_nothing_succeeds_stops_early(tmp_path, duration):
     body = """recovery_s = 60

@@ -44,6 +44,7 @@ def symptoms(language):
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
+@pytest.mark.sampled
 def test_crashes_have_the_same_symptom_exactly_if_they_have_the_same_bug(language):
     pairs = itertools.combinations(symptoms(language), 2)
     assert [(one, other) for one, other in pairs if is_same(one[1], other[1]) != (one[0] == other[0])] == []

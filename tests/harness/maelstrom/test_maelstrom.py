@@ -115,6 +115,7 @@ def test_output_before_init_is_the_only_error_reported(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "workload", [workload for workload in WORKLOADS if workload != "echo"]
 )  # echo has its own test
+@pytest.mark.sampled
 def test_correct_node_passes(workload: str, tmp_path: Path) -> None:
     said = maelstrom(tmp_path, workload, *arguments(workload))
     assert (said["verdict"], said["mistakes"]) == ("PASS", []), said

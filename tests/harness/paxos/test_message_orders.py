@@ -123,6 +123,7 @@ def test_an_operator_replaces_a_member() -> None:
     assert events(run, "chosen")[-1] == ("r0", events(run, "accepted")[-1][1])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("detours", [False, True])
 def test_relayed_messages_arrive_only_in_steps_with_detours(detours: bool) -> None:
     unanswered = Step("elect", "r0")
@@ -166,6 +167,7 @@ def test_a_stored_plan_repeats_its_run_and_its_record_passes(tmp_path: Path) -> 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", ["P08", "P11", "S06", "M47"])
+@pytest.mark.sampled
 def test_the_search_finds_a_planted_bug(bug: str) -> None:
     mutants = find(bug)
     parts = plant(mutants)

@@ -126,6 +126,7 @@ def ticks_in_outages(operations, until, threshold, shortest):
     return {tick for ticks in series if len(ticks) > threshold for tick in ticks}
 
 
+@pytest.mark.slow
 @settings(derandomize=True, max_examples=200, deadline=None)
 @given(
     st.lists(st.tuples(st.integers(0, 120), st.integers(0, 2) | st.integers(0, 70), st.booleans()), max_size=15),
@@ -149,6 +150,7 @@ def test_outages_equal_a_brute_force_computation(drawn, until):
 PERIODS = st.lists(st.tuples(st.integers(0, 40), st.integers(1, 9)).map(lambda pair: (pair[0], sum(pair))), max_size=6)
 
 
+@pytest.mark.slow
 @settings(derandomize=True)
 @given(PERIODS, PERIODS)
 def test_split_assigns_each_instant_to_one_side(periods, by):

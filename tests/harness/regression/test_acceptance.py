@@ -67,6 +67,7 @@ def pasted(result):
     return found
 
 
+@pytest.mark.slow
 def test_printed_lines_accept_the_measured_costs_and_little_more():
     for seed in range(60):
         random = Random(seed)

@@ -168,6 +168,7 @@ def runs(random: Random, noise: float, slower: float = 1.0, count: int = 12) -> 
     return [WallFigures(near(20_000) / slower, near(0.7e6) * slower, near(2e6) * slower) for _ in range(count)]
 
 
+@pytest.mark.slow
 def test_wall_time_comparison_detects_a_twenty_percent_slowdown_with_few_false_alarms() -> None:
     random = Random(3)
     seen = [compare_wall(runs(random, 0.03), runs(random, 0.03, 1.2)).having("worse") for _ in range(40)]

@@ -80,6 +80,7 @@ def test_children_in_boxes_are_paused_slowed_and_killed(tmp_path, backend):
         pytest.param("boxes", "137", marks=BOXES.marks),
     ],
 )
+@pytest.mark.sampled
 def test_node_that_does_not_replace_its_child_is_restarted_and_passes(tmp_path, backend, lost_child):
     done = run(tmp_path, backend, ("kill", "child:worker"), lost_child=lost_child)
     assert done.results.verdict is Verdict.PASS, done.results.sentence

@@ -70,6 +70,7 @@ def test_an_unknown_process_or_role_is_refused(tmp_path: Path, fault: Fault, mea
         execute(plan_with(fault), tmp_path, report=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "named"),
     [

@@ -69,6 +69,7 @@ def run_with_signals(tmp_path, backend, word, numbers, server="serve()", tries=1
     ],
     ids=["killed node", "terminated node", "sigwait", "killed launcher"],
 )
+@pytest.mark.sampled
 def test_run_is_repeated_after_a_signal_from_outside(tmp_path, backend, word, numbers, server):
     done = run_with_signals(tmp_path, backend, word, numbers, server)
     assert done.results.verdict == "PASS", done.results.sentence

@@ -83,6 +83,7 @@ def test_faults_follow_the_logged_leader_through_a_failover(tmp_path, backend):
     ],
     ids=["unknown", "restarted", "deposed"],
 )
+@pytest.mark.sampled
 def test_run_says_that_it_could_not_aim(tmp_path, body, faults, duration, nodes, reason):
     plan = plan_of(tmp_path, body, *faults, duration=duration, nodes=nodes)
     results = execute(plan, tmp_path / "runs", backend="virtual", report=False).results

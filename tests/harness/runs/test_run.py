@@ -193,6 +193,7 @@ def assert_minority_was_healed_last(outcome: RunOutcome, results: Results) -> No
     assert settled.evidence == {"every_client_progressed": True}
 
 
+@pytest.mark.slow
 def test_one_link_stays_cut_while_all_others_are_healed(tmp_path: Path) -> None:
     """r1 cannot lead at first: its link to whoever does stays cut until every client has made progress."""
     plan = plan_of(

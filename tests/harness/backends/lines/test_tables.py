@@ -91,6 +91,7 @@ def gcc(options):
     return f"gcc {options} {' '.join(C_FILES)} -o server"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", ["-g", "-gdwarf-4 -no-pie", "-g -gz -O2"])
 def test_c_source_lines_are_named_by_the_shortest_unambiguous_path(c_program, options):
     table = table_of(c_program(options))

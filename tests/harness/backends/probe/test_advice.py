@@ -40,6 +40,7 @@ def found_in_container(options, also_refuse=""):
     return msgspec.json.decode(done.stdout, type=Abilities)
 
 
+@pytest.mark.slow
 @needs_every_feature
 def test_following_the_docker_advice_enables_everything():
     problem = found_in_container("").boxes
@@ -49,6 +50,7 @@ def test_following_the_docker_advice_enables_everything():
 @needs_every_feature
 @pytest.mark.slow
 @pytest.mark.parametrize("omitted", OPTIONS)
+@pytest.mark.sampled
 def test_each_docker_option_is_needed_and_advised(omitted):
     found = found_in_container(" ".join(option for option in OPTIONS if option != omitted))
     problems = [problem for problem in msgspec.structs.astuple(found) if problem]

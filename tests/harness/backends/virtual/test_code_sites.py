@@ -90,6 +90,7 @@ def reached(coverage, which="reached"):
     return {program.outline().lines[index].number for index in from_bits(getattr(program, which))}
 
 
+@pytest.mark.slow
 def test_a_stall_exposes_a_race_and_its_evidence_names_the_line(run):
     site = f"line:counter.c:{line('STALE')}"
     result = run(stall(f"5th {site}"), checked=True)
@@ -108,6 +109,7 @@ def test_stalled_node_can_be_killed_and_breakpoints_work_after_its_restart(run):
     assert line("STALE") in reached(coverage, "without_faults") and line("NEVER") not in reached(coverage)
 
 
+@pytest.mark.slow
 def test_line_coverage_and_unfired_triggers_do_not_change_the_run_digest(run):
     drift = {"kind": "clock_drift", "target": "all", "at": "250ms", "duration": "200ms", "params": {"rate": 1.5}}
     first = run(drift)

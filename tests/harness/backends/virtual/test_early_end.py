@@ -62,6 +62,7 @@ def run(plan, store):
     return execute(plan, store, backend="virtual", report=False, adaptive=plan.storm is not None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("on_restart", "check"), [(PANIC, "crashes"), ("os.remove('ids')", "linearizability")])
 def test_a_failed_run_ends_early_and_replays(tmp_path, on_restart, check):
     done = run(storm_plan(tmp_path, on_restart, seconds=60), tmp_path)

@@ -169,6 +169,7 @@ def run(plan, directory):
 
 
 @pytest.mark.parametrize("name", PROGRAMS)
+@pytest.mark.sampled
 def test_a_race_is_exposed_in_any_language(plan_for, name, tmp_path):
     results = run(plan_for(name), tmp_path).results
     assert "lost update" in results.sentence

@@ -152,6 +152,7 @@ def test_a_maelstrom_run_replays_exactly(tmp_path):
     assert first["digest"] == again["digest"]
 
 
+@pytest.mark.slow
 @pytest.mark.nightly
 @pytest.mark.parametrize("name", [name for name in BUNDLED if name != "maelstrom"])
 def test_a_bundled_system_runs_and_replays_exactly(name, tmp_path):

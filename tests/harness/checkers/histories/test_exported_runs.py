@@ -55,6 +55,7 @@ def test_export_of_each_workload_keeps_its_verdict(tmp_path, name):
         assert check_file(as_released(path)).verdict == "PASS" or name == "queue", path.name
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "mix", [DEFAULT_MIX, {f: 1.0 for mix in MIXES.values() for f in mix}], ids=["default", "multi-key"]
 )

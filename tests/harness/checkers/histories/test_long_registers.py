@@ -102,6 +102,7 @@ def spoilt(found: list[Row], what: str) -> list[Row]:
 
 
 @pytest.mark.parametrize("what", ["a fault", "another function", "an end without a begin", "two at once"])
+@pytest.mark.sampled
 def test_unusual_histories_fall_back_to_general_path(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, what: str
 ) -> None:

@@ -233,6 +233,7 @@ def test_status_that_nobody_reads_is_still_refused(check):
         ("Box()", "(state := copy.deepcopy(state)).items"),
     ],
 )
+@pytest.mark.sampled
 def test_mutable_state_survives_backtracking(init, items, tmp_path):
     step = f"""\
         items = {items}
@@ -332,6 +333,7 @@ CLAIMS = [("claim", None, True), ("claim", None, True)]
 
 @pytest.mark.parametrize("true", ["True", "Truth.TRUE"])
 @pytest.mark.parametrize("message", ["'no'", "str(state) + 'false'", "str(freeze(op.result))"])
+@pytest.mark.sampled
 def test_model_gets_the_booleans_that_it_recognizes(check, true, message):
     step = f"""
         if op.result is {true}:

@@ -167,6 +167,7 @@ def test_every_model_agrees_with_brute_force_on_a_few_histories(name: str, asks:
     assert illegal > 10
 
 
+@pytest.mark.slow
 @pytest.mark.nightly
 @pytest.mark.parametrize(("name", "asks"), CASES)
 def test_every_model_agrees_with_brute_force_on_many_histories(name: str, asks: Asks) -> None:
@@ -201,6 +202,7 @@ def test_several_keys_are_checked_at_once() -> None:
             assert is_legal_order(result.certificate, ops, model)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("asks", [ask_few_values, ask_unique_values])
 def test_unknown_initial_value_agrees_with_brute_force(asks: Asks) -> None:
     """Legal if it is with some first value: one that was seen, or another."""

@@ -170,6 +170,7 @@ def test_link_fault_that_matched_no_link_had_no_effect(builder: Any) -> None:
     assert evidence.check(builder.case(), (fault,)).verdict is Verdict.INCONCLUSIVE
 
 
+@pytest.mark.slow
 def test_second_of_two_overlapping_partitions_of_one_node_has_no_effect(tmp_path: Path) -> None:
     """So it is in every world: all ask the same ``Links``."""
     faults = tuple(

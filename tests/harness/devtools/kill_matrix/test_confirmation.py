@@ -67,6 +67,7 @@ def test_plan_that_killed_a_mutant_breaks_the_same_rule_when_rerun(kill: Trial) 
     assert simulated(plan).rule == kill.rule
 
 
+@pytest.mark.slow
 def test_killing_plan_is_shrunk_confirmed_in_lockstep_and_given_to_the_real_time_runner(kill: Trial) -> None:
     in_lockstep = Mock(wraps=lockstep)
     in_real_time = Mock(wraps=seen_when_planted)

@@ -130,6 +130,7 @@ def test_unknown_backend_and_zero_tries_are_user_errors() -> None:
         replay_plan(plan_of(), name="plan", tries=0)
 
 
+@pytest.mark.slow
 def test_run_that_killed_a_worker_is_replayed_in_a_separate_process(tmp_path: Path) -> None:
     bugs = tmp_path / "bugs.py"
     bugs.write_text(

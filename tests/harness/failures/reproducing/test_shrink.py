@@ -99,6 +99,7 @@ def test_every_shrink_step_still_fails_with_the_planted_bug_and_passes_without_i
         assert clean(step)
 
 
+@pytest.mark.slow
 def test_candidate_that_also_fails_without_the_planted_bug_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
     """An unmodified code that fails whenever a fault is missing: nothing may be left out."""
     plan = plan_of(*FORGETS[5:], mutant="A02", final_power_cut=False)

@@ -84,6 +84,7 @@ def test_run_shows_the_line_of_a_crash_in_the_terminal_and_the_report(tmp_path):
     assert "# RAISES" in (tmp_path / "latest" / "report.html").read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("bug", "stop", "wait"),
     [

@@ -128,6 +128,7 @@ def test_wrapped_methods_are_restored_after_a_crash(tmp_path: Path) -> None:
     assert dict(vars(one.classes[0][1])) == before
 
 
+@pytest.mark.slow
 def test_method_that_is_never_called_is_reported(tmp_path: Path) -> None:
     text = HEAD + (
         '@mutant("NEVER", "-", rule="-", breaks="P")\nclass Never(Acceptor):\n'

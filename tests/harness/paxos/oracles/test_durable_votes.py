@@ -127,6 +127,7 @@ def test_catch_up_needs_no_durable_votes() -> None:
     assert not [one for one in story.oracles.violations if one.rule == "decision/not-durable"]
 
 
+@pytest.mark.slow
 def test_counting_an_unsynced_own_vote_is_a_violation_without_power_loss() -> None:
     class OwnVoteAtOnce(Gate):
         def may_leave(self, message: AnyMessage, offset: int) -> bool:

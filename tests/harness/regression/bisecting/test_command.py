@@ -41,6 +41,7 @@ def test_graph_has_both_sides_of_a_merge(tmp_path):
     assert not graph.contains(main_line, side) and not graph.contains(side, main_line)
 
 
+@pytest.mark.slow
 def test_builds_leave_the_working_tree_alone(tmp_path, monkeypatch):
     repository = new_repository(tmp_path / "project")
     first = commit(repository, {"source": "1"})

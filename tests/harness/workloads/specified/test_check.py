@@ -35,6 +35,7 @@ def test_correct_service_with_unanswered_calls_passes(specification):
     assert check(specification, history).legal is True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("specification", ALL)
 def test_forgotten_change_is_proved(specification):
     histories = (simulate(specification, seed, calls=60, lost_at=10) for seed in range(6))
@@ -70,6 +71,7 @@ def history_and_legality(specification, seed):
 
 
 @pytest.mark.parametrize("specification", [Queue, Jobs])
+@pytest.mark.sampled
 def test_verdict_agrees_with_trying_every_order(specification, either_search):
     verdicts = set()
     for seed in range(24):
@@ -155,6 +157,7 @@ def test_check_that_grows_too_large_is_inconclusive_and_says_how_to_split_it(mon
     assert result.stats["suspect"] == "take"
 
 
+@pytest.mark.slow
 def test_long_history_may_spend_more_on_each_repair(monkeypatch):
     """Three unanswered calls belong at the start of the order. Placing each of them replays all the other calls."""
 

@@ -88,6 +88,7 @@ def test_every_exception_of_a_command_is_an_answer():
     assert running.answer_of_error(Request("finish", None), OutcomeUnknown()) is None
 
 
+@pytest.mark.slow
 def test_guessed_arguments_follow_the_call_that_makes_them_succeed():
     calls = calls_of(workload_for(JOB_QUEUE).description, calls=500)
     outcomes = Counter(error_of(call.result) for call in calls if call.request.f in ("finish", "fail"))

@@ -37,6 +37,7 @@ def test_multicast_between_separate_machines(started):
     check(started(False), "groups", "separate_machines", "node_addresses")
 
 
+@pytest.mark.slow
 def test_shared_localhost(started):
     check(started(True), "one_machine", "groups", "node_addresses")
 

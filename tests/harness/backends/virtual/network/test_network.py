@@ -100,6 +100,7 @@ def test_small_buffers_do_not_cap_the_bandwidth(new_cluster):
 
 
 @pytest.mark.parametrize(("partition_s", "outcome"), [(0, "0 30"), (4, "0 30"), (99, "110 11")])
+@pytest.mark.sampled
 def test_keepalive_ends_a_connection_only_if_every_probe_is_lost(cluster, partition_s, outcome):
     options = "for name, value in ((4, 5), (5, 2), (6, 3)): peer.setsockopt(6, name, value)"  # idle, interval, count
     wait = "print(error_of(peer.recv, 1), round(time.monotonic() - 1000))"
@@ -134,6 +135,7 @@ def test_connect_goes_on_if_the_server_loses_power_before_its_reply_gets_through
     assert cluster.finish(1) == ["0"]
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("ss", path="/usr/bin:/bin"), reason="ss is not installed")
 def test_ss_lists_the_sockets_and_processes_of_its_own_node(cluster):
     cluster.start(1, "execute", "other = socket.create_server(('', 7001))", "time.sleep(99)")

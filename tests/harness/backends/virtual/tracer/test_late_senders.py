@@ -71,6 +71,7 @@ def assert_senders_keep_order(lines):
 @pytest.mark.parametrize(
     ("start_method", "padding_bytes"), [("fork", 0), pytest.param("spawn", 100_000, marks=pytest.mark.slow)]
 )
+@pytest.mark.sampled
 def test_senders_overtake_each_other_and_keep_their_own_order(cluster, transport, start_method, padding_bytes):
     lines = run(cluster, (MAILBOXES, transport, start_method, padding_bytes), "reorder", **NOISE)
     assert_senders_keep_order(lines)
@@ -102,6 +103,7 @@ def test_sender_goes_on_while_its_first_message_is_late(new_cluster):
     assert run(cluster, ("-c", FIRST_MESSAGE), "delay", delay_ns=3000 * MILLISECOND) == ["sender 0", "receiver 3"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "copies"), [("drop", 0), ("duplicate", 2)])
 def test_loopback_datagrams_are_lost_and_repeated(cluster, kind, copies):
     assert run(cluster, ("-c", DATAGRAMS), kind, probability=1.0) == ["hello"] * copies

@@ -34,6 +34,7 @@ def test_no_syscall_is_classified_twice():
     assert not (PASSED & ABSENT or PASSED & modelled or ABSENT & modelled)
 
 
+@pytest.mark.slow
 def test_nothing_of_the_host_leaks_into_a_run(new_cluster):
     first, again, other = new_cluster(1), new_cluster(1), new_cluster(2)
     assert first.run(0, "leaks") == again.run(0, "leaks") != other.run(0, "leaks")
@@ -53,6 +54,7 @@ def test_warm_bytecode_cache_does_not_change_the_run(new_cluster, tmp_path):
     assert digests[0] == digests[1]
 
 
+@pytest.mark.slow
 def test_run_does_not_depend_on_the_step_size(new_cluster):
     whole, sliced = new_cluster(), new_cluster()
     for cluster, steps in ((whole, 1), (sliced, 400)):
@@ -117,6 +119,7 @@ def test_a_node_without_power_is_silent_until_it_is_back(talking):
 @pytest.mark.parametrize(
     ("fault", "answers"), [("hold", ["b 5", "c 6"]), ("starve", ["b 5", "c 6"]), ("reset", ["ECONNRESET"])]
 )
+@pytest.mark.sampled
 def test_faults_on_one_connection_or_thread_take_effect(talking, fault, answers):
     assert "n1" in talking.simulation.inject(7, fault, [0], {}, 1)
     talking.advance(4.4)
@@ -217,6 +220,7 @@ def test_a_jump_moves_only_the_wall_clock_of_its_node_and_drift_moves_both(clust
     assert value(cluster, clocks, node=1) == (15, 15)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unsynced", ["lost", "kept"])
 def test_power_cut_discards_unsynced_writes(cluster, unsynced):
     cluster.start(0, "write_then_wait")
@@ -284,6 +288,7 @@ def test_unsupported_syscall_fails_and_is_recorded(cluster):
     assert cluster.refused == ["io_uring_setup"]
 
 
+@pytest.mark.slow
 def test_refused_call_that_a_program_has_survived_does_not_explain_its_exit_after_a_restart(cluster):
     probe, needed = (f"libc.syscall({x86_64.NUMBERS[call]}, 0, 0)" for call in ("perf_event_open", "io_uring_setup"))
     cluster.run(0, "execute", probe, "for _ in range(400): time.sleep(0.001)")
@@ -350,6 +355,7 @@ def test_replay_divergence_after_a_busy_loop_names_the_spinning_thread(tmp_path)
     assert "Thread 77" in first_difference(tmp_path / "first", tmp_path / "second")
 
 
+@pytest.mark.slow
 def test_node_that_is_killed_before_its_exec_adds_no_program(cluster):
     cluster.start_command(0, ("true",))
     cluster.simulation.kill(0)

@@ -79,6 +79,7 @@ def test_power_cut_loses_unsynced_bytes_but_not_synced_ones(disk):
 
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("mode", ["torn", "garbled", "scattered"])
+@pytest.mark.sampled
 def test_power_cut_damages_only_unsynced_bytes(disk, mode, seed):
     synced = b"A" * 40 + bytes(10)  # its last bytes look like padding
     disk.write_durably("log", synced)

@@ -1,5 +1,6 @@
 """A plan that decides one command at a time must not overload its cluster after the heal."""
 
+import pytest
 from msgspec.structs import replace
 
 from harness.paxos.backends.simulated.simulation import simulate
@@ -16,6 +17,7 @@ def is_crowded(plan):
     return (plan.limits.window, plan.limits.batch_bytes, plan.workload.clients) == (1, 1, 8)
 
 
+@pytest.mark.slow
 def test_load_after_the_heal_is_well_below_the_measured_capacity():
     plans = filter(is_crowded, (generate("extreme-sizes", seed, Frame()) for seed in range(600)))
     tightest = max(plans, key=lambda plan: rate_after_heal(plan) * (plan.network.latency_ns + plan.network.jitter_ns))

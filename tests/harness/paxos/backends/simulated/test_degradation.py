@@ -61,6 +61,7 @@ def test_backoff_that_never_ends_is_a_violation():
     assert rules == [RULE]
 
 
+@pytest.mark.slow
 def test_slowdown_that_also_comes_without_the_fault_is_not_judged():
     rules, conclusion = run_with(SlowsWithAge, plan_with(PAUSE))
     assert not rules and "capacity" in conclusion

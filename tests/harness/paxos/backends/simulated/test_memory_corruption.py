@@ -76,6 +76,7 @@ def test_wrong_answers_are_excused_only_if_they_come_from_the_corrupted_entry(tm
 
 @pytest.mark.slow
 @pytest.mark.parametrize("trigger", ["40th applied", "30th agent r1 chosen", "3rd agent r2 checksum"])
+@pytest.mark.sampled
 def test_lockstep_digest_matches_the_simulator_under_memory_corruption(trigger: str) -> None:
     plan = plan_of(Fault("rot", "it", trigger=trigger), duration_ns=400 * MS, settle_ns=500 * MS)
     plan = replace(plan, workload=replace(plan.workload, settle_rate=0.1))

@@ -61,6 +61,7 @@ def test_no_false_alarm_if_heartbeats_sent_before_a_leader_restart_arrive_late()
         assert rules(faults, seed, duration_ns=3500 * MS, workload=Workload(clients=1, rate=10.0)) == []
 
 
+@pytest.mark.slow
 def test_no_false_alarm_if_pre_vote_grants_for_an_old_incarnation_arrive_late() -> None:
     ahead: dict[str, Parameter] = {"offset_ns": 300 * MS}
     late: dict[str, Parameter] = {"delay_ns": 520 * MS, "jitter_ns": 0, "way": "in"}

@@ -111,6 +111,7 @@ def test_leader_that_receives_nothing_but_keeps_leading_is_detected() -> None:
     assert world(DEAF_LEADER, heal="all", parts=mutant).run().violations == []
 
 
+@pytest.mark.slow
 def test_learner_that_never_catches_up_violates_liveness() -> None:
     slow = load_plan(Path(__file__).parents[4] / "regressions/long-catch-up-in-small-pages.json")
     stuck = Simulation(slow, parts=Parts(learner=LearnsFromNobody)).run()

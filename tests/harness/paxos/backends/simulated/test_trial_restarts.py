@@ -60,6 +60,7 @@ def test_checkpoint_that_loses_state_is_found_without_a_planned_crash() -> None:
     assert simulate(msgspec.structs.replace(plan, faults=())).violations == []
 
 
+@pytest.mark.slow
 def test_lockstep_backend_checks_recovery_at_the_same_points_as_the_simulator(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

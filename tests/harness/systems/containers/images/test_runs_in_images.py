@@ -94,6 +94,7 @@ def printed(done, log="n1.2.log"):
     return (done.directory / "logs" / log).read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("backend", ["virtual", pytest.param("boxes", marks=pytest.mark.slow)])
 def test_static_program_runs_with_the_image_configuration(tmp_path, program, backend, monkeypatch):
     monkeypatch.setenv("CLASSPATH", "of the host")

@@ -110,6 +110,7 @@ def test_links_and_modes_are_kept_and_devices_dropped(tmp_path):
     assert not os.path.lexists(root / "null")
 
 
+@pytest.mark.slow
 def test_archive_entries_cannot_escape_the_image_directory(tmp_path):
     outside = tmp_path / "outside"
     outside.mkdir()
