@@ -82,6 +82,18 @@ def test_images_leave_the_run_as_it_is_and_their_plans_strike_at_the_same_moment
         assert attempt.begun[len(found.moment.kept)].time_ns == found.moment.time_ns, found.situation
 
 
+def test_plan_of_a_second_crash_has_the_first_one_at_its_moment(plan, tmp_path):
+    campaign = Campaign(replace(plan, virtual=replace(plan.virtual, split_share=0.9)), tmp_path, ways=("kill",))
+    first = [found for found in campaign.source.found if found.image][-1]
+    test = jobs.CrashTest(1, first, first.variants[0], campaign.source.record, 1)
+    (outcome,) = jobs.run_crash_job(
+        jobs.CrashJob([test], campaign.backlog.order(0), ("kill",), []), "", RUNNER, tmp_path
+    )
+    second = next(found for found in outcome.recovery.found if found.variants)
+    attempt = RUNNER.attempt(plan_for(second.moment, second.variants[0]), tmp_path)
+    assert attempt.begun[len(first.moment.kept)].time_ns == first.moment.time_ns
+
+
 def test_correct_store_passes_every_test_and_the_summary_counts_them(plan, tmp_path):
     campaign = Campaign(plan, tmp_path)
     assert not summarize(campaign.memory.sites.table).is_complete
