@@ -6,7 +6,7 @@ from harness.failures.explaining.disputes.causes import Causes
 from harness.failures.explaining.disputes.conversation import Agent, Conversation
 from harness.failures.explaining.disputes.dispute import Dispute
 from harness.failures.explaining.disputes.instance_field import FieldPath, fields_of
-from harness.failures.explaining.payloads import Payloads
+from harness.failures.explaining.payloads import QUOTED_CHARACTERS, Payloads
 
 MAX_SIGNATURE = 12
 _Field = tuple[FieldPath, str]
@@ -41,7 +41,8 @@ def _signatures(conversation: Conversation, payloads: Payloads) -> dict[Agent, s
     """The words with which the agents sign: the field that is constant for most senders, and differs between them."""
     constant: dict[Agent, set[_Field]] = {}
     for statement in conversation.statements:
-        fields = set(fields_of(statement.message, payloads).items())
+        is_readable = payloads.readable(statement.message, QUOTED_CHARACTERS)
+        fields = set(fields_of(statement.message, payloads).items()) if is_readable else set()
         constant[statement.sender] = constant.get(statement.sender, fields) & fields
     senders = Counter(field for fields in constant.values() for field in fields)
     by_path: defaultdict[FieldPath, dict[Agent, str]] = defaultdict(dict)

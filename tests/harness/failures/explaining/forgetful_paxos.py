@@ -20,7 +20,12 @@ ENCODINGS = {
     "pickle": (pickle.dumps, pickle.loads),
     "json": (lambda message: json.dumps(message._asdict()).encode(), lambda data: Message(**json.loads(data))),
     "text": (lambda message: " ".join(message).encode(), lambda data: Message(*data.decode().split())),
+    "opaque": (lambda message: scrambled(pickle.dumps(message)), lambda data: pickle.loads(scrambled(data))),
 }
+
+
+def scrambled(data):
+    return bytes(byte ^ 0xAA for byte in data)
 
 
 def mailbox(transport, encoding):

@@ -67,6 +67,14 @@ def test_ignored_promises_are_shown_between_named_agents(tmp_path, transport, en
     assert {"proposer P1", "learner L1", "learner L2"} < set(explanation.nodes)
 
 
+@nightly
+def test_messages_of_an_unknown_format_are_chosen_by_their_times(tmp_path):
+    explanation = harness.explain(failed_run(tmp_path, "udp", "opaque", VOTES, faults=()))
+    later = [event for event in explanation.events if event.time_ns > SECOND // 3]
+    promises = [event.peer for event in later if event.peer and not event.node.startswith(("acceptor", "learner"))]
+    assert sorted(promises) == [f"acceptor A{number}" for number in "123"], explanation_text(explanation)
+
+
 def test_ballots_are_shown_also_without_a_replay(tmp_path):
     run = failed_run(tmp_path, "queue", "pickle", VOTES, faults=())
     (tmp_path / PROGRAM.name).write_text("")
