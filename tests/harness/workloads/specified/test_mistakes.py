@@ -88,7 +88,6 @@ def test_near_miss_is_accepted(edited, edits):
     assert check_alone(find_workload(edited(*edits)).description, {})
 
 
-@pytest.mark.slow
 @pytest.fixture
 def collections_that_read_the_clock():
     """Hypothesis has such a callback."""
