@@ -110,3 +110,10 @@ def test_pattern_that_compares_nothing_is_refused(old, new, advice):
     edit("my_paxos.py", old, new)
     with pytest.raises(harness.UserError, match=advice):
         harness.simulate("my_paxos.py", runs=1)
+
+
+@pytest.mark.usefixtures("queues")
+def test_campaign_adds_up_the_compared_instances_and_states_its_fault_model():
+    result = harness.simulate("my_paxos.py", runs=2, faults="none", duration="2s", jobs=1)
+    assert (result.verdict, result.slots) == ("PASS", 20), result.sentence
+    assert "crash for good" in result.fault_model
