@@ -27,10 +27,12 @@ def is_much_slower(config: Config, pace_ns: int, than_ns: int) -> bool:
 
 
 class _Follower:
-    __slots__ = ("expiry", "pace_ns", "unanswered")
+    __slots__ = ("compares_ns", "expiry", "pace_ns", "unanswered")
 
     def __init__(self, timeout_ns: int) -> None:
         self.pace_ns = 0
+        self.compares_ns = 0
+        """When it was sent the second report since its last reply."""
         self.expiry = Backoff(timeout_ns, REPLY_TIMEOUTS * timeout_ns)
         self.unanswered = 0
         """The heartbeats since its last reply at which it might have been much faster."""
@@ -52,9 +54,20 @@ class PaceReports(Component):
             if is_much_slower(self.config, pace_ns, follower.pace_ns) or follower.expiry.is_due(self.context.now_ns):
                 timeouts, beats = divmod(follower.unanswered, self.beats_per_timeout)
                 follower.unanswered += 1
+                if follower.unanswered == 2:
+                    follower.compares_ns = self.context.now_ns
                 if timeouts < EAGER_TIMEOUTS or beats == 0:
                     recipients.append(node)
         return recipients
+
+    def is_urgent(self, node: int) -> bool:
+        """Whether the quickest takeover needs this report, so that ``Spacing`` must not hold it back.
+
+        The first report makes the follower probe. It compares at the second, and decides an election timeout later.
+        """
+        follower = self.followers[node]
+        overdue_ns = self.context.now_ns - follower.compares_ns - self.config.election_timeout_ns
+        return follower.unanswered == 2 or 0 <= overdue_ns < 2 * self.config.heartbeat_ns
 
     def note_reply(self, source: int, pace_ns: int, best_ns: int) -> None:
         """``best_ns``: the best pace that this node has ever had."""

@@ -99,8 +99,13 @@ class Takeover(Component):
         if self.tolerated_ns and not is_much_slower(self.config, pace_ns, self.tolerated_ns):
             pace_ns = min(pace_ns, self.round_trips.own_sync_ns())
         if is_much_slower(self.config, pace_ns, than_ns=0):
-            for follower in self.round_trips.spacing.take_due(Pace, self.reports.recipients(pace_ns)):
+            for follower in self._recipients(pace_ns):
                 self.send(follower, Pace(self.leadership.ballot, beat, commit, pace_ns, self.takeovers))
+
+    def _recipients(self, pace_ns: int) -> list[int]:
+        followers = self.reports.recipients(pace_ns)
+        due = self.round_trips.spacing.take_due(Pace, followers)
+        return [follower for follower in followers if follower in due or self.reports.is_urgent(follower)]
 
     def unexcused_ns(self, pace_ns: int) -> int:
         """Scale the pace by the share of the time since the last report that requests do not account for."""

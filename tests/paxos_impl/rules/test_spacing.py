@@ -3,10 +3,11 @@
 import pytest
 
 from paxos_impl.messages import Heartbeat, Pace, PreVote
+from paxos_impl.proposing.spacing import REMEMBERED_ROUNDS
 from tests.paxos_impl.rules.clocked_node import BEAT, HOUR, TIMEOUT, ClockedNode, leading, targets
 
 
-@pytest.mark.parametrize(("round_trip_ns", "wait_ns"), [(BEAT, 2 * BEAT), (HOUR, TIMEOUT)])
+@pytest.mark.parametrize(("round_trip_ns", "wait_ns"), [(BEAT, 2 * BEAT), (HOUR, TIMEOUT * 3 // 4)])
 def test_only_a_peer_that_answers_late_is_asked_less_often(round_trip_ns, wait_ns):
     node = ClockedNode()
     late, _, silent = node.config.acceptors
@@ -29,3 +30,25 @@ def test_heartbeats_slow_down_while_answers_are_late(round_trip_ns, sent):
     node = leading()
     node.proposer.round_trips.latest_ns = round_trip_ns
     assert [targets(Heartbeat, node.expire("heartbeat")).count(3) for _ in sent] == sent
+
+
+@pytest.mark.parametrize("sign", [1, -1], ids=["heartbeats", "probes"])
+def test_answer_to_a_forgotten_round_is_late_but_one_to_an_untimed_round_is_not(sign):
+    spacing = ClockedNode().proposer.round_trips.spacing
+    for number in range(1, REMEMBERED_ROUNDS + 2):
+        spacing.note_round(sign * number)
+    for peer, number in ((3, 1), (4, 2), (5, 99)):
+        spacing.note_answer(peer, sign * number)
+    assert spacing.round_trip_ns == {3: TIMEOUT, 4: 0}
+
+
+def test_reports_at_which_a_follower_compares_and_decides_are_urgent():
+    node = leading()
+    reports = node.proposer.takeover.reports
+    urgent = []
+    for beat in range(12):
+        assert 0 in reports.recipients(TIMEOUT)
+        if reports.is_urgent(0):
+            urgent.append(beat)
+        node.wait(BEAT)
+    assert urgent == [1, 1 + TIMEOUT // BEAT, 2 + TIMEOUT // BEAT]
