@@ -198,8 +198,11 @@ class Mask:
 
     def _whole_spans(self, data: bytes) -> Iterator[_Span]:
         present = sorted((secret for secret in self._placeholders if secret in data), key=len, reverse=True)
-        if present:
-            for match in re.finditer(b"|".join(map(_pattern_for, present)), data):
+        patterns = list(map(_pattern_for, present))
+        if patterns and self._is_reversible:  # secrets that overlap could not be restored
+            patterns = [b"|".join(patterns)]
+        for pattern in patterns:
+            for match in re.finditer(pattern, data):
                 yield _Span(*match.span(), self._placeholders[match[0]])
 
     def _fragment_spans(self, data: bytes) -> Iterator[_Span]:

@@ -7,6 +7,7 @@ in two ways, the parts of both readings count.
 import re
 from collections.abc import Iterator
 from typing import NamedTuple
+from urllib.parse import unquote
 
 from harness.redaction.credentials import can_be_secret
 
@@ -15,6 +16,7 @@ DISTINCTIVE_CHARACTERS = 8
 _URL_START = re.compile(r"://|(?=@(?:tcp|unix)\()")
 _NEXT_URL = re.compile(r"[\s,;]+(?:[\w.-]+=)?[\w+.:-]+://")
 _AUTHORITY_END = re.compile(r"[/?#]|\Z")
+_WORD = re.compile(r"\w{12,}")
 _QUERY_START = re.compile(r"[?#;]")
 
 
@@ -42,7 +44,9 @@ def url_secrets(value: str) -> UrlSecrets:
                 fields = [*query.split("&"), *re.split("[&;#?]", query)]
                 in_place += [rest.removeprefix(place), *(field for field in fields if field.partition("=")[2])]
                 own += [field.partition("=")[2].strip("=") or field for field in fields]
-            pieces = [piece for one in own for piece in (one, *re.split(r"[^\w%.~-]", one))]
+            pieces = [
+                piece for one in own for piece in (one, *re.split(r"[^\w%.~-]", one), *_WORD.findall(unquote(one)))
+            ]
             values += [piece for piece in pieces if piece not in scheme + place]
     alone = [one for one in values if len(one) >= DISTINCTIVE_CHARACTERS and can_be_secret(one)]
     return UrlSecrets(list(dict.fromkeys(in_place)), list(dict.fromkeys(alone)))

@@ -168,7 +168,7 @@ def _is_accident(case: Case, stop: Stop) -> bool:
     lines = _last_words(case, stop)
     if runtime_errors.is_programming_error(f"{runtime_errors.reason(lines)}\n{stop.output}"):
         return True
-    return runtime_errors.names_fatal_signal(lines)
+    return runtime_errors.names_fatal_signal(lines) or any(map(runtime_errors.is_memory_corruption, lines))
 
 
 def fatal_signal(case: Case, stop: Stop) -> int:

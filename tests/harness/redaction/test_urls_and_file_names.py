@@ -118,7 +118,8 @@ def test_credentials_and_query_of_a_generated_url_are_masked(plan, monkeypatch, 
         monkeypatch.setenv(name, url)
         mask = Mask(secrets_of(plan))
         respelled = url.partition("://")[2].replace(".example", ".internal")
-        printed = mask.text(f"{url} {quote(url, safe='')} {respelled} {[word for word in words if len(word) > 12]}")
+        alone = [word for word in words if len(word) > 12 and f"{word}=" not in url]  # a name alone is no secret
+        printed = mask.text(f"{url} {quote(url, safe='')} {respelled} {alone}")
         assert not [word for word in words if word in printed], url
         assert must_be_withheld(name, url) == bool(words), url
 
