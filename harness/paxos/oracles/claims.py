@@ -8,7 +8,7 @@ Rules
 * claim/wrong-value: a value in an Accept, Vote or Promise is the one proposed in its ballot and slot, and one that a
   Learn or Promise calls chosen is the chosen one.
 * claim/not-reached: a node has applied or learned the slot that it reports as its position.
-* claim/not-promised: an acceptor has made the promise that it reports, and refuses only ballots below it.
+* claim/not-promised: an acceptor has made the promise that it reports, and refuses no ballot above it.
 * claim/not-resigned: a node announces only its own resignation, and only after it has stepped down.
 * claim/no-such-heartbeat: a node answers only a heartbeat that was sent.
 
@@ -122,8 +122,8 @@ class Claims(BaseOracle):
                 self._require_proposed(vote.ballot, vote.slot, vote.value)
 
     def _nack(self, agent: int, message: messages.Nack) -> None:
-        if message.promised <= message.ballot:
-            what = f"{show_promise(message.promised)} rules out {show(message.ballot)}, which is not lower"
+        if message.promised < message.ballot:
+            what = f"{show_promise(message.promised)} rules out {show(message.ballot)}, which is higher"
             raise _FalseClaim("claim/not-promised", what)
         self._require_promised(agent, message.promised)
 

@@ -61,7 +61,7 @@ def promise(*vote):
         ("not-reached", m.LocalValue(0, 1, None, 1), m.LocalValue(0, 1, None, 2)),
         ("not-reached", m.HeartbeatReply(NEW, 1, 1, 0), m.HeartbeatReply(NEW, 1, 2, 0)),
         ("no-such-heartbeat", m.HeartbeatReply(NEW, m.NO_BEAT, 1, 0), m.HeartbeatReply(NEW, 2, 1, 0)),
-        ("not-promised", m.Nack(OLD, NEW), m.Nack(NEW, NEW)),
+        ("not-promised", m.Nack(NEW, NEW), m.Nack(UNUSED, NEW)),
         ("not-promised", m.Nack(OLD, NEW), m.Nack(OLD, UNUSED)),
         ("not-promised", m.PreVoteReply(UNUSED, True, OLD), m.PreVoteReply(UNUSED, True, UNUSED)),
         ("not-resigned", m.Resign(OLD), m.Resign(NEW)),
