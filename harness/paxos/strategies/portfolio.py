@@ -46,11 +46,11 @@ _KINDS = ("kill", "pause", "partition", "power", "clock_jump", "clock_jump", "re
 def generate(seed: int, frame: Frame) -> Plan:
     if draws_heavy(seed, frame):
         plan = generate_by_name("large-values", seed, frame)
-        return replace(plan, faults=(*plan.faults, cut_if_unsynced(plan)))
+        return with_cut_if_unsynced(plan)
     for long_runs in (near_capacity, lasting_faults):
         if long_runs.is_drawn(seed, frame):
             plan = long_runs.generate(seed, frame)
-            return replace(plan, faults=(*plan.faults, cut_if_unsynced(plan)))
+            return with_cut_if_unsynced(plan)
     plan = plain(seed, frame)
     if combines_features(plan):
         return with_combined_features(plan, frame)
@@ -79,11 +79,15 @@ def plain(seed: int, frame: Frame) -> Plan:
         plan = generate_by_name("resumed-election", seed, frame)
     elif draws_long_promise(seed):
         plan = generate_by_name("long_promise", seed, frame)
-    plan = replace(plan, faults=(*plan.faults, cut_if_unsynced(plan)))
+    plan = with_cut_if_unsynced(plan)
     draw = stream(f"{seed}/opening")
     if descriptive(plan.strategy) in _PLAIN or draw() >= OPENED:
         return plan
     return replace(plan, faults=(*opening(plan, draw), *plan.faults))
+
+
+def with_cut_if_unsynced(plan: Plan) -> Plan:
+    return replace(plan, faults=(*plan.faults, cut_if_unsynced(plan)))
 
 
 def cut_if_unsynced(plan: Plan) -> Fault:
