@@ -129,5 +129,8 @@ def _load(system: Consensus) -> Iterator[str]:
             inspect.signature(getattr(system, hook)).bind(*_PARAMETERS[hook])
         except TypeError:
             yield f"{hook} must be a method {hook}(self, {', '.join(_PARAMETERS[hook])})"
+    has_size = bool(roles_of(system)) or "nodes" in own_members(type(system))
+    if not hook and not has_size:  # three copies of one main() would each decide their own values
+        yield "nodes must say how many programs to start; write nodes = 1 if one main() starts all agents"
     if hook and len(roles_of(system)) > 1 and not client_roles(system):
         yield f'{hook} needs to know which roles take values; add a line such as client_roles = ("proposer",)'

@@ -35,3 +35,13 @@ def test_missing_sync_of_a_three_node_server_is_found_explained_and_fixed(user):
     user.run(shrunk.command("replay"), exit_code=1)
 
     assert "✔ PASS" in fixing.follow(user)["torture retest"].text
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("virtual_time")
+def test_own_paxos_from_a_broken_promise_to_the_gate(user):
+    user.run("git config --global user.name Ada")
+    user.run("git config --global user.email ada@example.org")
+    outcomes = Tutorial.read("your-paxos.md").follow(user)
+    assert "✔ PASS" in outcomes["torture retest"].text
+    assert "✘ FAIL" in outcomes["torture gate"].text

@@ -92,6 +92,8 @@ def no_match(record: ConsensusRecord, pattern_name: str) -> str:
     pattern = getattr(record.declared, pattern_name)
     lines = [shortened(line.text) for line in record.logs.lines[:_LINES_SEARCHED] if line.text.strip()]
     if not lines:
-        return f"no line matched `{pattern_name}`: the agents printed nothing; if they log to a file, set log_files"
+        return (
+            f"no line matched `{pattern_name}`: the agents printed nothing, and wrote to no file that log_files names"
+        )
     [closest] = get_close_matches(pattern, lines, n=1, cutoff=0)
     return f"no line matched `{pattern_name}`; the most similar one is {quoted(closest)}"

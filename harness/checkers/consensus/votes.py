@@ -86,7 +86,8 @@ def _why_uncheckable(
     if learned and voted.isdisjoint((step.instance, step.value) for step in learned):
         return (
             f"no learned value appears in a vote; `learned` and `accepted` must capture instances and values in the "
-            f"same form, but the lines are {quoted(learned[0].line.text)} and {quoted(votes[0].line.text)}"
+            f"same form, but they captured {quoted(learned[0].value)} in instance {learned[0].instance}, and "
+            f"{quoted(votes[0].value)} in instance {votes[0].instance}"
         )
     return ""
 

@@ -19,6 +19,7 @@ from typing import Any
 
 from harness.checkers.blackbox.facts import trusted
 from harness.checkers.case import Case
+from harness.checkers.consensus.lives import FINISHED_NOTE
 from harness.checkers.recorded.fault_results import Facts, facts_of
 from harness.checkers.recorded.missed_targets import MissedTargets, is_generated
 from harness.checkers.recording import Recording
@@ -145,6 +146,8 @@ def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
     if missing:
         first = missing[0]
         total = f"{len(missing)} of {len(faults)} planned faults had no effect"
+        if case.notes(FINISHED_NOTE):
+            total += ", and the program ended by itself (let it run for longer, or use `torture simulate`)"
         return f"{total}; fault {first.index} ({first.kind}): {_why_no_effect(first)}{_client_links_hint(case, first)}"
     for fault in faults:
         weakened = facts_of(fault).weakened

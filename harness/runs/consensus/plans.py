@@ -65,7 +65,7 @@ def with_competing_load(plan: Plan, clients: int | None, rate: float | None) -> 
     takers = sum(roles_of(system)[role] for role in client_roles(system)) or plan.cluster.nodes
     usual_rate = min(choice(stream(f"{plan.seed}/rate"), SEARCH_RATES), system.max_rate)
     load = replace(plan.workload, clients=clients or max(2, takers), rate=usual_rate if rate is None else rate)
-    return replace(plan, workload=replace(load, warms_up=False))
+    return replace(plan, workload=replace(load, warms_up=False), virtual=replace(plan.virtual, limits_bursts=True))
 
 
 def recovery_fields(base: Plan, number: int, duration_ns: int) -> dict[str, Any]:

@@ -53,7 +53,8 @@ def _mistake(case: Case, results: Results) -> str:
         return str(case.notes("aborted")[0].evidence["why"])
     crashes = [violation for violation in results.violations if violation.rule.startswith("crash/")]
     if crashes and not record.values.compared:
-        return f"the learners got nowhere. {crashes[0].sentence}"
+        crash = crashes[0].sentence.removeprefix(f"{crashes[0].anomaly}: ")
+        return f"{crash}\n  Each agent starts in an empty directory, so its files need their full paths."
     for check in results.checks:
         is_on_patterns = check.name in (agreement.NAME, validity.NAME, votes.NAME)
         if is_on_patterns and check.verdict is Verdict.INCONCLUSIVE and not check.not_tested:

@@ -26,6 +26,7 @@ def plan_with(line, **options):
         ("learned = '(?P<key>.) (?P<value>.)'", "unknown group 'key'"),
         ("learned = '(.*)'", "(?P<value>"),
         ("learned = '('", "not a regular expression"),
+        ("roles = {}", "nodes = 1"),
         ("restart = True", "did you mean restarts"),
         ("restarts = 'acceptor'", "('acceptor',)"),
         ("restarts = ('acceptors',)", "'acceptor'"),
