@@ -151,7 +151,8 @@ def _hidden_crashes(case: Case, run: Recording, found: list[Violation]) -> Itera
         if node in failed_nodes or not is_checked:
             continue
         words = "\n".join(last_words(case, ended.node, ended.time_ns, ended.output))
-        if is_expected(case, Stop(ended.node, row.time_ns, f"{words}\n{signal.strsignal(row.evidence['signal'])}")):
+        texts = (words, str(signal.strsignal(row.evidence["signal"])))
+        if any(is_expected(case, Stop(ended.node, row.time_ns, text)) for text in texts):
             continue
         failed_nodes.add(node)
         text = f"a process of {ended.node} {_describe_exit(case, ended)} at {seconds(ended.time_ns)}"

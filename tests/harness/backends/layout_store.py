@@ -10,8 +10,8 @@ import socket
 import socketserver
 import sys
 import threading
+import time
 import zlib
-from itertools import count
 
 PORT = 7000
 PAGE = 4096
@@ -136,7 +136,6 @@ class Client:
     """All clients live in one process, and take turns."""
 
     turn = threading.Lock()
-    versions = count(1)
 
     def __init__(self, cluster):
         self.names = [node.name for node in cluster.nodes]
@@ -149,7 +148,7 @@ class Client:
 
     def write(self, key, value):
         with self.turn:
-            self._ask_all(key, [next(self.versions), value])
+            self._ask_all(key, [time.monotonic_ns() // 1000, value])  # a counter would begin again on a crash image
 
     def _ask_all(self, key, entry):
         answers = []

@@ -59,7 +59,10 @@ def cuts_during_syncs(node, duration="20ms", times=4):
 @pytest.mark.slow
 def test_the_default_search_finds_a_missing_barrier(tmp_path):
     options = {"duration": "4s", "jobs": 1, "fail_fast": True, "explain": False, "shrink_for": 0}
-    campaign = harness.simulate(f"{STORE} pointer", nodes=1, keys=3, seed=1, runs=6, store=tmp_path, **options)
+    system = (
+        f"{STORE} pointer drops_failed_pages"  # otherwise a second bug may come first: it trusts a failed sync's pages
+    )
+    campaign = harness.simulate(system, nodes=1, keys=3, seed=1, runs=6, store=tmp_path, **options)
     results = read_results(Path(campaign.clusters[0].directory))
     assert "crash/cannot-restart" in rules(results), results.sentence
     assert reordered_nodes(results) == {"n1"}
