@@ -53,7 +53,7 @@ def test_example_prints_what_the_guide_shows(block, folder):
     assert printed == shown
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @needs_virtual_time
 def test_users_machine_passes_a_campaign_with_faults_on_paxos_server(folder):
     printed, shown = follow(TORTURE_BLOCK, folder)

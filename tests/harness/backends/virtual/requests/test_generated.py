@@ -43,7 +43,7 @@ def test_worker_with_a_bug_fails(search, tmp_path, options):
     assert finding["title"].startswith("Stuck until restart" if "hangs" in options else "Lost `send`")
 
 
-@pytest.mark.sampled
+@pytest.mark.nightly
 @pytest.mark.parametrize("options", [case("none", one, is_nightly=one not in CHEAP_DESIGNS) for one in ALL_DESIGNS])
 def test_correct_worker_passes_a_complete_table(search, tmp_path, options):
     has_leases = "leases" in options

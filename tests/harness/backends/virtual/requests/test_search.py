@@ -33,6 +33,7 @@ def main(arguments):
     return ending.value.code
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize(("bug", "style"), CASES)
 def test_first_run_finds_the_bug_at_its_cell(search, bug, style):
     faults = "--faults kill" if bug == "halves" else ""  # every fault would find it
