@@ -115,7 +115,7 @@ def test_correct_store_passes_every_test_and_the_summary_counts_them(plan, tmp_p
         ("early-reply", "send-unsynced log"),
         ("unsynced-recovery", "send-unsynced log"),
         ("leftover", "next"),
-        ("outside-lock", "next"),
+        ("outside-lock", ("next", "rename next -> log")),  # the lock is held at all of these steps
         ("last-stage", "rename next -> log"),
     ],
 )
