@@ -98,13 +98,13 @@ docs: set-up ## regenerate the reference pages and tables in docs/
 
 pictures: set-up ## regenerate the sample report and the pictures in docs/ (needs tmux and Chromium)
 	@$(BIN)/python -m harness.documents.sample_report
-	@$(BIN)/python -m harness.devtools.screen_picture docs/make-torture.svg
+	@$(BIN)/python -m tools.screen_picture docs/make-torture.svg
 	@cp store/latest/timeline.png docs/timeline.png
 	@PATH="$$(.ci/debian-unstable):$$PATH" $(BIN)/python -m benchmarks.report_pictures
 
 site: set-up ## build the manual as a site in build/site/html; fail on a broken link
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt zensical
-	@$(BIN)/python -m harness.documents.site
+	@$(BIN)/python -m tools.site
 	@echo "to read it: $(BIN)/python -m http.server --bind localhost --directory build/site/html"
 
 real-bugs: set-up ## reproduce a few known bugs of real systems that are installed (about two minutes)
@@ -138,7 +138,7 @@ test-toolchains: set-up ## run the tests that depend on the version of Python, G
 	@.ci/test-on $(TOOLCHAINS)
 
 nightly: set-up ## run the long checks part by part, or continue them (at most four hours; option: PARTS='starts tests')
-	@exec $(BIN)/python -m harness.devtools.nightly $(NIGHTLY_PARTS) --only '$(PARTS)'
+	@exec $(BIN)/python -m tools.nightly $(NIGHTLY_PARTS) --only '$(PARTS)'
 
 $(NIGHTLY_TARGETS): export CI := true
 $(NIGHTLY_TARGETS): export NIGHTLY := true

@@ -1,4 +1,4 @@
-# The settings of `make site`. harness/documents/site.py adds the navigation, from README.md in this folder.
+# The settings of `make site`. tools/site.py adds the navigation, from README.md in this folder.
 site_name: paxos-torture
 docs_dir: source
 site_dir: html

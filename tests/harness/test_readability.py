@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-PACKAGES = ("harness", "nemesis", "paxos_impl", "reports", "benchmarks")
+PACKAGES = ("harness", "nemesis", "paxos_impl", "reports", "benchmarks", "tools")
 
 
 def suspect_nodes(source):

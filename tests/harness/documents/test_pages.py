@@ -14,7 +14,7 @@ import pytest
 from harness.cli import COMMANDS, torture
 from harness.commands import matrix
 from harness.devtools.markdown import markdown_table
-from harness.documents import site
+from tools import site
 from harness.documents.pages import DOCS, PAGES
 from harness.documents.tables import fill
 

@@ -1,5 +1,5 @@
 # The code that every traced process maps. ../injected_code.py defines the constants and the addresses of the data.
-# After a change, run `python -m harness.devtools.assemble`.
+# After a change, run `python -m tools.assemble`.
 
     .intel_syntax noprefix
 

@@ -1,5 +1,5 @@
 # A JVMTI agent that lets the tracer replace classes as they load, and stop a thread at a probe. See ../java_agent.py.
-# It uses no C library, so it loads in any image. After a change, run `python -m harness.devtools.assemble`.
+# It uses no C library, so it loads in any image. After a change, run `python -m tools.assemble`.
 #
 # It calls the tracer with int3, and names the request in eax: CLASS_LOADS, COPY_CLASS or PROBE_HIT.
 

@@ -1,4 +1,4 @@
-"""The stored machine code matches its source. If not, run ``python -m harness.devtools.assemble``."""
+"""The stored machine code matches its source. If not, run ``python -m tools.assemble``."""
 
 import platform
 import shutil
@@ -11,7 +11,7 @@ if (sys.platform, platform.machine()) != ("linux", "x86_64") or not (shutil.whic
 
 from harness.backends.virtual.kernel import injected_code
 from harness.backends.virtual.runtimes import java_agent
-from harness.devtools.assemble import build_injected_code, build_java_agent, code_of
+from tools.assemble import build_injected_code, build_java_agent, code_of
 
 
 def test_injected_code_matches_its_source():

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import yaml
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[1]
 BUILD = ROOT / "build" / "site"
 SOURCES = ("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "docs", "benchmarks/hunt")
 SETTINGS = "site.yml"

@@ -1,6 +1,6 @@
 """Takes the README's picture: `make torture` in a terminal, once during the run and once at its end.
 
-Run ``python -m harness.devtools.screen_picture docs/make-torture.svg`` in a checkout. It needs tmux.
+Run ``python -m tools.screen_picture docs/make-torture.svg`` in a checkout. It needs tmux.
 """
 
 import io

@@ -1,6 +1,6 @@
 """Rebuild the stored machine code from ``harness/backends/virtual/assembly/*.s``. It needs GNU binutils for x86-64.
 
-Run it as ``python -m harness.devtools.assemble``.
+Run it as ``python -m tools.assemble``.
 """
 
 import io

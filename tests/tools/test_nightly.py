@@ -6,7 +6,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from harness.devtools import nightly
+from tools import nightly
 from harness.record.own_commit import PACKAGE_ROOT
 from tests.processes import wait_for_end, wait_until
 
