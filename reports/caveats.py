@@ -4,9 +4,10 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple, Protocol
 
 from harness.record.excuses import KNOWN, MAX_INCIDENTS, Excuse, Incident
+from harness.record.results import CHECK_PREFIX
 from nemesis.narrative import noun
 from nemesis.steps import TIMED_RUNS
-from reports.wording import count
+from reports.wording import count, joined
 
 VARIANT_WORDS = {
     "power/lost": "lost unsynced writes",
@@ -66,6 +67,8 @@ class Caveats(NamedTuple):
     """Replaces ``not_tried`` if all runs had steps instead of faults."""
     usual: str = ""
     """``routine`` in plain words."""
+    not_checked: str = ""
+    """The checks that a PASS says nothing about."""
 
 
 def caveats_of(outcome: Outcome) -> Caveats:
@@ -73,7 +76,8 @@ def caveats_of(outcome: Outcome) -> Caveats:
     if outcome.verdict == "PASS" and TIMED_RUNS in outcome.not_tried:
         caveats = caveats._replace(limits=LIMITS_OF_STEPS)
     elif outcome.verdict == "PASS":
-        caveats = caveats._replace(not_tried=_untried_faults(outcome.not_tried))
+        checks = [name.removeprefix(CHECK_PREFIX) for name in outcome.not_tried if name.startswith(CHECK_PREFIX)]
+        caveats = caveats._replace(not_tried=_untried_faults(faults_not_tried(outcome)), not_checked=joined(checks))
     usual = []
     for excuse in outcome.excused:
         rule = KNOWN.get(excuse.rule)  # a later release may have written the results
@@ -85,6 +89,10 @@ def caveats_of(outcome: Outcome) -> Caveats:
         else:
             caveats.excused.extend(_rows(excuse))
     return caveats._replace(usual="; ".join(usual))
+
+
+def faults_not_tried(outcome: Outcome) -> list[str]:
+    return [name for name in outcome.not_tried if name != TIMED_RUNS and not name.startswith(CHECK_PREFIX)]
 
 
 def _rows(excuse: Excuse) -> Iterator[ExcuseRow]:

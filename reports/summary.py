@@ -112,6 +112,8 @@ def caveat_blocks(caveats: Caveats) -> Iterator[str]:
         yield f"**Warning:** {_excuse(row)}"
     if caveats.refused:
         yield f"**Refused or ignored by the harness:** {text(caveats.refused, 600)}"
+    if caveats.not_checked:
+        yield f"**Not checked:** {text(caveats.not_checked, 600)}"
     if caveats.not_tried:
         yield f"**Faults not tried:** {text(caveats.not_tried, 1200)}"
     if caveats.limits:

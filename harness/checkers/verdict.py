@@ -27,6 +27,7 @@ from harness.record.availability import Availability
 from harness.record.excuses import in_one_run, voiding
 from harness.record.latency import is_in_percentiles, unstarted_due_ns
 from harness.record.results import (
+    CHECK_PREFIX,
     EXIT_CODES,
     EXIT_INTERRUPTED,
     SCHEMA_VERSION,
@@ -115,7 +116,7 @@ def assemble(
         environment=dict(environment),
         warnings=warnings_of(case),
         excused=in_one_run(excuse for check in checks for excuse in check.excused),
-        not_tried=_not_tried(case, faults, missing),
+        not_tried=_not_tried(case, faults, missing) + _skipped_checks(case, checks),
         refused_calls=refused,
         files=files_in(directory),
     )
@@ -131,6 +132,13 @@ def _not_tried(case: Case, faults: Sequence[FaultResult], missing: Mapping[str, 
     untried = not_tried(case.plan, _effective_faults(case, faults), [*missing, *dependencies.pointless_faults(case)])
     in_model = note(case, consensus.NOTE).get("kinds", untried)
     return tuple(name for name in untried if name in in_model)
+
+
+def _skipped_checks(case: Case, checks: Sequence[CheckResult]) -> tuple[str, ...]:
+    """A campaign keeps the entries that all its runs have. It has advice of its own for ``votes``."""
+    if not case.notes(consensus.NOTE):
+        return ()
+    return tuple(CHECK_PREFIX + check.name for check in checks if check.not_tested and check.name != "votes")
 
 
 def _effective_faults(case: Case, faults: Sequence[FaultResult]) -> list[Fault]:

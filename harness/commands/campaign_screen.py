@@ -17,7 +17,7 @@ from harness.record.results import Verdict
 from nemesis.faults import Trait, kinds_with
 from nemesis.steps import TIMED_RUNS
 from nemesis.storm.table.summary import TableSummary
-from reports.caveats import caveats_of
+from reports.caveats import caveats_of, faults_not_tried
 from reports.fault_table import named_cells, named_steps
 from reports.findings import description, headline
 from reports.line_coverage import summary_line
@@ -151,6 +151,8 @@ def _gaps(result: CampaignResult) -> Iterator[str]:
     """What the campaign did not test, the most important first."""
     if TIMED_RUNS in result.not_tried:
         yield "all that needs a clock, such as liveness and leases, so only safety was checked"
+    if checks := caveats_of(result).not_checked:
+        yield f"no run checked {checks}"
     yield from result.untested
     untried = _untried_faults(result)
     if main := [kind for kind in _main_faults(result) if kind in untried]:
@@ -183,7 +185,7 @@ def _main_faults(result: CampaignResult) -> tuple[str, ...]:
 def _untried_faults(result: CampaignResult) -> list[str]:
     """``not_tried`` knows only the faults of runs. If there were crash tests, the table says which crashes are left."""
     in_table = kinds_with(Trait.CRASHES) if result.table and result.table.crashes else ()
-    return [name for name in result.not_tried if name.partition("/")[0] not in (*in_table, TIMED_RUNS)]
+    return [name for name in faults_not_tried(result) if name.partition("/")[0] not in in_table]
 
 
 def _table_gaps(table: TableSummary) -> Iterator[str]:

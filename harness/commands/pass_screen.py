@@ -15,7 +15,7 @@ from harness.record.results import CheckResult, Results, Verdict
 from nemesis.faults import KINDS
 from nemesis.narrative import noun, plain_noun
 from reports import log_warnings
-from reports.caveats import VARIANT_WORDS, Outcome, caveats_of
+from reports.caveats import VARIANT_WORDS, Outcome, caveats_of, faults_not_tried
 from reports.line_coverage import summary_line
 from reports.sites import reached
 from reports.wording import count, share, span
@@ -74,8 +74,8 @@ def _log_warnings(warnings: LogWarnings) -> Iterator[Paragraph]:
 def _not_tried(outcome: Outcome) -> Iterator[Paragraph]:
     if limits := caveats_of(outcome).limits:
         yield Paragraph("limits", limits, is_essential=True)
-    elif outcome.not_tried:
-        yield Paragraph("faults not tried", abbreviated(fault_names(outcome.not_tried)), is_essential=True)
+    elif untried := faults_not_tried(outcome):
+        yield Paragraph("faults not tried", abbreviated(fault_names(untried)), is_essential=True)
 
 
 def fault_names(names: Sequence[str]) -> list[str]:

@@ -114,6 +114,8 @@ def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
         warnings=[*_excuse_warnings(campaign), *(f"not deterministic: {text}" for text in campaign.mismatches)],
     )
     outcome.warnings += [f"not tested: {gap}" for gap in campaign.untested]
+    if checks := _not_checked(campaign):
+        outcome.warnings.append(f"no run checked {checks}")
     if campaign.failures:
         rules = _broken_rules(cluster.rule for cluster in campaign.clusters)
         outcome.broken = f"{count(campaign.failures, 'run')} {rules}"
@@ -155,6 +157,12 @@ def _excuse_warnings(result: Results | CampaignResult) -> list[str]:
     from reports.caveats import caveats_of
 
     return [f"{row.example} ({row.frequency} {row.rule})" for row in caveats_of(result).warnings]
+
+
+def _not_checked(campaign: CampaignResult) -> str:
+    from reports.caveats import caveats_of
+
+    return caveats_of(campaign).not_checked
 
 
 def _report_in(directory: Path) -> Path | None:

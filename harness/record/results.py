@@ -32,6 +32,8 @@ RANK = {Verdict.PASS: 0, Verdict.INCONCLUSIVE: 1, Verdict.ERROR: 2, Verdict.FAIL
 EXIT_CODES = {Verdict.PASS: 0, Verdict.FAIL: 1, Verdict.INCONCLUSIVE: 3, Verdict.ERROR: 70}
 EXIT_USAGE = 2
 EXIT_INTERRUPTED = 130
+CHECK_PREFIX = "check/"
+"""Marks an entry of ``not_tried`` that names a check of a ``Consensus``, and not a fault."""
 
 
 def worst(verdicts: list[Verdict]) -> Verdict:

@@ -6,9 +6,9 @@ from pathlib import Path
 import psutil
 import pytest
 
-from tools import nightly
 from harness.record.own_commit import PACKAGE_ROOT
 from tests.processes import wait_for_end, wait_until
+from tools import nightly
 
 PARTS = ["first", "second", "third"]
 MAKEFILE = """\

@@ -49,6 +49,12 @@ def test_pass_names_only_its_largest_gap(summary):
     assert "left out" not in summary()
 
 
+def test_pass_names_the_checks_that_no_run_made_before_any_fault(summary):
+    text = summary(not_tried=("kill", "check/progress", "check/catch-up"), fault_model="agents crash for good")
+    assert "left out no run checked progress and catch-up; more" in text
+    assert "more in the report" not in summary(not_tried=("check/progress",))
+
+
 def test_failure_leads_with_its_findings(summary):
     finding = Finding(NEW, "Lost write", (Symptom("a/b", "wrong data"),))
     text = summary(failures=1, findings=[finding], refused_calls=("io_uring_setup",))

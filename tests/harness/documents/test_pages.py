@@ -14,9 +14,9 @@ import pytest
 from harness.cli import COMMANDS, torture
 from harness.commands import matrix
 from harness.devtools.markdown import markdown_table
-from tools import site
 from harness.documents.pages import DOCS, PAGES
 from harness.documents.tables import fill
+from tools import site
 
 FINDINGS = sorted(DOCS.parent.glob("benchmarks/hunt/**/*.md"))
 EVERY_PAGE = [*sorted(DOCS.parent.glob("*.md")), *sorted(DOCS.rglob("*.md")), *FINDINGS]

@@ -83,6 +83,7 @@ def test_only_declared_roles_restart_and_figures_come_from_the_learners():
     agreement = next(check for check in result.results.checks if check.name == "agreement")
     assert agreement.coverage.checked == len(set.intersection(*printed))
     assert result.results.metrics["served_share"] < 0.9
+    assert not [name for name in result.results.not_tried if name.startswith("check/")]
     assert harness.replay(result.directory).exact
 
 
@@ -117,3 +118,6 @@ def test_campaign_adds_up_the_compared_instances_and_states_its_fault_model():
     result = harness.simulate("my_paxos.py", runs=2, faults="none", duration="2s", jobs=1)
     assert (result.verdict, result.slots) == ("PASS", 20), result.sentence
     assert "crash for good" in result.fault_model
+    assert {"check/validity", "check/progress"} <= set(result.not_tried), "it submits nothing, and ends"
+    assert "check/agreement" not in result.not_tried
+    assert "Not checked:" in Path(result.report).read_text()
