@@ -34,6 +34,7 @@ UP_STATES = frozenset({"ready", "refuses"})
 ANYWHERE = ("0.0.0.0", "::")
 NOT_FOUND = re.compile(r"not found|could not find", re.IGNORECASE)
 """Matches the message with which a shell or Java reports a missing program."""
+MISSING_FILE = re.compile(r"no such file|cannot find module|unable to access jarfile", re.IGNORECASE)
 # The severity of a log line: a word, a JSON field such as MongoDB's "s":"F", or a letter as in etcd's " I | ".
 FATAL = re.compile(r'\b(fatal|panic|critical)\b|"s":"F"', re.IGNORECASE)
 ERROR = re.compile(
@@ -249,7 +250,13 @@ class SetUp:
                 "\n  a node can write only to node.folder, /tmp, /var, /run, /dev/shm and its home; in boxes, "
                 "shared_directories adds directories of this machine"
             )
-        return self._install_advice(output).replace("; ", "\n  ") if self.ended else ""
+        if not self.ended:
+            return ""
+        if advice := self._install_advice(output):
+            return advice.replace("; ", "\n  ")
+        if MISSING_FILE.search(output) and not images_of(self.system):
+            return "\n  a node starts in its own folder, so give your files' full paths: Path(__file__).with_name(NAME)"
+        return ""
 
     def _describe_unreachable(self, name: str) -> str:
         """Describe what an unreachable node's program is doing, such as where it listens."""

@@ -286,7 +286,8 @@ def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:
     names = [class_name] if class_name else [name for name, candidate in own.items() if candidate not in bases]
     if not names:
         advice = (
-            "derive a class from harness.System or paxos_impl.StateMachine, or start with `torture init example.py`"
+            "derive a class from harness.System, harness.Consensus or paxos_impl.StateMachine, "
+            "or start with `torture init example.py`; add --paxos for a Paxos"
         )
         raise SystemMistake(f"{file} defines no system; {advice}")
     if len(names) > 1:

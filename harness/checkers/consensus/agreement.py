@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from harness.checkers.blackbox.log_agreement import contrasted
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.consensus.record import MAX_SHOWN_CHARACTERS, ConsensusRecord, Step, quoted, record_of
-from harness.checkers.recording import Recording, seconds, shortened
+from harness.checkers.recording import Recording, listed, seconds, shortened
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 
 NAME = "agreement"
@@ -90,10 +90,22 @@ def _why_not_compared(record: ConsensusRecord) -> str:
 def no_match(record: ConsensusRecord, pattern_name: str) -> str:
     """Says that a pattern has matched no line, with a hint."""
     pattern = getattr(record.declared, pattern_name)
-    lines = [shortened(line.text) for line in record.logs.lines[:_LINES_SEARCHED] if line.text.strip()]
+    text = f"no line matched `{pattern_name}`"
+    lines = [line for line in record.logs.lines if line.text.strip()]
     if not lines:
-        return (
-            f"no line matched `{pattern_name}`: the agents printed nothing, and wrote to no file that log_files names"
-        )
-    [closest] = get_close_matches(pattern, lines, n=1, cutoff=0)
-    return f"no line matched `{pattern_name}`; the most similar one is {quoted(closest)}"
+        advice = "; check that the submitted values reach them" if record.declared.has_load else ""
+        return f"{text}: the agents printed nothing, and wrote to no file that log_files names{advice}"
+    if pattern_name == "learned" and (learners := _likely_learners(record)):
+        if of_learners := [line for line in lines if line.node in learners]:
+            lines = of_learners
+        else:
+            text += f", and {listed(learners)} printed nothing"
+    candidates = [shortened(line.text) for line in lines[:_LINES_SEARCHED]]
+    [closest] = get_close_matches(pattern, candidates, n=1, cutoff=0)
+    return f"{text}; the most similar line is {quoted(closest)}"
+
+
+def _likely_learners(record: ConsensusRecord) -> list[str]:
+    """The nodes' names only word a hint, so a guess from their roles will do."""
+    roles = record.declared.learner_roles or ("learner",)
+    return [node for node, role in record.declared.roles.items() if role in roles]

@@ -215,6 +215,11 @@ def test_immediate_exit_is_reported_with_the_last_output(tmp_path: Path) -> None
     told = mistake(tmp_path, "print('no such option: --nodes'); raise SystemExit(3)")
     assert "n1 exited with code 3 before it was ready" in told
     assert "no such option: --nodes" in told
+    assert "full paths" not in told
+
+
+def test_program_that_misses_a_file_is_told_where_it_starts(tmp_path: Path) -> None:
+    assert "full paths" in mistake(tmp_path, "open('settings.toml')")
 
 
 def test_script_whose_program_is_missing_gets_install_advice(tmp_path: Path) -> None:

@@ -76,6 +76,7 @@ def test_nodes_are_called_n1_n2_n3() -> None:
     ("text", "told"),
     [
         ("", "no system"),
+        ("def propose(): ...\n", "harness.Consensus"),
         ("x = 1\nprint(y)\n", "line 2: NameError"),
         ("def f(:\n", "line 1"),
         ("import no_such_module_here\n", "line 1: ModuleNotFoundError"),

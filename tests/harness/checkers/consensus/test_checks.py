@@ -99,6 +99,20 @@ def test_agreement_needs_two_learners(record, learners):
     assert record.outcome("agreement") is Verdict.INCONCLUSIVE
 
 
+def test_hint_for_an_unmatched_pattern_quotes_a_learner(record):
+    record.declared["roles"] = {"n1": "acceptor", "n2": "learner", "n3": "learner"}
+    record.log(1, "leaned on 0 x")
+    assert "n2 and n3 printed nothing" in record.check("agreement").summary
+    record.log(2, "#0: x", ("n2",))
+    assert record.check("agreement").summary.endswith("`learned`; the most similar line is `#0: x`")
+
+
+def test_silent_agents_may_not_have_got_the_values(record):
+    assert "reach them" not in record.check("agreement").summary
+    record.declared["has_load"] = True
+    assert "reach them" in record.check("agreement").summary
+
+
 def test_agreement_counts_compared_instances_and_names_who_lags(record):
     record.decide(1, 0, "x")
     record.decide(2, 1, "y", ("n1", "n2"))
