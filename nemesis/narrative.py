@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 
 from nemesis.children import process_in_words
-from nemesis.faults import Fault, ignores_target, words_for
+from nemesis.faults import KINDS, Fault, ignores_target, words_for
 from nemesis.faults.interleave import named_places
 from nemesis.faults.verify import VERIFY
 from nemesis.phases import split_anchor
@@ -65,7 +65,9 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
 
     Surges and verifications are left out.
     """
-    clauses = []
+    text = ""
+    previous: Fault | None = None
+    previous_clause = ""
     previous_subject = ""
     for fault, targets in faults:
         if fault.kind in (VERIFY, "surge"):
@@ -74,14 +76,27 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
         nodes = processes_of(nodes, fault.process)
         action = str(fault.params.get("name", ""))
         clause = what_happened(fault.kind, nodes, action=action, silences=silences_connections(fault))
+        is_simultaneous = previous is not None and _act_on_links_together(previous, fault)
+        if is_simultaneous and clause == previous_clause:
+            continue
+        if previous is not None:
+            text += ", and " if is_simultaneous else ", then "
+        previous = fault
+        previous_clause = clause
         subject = f"{_names(nodes)} "
         if not clause.startswith(subject):
             subject = ""
         if subject == previous_subject:
             clause = clause.removeprefix(subject)
-        clauses.append(clause + place_in_words(fault))
+        text += clause + place_in_words(fault)
         previous_subject = subject
-    return _capitalized(", then ".join(clauses))
+    return _capitalized(text)
+
+
+def _act_on_links_together(one: Fault, other: Fault) -> bool:
+    if one.trigger or other.trigger:
+        return False
+    return one.at_ns == other.at_ns and KINDS[one.kind].device == KINDS[other.kind].device == "link"
 
 
 def _capitalized(clause: str) -> str:

@@ -259,5 +259,10 @@ def grid(cells: dict[str, int]) -> Grid | None:
         kind: [target for target, number in zip(targets, row, strict=True) if not number and possible(kind, target)]
         for kind, row in rows
     }
-    empty = tuple(f"{kind} never at {joined(targets, 'or')}" for kind, targets in missing.items() if targets)
+    empty = tuple(_never_aimed(kind, targets) for kind, targets in missing.items() if targets)
     return Grid(targets, rows, empty, tuple(kind for kind in KINDS if kind not in (*kinds, VERIFY)))
+
+
+def _never_aimed(kind: str, targets: list[str]) -> str:
+    names = ["all nodes together" if target == "all" else target for target in targets]
+    return f"{kind} never at {joined(names, 'or')}"

@@ -32,7 +32,7 @@ def lines(result: GateResult) -> Iterator[str]:
         return
     yield f"  {runs_sentence(result)}"
     for broken in result.broken[:MAX_VIOLATIONS]:
-        yield f"  {DECISION_SIGNS['worse']} {broken.what}: {broken.rule}: {shown(broken.sentence, 300)}"
+        yield from _wrapped(f"{DECISION_SIGNS['worse']} {broken.what}: {broken.rule}: {shown(broken.sentence, 300)}")
         if broken.run_directory:
             yield f"      torture replay {shlex.quote(broken.run_directory)}"
             yield f"      torture explain {shlex.quote(broken.run_directory)}"

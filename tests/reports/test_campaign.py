@@ -62,6 +62,7 @@ def test_untried_fault_and_target_pairs_are_listed() -> None:
     assert found.empty == ("partition never at one or leader", "drop never at one")
     assert "power" in found.unused and "kill" not in found.unused
     assert grid({}) is None
+    assert grid({"kill node": 4, "drop node": 1, "drop all": 1}).empty == ("kill never at all nodes together",)
 
 
 def test_coverage_points_are_listed_rarest_first(make_campaign: MakeCampaign, tmp_path: Path) -> None:

@@ -47,6 +47,11 @@ def test_terminal_report_shows_how_to_rerun_a_failing_plan(broken: GateResult) -
     assert "\x1b" not in text
 
 
+def test_long_violation_is_wrapped() -> None:
+    result = GateResult("v1", "v2", 3, (Broken("plan 1", "promise/broken", "a word " * 30, ""),), ())
+    assert max(map(len, lines(result))) <= 80
+
+
 def test_junit_fails_for_regressions_unless_they_are_advisory(worse: GateResult) -> None:
     root = ET.fromstring(junit_xml(worse))
     assert root.get("failures") == "1"
