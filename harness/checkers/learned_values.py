@@ -1,4 +1,7 @@
-"""The definition of agreement, which every checker and report uses: learners learn one value for each instance."""
+"""The definition of agreement, which every checker and report uses: learners learn one value for each instance.
+
+The online oracle of the built-in Paxos keeps less state, as it runs at every event. A test holds it to this definition.
+"""
 
 from collections.abc import Hashable
 from typing import Generic, NamedTuple, TypeVar

@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+from random import Random
+
+import pytest
+
+from harness.checkers.learned_values import LearnedValues
 from tests.harness.checkers.conftest import Trace, X, Y
 
 
@@ -81,3 +86,19 @@ def test_healthy_learners_must_agree_even_if_one_matches_a_damaged_state(trace):
     for agent, checksum in enumerate((7, 7, 8)):
         trace(agent, "applied", None, 1, None, [checksum, []])
     assert "decision/outcomes" in trace.rules
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_oracle_follows_the_common_definition_of_agreement(seed: int) -> None:
+    random = Random(seed)
+    trace = Trace()
+    definition: LearnedValues[int, None] = LearnedValues()
+    for incarnation in range(12):
+        agent = random.randrange(3)
+        slot = random.randint(1, 6)
+        value = Y if random.random() < 0.15 else X
+        trace.incarnation[agent] = incarnation
+        trace(agent, "chosen", None, slot, value)
+        definition.add(str(agent), slot, value, None)
+        assert trace.oracles.compared_slots() == len(definition.compared)
+        assert ("decision/two-values" in trace.rules) == bool(definition.conflicts)
