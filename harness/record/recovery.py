@@ -27,7 +27,7 @@ class Recovery:
         """For each success, when the newest request that had succeeded by then was sent."""
 
     def after_ns(self, moment_ns: int | None) -> int | None:
-        """The time until the first success that no outage follows within the threshold. None if there is none."""
+        """The time until requests succeed again, and go on doing so for the outage threshold. None if they never do."""
         if moment_ns is None:
             return None
         resumed_ns = self._resumed_ns(moment_ns)
