@@ -3,6 +3,7 @@
 import re
 from collections import Counter
 from posixpath import dirname
+from typing import NamedTuple
 from urllib.parse import unquote
 
 from harness.backends.lines.elf import Bytes, Elf
@@ -31,48 +32,62 @@ def go_routines(image: bytes, own: OwnCode, *, at_statements: bool = True) -> li
     routines = []
     for function in filter(selection.has_function, functions):
         routine = Routine(function.name, function.address, function.size)
-        changes = list(table.lines(function))
-        for address, file, line in changes:
+        line_table = list(table.lines(function))
+        for address, file, line in line_table:
             if selection.has_file(file):
                 routine.lines.setdefault((file, line), address)
         if at_statements:
-            routine.lines |= statement_addresses(routine, changes, elf)
+            routine.lines |= statement_addresses(routine, line_table, elf)
         if routine.lines:
             routines.append(routine)
+    # Mark the lines at which goroutines can meet, such as those that take a lock.
     synchronizing_functions = synchronizing((function.symbol, function.address) for function in functions)
     mark_meetings(routines, image, synchronizing_functions)
     return routines
 
 
-class _Selection:
-    """Own code is chosen by package, but a line names only its file. This class translates one into the other.
+class _Origin(NamedTuple):
+    """A function's package, and the directory of its first line."""
 
-    A directory is own code if most of the functions that begin there are in own packages. It takes a majority, because
-    a function may begin with code that was inlined from elsewhere.
-    """
+    package: str
+    directory: str
+
+
+class _Selection:
+    """Own code is chosen by package, but a line names only its file. This class translates one into the other."""
 
     def __init__(self, table: GoTable, functions: list[GoFunction], main: list[str], own: OwnCode) -> None:
         self._table = table
         self._own = own
         self._files: dict[str, bool] = {}
-        packages = [package_of(function.name) for function in functions]
-        directories = [dirname(table.first_file(function)) for function in functions]
-        places = Counter(zip(packages, directories, strict=True))
-        self._packages = own_go_packages(Counter(packages), main)
-        self._packages |= {package for package, directory in places if is_local_go_package(package, directory)}
-        self._majority: Counter[str] = Counter()
-        """Directory -> its own functions, minus the others."""
-        for (package, directory), count in places.items():
-            self._majority[directory] += count if package in self._packages else -count
+        origins = [_Origin(package_of(function.name), dirname(table.first_file(function))) for function in functions]
+        self._packages = _own_packages(origins, main)
+        self._directories = _own_directories(origins, self._packages)
 
     def has_function(self, function: GoFunction) -> bool:
         return package_of(function.name) in self._packages or self.has_file(self._table.first_file(function))
 
     def has_file(self, file: str) -> bool:
         if file not in self._files:
-            is_in_own_directory = self._majority[dirname(file)] > 0
+            is_in_own_directory = dirname(file) in self._directories
             self._files[file] = self._own.has_file(file, default=is_in_own_directory)
         return self._files[file]
+
+
+def _own_packages(origins: list[_Origin], main: list[str]) -> set[str]:
+    functions_by_package = Counter(origin.package for origin in origins)
+    local = {package for package, directory in set(origins) if is_local_go_package(package, directory)}
+    return own_go_packages(functions_by_package, main) | local
+
+
+def _own_directories(origins: list[_Origin], own_packages: set[str]) -> set[str]:
+    """Those in which most functions belong to own packages.
+
+    It takes a majority, because a function may begin with code that was inlined from elsewhere.
+    """
+    own = Counter(origin.directory for origin in origins if origin.package in own_packages)
+    foreign = Counter(origin.directory for origin in origins if origin.package not in own_packages)
+    return {directory for directory in own if own[directory] > foreign[directory]}
 
 
 def main_names(data: Bytes) -> list[str]:

@@ -36,7 +36,10 @@ DAMAGED = -1
 
 
 class Decisions(BaseOracle):
-    """Remembers the first report about each slot, and compares every later one with it."""
+    """Remembers the first report about each slot, and compares every later one with it.
+
+    ``on_KIND`` handles the event of that kind. All handlers take the same arguments; ``inc`` is the agent's incarnation.
+    """
 
     def __init__(self, sink: Sink, votes: Votes, durable: DurableVotes, first: Mapping[str, Handler]) -> None:
         """``first`` has the caller's handlers for the first ``chosen`` and the first ``applied`` event of each slot."""
@@ -81,6 +84,7 @@ class Decisions(BaseOracle):
     def on_chosen(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot | None, slot: int, value: Value, extra: None
     ) -> None:
+        """A learner has obtained a slot's value. The first one's is checked against the votes, the others against it."""
         if slot not in self.chosen:
             self.chosen[slot] = (value, agent, inc)
             self.votes.learned(agent, time_ns, ballot, slot, value)
@@ -106,6 +110,7 @@ class Decisions(BaseOracle):
         value: Value | None,
         extra: Outcome | None,
     ) -> None:
+        """A learner has executed a slot. It must be the chosen value, in the next slot, with the others' outcome."""
         if value is not None and slot in self.chosen and self._is_other_value(slot, value):
             self._report_conflict("decision/not-chosen", "applies", agent, inc, time_ns, slot, value)
 
@@ -129,6 +134,7 @@ class Decisions(BaseOracle):
     def on_installed(
         self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: LastSlot, value: Unused, extra: StateDigest
     ) -> None:
+        """A learner has replaced its state with a peer's snapshot, which must not be older."""
         progress = self.progress(agent)
         if progress.incarnation == inc and slot < progress.slot:
             what = f"(incarnation {inc}) installs a snapshot up to slot {slot} over its state of slot {progress.slot}"
@@ -147,6 +153,7 @@ class Decisions(BaseOracle):
     def on_started(
         self, agent: int, inc: int, time_ns: int, ballot: Unused, slot: Unused, value: Unused, extra: Started
     ) -> None:
+        """A new incarnation knows no chosen values yet. Its state is at the slot that it has recovered."""
         self.damaged.discard(agent)
         before = self.progress(agent)
         progress = self.progress_of[agent] = Progress(inc)
