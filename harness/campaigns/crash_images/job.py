@@ -18,6 +18,7 @@ from harness.campaigns.crash_images.source import Source, source_of
 from harness.campaigns.tasks import RunRow, Task, row_of
 from harness.errors import UserError
 from harness.failures.reproducing.pinning.guard import pinned_attempt
+from harness.failures.reproducing.pinning.pins import Stamp
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
 from harness.findings.symptoms import failures_in, is_same, is_specific
@@ -92,9 +93,10 @@ def run_crash_job(job: CrashJob, code: str, runner: Runner, scratch: Path | None
     if threading.current_thread() is not threading.main_thread():  # backends fork and handle signals
         return cast(list[Outcome], call_in_own_process(run_crash_job, job, code, runner, scratch))
     outcomes = []
+    stamps: dict[str, Stamp] = {}
     with TemporaryDirectory() if scratch is None else nullcontext(scratch) as directory:
         for test in job.tests:
-            outcome = _Tester(test, job, cast(RecordedRunner, runner), directory).run()
+            outcome = _Tester(test, job, cast(RecordedRunner, runner), directory, stamps).run()
             outcomes.append(outcome)
             if outcome.failed_image is not None:
                 break
@@ -106,7 +108,11 @@ def run_crash_job(job: CrashJob, code: str, runner: Runner, scratch: Path | None
 
 
 class _Tester:
-    def __init__(self, test: CrashTest, job: CrashJob, runner: RecordedRunner, scratch: Path) -> None:
+    def __init__(
+        self, test: CrashTest, job: CrashJob, runner: RecordedRunner, scratch: Path, stamps: dict[str, Stamp]
+    ) -> None:
+        """The tests of a job share the ``stamps`` of the build's files."""
+        self._stamps = stamps
         self._test = test
         self._job = job
         self._runner = runner
@@ -127,7 +133,7 @@ class _Tester:
         """Returns False if the plan must decide."""
         outcome = self._outcome
         pins = self._runner.pins
-        attempt = pinned_attempt(pins, self._attempt_image) if pins else self._attempt_image()
+        attempt = pinned_attempt(pins, self._attempt_image, self._stamps) if pins else self._attempt_image()
         outcome.remark = attempt.sentence
         if not attempt.symptoms:
             outcome.state = _state_without_failure(attempt)

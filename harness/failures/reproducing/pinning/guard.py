@@ -16,7 +16,7 @@ from pathlib import Path
 from harness.backends.restored_files import RESTORATION, Original, Restoration
 from harness.errors import BuildChanged, Disturbed
 from harness.failures.reproducing.pinning.hook_files import reading_pinned_files
-from harness.failures.reproducing.pinning.pins import PinList, Pins, changed_ns, stamp_of
+from harness.failures.reproducing.pinning.pins import PinList, Pins, Stamp, changed_ns, stamp_of
 from harness.failures.reproducing.runner import Attempt, discard_record
 from harness.record.results import Verdict
 from harness.runs.opened_files import SOUGHT
@@ -31,14 +31,18 @@ NO_MOUNTS = "runs cannot use its copy (that needs overlay mounts, and hooks that
 IMPORTED = "a hook imports it only when it is called"
 
 
-def pinned_attempt(pins: Pins, attempt: Callable[[], Attempt]) -> Attempt:
+def pinned_attempt(pins: Pins, attempt: Callable[[], Attempt], latest: dict[str, Stamp] | None = None) -> Attempt:
     """Return the result of an attempt that no change has affected.
+
+    Attempts that follow each other at once can share ``latest``, which saves half of the ``stat`` calls. A change between
+    two of them then counts as one during the second.
 
     Raises Disturbed if files keep changing, and BuildChanged if one that cannot be restored stays changed.
     """
     failed_mounts = 0
+    latest = {} if latest is None else latest
     for number in range(TRIES):
-        run = _GuardedRun(pins, can_mount=failed_mounts < MOUNT_TRIES)
+        run = _GuardedRun(pins, latest, can_mount=failed_mounts < MOUNT_TRIES)
         result = None
         try:
             result = run.execute(attempt)
@@ -49,6 +53,7 @@ def pinned_attempt(pins: Pins, attempt: Callable[[], Attempt]) -> Attempt:
             changed = run.changed_files(is_doubtful=number == 0 and result.verdict is not Verdict.PASS)
             if not changed:
                 return result
+        latest.clear()
         if result is not None:
             discard_record(result.directory)
         failed_mounts += run.has_failed_to_mount
@@ -76,7 +81,9 @@ def _build_changed(path: str, obstacle: str) -> BuildChanged:
 
 
 class _GuardedRun:
-    def __init__(self, shared: Pins, *, can_mount: bool) -> None:
+    def __init__(self, shared: Pins, latest: dict[str, Stamp], *, can_mount: bool) -> None:
+        self._latest = latest
+        """The stamps of the files that were unchanged at the end of the latest run."""
         self._shared = shared
         self.pins = shared.read()
         self._can_mount = can_mount
@@ -86,7 +93,7 @@ class _GuardedRun:
         """The files of which the run has seen the copies from start to end."""
         self._imported: set[str] = set()
         pins = self.pins.pins
-        self._stamps = {path: stamp_of(path) for path, pin in pins.items() if pin.is_used}
+        self._stamps = {path: latest.pop(path, ()) or stamp_of(path) for path, pin in pins.items() if pin.is_used}
         touched = [path for path, stamp in self._stamps.items() if not pins[path].matches(stamp)]
         await_originals(self.pins, {path: self.obstacle(path) for path in touched if self.obstacle(path)})
         self._stamps |= {path: stamp_of(path) for path in touched}
@@ -190,6 +197,7 @@ class _GuardedRun:
         pin = self.pins.pins[path]
         stamp = stamp_of(path)
         if pin.matches(stamp):
+            self._latest[path] = stamp
             return False
         return pin.was_written(path, self._stamps.get(path, pin.stamp), stamp) or pin.differs_from(path)
 

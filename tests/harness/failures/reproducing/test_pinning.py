@@ -179,6 +179,20 @@ def test_new_or_removed_hard_link_costs_no_run(tmp_path, project, monkeypatch, k
     assert (program.runs, pins.changes()) == (3, ())
 
 
+def test_attempts_in_a_row_look_at_each_file_once_and_miss_no_edit(tmp_path, project, monkeypatch):
+    program = Program(project / "template")
+    pins = pin(tmp_path, program.file)
+    latest = {}
+    pinned_attempt(pins, program, latest)
+    looked_at = []
+    monkeypatch.setattr(guard, "stamp_of", lambda path: looked_at.append(path) or pins_module.stamp_of(path))
+    pinned_attempt(pins, program, latest)
+    assert looked_at.count(str(program.file)) == 1
+
+    program.file.write_text("newer")
+    assert [pinned_attempt(pins, program, latest).sentence for _ in range(2)] == ["old", "old"]
+
+
 def test_hard_link_does_not_hide_an_edit_that_keeps_the_size_and_time(tmp_path, project):
     program = Program(project / "template")
     pins = pin(tmp_path, program.file)
