@@ -7,7 +7,7 @@ from nemesis.call_marks import AFTER_SMALL_WRITE, Call, Marks
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.faults.clients import READ_BACK
 from nemesis.sites import BEFORE_GROWING
-from nemesis.storm.table.cells import LARGE_VALUES, State, entries
+from nemesis.storm.table.cells import LARGE_VALUES, REPLACED_VALUES, State, entries
 from nemesis.storm.table.summary import summarize
 from tests.nemesis.test_storm_table import APPEND, Program, fill
 
@@ -123,6 +123,32 @@ def test_sync_of_a_rare_small_record_fails():
     memory, _ = fill(Deleting)
     assert [one.state for one in entries(memory.table) if AFTER_SMALL_WRITE in one.context.name] == [State.PASSED]
     assert (APPEND, 1) in preceding
+
+
+def test_second_sync_of_a_commit_fails_before_a_power_cut():
+    class Committing(Snapshotting):
+        def take(self, scheduler, node, step):
+            for size in (INDEX_BYTES, PAGE_BYTES):
+                self.call(scheduler, APPEND, size)
+                self.call(scheduler, "file:sync log")
+
+        def record(self, edge, index, kind, *rest):
+            super().record(edge, index, kind, *rest)
+            fault = self.scheduler.plan.faults[index]
+            if (edge, kind) == ("begin", "io_error"):
+                preceding[fault.scenario] = self.previous_step(0)
+            if (edge, kind) == ("begin", "power") and "table" in fault.scenario:
+                cut_after.add(preceding.pop(fault.scenario, None))
+
+    preceding = {}
+    cut_after = set()
+    fill(Committing, kinds=("io_error", "power", "surge"))
+    assert {(APPEND, INDEX_BYTES), (APPEND, PAGE_BYTES)} <= cut_after
+
+
+def test_largest_values_are_followed_by_small_ones(filled):
+    surges = [fault for _, plan in filled[1] for fault in plan.faults if REPLACED_VALUES in fault.scenario]
+    assert [fault.params.get("value_bytes") for fault in surges[:2]] == [10_000, None]
 
 
 def test_last_read_of_a_start_fails_although_the_surveys_saw_only_one():

@@ -13,12 +13,16 @@ from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.storage import REORDERING_MODES
 from nemesis.storm.table.situations import FIRST_START
-from nemesis.triggers import ENDED, FAULT, SERVED
+from nemesis.triggers import ENDED, FAULT, SERVED, event_of
 
 DOWN_NS = 10 * MILLISECOND
 ERROR_NS = 100 * MILLISECOND
 MARGIN_NS = SECOND
 """A plan lasts this much longer than its moment, which another build may reach later."""
+REPEATED_SURGES = 4
+"""The repeat of a surge lasts at most so many times as long."""
+FINISHING_NS = 500 * MILLISECOND
+"""It lasts this long after the interrupted step, so that the node can finish that work."""
 RECENT_CHANGES = 12
 """They are read before the load goes on, because a write may hide their loss."""
 
@@ -112,7 +116,15 @@ def _added_faults(strike: Fault, moment: Moment, variant: Variant) -> Iterator[F
     )
     yield reads
     if variant.repeats_work:
-        yield from (replace(fault, trigger=FAULT + reads.name + ENDED) for fault in moment.work)
+        yield from (replace(_repeated(fault, moment), trigger=FAULT + reads.name + ENDED) for fault in moment.work)
+
+
+def _repeated(work: Fault, moment: Moment) -> Fault:
+    """A restart resets what counts towards periodic work, so a surge goes on until the interrupted step comes again."""
+    if not has_trait(work.kind, Trait.ADDS_REQUESTS):
+        return work
+    step = event_of(moment.trigger)
+    return replace(work, duration_ns=REPEATED_SURGES * work.duration_ns, until=step, linger_ns=FINISHING_NS)
 
 
 def _cut_off(moment: Moment, index: int, strike: str) -> Fault:

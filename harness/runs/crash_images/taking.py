@@ -150,7 +150,9 @@ class _Taker:
         harvest.start_calls = harvest.start_calls or self._episode_calls
         harvest.setup_state = self._backend.clients.state
         faults = [fault for fault in self._run.scheduler.plan.faults if fault.from_ns == from_ns]
-        self._backend.imaging.begin(next(filter(None, map(_context_of, faults)), LOAD))
+        context = next(filter(None, map(_context_of, faults)), LOAD)
+        value_bytes = max((int(fault.params.get("value_bytes", 0)) for fault in faults), default=0)
+        self._backend.imaging.begin(context, value_bytes if len(self._run.names) == 1 else 0)
 
     def _note_work(self) -> None:
         scheduler = self._run.scheduler

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from nemesis.aim import FILE_WAYS, WAYS, Cell
 from nemesis.call_marks import AFTER_SMALL_WRITE, LAST, LAST_GROWING, LAST_IN_A_ROW, Mark
 from nemesis.request_steps import ANY, RequestStep
+from nemesis.sites import operation_of
 from nemesis.storm.kinds import ACTION, CRASHES
 from nemesis.storm.memory import ELECTION, ELSEWHERE, JOIN, QUIET, STEADY, SURGE, TRANSFER, WITHOUT_FAULTS
 from nemesis.storm.table.counts import THEN_POWER_CUT, Context, Counts, Row, Section, Table
@@ -22,6 +23,7 @@ START = "start"
 FIRST_REQUESTS = "first requests"
 SHUTDOWN = "shutdown"
 LARGE_VALUES = "large values"
+REPLACED_VALUES = "replaced large values"
 REQUESTS = "requests"
 """The route of an application's requests to other services."""
 MAX_STRIKES = 2
@@ -30,6 +32,8 @@ ANY_CALL = "eio-once"
 """The way that fits every call, and fails no other. It hits a step's first call, and then the marked ones."""
 SMALL_THEN_POWER_CUT = f"{AFTER_SMALL_WRITE}, {THEN_POWER_CUT}"
 """The next append would repair the page of a small write."""
+SECOND_THEN_POWER_CUT = f"second call, {THEN_POWER_CUT}"
+"""A commit may sync one file twice: its data, and then the record that makes the data valid."""
 
 
 class State(StrEnum):
@@ -135,11 +139,12 @@ def _variants(table: Table, entry: Entry, steady_steps: Collection[str]) -> Iter
     is_wanted = {name: entry.counts.seen < 2 * mark.seen for name, mark in marks.items()}
     if entry.context.route == START:  # only some starts have several logs to read
         is_wanted |= {name: name in marks for name in (LAST, LAST_IN_A_ROW)}
-    if step in steady_steps or entry.context.route in (*WITHOUT_FAULTS, LARGE_VALUES):
+    if step in steady_steps or entry.context.route in (*WITHOUT_FAULTS, LARGE_VALUES, REPLACED_VALUES):
         is_wanted |= {LAST: False, LAST_GROWING: False}  # the load has no last call
     if way == ANY_CALL and entry.context.route == STEADY:
         is_wanted[THEN_POWER_CUT] = table.reads_back
-        is_wanted[SMALL_THEN_POWER_CUT] = table.reads_back and SMALL_THEN_POWER_CUT in marks
+        for name in (SMALL_THEN_POWER_CUT, SECOND_THEN_POWER_CUT):
+            is_wanted[name] = table.reads_back and name in marks
     for name, wanted in is_wanted.items():
         context = entry.context._replace(variant=name)
         stored = table.sections.get(context.name, Section(context)).rows.get(step, Row())
@@ -163,6 +168,8 @@ def _marks_for(table: Table, entry: Entry) -> dict[str, Mark]:
             small = surge.rows[step].marks.get(AFTER_SMALL_WRITE, small)
         if small:
             marks[SMALL_THEN_POWER_CUT] = small
+        if operation_of(step) == "sync":
+            marks[SECOND_THEN_POWER_CUT] = Mark(position=2)
     return marks
 
 

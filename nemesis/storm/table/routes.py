@@ -7,6 +7,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from nemesis.aliases import LEADER
+from nemesis.plan import SECOND
 from nemesis.removed_nodes import REMOVES_NODE
 from nemesis.storm import sizes, tuning
 from nemesis.storm.catalogue import stimuli_for
@@ -19,7 +20,7 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.scenario import Stimulus
 from nemesis.storm.scene import Scene
 from nemesis.storm.script import Script, group
-from nemesis.storm.table.cells import FIRST_REQUESTS, LARGE_VALUES, SHUTDOWN, START
+from nemesis.storm.table.cells import FIRST_REQUESTS, LARGE_VALUES, REPLACED_VALUES, SHUTDOWN, START
 from nemesis.triggers import FAULT, ordinal
 
 SURVIVES_POWER_CUT = "a start after a power cut"
@@ -27,6 +28,8 @@ SURVIVES_POWER_CUT = "a start after a power cut"
 ON_SUBJECT = (TRANSFER, JOIN)
 """These concern one node."""
 SURVEYED_STIMULI = (SURGE, QUIET, ELECTION, *ON_SUBJECT)
+SLOW = (SURGE, QUIET, LARGE_VALUES, REPLACED_VALUES, *ON_SUBJECT)
+"""These wait for the first pass."""
 
 
 class Route(NamedTuple):
@@ -55,6 +58,8 @@ def routes_for(scene: Scene) -> dict[str, Route]:
         routes[SURGE] = Route(partial(_written, _surge), surveys=1)
         if sizes.may_span_pages(scene):
             routes[LARGE_VALUES] = Route(partial(_written, _large_values))
+        if len(scene.cluster.nodes) == 1 and sizes.spans_pages(scene):  # a cluster has the scenario "large batch"
+            routes[REPLACED_VALUES] = Route(partial(_written, _replaced_values))
     for name, stimulus in stimuli_for(scene).items():
         if name not in routes and stimulus.untested(scene) and not is_spared(scene, name):
             surveys = int(name in SURVEYED_STIMULI)
@@ -118,8 +123,19 @@ def _large_values(script: Script, nodes: Sequence[str]) -> Opening:
         load = {**tuning.ONE_WRITER, "value_bytes": size}  # so fast that a fault rarely meets a small value instead
         script.surge(LEADER, tuning.IN_FLIGHT_NS, params=load, until=_all_struck(nodes))
     else:
-        for tried in (tuning.TRIAL_BYTES[0], size):
+        largest = [script.scene.offer.max_value_bytes] if len(script.cluster.nodes) == 1 else []
+        for tried in dict.fromkeys([tuning.TRIAL_BYTES[0], size, *largest]):
             script.surge("all", script.dice.failover_ns, params={"value_bytes": tried, "trial": 1})
+    return script.opening()
+
+
+def _replaced_values(script: Script, nodes: Sequence[str]) -> Opening:
+    """The largest values replace each other, and then small ones replace them. So space is freed, reused and returned."""
+    size = sizes.value_bytes(script.scene, tuning.REPLACED_WRITES, tuning.BATCH_BYTES[-1])
+    load = {**tuning.REPLACING_WRITES, "value_bytes": size}
+    length_ns = tuning.REPLACED_WRITES * SECOND // load["per_second"]
+    script.surge(LEADER, length_ns, params=load)
+    script.surge(LEADER, length_ns, params={**tuning.REPLACING_WRITES}, at_ns=length_ns)
     return script.opening()
 
 

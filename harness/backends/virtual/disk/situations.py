@@ -5,6 +5,8 @@ of writes: before its sync, or before a rename. It is new if its step has not be
 
 * the kinds of file in which the node has data;
 * what the node is doing, its previous step, and what is unsynced.
+
+While the clients send large values, some later writes are new too, because only those values replace earlier ones.
 """
 
 import hashlib
@@ -14,6 +16,7 @@ from functools import lru_cache
 from itertools import islice
 
 from harness.backends.disk_model.inodes import Inode
+from harness.backends.disk_model.ranges import PAGE
 from harness.backends.disk_model.unsynced import SECTOR_BYTES
 from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.crash_images import Situation
@@ -31,6 +34,9 @@ MAX_FILES = 2000
 """Only this many files describe a situation, which bounds the cost of a call."""
 REPLIES = 3
 """So many replies count as different situations, because some acknowledge nothing."""
+LARGE_VALUES = "large values"
+LATER_WRITES = (4, 7, 10, 13, 16)
+"""Their positions among the writes that span pages."""
 
 
 class Situations:
@@ -68,11 +74,16 @@ class Situations:
         """For each file: whether its latest two steps were the same."""
         self._written: Counter[str] = Counter()
         """The writes to each file since the latest change of a name."""
+        self._value_bytes = 0
+        self._large_writes: Counter[str] = Counter()
+        """By step, since ``begin``."""
         self._is_recovering = False
         """From a restart to the first reply."""
 
-    def begin(self, context: str) -> None:
-        """Triggers count their events from now on."""
+    def begin(self, context: str, value_bytes: int = 0) -> None:
+        """Triggers count their events from now on. ``value_bytes``: the size of the largest values that will come."""
+        self._value_bytes = value_bytes
+        self._large_writes.clear()
         self._context = context
         self._events.clear()
         self._sends = 0
@@ -124,6 +135,7 @@ class Situations:
             self._written.clear()
         elif operation == "write":
             self._written[paths[0]] += 1
+            self._offer_large_write(step)
 
     def sent(self, reaches_client_ns: int | None) -> None:
         step, self._unsynced_at_send = self._unsynced_at_send, ""
@@ -183,6 +195,21 @@ class Situations:
             )
 
         return self._report((key_of(self._role, event, files), key), describe)
+
+    def _offer_large_write(self, step: str) -> None:
+        """It gets only a kill, because the first such write has had the power cuts."""
+        if self._value_bytes <= PAGE:
+            return
+        kind = _kind_at(_file_of(step))
+        inodes = (inode for inode in self._unsynced_files() if _kind(inode.name) == kind)
+        if not any(inode.unsynced and inode.unsynced[-1].length > PAGE for inode in inodes):
+            return
+        self._large_writes[step] += 1
+        position = self._large_writes[step]
+        if position in LATER_WRITES:
+            files = key_of(self._role, LARGE_VALUES, self._value_bytes.bit_length())
+            situation = self._situation(step, step)._replace(context=LARGE_VALUES, files=files)
+            self._report((key_of(files, step, position),), lambda: situation)
 
     def _offer_error(self, step: str, way: str) -> None:
         event = FILE_WAYS[way].moment + step

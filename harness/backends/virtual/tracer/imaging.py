@@ -44,9 +44,9 @@ class Imaging:
                 disk.steps.situations = situations
                 self._followed.append(situations)
 
-    def begin(self, context: str) -> None:
+    def begin(self, context: str, value_bytes: int = 0) -> None:
         for situations in self._followed:
-            situations.begin(context)
+            situations.begin(context, value_bytes)
 
     def set_active(self, is_active: bool) -> None:
         for situations in self._followed:
