@@ -48,14 +48,16 @@ FILE_WAYS = {
 """In the order in which to try them."""
 BRIEF_HOLD = "brief-hold"
 LONG_HOLD = "long-hold"
+KILL_BEFORE = "kill-before"
+KILL_AFTER = "kill-after"
 SIGTERM = "sigterm"
 FREEZE = "freeze"
 BRIEF_HOLD_NS = 300_000_000
 REQUEST_WAYS = {
     "lost-request": Way("reset", {}, "the connection breaks before the request arrives", BEFORE),
     "lost-reply": Way("reset", {}, "the connection breaks after the service has acted"),
-    "kill-before": Way("kill", {}, "the sender is killed before the request", BEFORE),
-    "kill-after": Way("kill", {}, "the sender is killed after the service has acted"),
+    KILL_BEFORE: Way("kill", {}, "the sender is killed before the request", BEFORE),
+    KILL_AFTER: Way("kill", {}, "the sender is killed after the service has acted"),
     SIGTERM: Way("terminate", {}, "the sender is asked to shut down after the service has acted"),
     BRIEF_HOLD: Way("hold", {}, "the request waits while rivals work on the same key", BEFORE),
     LONG_HOLD: Way("hold", {}, "the same, for longer than the application's timeouts", BEFORE),

@@ -315,6 +315,10 @@ class Storm(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """If the nodes are slow to start, play one episode, and restart no node. A campaign sets it for its first run."""
     max_unanswered: int = 0
     """Play no more episodes once a key that cannot retire has this many changes without an answer; 0: no limit."""
+    defers_slow_work: bool = False
+    """Leave out long waits and surges. A campaign sets it until each known step has had a crash."""
+    max_calls: int = 0
+    """Play no more episodes once they have cost this many system calls; 0: no limit. A young campaign sets it."""
 
 
 class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

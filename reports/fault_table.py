@@ -93,6 +93,8 @@ def _sentence(table: TableSummary) -> str:
 
 
 def _results(table: TableSummary) -> Iterator[str]:
+    if table.first_pass_steps and not table.is_complete:
+        yield _first_pass(table)
     if table.crashes or table.untested_crashes:
         yield f"{table.crashes:,} of {table.crashes + table.untested_crashes:,} crashes were tested"
     if table.always_recovered and table.strikes:
@@ -108,6 +110,13 @@ def _results(table: TableSummary) -> Iterator[str]:
         yield "--continue goes on with it"
     else:
         yield "none is left to try, but --continue looks for further steps on the disk"
+
+
+def _first_pass(table: TableSummary) -> str:
+    steps = count(table.first_pass_steps, "step")
+    if table.is_first_pass_done:
+        return f"the first pass is done (a crash at {steps})"
+    return f"the first pass has tried a crash at {table.first_pass_tried:,} of {steps}"
 
 
 def _recoveries(table: TableSummary) -> str:

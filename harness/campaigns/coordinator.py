@@ -165,8 +165,8 @@ class Coordinator:
         if not is_over or (self._repeats and not self._runner.in_memory):
             self._start_explanation()
         self._start_repeats(is_over=is_over or self._exhausted)
-        if not is_over and self._state.runs > 1:  # the first run is brief, and has seen little
-            self._start_crash_tests()
+        if not is_over:  # the first run is brief, and has seen too little for the other tests
+            self._start_crash_tests(only_first_pass=self._state.runs <= 1)
         while not self._exhausted and not is_over and self._has_room():
             batch = [] if self._has_all_runs() else list(itertools.islice(self._tasks, self._batch_size))
             self._exhausted = len(batch) < self._batch_size
@@ -196,7 +196,8 @@ class Coordinator:
         images = b""
         if self._runner.backend == "virtual":
             images = pickle.dumps(self._ledger.crash_tests.order(self._state.runs))
-        return [replace(task, memory=memory, images=images) for task in call.tasks]
+        spent_calls = self._ledger.crash_tests.spent_calls
+        return [replace(task, memory=memory, images=images, spent_calls=spent_calls) for task in call.tasks]
 
     def _has_all_runs(self) -> bool:
         """A failed crash test counts as a run."""
@@ -212,11 +213,11 @@ class Coordinator:
         while self._has_room() and (job := self._ledger.crash_tests.next_confirmation()):
             self._pool.submit(job, run_crash_job, job, self._work.code, self._runner, self._work.scratch)
 
-    def _start_crash_tests(self) -> None:
+    def _start_crash_tests(self, *, only_first_pass: bool = False) -> None:
         """Only the campaign's first finding may exceed its number of runs."""
         if self._has_all_runs() and (self._state.failures or self._state.findings):
             return
-        while self._has_room() and (job := self._ledger.crash_tests.next_job()):
+        while self._has_room() and (job := self._ledger.crash_tests.next_job(only_first_pass=only_first_pass)):
             self._pool.submit(job, run_crash_job, job, self._work.code, self._runner, self._work.scratch)
 
     def _start_shrinks(self, *, is_over: bool) -> None:

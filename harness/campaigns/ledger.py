@@ -76,7 +76,7 @@ class Ledger:
             if row.learned:
                 self.memory.add(row.learned, task.seed)
                 if row.images:
-                    self.crash_tests.add_run(pickle.loads(row.images))
+                    self.crash_tests.add_run(pickle.loads(row.images), awaits_first_pass=task.starts_short)
                 self.state.table = summarize(self.memory.sites.table)
                 self.store.append(EPISODES, self.memory.take_episodes())
             self.skip_seed(task)

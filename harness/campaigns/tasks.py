@@ -60,6 +60,8 @@ class Task(msgspec.Struct, frozen=True):
     """Whether the run may be shortened while the campaign is young."""
     images: bytes = b""
     """A pickled ``ImageOrder``, if the run is to take crash images."""
+    spent_calls: int = 0
+    """The system calls of the campaign so far."""
 
     def make_plan(self) -> Plan:
         return self.plan if self.plan is not None else generate(self.strategy, self.seed, self.frame)
@@ -155,7 +157,8 @@ def run_task(task: Task, hang_s: float = HANG_S, runner: Runner | None = None, s
             return replace(row, directory="", archive=archived(Path(row.directory))) if row.directory else row
     began_s = processor_time.used_s()
     with nullcontext() if runner.in_memory else remembering(task.memory) as memory:
-        plan = fitted(plan, memory, starts_short=task.starts_short) if memory else plan
+        if memory:
+            plan = fitted(plan, memory, starts_short=task.starts_short, spent_calls=task.spent_calls)
         run = functools.partial(runner.attempt, plan, scratch, generated=task.generated, limit_s=hang_s)
         attempt, images = attempt_with_images(run, task.images) if task.images and plan.storm else (run(), b"")
     if attempt.not_tried is None:  # without a record, every planned fault counts

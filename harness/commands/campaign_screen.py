@@ -111,7 +111,9 @@ def _table(table: TableSummary) -> str:
     text = f"{table.filled:,} of {count(table.cells, 'cell')} at {named_steps(table)}"
     if table.crashes:
         text += f", with {count(table.crashes, 'crash test')}"
-    return f"{text}; no cell is left to try" if table.is_complete else text
+    if table.is_complete:
+        return f"{text}; no cell is left to try"
+    return f"{text}; first pass done" if table.is_first_pass_done else text
 
 
 def _excused(result: CampaignResult) -> str:
@@ -189,6 +191,8 @@ def _untried_faults(result: CampaignResult) -> list[str]:
 
 
 def _table_gaps(table: TableSummary) -> Iterator[str]:
+    if uncrashed := table.first_pass_steps - table.first_pass_tried:
+        yield f"a crash at {uncrashed:,} of {count(table.first_pass_steps, 'step')}: the first pass is not done"
     if table.open:
         yield f"{count(table.open, 'cell')} (one fault at one step) not tried yet"
     if table.unchecked:

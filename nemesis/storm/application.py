@@ -4,13 +4,14 @@ A hung worker shows only in the final reads, and a later fault could cure it. So
 background work: it waits for that work to resume. If it does not, the run injects no more faults.
 """
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterable
 
 from nemesis.aim import BRIEF_HOLD, WAYS, Cell
 from nemesis.faults import Trait, has_trait
 from nemesis.request_steps import BACKGROUND, RequestHost, RequestSighting, RequestStep, is_request
 from nemesis.sites import matches
-from nemesis.storm.dependencies import dependency_episodes
+from nemesis.storm.dependencies import dependency_episodes, restart_of_each
+from nemesis.storm.episode import Episode
 from nemesis.storm.memory import Memory
 from nemesis.storm.scene import Scene
 from nemesis.storm.scheduled_faults import Steps
@@ -18,7 +19,7 @@ from nemesis.storm.table import requests
 from nemesis.storm.table.cells import REQUESTS, Entry
 from nemesis.storm.table.counts import Table
 from nemesis.storm.table.filler import Move
-from nemesis.storm.table.request_rows import RequestRows
+from nemesis.storm.table.request_rows import RequestRows, Watch
 from nemesis.storm.table.tracker import Visit
 
 WATCH = "periodic requests"
@@ -51,11 +52,17 @@ class ApplicationSearch:
         self.is_healthy = True
         """False once a verification or a roll call has failed."""
 
-    def fill_requests(self, is_enough: Callable[[int], bool]) -> Outcome:
-        """``is_enough`` gets the number of cells so far. Returns whether any was tried."""
+    def fill_requests(self, is_enough: Callable[[int], bool], *, defers_watch: bool = False) -> Outcome:
+        """``is_enough`` gets the number of cells so far. Returns whether any was tried.
+
+        ``defers_watch``: leave the wait for periodic work to a later run.
+        """
         if self._host is None:
             return False
-        yield from self._survey()
+        is_first_run = not self._knowledge.known.table.surveys.get(REQUESTS)
+        yield from self._survey(defers_watch=defers_watch)
+        if defers_watch and is_first_run:  # nothing else breaks every connection at such a low cost
+            yield from self._disturb(restart_of_each(self._scene()))
         cells = 0
         while self.is_healthy and not is_enough(cells):
             entry = requests.most_urgent(self._scene(), self._rows.cells())
@@ -80,8 +87,14 @@ class ApplicationSearch:
         return requests.pair(scene, self._rows.cells())
 
     def disturb_dependencies(self) -> Steps:
-        workers = [role for role in self._tested_roles if self._rows.usual_background(role)] if self._host else []
-        for episode in dependency_episodes(self._scene(), has_workers=bool(workers)):
+        yield from self._disturb(dependency_episodes(self._scene(), has_workers=bool(self._workers())))
+
+    def _workers(self) -> list[str]:
+        return [role for role in self._tested_roles if self._rows.usual_background(role)] if self._host else []
+
+    def _disturb(self, episodes: Iterable[Episode]) -> Steps:
+        workers = self._workers()
+        for episode in episodes:
             if not self.is_healthy:
                 return
             yield from self._play(Move(episode, Visit({})))
@@ -95,13 +108,18 @@ class ApplicationSearch:
         for sighting in self._sightings():
             self._rows.add_if_new(sighting, causes=None)
 
-    def _survey(self) -> Steps:
+    def _survey(self, *, defers_watch: bool) -> Steps:
         yield from self._play(requests.warm_up(self._scene()))
         self.list_remaining_requests()
-        is_first = not self._knowledge.known.table.surveys.get(WATCH)
-        yield from self._play(requests.survey(self._scene(), watches=is_first))
-        self._rows.add_survey(self._sightings(), self._tested_roles)
-        self._knowledge.add(Memory(table=Table(surveys={REQUESTS: 1, WATCH: int(is_first)})))
+        watch = Watch.NONE
+        if not self._has_watched():
+            watch = Watch.BRIEF if defers_watch else Watch.FULL
+        yield from self._play(requests.survey(self._scene(), watch))
+        self._rows.add_survey(self._sightings(), self._tested_roles, watch)
+        self._knowledge.add(Memory(table=Table(surveys={REQUESTS: 1, WATCH: int(watch == Watch.FULL)})))
+
+    def _has_watched(self) -> bool:
+        return bool(self._knowledge.known.table.surveys.get(WATCH))
 
     def _fill(self, entry: Entry) -> Steps:
         role = entry.context.role
@@ -154,6 +172,8 @@ class ApplicationSearch:
         """A wrong guess costs a miss, and the next sighting of the request then makes another."""
         struck = self._last_struck.get(self._rows.role_of(sighting))
         if struck is None or struck.context.causes:
+            return None
+        if not self._has_watched():  # it may be periodic work
             return None
         is_contention = sighting.has_overlapped and not sighting.is_reaction and not _restarts(struck.cell)
         return None if is_contention else (struck.cell,)

@@ -1,6 +1,7 @@
 """What happens to an application's trusted services: they slow down, are cut off, and restart.
 
 These episodes end a run. A worker that they leave hanging shows only in the final reads, and its restart would cure it.
+Only a campaign's first run begins with a restart of each service instead.
 """
 
 from collections.abc import Iterator
@@ -19,9 +20,7 @@ _LENGTHS_NS = {"pause": tuning.NO_QUORUM_NS, "partition": tuning.NO_QUORUM_NS, "
 
 def dependency_episodes(scene: Scene, *, has_workers: bool) -> Iterator[Episode]:
     """The kinds of disturbance take turns between runs, and so do the services."""
-    services = {
-        f"{node} {program}": (node, program) for node, trust in scene.offer.trust.items() for program in trust.trusted
-    }
+    services = _services(scene)
     node, program = services[scene.choose("dependency", services)]
     kinds = [kind for kind in _LENGTHS_NS if scene.has(kind) and (kind == "pause" or not program)]
     if kinds:
@@ -31,7 +30,21 @@ def dependency_episodes(scene: Scene, *, has_workers: bool) -> Iterator[Episode]
         script.add(kind, f"agent:{node}", _LENGTHS_NS[kind], params=params, process=program)
         yield Episode(("slow dependency",), script.opening(grace_ns=0), tuple(script.faults))
     if scene.has("terminate"):
-        script = Script(scene, STIMULUS)
-        script.add("terminate", f"agent:{node}", DOWN_NS, process=program)
-        restart = Episode(("dependency restart",), script.opening(grace_ns=0), tuple(script.faults))
-        yield from [restart] * (RESTARTS_WITH_WORKERS if has_workers else 1)
+        yield from [_restart(scene, node, program)] * (RESTARTS_WITH_WORKERS if has_workers else 1)
+
+
+def restart_of_each(scene: Scene) -> list[Episode]:
+    if not scene.has("terminate"):
+        return []
+    return [_restart(scene, node, program) for node, program in _services(scene).values()]
+
+
+def _services(scene: Scene) -> dict[str, tuple[str, str]]:
+    trusts = scene.offer.trust.items()
+    return {f"{node} {program}": (node, program) for node, trust in trusts for program in trust.trusted}
+
+
+def _restart(scene: Scene, node: str, program: str) -> Episode:
+    script = Script(scene, STIMULUS)
+    script.add("terminate", f"agent:{node}", DOWN_NS, process=program)
+    return Episode(("dependency restart",), script.opening(grace_ns=0), tuple(script.faults))

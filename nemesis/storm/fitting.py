@@ -11,14 +11,17 @@ from nemesis.port import FaultHost
 from nemesis.storm import tuning
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import Memory
+from nemesis.storm.table.cells import entries
+from nemesis.storm.table.first_pass import due_kills
 
 LONGEST_REST_NS = 60 * SECOND
 
 
-def fitted(plan: Plan, memory: Memory, *, starts_short: bool) -> Plan:
+def fitted(plan: Plan, memory: Memory, *, starts_short: bool, spent_calls: int = 0) -> Plan:
     """The plan for a campaign's next run.
 
     With ``starts_short`` the first runs are short, so that results and shared knowledge come soon.
+    ``spent_calls``: the system calls of the campaign so far.
     """
     storm = plan.storm
     if storm is None:
@@ -27,18 +30,41 @@ def fitted(plan: Plan, memory: Memory, *, starts_short: bool) -> Plan:
     if storm.fits_rate and capacity is not None:
         rate = min(plan.workload.rate, capacity * tuning.STEADY_SHARE)
         plan = replace(plan, workload=replace(plan.workload, rate=rate))
-    episodes = max(tuning.FIRST_RUN_EPISODES, 2 * memory.episodes)
-    if starts_short and episodes < storm.scenarios:
-        duration_ns = plan.duration_ns * episodes // storm.scenarios
-        storm = replace(storm, scenarios=episodes, spares_slow_starts=not memory.episodes and not storm.kinds)
-        plan = replace(plan, storm=storm, duration_ns=duration_ns)
-    return plan
+    if not starts_short or storm.scenarios <= tuning.FIRST_RUN_EPISODES:
+        return plan
+    episodes = min(storm.scenarios, max(tuning.FIRST_RUN_EPISODES, 2 * memory.episodes))
+    shortened = replace(
+        storm,
+        scenarios=episodes,
+        spares_slow_starts=not memory.episodes and not storm.kinds,
+        defers_slow_work=not memory.table.surveys or bool(due_kills(entries(memory.table))),
+        max_calls=_max_calls(spent_calls),
+    )
+    return replace(plan, storm=shortened, duration_ns=plan.duration_ns * episodes // storm.scenarios)
+
+
+def _max_calls(spent_calls: int) -> int:
+    """A campaign that is stopped loses its unfinished run, which must therefore be a small part of its work."""
+    if spent_calls >= tuning.YOUNG_CAMPAIGN_CALLS:
+        return 0
+    return max(tuning.SHORT_RUN_CALLS, round(tuning.SHORT_RUN_SHARE * spent_calls))
 
 
 @runtime_checkable
 class CallHost(Protocol):
     def node_calls(self) -> int:
         """How many system calls the nodes have made."""
+
+
+@runtime_checkable
+class CountingHost(Protocol):
+    def calls_so_far(self) -> int:
+        """The system calls of all nodes and clients, including those of processes that have ended."""
+
+
+def calls_of(backend: FaultHost) -> int:
+    """0 if the backend does not count them."""
+    return backend.calls_so_far() if isinstance(backend, CountingHost) else 0
 
 
 def starts_slowly(backend: FaultHost) -> bool:

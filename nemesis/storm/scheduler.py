@@ -9,7 +9,7 @@ predicate whenever it must wait, and ``advance`` resumes it once that holds.
 """
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from itertools import count
 from typing import cast
 
@@ -39,7 +39,7 @@ from nemesis.storm.dice import Dice
 from nemesis.storm.effects import NEW_LEADER, PROMOTED, REPLACED, is_hopeless
 from nemesis.storm.episode import STIMULUS, STRIKE, Episode
 from nemesis.storm.features import avoided_features, kinds_of, offer_without
-from nemesis.storm.fitting import Throughput, note_load, note_saturation, rest_ns, starts_slowly
+from nemesis.storm.fitting import Throughput, calls_of, note_load, note_saturation, rest_ns, starts_slowly
 from nemesis.storm.forming import forming_faults
 from nemesis.storm.kinds import (
     ACTION,
@@ -80,7 +80,7 @@ from nemesis.storm.table.counts import Table
 from nemesis.storm.table.filler import PAIRS, Filler, Move, allowed_ways, close_cells_with_causes
 from nemesis.storm.table.order import SCENARIOS, charge, spent
 from nemesis.storm.table.read_back import can_read_and_cut, read_back, reads_back
-from nemesis.storm.table.routes import SURVIVES_POWER_CUT
+from nemesis.storm.table.routes import SLOW, SURVIVES_POWER_CUT
 from nemesis.storm.table.tracker import Tracker, Visit
 from nemesis.storm.tuning import ANY_LENGTH, EVENLY, PAIR, SOMETIMES, WITHIN_FAILOVER
 from nemesis.triggers import FAILOVER, SERVED, VERIFIED, event_of
@@ -147,6 +147,8 @@ class StormScheduler(LivePlan):
         self._numbers = count(1)
         self._counted_episodes = 0.0
         """Those that count towards ``storm.scenarios``."""
+        self._start_calls = 0
+        """The system calls before the load."""
         self._verified = True
         """Whether the latest verification passed."""
         self._extending = bool(self._kinds or self._to_upgrade)
@@ -348,6 +350,10 @@ class StormScheduler(LivePlan):
     # The sequence of episodes in a run.
 
     def _generate(self) -> Steps:
+        if len(self.names) > 1 and not self._offer.trust:  # a cluster has found no more bugs in shorter runs
+            self._storm = replace(self._storm, max_calls=0)
+        if self._storm.max_calls:
+            self._start_calls = calls_of(self.backend)
         if self._storm.spares_slow_starts and not self._offer.trust and starts_slowly(self.backend):
             self._keep_run_brief()
         yield from self._warm_up()
@@ -359,9 +365,16 @@ class StormScheduler(LivePlan):
         self._open_table()
         if self._offer.trust:
             yield from self._search_application()
+        elif self._begins_with_surveys():
+            yield from self._survey_files(skipped=SLOW)
         else:
             yield from self._search_until_the_end()
         self._extending = False
+
+    def _begins_with_surveys(self) -> bool:
+        """A single node's first run only shows its usual steps to the first pass. A cluster needs elections too."""
+        can_crash = self._tracker is not None and not set(self._kinds).isdisjoint(CRASHES)
+        return self._storm.defers_slow_work and len(self.names) == 1 and can_crash
 
     def _keep_run_brief(self) -> None:
         """One episode, and no restart. A node may also exit after a disk error."""
@@ -391,15 +404,19 @@ class StormScheduler(LivePlan):
 
         def is_enough(cells: int) -> bool:
             has_cells = cells >= share * cells_per_run(self._storm.scenarios)
-            return (has_cells and self.now_ns >= share * self._planned_ns) or self._has_too_many_unanswered()
+            is_long_enough = has_cells and self.now_ns >= share * self._planned_ns
+            return is_long_enough or self._has_too_many_unanswered() or (cells > 0 and self._has_spent_calls(share))
 
         host = self.backend if isinstance(self.backend, RequestHost) else None
         search = self._application = ApplicationSearch(host, self._scene, play)
-        has_struck = yield from search.fill_requests(is_enough)
+        defers = self._storm.defers_slow_work
+        has_struck = yield from search.fill_requests(is_enough, defers_watch=defers)
+        if defers and has_struck:
+            return
         if search.is_healthy and not (has_struck and is_plain):
             yield from self._search_until_the_end()
         elif search.is_healthy and not search.has_due_cells():
-            yield from self._survey_files()
+            yield from self._survey_files()  # most applications have none, and their table is then complete
         if self._verified:
             self._extending = True
             yield from search.disturb_dependencies()
@@ -413,11 +430,11 @@ class StormScheduler(LivePlan):
             yield lambda: self.now_ns >= until_ns
         self._last_rest = (self.now_ns, dict(self.totals()))
 
-    def _survey_files(self) -> Steps:
-        """Most applications have none, and their table is then complete without another run."""
+    def _survey_files(self, skipped: Collection[str] = ()) -> Steps:
+        """Play the surveys that are due, except on the ``skipped`` routes."""
         while self._verified:
             scene = with_system_traits(self._scene())
-            turn = Filler(self, scene).next_move(math.inf)
+            turn = Filler(self, scene).next_move(math.inf, skipped)
             if turn is None or Trait.SURVEYS not in turn[1].episode.traits:
                 return
             route, move = turn
@@ -437,8 +454,13 @@ class StormScheduler(LivePlan):
             if self._has_too_many_unanswered():
                 self._knowledge.note(SHORTENED)
                 break
-            if self._tracker and self.bytes_sent() > HEAVY_RUN_BYTES:
+            if (self._tracker and self.bytes_sent() > HEAVY_RUN_BYTES) or self._has_spent_calls():
                 break
+
+    def _has_spent_calls(self, share: float = 1) -> bool:
+        """Whether an early run should end. Its episodes must outweigh its start, and the restart at its end."""
+        limit = max(self._storm.max_calls, tuning.STARTS_PER_RUN * self._start_calls)
+        return bool(self._storm.max_calls) and calls_of(self.backend) - self._start_calls >= share * limit
 
     def _is_dead(self) -> bool:
         """Whether every node has exited again after the verification restarted it."""

@@ -56,6 +56,9 @@ class Model:
     def starved_ns(self) -> int:
         return 0
 
+    def calls_so_far(self) -> int:
+        return 0
+
     def __getattr__(self, name: str) -> Callable[..., dict[str, Any]]:
         """Every other fault is accepted and changes nothing."""
         return lambda *arguments, **options: {}

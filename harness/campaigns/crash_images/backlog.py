@@ -1,11 +1,11 @@
 """The crash tests that a campaign has yet to do, and their order.
 
-The next test is the one least like those already done, for its cost. All costs are in system calls, so that a
-campaign repeats exactly.
+On a single node, each step's first crash comes first (``table/first_pass.py``). Otherwise the next test is the one least
+like those already done, for its cost. All costs are in system calls, so that a campaign repeats exactly.
 """
 
 import math
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -25,6 +25,7 @@ from nemesis.sites import operation_of
 from nemesis.storm.features import BASIC_FEATURES, avoided_features, kinds_of
 from nemesis.storm.table.cells import State, entries
 from nemesis.storm.table.counts import MAX_SITUATIONS, Counts, Table, Tested
+from nemesis.storm.table.first_pass import crashed_steps
 from nemesis.storm.table.situations import REPLAYED
 
 LOG = "crash-tests.jsonl"
@@ -36,6 +37,8 @@ CLUSTER_FACTOR = 0.5
 SINGLE_NODE_FACTOR = 4
 """The tests' calls for each call of a run. A cluster needs most of the time for its scenarios."""
 TESTS_PER_JOB = 8
+FIRST_PASS_TESTS = 100
+"""The first pass may exceed the tests' share by the cost of so many. A long replay or endless file names must wait."""
 OVERHEAD_CALLS = 1000
 """Setting up and checking any run costs about as much."""
 BYTES_PER_CALL = 2000
@@ -76,6 +79,10 @@ class Backlog:
         self._test_calls = OVERHEAD_CALLS
         self._credit = 0
         """The calls that the tests may make before the next run."""
+        self._overdraft = 0
+        """The calls that the first pass may make beyond that."""
+        self.spent_calls = 0
+        """Those of all finished runs and tests."""
         self._started = 0
         self._running: dict[int, CrashTest] = {}
         self._to_confirm: list[CrashTest] = []
@@ -103,7 +110,9 @@ class Backlog:
         held = Counter(share for one in self._waiting.values() if one.image for share in one.found.situation.shares)
         return ImageOrder(known, held, MAX_SITUATIONS, min(RUN_BYTES, self._shelf.free_bytes // 2))
 
-    def add_run(self, source: Source) -> None:
+    def add_run(self, source: Source, *, awaits_first_pass: bool = False) -> None:
+        """``awaits_first_pass``: whether the next run waits for that, even if the tests have had their share."""
+        self.spent_calls += source.calls
         if not self._waiting:
             self._credit = min(self._credit, 0)
         self._has_cluster |= source.nodes > 1
@@ -111,6 +120,7 @@ class Backlog:
         self._credit += round(factor * (source.calls + OVERHEAD_CALLS))
         self._ways = source.ways
         self._test_calls = OVERHEAD_CALLS + 2 * source.start_calls
+        self._overdraft = FIRST_PASS_TESTS * self._test_calls if awaits_first_pass else 0
         self._add(source, may_repeat=not self._waiting)
         self._hold_inherited()
         self._hold_unreached_errors()
@@ -201,20 +211,44 @@ class Backlog:
             return None
         return CrashJob([self._to_confirm.pop(0)], ImageOrder(), self._ways, list(self._reported))
 
-    def next_job(self) -> CrashJob | None:
+    def next_job(self, *, only_first_pass: bool = False) -> CrashJob | None:
         """None if it is a run's turn."""
         if job := self.next_confirmation():
             return job
         tests: list[CrashTest] = []
-        while self._credit > 0 and len(tests) < TESTS_PER_JOB:
-            candidates = self._candidates()
-            if not candidates or sum(len(test.found.image) for test in tests) > RUN_BYTES:
+        while len(tests) < TESTS_PER_JOB and sum(len(test.found.image) for test in tests) <= RUN_BYTES:
+            candidates = self._due(only_first_pass=only_first_pass)
+            if not candidates:
                 break
             tests.append(self._take(*min(candidates, key=lambda candidate: self._rank(*candidate))))
         if not tests:
             return None
         known = {key for key, tested in self._table.situations.items() if tested.is_held or not tested.waiting}
         return CrashJob(tests, self._order_without(known | self._errors.keys()), self._ways, list(self._reported))
+
+    def _due(self, *, only_first_pass: bool) -> list[tuple[_Waiting, Variant]]:
+        available = self._credit + self._overdraft
+        if available > 0 and not self._has_cluster:  # there it would keep the elections and partitions waiting
+            first_pass = self._first_pass(self._candidates())
+            if affordable := [test for test in first_pass if self._cost(*test) <= available]:
+                return affordable
+        return self._candidates() if self._credit > 0 and not only_first_pass else []
+
+    def _first_pass(self, candidates: Sequence[tuple[_Waiting, Variant]]) -> list[tuple[_Waiting, Variant]]:
+        """The plainest crashes of the steps that have had none."""
+        crashed = crashed_steps(self._table)
+        crashed |= {test.found.situation.step for test in self._running.values() if not test.found.situation.error}
+        by_step: dict[str, list[tuple[_Waiting, Variant]]] = defaultdict(list)
+        for waiting, variant in candidates:
+            situation = waiting.found.situation
+            if situation.step not in crashed and not situation.error:
+                by_step[situation.step].append((waiting, variant))
+        plainest = []
+        for tests in by_step.values():
+            least = min(_rarity(*test) for test in tests)
+            plainest += [test for test in tests if _rarity(*test) == least]
+        first_crashes = [(waiting, variant) for waiting, variant in plainest if not waiting.found.moment.crashes_before]
+        return first_crashes or plainest
 
     def _candidates(self) -> list[tuple[_Waiting, Variant]]:
         """Faults that the runs avoid come last, because they would mostly repeat a known finding."""
@@ -252,6 +286,7 @@ class Backlog:
             self._put_back(test)
         lines = []
         for test, outcome in zip(job.tests, outcomes, strict=False):
+            self.spent_calls += outcome.calls
             if outcome.failed_image is None:
                 lines.append(self._finish(test, outcome))
             else:
@@ -309,6 +344,12 @@ class Backlog:
 
 def _calls_to_crash(found: Found) -> int:
     return len(found.image) // BYTES_PER_CALL if found.image else found.replay_calls
+
+
+def _rarity(waiting: _Waiting, variant: Variant) -> tuple[int, bool, int]:
+    """A situation lists its plainest crash first. That is a kill, unless a kill would leave nothing new."""
+    found = waiting.found
+    return found.moment.crashes_before, found.situation.needs_power_cut, found.variants.index(variant)
 
 
 def _features(found: Found, variant: Variant) -> Iterator[object]:

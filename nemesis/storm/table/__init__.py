@@ -5,6 +5,7 @@
 * ``counts``: what a campaign stores, and how the verdict of a run enters it;
 * ``cells``: which cells the table has, and their states;
 * ``routes``: how to bring a node into each context;
+* ``first_pass``: the crash that each step gets before all else;
 * ``order``: which route and which cell come next;
 * ``filler``: plays them, and ``tracker`` records what the nodes do meanwhile;
 * ``read_back``: the reads that begin the checks of a cell;

@@ -69,13 +69,13 @@ class Filler:
         # The leader comes last, because a fault there costs an election.
         self._members = [alias for alias in (*scene.cluster.followers, LEADER) if self._nodes[alias] in running]
 
-    def next_move(self, budget: float) -> tuple[str, Move] | None:
+    def next_move(self, budget: float, skipped: Collection[str] = ()) -> tuple[str, Move] | None:
         """The route that has cost least so far, and its episode. Routes that have cost more than ``budget`` wait."""
         if not self._members:
             return None
         surveyed = [name for name, route in self._routes.items() if route.surveys]
         self._scene.knowledge.add(Memory(table=Table(surveys=dict.fromkeys(surveyed, 0))))
-        affordable = [route for route in self._routes if self._cost(route) <= budget]
+        affordable = [route for route in self._routes if route not in skipped and self._cost(route) <= budget]
         due = self._due_cells()
         for route in sorted(affordable, key=self._cost):
             if self._needs_survey(route):

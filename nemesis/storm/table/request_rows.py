@@ -6,9 +6,10 @@ start do, has that cell as its cause. Any other is listed as not reached, until 
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from enum import Enum, auto
 from functools import lru_cache
 
-from nemesis.aim import REQUEST_WAYS, Cell
+from nemesis.aim import KILL_BEFORE, REQUEST_WAYS, Cell
 from nemesis.request_steps import ANY, BACKGROUND, RequestSighting, RequestStep
 from nemesis.storm.knowledge import Knowledge
 from nemesis.storm.memory import Memory
@@ -17,13 +18,24 @@ from nemesis.storm.table.counts import Context, Counts, Row, Section, Table
 from nemesis.storm.tuning import MOST_MISSES
 
 FREQUENT_CALLS = 25
-"""In the first survey. It causes more jobs than that, and a timer of a few seconds fires less often."""
+"""In a survey with a full watch. It causes more jobs than that, and a timer of a few seconds fires less often."""
+BRIEF_SURVEYS = 9
+"""So many surveys with a brief watch last about as long as that one."""
 MAX_PREDECESSORS = 5
 """A background request makes at most this many steps."""
 MAX_CAUSES = 3
 """Bounds the rows of a request that only faults lead to."""
 NO_ROUTE = "seen by chance or at the first start"
 """The variant of the context for requests that the search cannot cause."""
+
+
+class Watch(Enum):
+    """How long a survey waits for periodic work."""
+
+    NONE = auto()
+    BRIEF = auto()
+    """It shows only the frequent requests."""
+    FULL = auto()
 
 
 class RequestRows:
@@ -47,19 +59,31 @@ class RequestRows:
         usual = sorted(list(filter(is_frequent, regular)) or regular, key=lambda entry: -entry.counts.calls)
         return list(dict.fromkeys(RequestStep.parse(entry.cell.step).name for entry in usual))
 
-    def add_survey(self, sightings: Sequence[RequestSighting], tested_roles: Iterable[str]) -> None:
+    def add_survey(
+        self, sightings: Sequence[RequestSighting], tested_roles: Iterable[str], watch: Watch = Watch.NONE
+    ) -> None:
         """Each tested role gets a section, so that one without any step is noticed."""
         for role in tested_roles:
             context = Context(REQUESTS, role)
             own = [one for one in sightings if self.role_of(one) == role and not one.has_overlapped]
-            known = [RequestStep.parse(entry.cell.step) for entry in self._rows(role) if _is_plain(entry)]
-            names = {step.name for step in known if step.operation == BACKGROUND}
-            background = _background_steps([one for one in own if one.step.operation == BACKGROUND])
-            new = [one for one in background if one.step.name not in names]
+            background = list(_background_steps([one for one in own if one.step.operation == BACKGROUND]))
+            new = self._unlisted(role, _frequent(background) if watch == Watch.BRIEF else background, watch)
             new += [one for one in own if one.step.operation != BACKGROUND]
             self._add(context, new, visits=1)
         for sighting in sightings:
             self.add_if_new(sighting, causes=None)
+
+    def _unlisted(self, role: str, background: Sequence[RequestSighting], watch: Watch) -> list[RequestSighting]:
+        """Only the full watch sees enough to add a usual predecessor to a known request."""
+        rows = [RequestStep.parse(entry.cell.step) for entry in self._rows(role) if _is_plain(entry)]
+        known = {step for step in rows if step.operation == BACKGROUND}
+        names = {step.name for step in known}
+
+        def is_new(step: RequestStep) -> bool:
+            has_new_predecessor = step.previous != ANY and step not in known
+            return step.name not in names or (watch == Watch.FULL and has_new_predecessor)
+
+        return [one for one in background if is_new(one.step)]
 
     def add_if_new(self, sighting: RequestSighting, causes: tuple[Cell, ...] | None) -> None:
         """``causes``: the faults that may have led to the request; None if there is no known way to it."""
@@ -86,7 +110,7 @@ class RequestRows:
         known = [one.context for one in sections if one.context.role == context.role and repair.step.site in one.rows]
         causes = {cause.step for one in known for cause in one.causes}
         if len(causes) <= MAX_CAUSES and context.causes[0].step not in causes:
-            self._add(context, [repair], ways=("kill-before",))
+            self._add(context, [repair], ways=(KILL_BEFORE,))
 
     def give_up(self, missed: Entry, sightings: Sequence[RequestSighting]) -> None:
         """A wait for this cell was in vain. It has also waited for the other requests with the same cause."""
@@ -154,6 +178,12 @@ def _background_steps(sightings: Sequence[RequestSighting]) -> Iterator[RequestS
             yield one._replace(times=pairs[one.step])
         elif one.step.name not in in_usual_pairs:
             yield one._replace(step=one.step._replace(previous=ANY), times=totals[one.step.name])
+
+
+def _frequent(brief_survey: Sequence[RequestSighting]) -> list[RequestSighting]:
+    """The requests that a full watch would find frequent, with its numbers. A wait for another one may be long."""
+    scaled = (one._replace(times=one.times * BRIEF_SURVEYS) for one in brief_survey)
+    return [one for one in scaled if one.times >= FREQUENT_CALLS]
 
 
 def _is_row_of(entry: Entry, sighting: RequestSighting) -> bool:

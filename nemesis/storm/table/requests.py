@@ -21,8 +21,9 @@ from nemesis.storm.parts import Trait
 from nemesis.storm.scene import Scene
 from nemesis.storm.table.cells import REQUESTS, Entry, State
 from nemesis.storm.table.filler import PAIRS, SURVEY, TABLE, Move
+from nemesis.storm.table.first_pass import due_kills
 from nemesis.storm.table.order import is_in_lane
-from nemesis.storm.table.request_rows import is_frequent
+from nemesis.storm.table.request_rows import Watch, is_frequent
 from nemesis.storm.table.tracker import Visit
 from nemesis.triggers import FAULT, ordinal
 
@@ -32,6 +33,7 @@ SOLO_RATE = 7
 """For each operation."""
 WATCH_NS = 65 * SECOND
 """Long enough for work that comes once a minute."""
+BRIEF_WATCH_NS = 5 * SECOND
 ARMED_NS = 29 * MILLISECOND
 """Just before the solo client's first call."""
 AFTER_HOLD_NS = 100 * MILLISECOND
@@ -43,11 +45,12 @@ def warm_up(scene: Scene) -> Move:
     return _without_faults("warm-up of workers", _trickle(scene, SOLO_NS))
 
 
-def survey(scene: Scene, *, watches: bool) -> Move:
-    """Calls every operation on new and on used keys. With ``watches``, it then waits for periodic work."""
+def survey(scene: Scene, watch: Watch) -> Move:
+    """Calls every operation on new and on used keys, and then waits for periodic work."""
     faults = [_solo(scene, EVERY_OPERATION, SOLO_NS)]
-    if watches:
-        faults.append(replace(_trickle(scene, WATCH_NS), at_ns=SOLO_NS))
+    if watch != Watch.NONE:
+        length_ns = WATCH_NS if watch == Watch.FULL else BRIEF_WATCH_NS
+        faults.append(replace(_trickle(scene, length_ns), at_ns=SOLO_NS))
     episode = Episode((SURVEY, REQUESTS), Opening(0, 0), tuple(faults), scenario=TABLE, traits=(Trait.SURVEYS,))
     return Move(episode, Visit({}))
 
@@ -60,7 +63,10 @@ def roll_call(scene: Scene, role: str, name: str) -> Move:
 
 
 def most_urgent(scene: Scene, cells: Sequence[Entry]) -> Entry | None:
-    """Ways and steps take turns, the cheap and promising ones more often. None if this run can add nothing."""
+    """After the first pass, ways and steps take turns, the cheap and promising ones more often.
+
+    None if this run can add nothing.
+    """
     lane = scene.knowledge.known.table.lane
     tried = {(trial.context, trial.cell) for trial in scene.knowledge.learned.table.trials}
     strikes: Counter[str] = Counter()
@@ -73,7 +79,8 @@ def most_urgent(scene: Scene, cells: Sequence[Entry]) -> Entry | None:
         return not is_in_lane(entry, lane), tries, _cost(scene, entry) * turns * scene.dice.uniform(1, 1.2)
 
     due = [entry for entry in cells if entry.is_due and (entry.context, entry.cell) not in tried]
-    return min(due, key=rank, default=None)
+    kills = [entry for entry in due_kills(due) if is_in_lane(entry, lane)]
+    return min(kills or due, key=rank, default=None)
 
 
 def _cost(scene: Scene, entry: Entry) -> float:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from nemesis.aim import FILE_WAYS, REQUEST_WAYS
+from nemesis.storm.table import first_pass
 from nemesis.storm.table.cells import LARGE_VALUES, REQUESTS, Entry, State, entries
 from nemesis.storm.table.counts import Table
 from nemesis.storm.table.situations import FIRST_START, REPLAYED, ListedCell, all_cells
@@ -53,6 +54,11 @@ class TableSummary(msgspec.Struct, frozen=True):
     """In how many different situations those were."""
     untested_crashes: int = 0
     """How many more crashes are known to leave other bytes, or may do so."""
+    first_pass_steps: int = 0
+    """The known steps that the first pass gives a kill or a power cut."""
+    first_pass_tried: int = 0
+    is_first_pass_done: bool = False
+    """Whether it has tried each of them. A later run may find further steps."""
 
 
 def summarize(table: Table) -> TableSummary | None:
@@ -68,6 +74,7 @@ def summarize(table: Table) -> TableSummary | None:
     crashed = [tested for tested in table.situations.values() if tested.context != REPLAYED]
     crashes = [sum(counts.strikes for counts in tested.results.values()) for tested in crashed]
     live = entries(table)
+    first_pass_tried, first_pass_steps = first_pass.progress(table)
 
     def named(wanted: State) -> list[NamedCell]:
         found = [entry for entry, state in zip(listed, states, strict=True) if state == wanted]
@@ -98,6 +105,9 @@ def summarize(table: Table) -> TableSummary | None:
         crashes=sum(crashes),
         situations=sum(map(bool, crashes)),
         untested_crashes=sum(len(tested.waiting) for tested in crashed),
+        first_pass_steps=first_pass_steps,
+        first_pass_tried=first_pass_tried,
+        is_first_pass_done=0 < first_pass_steps == first_pass_tried,
     )
 
 

@@ -40,6 +40,16 @@ def test_crash_tests_are_told_apart_from_other_faults(summary):
     assert "12 of 12 crashes were tested; it recovered from these and from 14 other faults" in table_lines(table)[0]
 
 
+def test_summary_says_whether_the_first_pass_is_done(summary):
+    underway = replace(summarize(MEMORY.table), is_complete=False, open=7, first_pass_steps=9, first_pass_tried=5)
+    done = replace(underway, first_pass_tried=9, is_first_pass_done=True)
+    assert "left out a crash at 4 of 9 steps" in summary(table=underway)
+    assert "first pass done" not in summary(table=underway)
+    assert "first pass done" in summary(table=done)
+    assert "5 of 9 steps" in table_lines(underway)[0]
+    assert "first pass is done" in table_lines(done)[0]
+
+
 def test_pass_names_only_its_largest_gap(summary):
     table = replace(summarize(MEMORY.table), open=7)
     untried = ("kill", "wipe")

@@ -1,12 +1,17 @@
 """The crash tests that wait in a campaign, and their order."""
 
+import pytest
+from msgspec.structs import replace
+
 from harness.backends.virtual.crash_images import Situation
-from harness.campaigns.crash_images.backlog import Backlog
+from harness.campaigns.crash_images.backlog import FIRST_PASS_TESTS, Backlog
+from harness.campaigns.crash_images.job import Outcome
 from harness.campaigns.crash_images.source import Source
 from harness.campaigns.memory import CampaignMemory
 from harness.runs.crash_images.plans import Moment, Variant
 from harness.runs.crash_images.taking import Found
 from nemesis.plan import Plan
+from nemesis.storm.table.cells import State
 from nemesis.storm.table.summary import summarize
 
 WAYS = ("power-lost", "kill")
@@ -30,6 +35,71 @@ def test_rare_operation_comes_early_and_no_step_repeats_before_its_like(tmp_path
     steps = [test.found.situation.step for test in order_of([*WRITES, "file:rename a -> b"], tmp_path)]
     assert steps[1] == "file:rename a -> b"
     assert [step for step in steps if step in WRITES] == 2 * WRITES
+
+
+def costly(step, key, *, crashes_before=0, **situation):
+    found = found_at(step)
+    moment = replace(found.moment, crashes_before=crashes_before)
+    return replace(
+        found, situation=found.situation._replace(keys=(key,), **situation), moment=moment, replay_calls=10**6
+    )
+
+
+def drained(backlog):
+    """Pass every test that the backlog offers, and return them."""
+    tests = []
+    for job in iter(backlog.next_job, None):
+        backlog.finish(job, [Outcome(State.PASSED)] * len(job.tests))
+        tests += job.tests
+    return tests
+
+
+def test_each_step_gets_its_plainest_crash_before_any_gets_another(tmp_path):
+    sync = "file:sync log"
+    after_sync = replace(costly(sync, "after the sync", needs_power_cut=True), replay_calls=0)
+    repair = replace(costly("file:truncate log", "repair", crashes_before=1), replay_calls=0)
+    backlog = Backlog(CampaignMemory(), tmp_path)
+    found = [repair, found_at(WRITES[0]), after_sync, costly(sync, "before the sync")]
+    backlog.add_run(Source(found, b"", WAYS, 0, calls=10**9))
+    tests = [(test.found.situation.key, test.variant.way) for test in drained(backlog)]
+    assert tests[:3] == [(key, WAYS[0]) for key in (WRITES[0], "before the sync", "repair")]
+    assert len(tests) == 2 * len(found)
+
+
+def test_first_pass_exceeds_the_share_of_the_tests_and_is_then_done(tmp_path):
+    memory = CampaignMemory()
+    backlog = Backlog(memory, tmp_path)
+    source = Source([costly(step, step) for step in WRITES], b"", WAYS, 10**6)
+    backlog.add_run(source)
+    job = backlog.next_job()
+    (first,) = job.tests
+    assert not summarize(memory.sites.table).is_first_pass_done
+
+    backlog.add_run(source, awaits_first_pass=True)
+    others = drained(backlog)
+    assert sorted(test.found.situation.step for test in (first, *others)) == WRITES
+    summary = summarize(memory.sites.table)
+    assert (summary.first_pass_tried, summary.first_pass_steps, summary.is_first_pass_done) == (4, 5, False)
+
+    backlog.finish(job, [Outcome(State.PASSED)])
+    summary = summarize(memory.sites.table)
+    assert (summary.is_first_pass_done, summary.is_complete) == (True, False)
+
+
+def test_endless_steps_do_not_keep_the_next_run_waiting(tmp_path):
+    backlog = Backlog(CampaignMemory(), tmp_path)
+    found = [found_at(f"file:write {number}") for number in range(FIRST_PASS_TESTS + 5)]
+    backlog.add_run(Source(found, b"", WAYS, 10**6), awaits_first_pass=True)
+    assert sum(len(job.tests) for job in iter(backlog.next_job, None)) == FIRST_PASS_TESTS
+
+
+@pytest.mark.parametrize(("nodes", "replay_calls", "expected"), [(1, 0, 5), (1, 10**9, 0), (3, 0, 0)])
+def test_long_replays_and_clusters_do_not_keep_the_next_run_waiting(tmp_path, nodes, replay_calls, expected):
+    backlog = Backlog(CampaignMemory(), tmp_path)
+    found = [replace(found_at(step), replay_calls=replay_calls) for step in WRITES]
+    backlog.add_run(Source(found, b"", WAYS, 0, nodes=nodes), awaits_first_pass=True)
+    job = backlog.next_job(only_first_pass=True)
+    assert len(job.tests if job else ()) == expected
 
 
 def test_fault_that_keeps_ending_runs_is_tested_last(tmp_path):

@@ -171,6 +171,13 @@ def test_failed_image_that_no_plan_confirms_is_kept_and_never_passes(system, tmp
     assert harness.simulate(resume=result.directory, runs=1, jobs=1, store=tmp_path).verdict == "INCONCLUSIVE"
 
 
+def test_first_pass_follows_the_first_run(system, tmp_path):
+    result = harness.simulate(f"{system} remove-first", fail_fast=True, explain=False, jobs=1, store=tmp_path)
+    assert (result.runs, result.failures) == (2, 1)  # the failed crash test counts as a run
+    tests = [json.loads(line) for line in Path(result.directory, LOG).read_text().splitlines()]
+    assert len(tests) == result.table.first_pass_tried
+
+
 def test_node_on_an_image_can_drop_the_data_of_a_failed_sync(plan, tmp_path):
     error = replace(plan.faults[0], kind="sync_error", params={})
     plan = replace(plan, faults=(error,), virtual=replace(plan.virtual, cached_failed_pages=True))

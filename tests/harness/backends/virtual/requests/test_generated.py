@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from nemesis.storm.table.requests import WATCH_NS
 from tests.guilty_twins import guilty_twin
 from tests.harness.backends.virtual.requests.queue_stack import BUGS, DESIGNS
 
@@ -61,3 +62,14 @@ def test_role_without_requests_is_a_warning(search, tmp_path, capsys):
     code, _ = search(STACK.with_name("idle_role.py"), "--runs 1 --faults reset --set bug=none --set style=threads")
     assert code == 0
     assert "no fault was aimed at cron," in capsys.readouterr().out
+
+
+def test_first_run_restarts_the_service_and_kills_at_each_request_before_any_long_wait(search, tmp_path):
+    design = "--set waiting=blocks --set speed=fast --set claims=recovers --set errors=reconnects"
+    code, table = search(STACK, f"--faults kill,terminate --set bug=acknowledges-first {design}")
+    assert (code, campaign_result(tmp_path)["runs"]) == (1, 1)
+    assert table.is_first_pass_done
+    episodes = [json.loads(line) for line in (tmp_path / "campaign/latest/episodes.jsonl").read_text().splitlines()]
+    parts = [episode["parts"][0] for episode in episodes]
+    assert parts.index("dependency restart") < parts.index("table")
+    assert episodes[parts.index("survey")]["duration_ns"] < WATCH_NS
