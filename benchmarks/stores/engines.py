@@ -59,6 +59,8 @@ class SqliteWal(SqlStore):
 
 
 class Sqlite(SqliteWal):
+    """It has a finding: after a failed sync of the directory, a commit can be read until a power cut takes it back."""
+
     journal_mode = "DELETE"
     checkpoint_statement = "VACUUM"
 
