@@ -9,6 +9,7 @@ from paxos_impl.local_roles import LocalRoles
 from paxos_impl.log import Log
 from paxos_impl.marker import Marker
 from paxos_impl.messages import Ballot, Value
+from paxos_impl.slow_links import SlowLinks
 from paxos_impl.slow_work import SlowWork
 from paxos_impl.sync_times import SyncTimes
 
@@ -48,6 +49,7 @@ class Context:
         """Set by ``Node`` if there can be detours (``detours.py``)."""
         self.now_ns = 0
         self.syncs = SyncTimes(config.election_timeout_ns)
+        self.slow_links = gate.slow_links = SlowLinks(config, self, draw)
         self.slow_work = SlowWork(config.election_timeout_ns)
         """Whoever can read a clock while commands are executed reports the slow ones here."""
         self.timers: dict[str, int] = {}

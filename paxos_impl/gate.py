@@ -15,6 +15,7 @@ from collections.abc import Callable
 
 from paxos_impl.log import Log
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, Accept, AnyMessage, Pace
+from paxos_impl.slow_links import SlowLinks
 
 
 class Gate:
@@ -27,10 +28,14 @@ class Gate:
         self.loopback: deque[AnyMessage] = deque()
         self.held: deque[tuple[int, int, AnyMessage]] = deque()
         """(log offset that must be durable first, target, message), in order of offset."""
+        self.slow_links: SlowLinks | None = None
+        """Set by the context. It leaves out messages for which a link has no room."""
         self.on_send: Callable[[int, AnyMessage], None] | None = None
         """Sends copies of a message, while there are detours (``detours.py``)."""
 
     def send(self, target: int, message: AnyMessage) -> None:
+        if self.slow_links and self.slow_links.is_watching and not self.slow_links.admit(target, message):
+            return
         log = self.log
         if log.end > log.durable and not self.may_leave(message, log.end):
             self.held.append((log.end, target, message))

@@ -178,6 +178,7 @@ class Learner(Agent):
 
     def on_learn(self, source: int, message: Learn) -> None:
         before = self.chosen.learned
+        self.catch_up.note_size(message)
         self.catch_up.count_if_out_of_order(message)
         for slot, value in enumerate(message.values, message.slot):
             self.learn(slot, None, value)

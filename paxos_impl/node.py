@@ -48,6 +48,7 @@ class Node:
             self.context.ask_for_detours = Detours(self.context, self.agent).ask
         self.gate = self.context.gate
         self.log = self.context.log
+        self.slow_links = self.context.slow_links
         self.timers = self.context.timers
         if config.founded and config.role != "learner":  # a separate learner makes no promises
             self.context.marker = parts.marker(files, incarnation)
@@ -86,6 +87,8 @@ class Node:
         if now_ns < self.context.now_ns:
             self._clock_set_back(now_ns)
         self.context.now_ns = now_ns
+        if self.slow_links.is_watching:
+            self.slow_links.note_arrival(source, message)
         self.agent.receive(source, incarnation, message)
         if self.gate.loopback:
             self._loop_back()
@@ -96,6 +99,8 @@ class Node:
             self._clock_set_back(now_ns)
         self.context.now_ns = now_ns
         for (source, incarnation), message in batch:
+            if self.slow_links.is_watching:
+                self.slow_links.note_arrival(source, message)
             self.agent.receive(source, incarnation, message)
             if self.gate.loopback:
                 self._loop_back()
@@ -209,6 +214,7 @@ class Node:
         by_ns = self.context.now_ns - now_ns
         for name in self.timers:
             self.timers[name] -= by_ns
+        self.slow_links.forget()
         self.context.syncs.on_clock_set_back(by_ns)
         self.agent.on_clock_set_back(by_ns)
 

@@ -8,6 +8,8 @@ Rules (Paxos Made Simple, section 3; Paxos Made Live, section 5.5)
   their values, it steps down, so that a new phase 1 asks the nodes that are reachable now.
 * When the **members** change, a leader whose promises lack a quorum of the next members repeats phase 1. A removed
   leader gets its remaining slots chosen, then steps down.
+* With ``Config.adaptive``, a separate leader that **hears no learner** while clients wait hands over to another
+  proposer. Only the leader can supply the values whose votes the learners have missed.
 """
 
 from collections.abc import Callable
@@ -62,6 +64,8 @@ PATIENCE_TIMEOUTS = 2
 
 This is enough to ask every peer.
 """
+LEARNER_TIMEOUTS = 5
+"""How many election timeouts a separate leader waits for any learner. If they only lag, a new leader adds work."""
 
 
 class Proposer(Agent):
@@ -75,7 +79,7 @@ class Proposer(Agent):
         self.quorums = quorums = self.make(Quorums, slots, collector)
         self.round_trips = round_trips = self.make(RoundTrips, quorums)
         self.election = self.make(Election, leadership, quorums, round_trips, self.begin_phase_1, self.on_stepped_down)
-        self.takeover = self.make(Takeover, leadership, round_trips, self.election.take_over)
+        self.takeover = self.make(Takeover, leadership, round_trips, self.take_over)
         self.followers = followers = self.make(Followers, leadership, quorums, round_trips)
         self.learners = learners = self.make(LearnerWatch, slots)
         self.requests = requests = self.make(Requests, leadership)
@@ -127,11 +131,17 @@ class Proposer(Agent):
             part.on_clock_set_back(by_ns)
         for timed in (self.round_trips, self.election, self.takeover):
             timed.on_clock_set_back(by_ns)
+        self.requests.retried_ns -= by_ns
         self.prepared_ns -= by_ns
         self.heartbeat_due_ns -= by_ns
         self.heartbeat_sent_ns -= by_ns
 
     # -- becoming leader, and stepping down ---------------------------------------------------------------------------
+
+    def take_over(self) -> None:
+        """Fast links to the acceptors are of no use without one to a learner."""
+        if not self.learners.are_cut_off:
+            self.election.take_over()
 
     def begin_phase_1(self) -> None:
         self.prepared_ns = self.context.now_ns
@@ -276,19 +286,40 @@ class Proposer(Agent):
     def on_heartbeat_due(self) -> None:
         if self.leadership.state != LEADING:
             return
+        if self.context.now_ns - self.heartbeat_due_ns > self.config.heartbeat_ns:
+            self.on_late_heartbeat()
         if self.is_catch_up_stalled():
             self.election.abdicate("values that another node has cut do not come")
         elif not self.followers.hears_quorum():
             self.election.abdicate("no quorum heard for an election timeout")
+        elif self.requests.unapplied and self.is_cut_off_from_learners():
+            self.learners.are_cut_off = True
+            self.election.hand_over("no learner answers")
         elif self.config.adaptive:
             self.send_or_skip_heartbeat()
         else:
             self.send_heartbeat()
 
+    def on_late_heartbeat(self) -> None:
+        """This leader has not been running. The allowance already covers a wait for a slow sync."""
+        if self.config.adaptive and self.context.syncs.latest_ns <= self.config.heartbeat_ns:
+            pause_ns = self.context.now_ns - self.heartbeat_due_ns
+            self.followers.note_pause(pause_ns)
+            self.learners.note_pause(pause_ns)
+
+    def is_cut_off_from_learners(self) -> bool:
+        """Silence alone is not enough: learners may hear the acceptors, and then clients have no reason to retry."""
+        heard_ns = self.learners.last_heard_ns()
+        if self.requests.retried_ns <= heard_ns:
+            return False
+        allowance_ns = self.round_trips.allowance_ns(heard_ns, for_acceptors=False)
+        return self.context.now_ns - heard_ns > LEARNER_TIMEOUTS * self.config.election_timeout_ns + allowance_ns
+
     def send_or_skip_heartbeat(self) -> None:
-        """Heartbeats must not fill a slow link: late answers get two per round trip, or at least per election timeout."""
+        """Heartbeats must not fill a slow link. If their answers take over an election timeout, there are two in one."""
         self.round_trips.ticks += 1
-        interval_ns = min(self.round_trips.lateness_ns(), self.config.election_timeout_ns) // 2
+        timeout_ns = self.config.election_timeout_ns
+        interval_ns = timeout_ns // 2 if self.round_trips.latest_ns > timeout_ns else 0
         if self.context.now_ns - self.heartbeat_sent_ns >= interval_ns:
             self.heartbeat_sent_ns = self.context.now_ns
             self.send_timed_heartbeat()

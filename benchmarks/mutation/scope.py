@@ -26,12 +26,12 @@ AGREEMENT = {
         start on_clock_set_back prepare_interval_ns on_leading on_request is_full take flush _flush_as_leader pump
         on_votes_overdue on_retransmit_due on_heartbeat_due send_timed_heartbeat send_heartbeat begin_beat on_heartbeat
         on_heartbeat_reply confirm_reads is_catch_up_stalled count_stable_of_reachable on_catch_up resign
-        send_or_skip_heartbeat set_heartbeat_timer""",
+        send_or_skip_heartbeat set_heartbeat_timer take_over on_late_heartbeat is_cut_off_from_learners""",
     "paxos_impl/proposing/collector.py": "ask_for_more retransmit is_silent on_clock_set_back",
     "paxos_impl/proposing/leadership.py": "other_leader is_log_long",
     "paxos_impl/proposing/learner_watch.py": """
         on_leading on_clock_set_back are_all_gone stable_slot_of_reachable ask_for_positions on_applied is_any_summing
-        note_request was_skipped needs_skipped_slot forget_applied""",
+        note_request was_skipped needs_skipped_slot forget_applied last_heard_ns note_pause""",
     "paxos_impl/proposing/phases.py": "has_room limit_flight retransmit slots_to_repeat",
     "paxos_impl/proposing/quorums.py": "may_campaign could_elect",
     "paxos_impl/proposing/slots.py": "is_pending on_clock_set_back",

@@ -3,16 +3,18 @@
 Rules (Paxos Made Live, section 4.2)
 * Heartbeats carry the commit index, so a learner notices when it misses even **the last value**.
 * It requests missing values at a limited rate, from one peer after the other. With ``Config.adaptive``, it waits
-  longer each time that no peer has answered, because the answers may be filling slow links.
+  longer each time that no peer has answered, because the answers may be filling slow links. A few small
+  values cannot do that, so their answers were lost.
 """
 
 from paxos_impl.component import Component
 from paxos_impl.context import Context
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.fetcher import SnapshotFetcher
-from paxos_impl.messages import NO_NODE, CatchUp, Learn
+from paxos_impl.messages import NO_NODE, CatchUp, Learn, value_bytes
 
 DOUBLINGS_MAX = 2
+SMALL_PAGE_BYTES = 1 << 10
 
 
 class CatchUpClient(Component):
@@ -30,6 +32,7 @@ class CatchUpClient(Component):
         """The requests since the last progress."""
         self.pages_received = 0
         """Pages of chosen values received since the last request."""
+        self.was_page_small = False
         self.progress_ns = 0
         """When this learner last received missing data, or learned of a peer that has it."""
         self.on_timer("catch_up", self.on_catch_up_due)
@@ -100,8 +103,14 @@ class CatchUpClient(Component):
 
     def send_request(self, peer: int) -> None:
         self.send(peer, CatchUp(self.chosen.learned + 1))
-        rotations = self.unanswered // len(self.config.learners) if self.config.adaptive else 0
+        expects_little = self.was_page_small and self.known_commit - self.chosen.learned <= self.config.window
+        backs_off = self.config.adaptive and not expects_little
+        rotations = self.unanswered // len(self.config.learners) if backs_off else 0
         self.set_timer("catch_up", self.config.retransmit_ns << min(rotations, DOUBLINGS_MAX))
+
+    def note_size(self, message: Learn) -> None:
+        is_short = len(message.values) <= self.config.window
+        self.was_page_small = is_short and sum(map(value_bytes, message.values)) <= SMALL_PAGE_BYTES
 
     def count_if_out_of_order(self, message: Learn) -> None:
         """A page after a gap brings no progress yet, but it is one of the pages that the request waits for."""

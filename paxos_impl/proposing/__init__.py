@@ -6,13 +6,14 @@ With adaptive timing, each kind of recovery traffic has a budget, here and in th
 
 * repeated proposals: One is repeated when an acceptor answers a later heartbeat without having voted. Without that
   evidence, only the first open slot is, and only up to 1 kB.
-* heartbeats: While a quorum answers late, they slow down to two per round trip, or to about two per election timeout.
+* heartbeats: While a quorum needs over an election timeout to answer, they slow down to about two per timeout.
 * the backlog after an outage: A leader starts with 4 kB in flight, and raises that to 256 kB while votes come promptly.
 * relayed copies: They begin when a test arrives through a relay but not directly. Unanswered tests slow down to one in
   two election timeouts.
 * comparisons with a slow leader: A follower that is no faster is asked again after 1 to 30 election timeouts.
 * pre-votes, long promises, catch-up: They are repeated less often while they do not succeed.
 * pre-votes, Prepares, pace reports: A peer that answers late gets one of each in two round trips, or per election timeout.
+* on a link that carries fewer messages than heartbeats: one request at a time, and little else (``slow_links.py``).
 * retried commands, with separate roles: A chosen command is proposed again only after a learner has applied it, or when
   all learners have been silent for ten election timeouts.
 * a client's retries: The wait follows the recent latency, and doubles for a silent node. Other nodes are asked after at

@@ -15,7 +15,7 @@ Rules
   and does not campaign until its state is verified.
 
 With ``Config.adaptive``
-* Each wait grows by an **allowance** for slow links and disks (``round_trips.py``).
+* Each wait grows by an **allowance** for slow links and disks (``round_trips.py``). Phase 1 gets two waits.
 * Little of the timeout is random, because votes cannot split: of several candidates, the highest ballot wins.
 * A pre-vote disrupts nobody, so a node asks at once when it starts or the leader **resigns**, and then repeats it at the
   rate of heartbeats. After a while without success it halves that rate.
@@ -41,6 +41,8 @@ A wait lasts under twice this many election timeouts, so ten fault-free ones ele
 """
 EAGER_TIMEOUTS = 2
 """For this many election timeouts, an adaptive node asks for pre-votes at the rate of heartbeats."""
+PHASE_1_WAITS = 2
+"""An adaptive candidate's promises may queue behind those of a rival, or wait for the old leader's leases to end."""
 _MAX_FAILURES = 6
 """Failed elections in a row are counted up to this."""
 
@@ -172,10 +174,11 @@ class Election(Component):
         since_ns = self.waiting_since_ns
         if since_ns is None:
             return 0
-        allowance_ns = self.round_trips.allowance_ns(since_ns, for_acceptors=self.leadership.state == PREPARING)
-        if self.leadership.state == PREPARING and self.config.reads == BY_LEASE:
-            allowance_ns += self.config.election_timeout_ns  # after a takeover, the old leader's leases must end first
-        return since_ns + self.wait_ns + allowance_ns - self.context.now_ns
+        is_preparing = self.leadership.state == PREPARING
+        length_ns = self.wait_ns + self.round_trips.allowance_ns(since_ns, for_acceptors=is_preparing)
+        if is_preparing:
+            length_ns *= PHASE_1_WAITS
+        return since_ns + length_ns - self.context.now_ns
 
     def wait_longer(self, left_ns: int) -> None:
         """Keep measuring during a long allowance, because the cluster may have become fast again."""
@@ -216,6 +219,9 @@ class Election(Component):
 
         It may be partitioned (Ongaro's thesis, section 9.6).
         """
+        has_just_started = self.leadership.state == FOLLOWING and self.leadership.leader_ballot == NO_BALLOT
+        if self.config.adaptive and not has_just_started:
+            self.context.slow_links.watch()
         if not self._continues_poll():
             self._begin_poll()
         if self.config.adaptive:
@@ -309,6 +315,12 @@ class Election(Component):
             self.resignations.reset()
             self._announce_resignation()
             self.campaign_soon()
+
+    def hand_over(self, reason: str) -> None:
+        """Abdicate, and leave another node the time to win, which includes syncing its round."""
+        allowance_ns = self.round_trips.allowance_ns(self.context.now_ns)
+        self.abdicate(reason)
+        self.set_timer("election", self.config.election_timeout_ns + allowance_ns)
 
     def _announce_resignation(self) -> None:
         self.resignations.note_attempt(self.context.now_ns)

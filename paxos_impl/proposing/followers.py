@@ -2,10 +2,12 @@
 
 Rules (Ongaro's thesis, sections 6.2 and 6.4)
 * **Check-quorum**: a leader that does not hear from a quorum for an election timeout steps down.
+  With ``Config.adaptive``, its own pauses do not count: it has asked nothing meanwhile, and answers may be waiting.
 * An answer to a heartbeat, or a vote, proves that the acceptor had promised no higher ballot when the leader sent that
   heartbeat or proposal. Reads, leases and membership changes rely on these proofs.
 """
 
+from collections import deque
 from collections.abc import Collection
 
 from paxos_impl.component import Component
@@ -14,6 +16,8 @@ from paxos_impl.messages import NO_BEAT, Accepted, HeartbeatReply
 from paxos_impl.proposing.leadership import LEADING, Leadership
 from paxos_impl.proposing.quorums import Quorums
 from paxos_impl.proposing.round_trips import RoundTrips
+
+PAUSES_KEPT = 4
 
 
 class Followers(Component):
@@ -25,6 +29,8 @@ class Followers(Component):
         self.beat = 0
         """The number of the latest heartbeat, by which a reply identifies it."""
         self.heard_ns: dict[int, int] = {}
+        self.pauses: deque[tuple[int, int]] = deque(maxlen=PAUSES_KEPT)
+        """When each of this leader's latest pauses ended, and its length."""
         self.beat_answered: dict[int, int] = {}
         """Acceptor -> the latest heartbeat of this ballot that it has answered."""
         self.slot_voted: dict[int, int] = {}
@@ -45,6 +51,9 @@ class Followers(Component):
     def hear(self, source: int) -> None:
         self.heard_ns[source] = self.context.now_ns
 
+    def note_pause(self, length_ns: int) -> None:
+        self.pauses.append((self.context.now_ns, length_ns))
+
     def hears_quorum(self) -> bool:
         """Check-quorum: a leader that can send but not hear must step down."""
         voters = self.quorums.voters()
@@ -58,7 +67,10 @@ class Followers(Component):
 
     def is_recent(self, heard_ns: int) -> bool:
         overdue_ns = self.context.now_ns - heard_ns - self.config.election_timeout_ns
-        return overdue_ns <= 0 or (self.config.adaptive and overdue_ns <= self.round_trips.allowance_ns(heard_ns))
+        if overdue_ns <= 0:
+            return True
+        paused_ns = sum(length_ns for ended_ns, length_ns in self.pauses if ended_ns > heard_ns)
+        return self.config.adaptive and overdue_ns <= paused_ns + self.round_trips.allowance_ns(heard_ns)
 
     def note_answer(self, source: int, beat: int) -> None:
         self.beat_answered[source] = max(beat, self.beat_answered.get(source, 0))
@@ -95,3 +107,4 @@ class Followers(Component):
     def on_clock_set_back(self, by_ns: int) -> None:
         """Otherwise a node heard "in the future" would count as alive until then, although it may be dead."""
         self.heard_ns = {node: heard_ns - by_ns for node, heard_ns in self.heard_ns.items()}
+        self.pauses.clear()

@@ -40,6 +40,8 @@ class LearnerWatch(Component):
         """Learner -> the slot that its durable snapshot covers."""
         self.heard_ns: dict[int, int] = {}
         """Learner -> when it was heard last, or when this leadership began."""
+        self.are_cut_off = False
+        """This proposer has given up leading because it heard no learner, and none has reported to it since."""
         self.applied: dict[int, TimedSlot] = {}
         """Learner -> (applied slot, time of the report)."""
         self.summing: set[int] = set()
@@ -58,14 +60,21 @@ class LearnerWatch(Component):
         self.heard_ns = {one: heard_ns - by_ns for one, heard_ns in self.heard_ns.items()}
         self.applied = {one: TimedSlot(slot, at_ns - by_ns) for one, (slot, at_ns) in self.applied.items()}
 
+    def note_pause(self, length_ns: int) -> None:
+        """A pause of this leader is no silence of the learners."""
+        now_ns = self.context.now_ns
+        self.heard_ns = {one: min(now_ns, heard_ns + length_ns) for one, heard_ns in self.heard_ns.items()}
+
     def known_prefix(self) -> int:
         """Slots up to this need no phase 1: this node has learned them or, with separate roles, a learner has."""
         learned = self.local.learned()
         return max(self.stable, self.applied_by_a_learner()) if learned is None else learned
 
+    def last_heard_ns(self) -> int:
+        return max(self.heard_ns[one] for one in self.config.learners)
+
     def are_all_gone(self) -> bool:
-        since_ns = self.context.now_ns - GONE_TIMEOUTS * self.config.election_timeout_ns
-        return all(self.heard_ns[one] <= since_ns for one in self.config.learners)
+        return self.context.now_ns - self.last_heard_ns() >= GONE_TIMEOUTS * self.config.election_timeout_ns
 
     # -- stable slots -------------------------------------------------------------------------------------------------
 
@@ -128,6 +137,7 @@ class LearnerWatch(Component):
                 self.send(learner, Probe(0))
 
     def on_applied(self, source: int, message: Applied) -> None:
+        self.are_cut_off = False
         self.applied[source] = TimedSlot(message.slot, self.context.now_ns)
         self.summing = self.summing | {source} if message.summing else self.summing - {source}
         if source in self.missed and self.missed[source].slot <= message.slot:

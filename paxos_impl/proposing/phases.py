@@ -162,7 +162,12 @@ class Phases(Component):
         return self.quorums.is_ready_for(slot) and slot <= self.slots.commit + self.config.window
 
     def has_room(self) -> bool:
-        """Limit the bytes in flight, or the acceptors would be busy for so long that the leader considers them dead."""
+        """Limit the bytes in flight, or the acceptors would be busy for so long that the leader considers them dead.
+
+        On slow links, commands wait for the open slot, so that the next Accept carries them all.
+        """
+        if self.slots.proposals and self.context.slow_links.are_needed():
+            return False
         size = 0
         for proposal in self.slots.proposals.values():
             size += proposal.size_bytes

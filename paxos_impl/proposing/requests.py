@@ -39,6 +39,8 @@ class Requests(Component):
         """``Phases`` lowers this on slow links."""
         self.in_progress: dict[int, int] = {}
         """Client -> the sequence number of its latest command that is queued or in flight."""
+        self.retried_ns = 0
+        """When a client last repeated a command that was in progress."""
         self.awaits_learners = self.config.adaptive and not self.config.collapsed
         self.unapplied: deque[tuple[int, Value]] = deque()
         """The chosen slots and values that separate learners have yet to apply and answer."""
@@ -51,7 +53,9 @@ class Requests(Component):
             self.refuse(command)
         elif (problem := self.problem_with(command)) is not None:
             self.reply(command, MALFORMED, problem)
-        elif not self.is_in_progress(command):
+        elif self.is_in_progress(command):
+            self.retried_ns = self.context.now_ns
+        else:
             outcome = self.context.local.outcome_of(command)
             if outcome is None:
                 return True

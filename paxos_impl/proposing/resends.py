@@ -9,6 +9,7 @@ Rules
   repeated as soon as its votes are overdue. A guess buys no further ones.
 * A **stalled** first slot is repeated just ahead of each heartbeat, which could otherwise take the last room in a full link
   every time. A small one is stalled after a retransmission interval and a round trip, a large one after repeated losses.
+  On slow links, one loss is enough.
 """
 
 from paxos_impl.component import Component
@@ -19,6 +20,8 @@ GUESSES_PER_LOSS = 16
 GUESSED_BYTES_MAX = 1 << 10
 STALLED_LOSSES = 2
 GRACES_PER_HEARTBEAT = 5
+TROUBLE_TIMEOUTS = 1
+"""If the first open slot has waited for this many election timeouts, the links may be slow (``slow_links.py``)."""
 LOSSY_TIMEOUTS = 10
 """Unused guesses expire this many election timeouts after the last loss."""
 
@@ -60,7 +63,10 @@ class Resends(Component):
             self.blocking = first
             self.blocking_since_ns = now_ns
         waited_ns = abs(now_ns - self.blocking_since_ns)  # the clock may be set back
-        if first.size_bytes <= GUESSED_BYTES_MAX:
+        slow_links = self.context.slow_links
+        if waited_ns >= TROUBLE_TIMEOUTS * self.config.election_timeout_ns:
+            slow_links.watch()
+        if first.size_bytes <= GUESSED_BYTES_MAX or (first.losses and slow_links.are_needed()):
             self.is_stalled = waited_ns >= max(self.config.retransmit_ns, lateness_ns)
         elif first.losses >= STALLED_LOSSES:
             self.is_stalled = True

@@ -190,7 +190,8 @@ class RoundTrips(Component):
         syncs_ns = self.context.syncs.allowance_ns(since_ns, self.context.now_ns)
         if for_acceptors:
             syncs_ns = max(syncs_ns, self._quorum_syncs_ns(since_ns))
-        return round_trip_ns + syncs_ns + self.context.slow_work.allowance_ns(self.context.now_ns)
+        links_ns = round_trip_ns + self.context.slow_links.allowance_ns(for_acceptors)
+        return links_ns + syncs_ns + self.context.slow_work.allowance_ns(self.context.now_ns)
 
     def _quorum_syncs_ns(self, since_ns: int) -> int:
         """Two syncs of other acceptors, if they were asked about them recently."""

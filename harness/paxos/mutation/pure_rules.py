@@ -20,6 +20,7 @@ from types import FunctionType
 from typing import Any, NamedTuple, get_type_hints
 
 from paxos_impl.parts import CORRECT
+from paxos_impl.slow_links import SlowLinks
 from paxos_impl.slow_work import SlowWork
 from paxos_impl.sync_times import SyncTimes
 
@@ -36,7 +37,13 @@ BUILTINS = {
 MAPPING_READERS = {"get", "items", "keys", "values"}
 """Read-only methods of mappings. A test checks that no protocol class has a method with one of these names."""
 COMPARABLE_RETURN_TYPES = {bool, int, int | None}
-_CLASS_OF_FIELD = {**vars(CORRECT), "local": CORRECT.replica, "syncs": SyncTimes, "slow_work": SlowWork}
+_CLASS_OF_FIELD = {
+    **vars(CORRECT),
+    "local": CORRECT.replica,
+    "syncs": SyncTimes,
+    "slow_work": SlowWork,
+    "slow_links": SlowLinks,
+}
 """A node's components use the field names of ``Parts`` and ``Context`` for each other, and ``local`` for their replica."""
 
 

@@ -117,7 +117,8 @@ def _clean_violations(trials: Sequence[Trial], unfinished: Sequence[Trial]) -> t
     violations = []
     for trial in (*trials, *unfinished):
         violations += [(trial.strategy, seed, rule) for seed, rule in trial.clean_violations]
-    violations += [(trial.strategy, trial.seed, trial.rule) for trial in trials if not trial.mutant and trial.killed]
+    failed = [trial for trial in trials if not trial.mutant and trial.killed]
+    violations += [(trial.plan_strategy, trial.seed, trial.rule) for trial in failed]
     return tuple(dict.fromkeys(violations))
 
 

@@ -11,7 +11,7 @@ Rules
 * leader/overtaken: a leader that hears that an acceptor has compacted slots above its commit index stops proposing
   there or steps down, since these slots are chosen (Paxos Made Live 5.5). Only a new phase 1 above them is safe.
 * leader/deaf: a leader steps down after two election timeouts without contact with a quorum (check-quorum;
-  Ongaro's thesis 6.2).
+  Ongaro's thesis 6.2). With adaptive timeouts, it has longer if injected faults slow down its links or disks.
 
 Assumptions about the events
 * Nothing is checked without the events for sent heartbeats and snapshot reports (``told_heartbeat``,

@@ -75,7 +75,7 @@ def _severity(plan: Plan, draw: Draw, kind: str) -> dict[str, Parameter]:
         case "slow_sync":
             return {"delay_ns": between_timeouts(0.5, 5)}
         case "throttle":
-            per_second = max(1, SECOND // between_timeouts(0.08, 0.23))
+            per_second = max(1, SECOND // between_timeouts(0.08, 1))
             return {"per_second": per_second, "queue_ns": between_timeouts(0.2, 4)}
         case "delay":
             return {"delay_ns": between_timeouts(0.2, 2), "jitter_ns": between_timeouts(0.02, 1)}

@@ -5,7 +5,7 @@ import pytest
 from paxos_impl.defaults import HEARTBEAT_NS, RETRANSMIT_NS
 from paxos_impl.learning.catch_up import DOUBLINGS_MAX
 from paxos_impl.messages import NO_NODE, NO_OP, CatchUp, Heartbeat, Learn
-from tests.paxos_impl.agreement.one_node import OLD
+from tests.paxos_impl.agreement.one_node import OLD, value
 from tests.paxos_impl.rules.learning_node import LearningNode
 
 
@@ -75,6 +75,14 @@ def test_adaptive_wait_doubles_with_each_silent_rotation(adaptive):
         node.fire("catch_up")
         doublings = min(requests // 3, DOUBLINGS_MAX) if adaptive else 0
         assert node.delay_ns("catch_up") == RETRANSMIT_NS << doublings
+
+
+@pytest.mark.parametrize(("size", "commit", "backs_off"), [(10, 5, False), (2000, 5, True), (10, 100, True)])
+def test_wait_does_not_grow_for_a_few_small_values(size, commit, backs_off):
+    node = LearningNode("learner", adaptive=True)
+    node.ask(0, Learn(1, (value(1, size),), commit))
+    peers_asked(node, 9)
+    assert (node.delay_ns("catch_up") > RETRANSMIT_NS) == backs_off
 
 
 @pytest.mark.parametrize(("event", "quick_requests"), [("value", 3), ("progress", 2), ("leader", 2)])

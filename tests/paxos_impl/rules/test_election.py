@@ -16,7 +16,7 @@ from paxos_impl.messages import (
     Probe,
     Resign,
 )
-from paxos_impl.proposing.election import EAGER_TIMEOUTS, MAX_BACKOFF
+from paxos_impl.proposing.election import EAGER_TIMEOUTS, MAX_BACKOFF, PHASE_1_WAITS
 from paxos_impl.proposing.leadership import FOLLOWING, LEADING, POLLING, PREPARING
 from tests.paxos_impl.agreement.one_node import OLD, chosen_values, of_type, value
 from tests.paxos_impl.rules.clocked_node import (
@@ -106,6 +106,7 @@ def test_node_follows_only_the_highest_leader(state, ballot, follows):
 
 def test_polling_node_follows_a_leader_below_its_abandoned_ballot():
     node = in_state(PREPARING)
+    node.wait(PHASE_1_WAITS * WAIT)
     node.expire("election")
     node.expire("election")
     assert node.state == POLLING
@@ -334,7 +335,7 @@ def test_fixed_timeout_has_no_allowance():
 
 @pytest.mark.parametrize(
     ("state", "reads", "extra_ns"),
-    [(FOLLOWING, "lease", 0), (PREPARING, "log", 2 * MS), (PREPARING, "lease", 2 * MS + TIMEOUT)],
+    [(FOLLOWING, "lease", 0), (PREPARING, "log", WAIT + 4 * MS), (PREPARING, "lease", WAIT + 4 * MS)],
 )
 def test_only_phase_1_waits_for_the_disks_and_leases_of_acceptors(state, reads, extra_ns):
     node = in_state(state, "replica", reads=reads)
@@ -379,8 +380,11 @@ def test_leader_follows_a_successor_with_a_higher_id():
     assert node.state == FOLLOWING
 
 
-def test_phase_1_is_given_up_after_its_timeout():
+def test_phase_1_is_given_up_after_two_waits():
     node = in_state(PREPARING)
+    node.wait(2 * WAIT - 1)
+    node.fire("election")
+    assert node.state == PREPARING
     assert not node.expire("election")
     assert (node.state, node.left_ns("retransmit")) == (FOLLOWING, None)
 

@@ -11,6 +11,7 @@ from paxos_impl.messages import (
 from paxos_impl.proposing.followers import Followers
 from paxos_impl.proposing.leadership import LEADING
 from tests.paxos_impl.rules.clocked_node import (
+    BEAT,
     MS,
     TIMEOUT,
     after_change,
@@ -30,6 +31,7 @@ def test_only_acceptors_that_follow_this_ballot_keep_the_leader(source, rounds_l
     node = leading(reads="index")
     reply = HeartbeatReply((node.ballot[0] + rounds_later, 2), beat, 0, 0)
     node.wait(2 * TIMEOUT)
+    node.proposer.heartbeat_due_ns = node.now_ns  # the leader has been running
     node.ask(source, reply)
     assert bool(followers_of(node).answered_after(0)) == counts
     node.answer_heartbeat(4)
@@ -50,6 +52,27 @@ def test_quorum_is_missed_after_a_timeout_and_the_allowance(adaptive, limit_ns):
     followers_of(node).hear(3)
     followers_of(node).hear(6)
     assert not followers_of(node).hears_quorum()
+
+
+@pytest.mark.parametrize(
+    ("adaptive", "sync_ns", "leads"), [(True, 0, True), (False, 0, False), (True, 2 * BEAT, False)]
+)
+def test_pause_of_the_leader_is_no_silence_of_its_followers(adaptive, sync_ns, leads):
+    node = leading(adaptive=adaptive)
+    node.note_syncs(sync_ns)
+    node.wait(3 * TIMEOUT)
+    node.fire("heartbeat")
+    assert (node.state == LEADING) == leads
+
+
+def test_leader_misses_its_quorum_a_timeout_after_a_pause():
+    node = leading()
+    node.wait(3 * TIMEOUT)
+    for _ in range(TIMEOUT // BEAT):
+        node.expire("heartbeat")
+    assert node.state == LEADING
+    node.expire("heartbeat")
+    assert node.state != LEADING
 
 
 def test_quorum_was_heard_when_the_earliest_of_its_latest_answers_came():

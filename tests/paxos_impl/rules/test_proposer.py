@@ -263,6 +263,7 @@ def test_snapshots_of_a_majority_make_slots_stable():
 def test_snapshot_of_the_last_separate_learner_makes_slots_stable():
     node = leading()
     node.wait(GONE_TIMEOUTS * TIMEOUT)
+    node.proposer.heartbeat_due_ns = node.now_ns  # the leader has been running
     node.answer_heartbeat(3, 4, 6, durable=4)
     assert of_type(Heartbeat, node.fire("heartbeat"), to=3) == [Heartbeat(node.ballot, 2, 4, 4)]
 

@@ -24,7 +24,7 @@ def test_only_a_peer_that_answers_late_is_asked_less_often(round_trip_ns, wait_n
 
 
 @pytest.mark.parametrize(
-    ("round_trip_ns", "sent"), [(2 * BEAT, [1, 1, 1, 1]), (3 * BEAT, [1, 0, 1, 0]), (HOUR, [1, 0, 0, 1])]
+    ("round_trip_ns", "sent"), [(TIMEOUT, [1, 1, 1, 1]), (TIMEOUT + 1, [1, 0, 0, 1]), (HOUR, [1, 0, 0, 1])]
 )
 def test_heartbeats_slow_down_while_answers_are_late(round_trip_ns, sent):
     node = leading()

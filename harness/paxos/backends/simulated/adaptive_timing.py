@@ -5,11 +5,15 @@ has injected into those, and never for what it has measured: a pause or a clock 
 """
 
 from collections import defaultdict
+from collections.abc import Mapping
 from heapq import heappop, heappush
 
 from harness.paxos.backends.simulated.loop import EventLoop
 from harness.paxos.backends.simulated.network import Sender
 from harness.paxos.backends.simulated.process import LONG_AGO_NS, SimulatedProcess
+from nemesis.faults.drop import Drop
+from nemesis.faults.messages import Link, OnMessages
+from nemesis.faults.throttle import Throttle
 from nemesis.plan import Plan
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, Accept, Ballot, Heartbeat, Prepare, ProbeReply, Resign
 from paxos_impl.slow_work import REMEMBERED_TIMEOUTS
@@ -17,6 +21,11 @@ from paxos_impl.slow_work import REMEMBERED_TIMEOUTS
 EXCUSED_LENGTHS = 3
 """A slow sync or round trip can lengthen a wait until this many times its length after it ended."""
 DELAYS_PER_ROUND_TRIP = 6
+SPARSE_TIMEOUTS = 8
+"""A leader may wait this many election timeouts for a peer on an impaired link."""
+IMPAIRED_TIMEOUTS = 20
+"""An idle leader may need this many election timeouts to notice that such a link has recovered."""
+NOTICEABLE_LOSS = 0.05
 NOTICEABLE_SHARE = 4
 """A delay under an election timeout divided by this fits into the checks' margins."""
 
@@ -44,12 +53,17 @@ class AdaptiveTiming:
     def __init__(self, plan: Plan, loop: EventLoop) -> None:
         self.loop = loop
         self.timeout_ns = plan.timing.election_timeout_ns
+        self.heartbeat_ns = plan.timing.heartbeat_ns
         self.noticeable_ns = self.timeout_ns // NOTICEABLE_SHARE
         self.excused_until_ns: defaultdict[int, int] = defaultdict(lambda: LONG_AGO_NS)
         """Agent -> until when it may wait longer than its timeouts."""
         self.usual_hop_ns = plan.network.latency_ns + plan.network.jitter_ns
         self.links: defaultdict[tuple[int, int], _RecentDelay] = defaultdict(_RecentDelay)
         """(source, target) -> what was added to the usual latency."""
+        self.link_rules: Mapping[Link, tuple[OnMessages, ...]] = {}
+        """The active faults on each link. The cluster sets this."""
+        self.impaired_ns: dict[tuple[int, int], int] = {}
+        """(source, target) -> when a message last got through a fault that delays or thins out that link."""
         self.hosts: defaultdict[int, _RecentDelay] = defaultdict(_RecentDelay)
         """Agent -> for how long its disk or processor has held it up."""
         self.sync_ns: dict[int, int] = {}
@@ -68,6 +82,13 @@ class AdaptiveTiming:
     def delayed_message(self, source: int, target: int, length_ns: int) -> None:
         if max(source, target) < FIRST_CLIENT_ADDRESS:
             self._note(self.links[source, target], length_ns)
+            if length_ns > self.noticeable_ns or any(map(self._thins_out, self.link_rules.get((source, target), ()))):
+                self.impaired_ns[source, target] = self.loop.now_ns
+
+    def _thins_out(self, rule: OnMessages) -> bool:
+        if isinstance(rule, Drop):
+            return rule.probability >= NOTICEABLE_LOSS
+        return isinstance(rule, Throttle) and rule.interval_ns > self.heartbeat_ns
 
     def delayed_host(self, process: SimulatedProcess, length_ns: int) -> None:
         self._note(self.hosts[process.id], length_ns)
@@ -85,6 +106,19 @@ class AdaptiveTiming:
         self.excused_until_ns[process.id] = max(self.excused_until_ns[process.id], until_ns)
 
     # -- whom it excuses
+
+    def depends_on_impaired_link(self, process: SimulatedProcess) -> bool:
+        """Whether the agent has lately heard a peer over a link that a fault thins out or delays, but does not cut."""
+        if not self.impaired_ns:
+            return False
+        heard_since_ns = self.loop.now_ns - SPARSE_TIMEOUTS * self.timeout_ns
+        impaired_since_ns = self.loop.now_ns - IMPAIRED_TIMEOUTS * self.timeout_ns
+        for peer, heard_ns in process.heard_ns.items():
+            links = ((process.id, peer), (peer, process.id))
+            impaired_ns = max(self.impaired_ns.get(link, LONG_AGO_NS) for link in links)
+            if heard_ns >= heard_since_ns and impaired_ns >= impaired_since_ns:
+                return True
+        return False
 
     def received_answer(self, process: SimulatedProcess, source: int) -> None:
         """The way there and back leads over two links, and may wait for two syncs at each end."""

@@ -132,6 +132,7 @@ class SimulatedCluster:
         )
         if self.seen_messages.adaptive is not None:
             self.network.on_delay = self.seen_messages.adaptive.delayed_message
+            self.seen_messages.adaptive.link_rules = self.network.links.by_link
         self._check_claims = observer.oracles.claims.check if observer.checks and not observer.as_recorded else None
         self._digest_block = observer.block
         # Handlers take (agent, incarnation, time, ballot, slot, value, extra). A sync has only the first three.

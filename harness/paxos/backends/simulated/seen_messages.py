@@ -243,7 +243,8 @@ class SeenMessages:
     def _recent_senders(self, process: SimulatedProcess) -> list[int]:
         since_ns = self.loop.now_ns - self.recent_ns
         senders = [source for source, at_ns in process.heard_ns.items() if at_ns >= since_ns]
-        if self._excused_until_ns(process) >= since_ns:  # it need not have heard a quorum
+        has_slow_link = self.adaptive is not None and self.adaptive.depends_on_impaired_link(process)
+        if has_slow_link or self._excused_until_ns(process) >= since_ns:  # it need not have heard a quorum
             senders += [other.id for other in self.processes if other.id not in self._learners]
         return senders
 

@@ -128,11 +128,26 @@ class StepPlayer:
 
     def _time_out(self, candidate: SimulatedProcess, silence_ns: int, exchange: Exchange) -> None:
         """Move the candidate's clock past all of its timers. One with a ballot needs that twice: it first steps down."""
-        cluster = self._cluster
-        for _ in range(2 if candidate.id in self._campaigning else 1):
-            exchange.hold_back()
-            cluster.advance(candidate, max(silence_ns + 1, cluster.until_last_timer_ns(candidate)))
-            cluster.run_locally(candidate, syncs=True)
+        if candidate.id in self._campaigning:
+            self._pass_all_timers(candidate, silence_ns, exchange)
+            if self._timing.adaptive:
+                self._await_step_down(candidate, silence_ns, exchange)
+        self._pass_all_timers(candidate, silence_ns, exchange)
+
+    def _await_step_down(self, candidate: SimulatedProcess, silence_ns: int, exchange: Exchange) -> None:
+        """An adaptive leader takes a jump of its clock for a pause, so the silence must pass in heartbeat intervals."""
+        heartbeat_ns = self._timing.heartbeat_ns
+        for _ in range(silence_ns // heartbeat_ns + 1):
+            if candidate.id in self._campaigning:
+                self._pass_time(candidate, heartbeat_ns, exchange)
+
+    def _pass_all_timers(self, process: SimulatedProcess, least_ns: int, exchange: Exchange) -> None:
+        self._pass_time(process, max(least_ns + 1, self._cluster.until_last_timer_ns(process)), exchange)
+
+    def _pass_time(self, process: SimulatedProcess, length_ns: int, exchange: Exchange) -> None:
+        exchange.hold_back()
+        self._cluster.advance(process, length_ns)
+        self._cluster.run_locally(process, syncs=True)
 
     def _tick(self, step: Step, process: SimulatedProcess, exchange: Exchange) -> None:
         """The node's clock moves first, so that its peers hear its heartbeat before they could time out."""
