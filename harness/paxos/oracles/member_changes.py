@@ -18,7 +18,8 @@ Assumptions about the events
 * Rules about messages are checked only if sent messages are reported (``told_heartbeat``, ``told_pre_vote``,
   ``told_grant``).
 * A message may wait for a sync before it is sent. So a removed node's first pre-vote request is excused, and the other
-  rules allow a delay of half an election timeout.
+  rules allow a delay of half an election timeout. After a slower sync or a pause, a grant is excused if the request
+  arrived before the decree.
 * A deposed leader knows only what was chosen earlier, so members/lagging and members/no-quorum-left do not apply to it.
 """
 
@@ -29,7 +30,7 @@ from harness.checkers.agreed_log import Value
 from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.elections import Elections
 from harness.paxos.oracles.electorate import parse_change
-from harness.paxos.oracles.events import AgentIds, CommitIndex, FirstSlot, ToldHeartbeat, Unused
+from harness.paxos.oracles.events import AgentIds, CommitIndex, FirstSlot, LeaderContact, ToldHeartbeat, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
@@ -81,6 +82,8 @@ class MemberChanges(BaseOracle):
         """
         self.removed_since_ns: dict[tuple[int, Ballot], int] = {}
         """(leader, ballot) -> the time of its first heartbeat after its last slot as a member."""
+        self.first_polled_ns: dict[tuple[int, int, Ballot], int] = {}
+        """(voter, incarnation, ballot) -> when it first received that request for a pre-vote."""
         self.last_decree: dict[int, _Change] = {}
         """Replica -> the last decree that it applied."""
         self.asked_ns: dict[int, int] = {}
@@ -276,14 +279,22 @@ class MemberChanges(BaseOracle):
         last_as_member = decree.slot + self.electorate.window - 1
         return (self.decisions.learned_by(agent, inc) or 0) >= last_as_member
 
-    def on_told_grant(
+    def on_heard_pre_vote(
         self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: Unused
+    ) -> None:
+        self.first_polled_ns.setdefault((agent, inc, ballot), time_ns)
+
+    def on_told_grant(
+        self, agent: int, inc: int, time_ns: int, ballot: Ballot, slot: Unused, value: Unused, extra: LeaderContact
     ) -> None:
         _, candidate = ballot
         decree = self.last_decree.get(agent)
         if self.elections is None or decree is None or candidate in decree.members:
             return
         if time_ns - decree.time_ns <= self.timeout_ns // 2:
+            return
+        may_be_old = extra is None
+        if may_be_old and self.first_polled_ns.get((agent, inc, ballot), time_ns) < decree.time_ns:
             return
         candidate_learned = self.elections.position.get(ballot)
         if candidate_learned is not None and candidate_learned < decree.slot:

@@ -134,3 +134,25 @@ def test_proposing_in_a_slot_whose_membership_is_not_yet_known_is_a_violation() 
     assert trace.rules == []
     trace.propose((1, 0), 4, ())
     assert trace.rules == ["members/not-known"]
+
+
+@pytest.mark.parametrize(
+    ("asks_first", "may_be_old", "is_reported"),
+    [(True, True, False), (False, True, True), (True, False, True)],
+)
+def test_grant_to_a_removed_node_is_excused_only_if_it_may_predate_the_removal(asks_first, may_be_old, is_reported):
+    trace = Trace()
+    settings = {"decree_slots": 2, "changes_members": True, "election_timeout_ns": TIMEOUT_NS, "lag_slots": 10}
+    trace.oracles = OnlineOracles(frozenset((0, 1, 2)), 2, learners=(0, 1, 2), **settings)
+    trace.lead((1, 0), 0, 1, 2, counted=[0, 1, 2])
+    ballot = (2, 2)
+    trace(2, "started", extra={"role": "replica", "commit": 0})
+    trace(2, "told_pre_vote", ballot)
+    if asks_first:
+        trace(1, "heard_pre_vote", ballot)
+    decide(trace, 1, decree("-2"))
+    trace(1, "members", None, 3, extra=[0, 1])
+    trace.time += 2 * TIMEOUT_NS
+    trace(1, "heard_pre_vote", ballot)
+    trace(1, "told_grant", ballot, extra=None if may_be_old else ((1, 0), 0))
+    assert ("members/disturbs" in trace.rules) == is_reported
