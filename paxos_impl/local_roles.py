@@ -73,6 +73,10 @@ class LocalRoles:
         """Whether this process is computing a state checksum, or slower processes may still be computing theirs."""
         return False
 
+    def is_saving_large_state(self) -> bool:
+        """Whether this process is encoding or writing a large snapshot, which delays its other work."""
+        return False
+
     def last_checksum(self) -> int:
         """The slot at which this process finished its latest state checksum."""
         return 0

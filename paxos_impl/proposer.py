@@ -332,7 +332,8 @@ class Proposer(Agent):
             self.phases.retransmit()
         beat = self.followers.beat + 1
         self.round_trips.begin(beat, self.heartbeat_due_ns)
-        self.takeover.report(beat, self.slots.commit, has_backlog=self.phases.held_back_slot > self.slots.commit)
+        has_backlog = self.phases.held_back_slot > self.slots.commit or self.local.is_saving_large_state()
+        self.takeover.report(beat, self.slots.commit, has_backlog)
         self.send_heartbeat()
         self.round_trips.check_links(self.followers.heard_ns)
         if self.context.syncs.latest_ns > self.config.heartbeat_ns:

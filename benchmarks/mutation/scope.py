@@ -37,7 +37,7 @@ AGREEMENT = {
     "paxos_impl/proposing/slots.py": "is_pending on_clock_set_back",
     "paxos_impl/replica.py": """
         start on_prepare on_resign on_heartbeat flush note_members on_pre_vote knows_as_removed ask_for_missing_values
-        on_join_due on_clock_set_back outcome_of promised_other_node answers_clients""",
+        on_join_due on_clock_set_back outcome_of promised_other_node answers_clients is_saving_large_state""",
     "harness/paxos/checkers/agreement.py": "",
 }
 """File -> its functions that are left out, because they only pace messages, elect, serve clients or compare states."""

@@ -90,6 +90,9 @@ class Snapshots(Component):
     def is_encoding(self) -> bool:
         return self.scans.image is not None
 
+    def is_saving_large(self) -> bool:
+        return self.is_encoding() or (self.context.log.checkpointing and len(self.data) > LARGE_BYTES)
+
     def last_taken(self) -> int:
         if self.unconfirmed is None:
             return self.slot

@@ -8,7 +8,7 @@ Rules
   three if the leader's pace is below a heartbeat interval. A single pause of the leader is forgotten sooner.
 * It begins phase 1 at once: its probes have done the work of the pre-vote.
 * The share of its time that the leader spends on requests is **excused**, because the next leader would have them too.
-  For a while, so is the queue that a backlog of large values causes on its links.
+  For a while, so is the queue that a backlog of large values causes on its links, and the work on a large snapshot.
 * **A takeover that does not help is not repeated soon.** For a while, the new leader reports nothing unless it is twice
   as slow as the old one was. That ends early if it is much faster, which shows that the old one was at fault.
   That proof takes twice as long with each takeover in a row, up to a limit, because overload builds up slowly.
