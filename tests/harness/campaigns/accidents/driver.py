@@ -65,8 +65,8 @@ class Driver:
         self.random = Random(seed)
         self.accidents = 0
         self.nights = 0
-        self.titles = set()
-        """Those of all findings so far."""
+        self.titles = {}
+        """Those of all findings so far, each with its first symptom."""
         self.replayed = set()
 
     def run(self, accidents):
@@ -152,8 +152,12 @@ class Driver:
         assert night.announced_rules() <= {cluster["rule"] for cluster in result["clusters"]}
         assert result["findings"] or not night.announced_rules()
         findings = [*result["findings"], *result["earlier_findings"]]
-        titles = {finding["title"] for finding in findings if finding["state"] != "fixed"}
-        assert self.titles <= titles, f"lost: {self.titles - titles}"
+        unfixed = [finding for finding in findings if finding["state"] != "fixed"]
+        titles = {finding["title"]: finding["symptoms"][0] for finding in unfixed}
+        # A shrunk finding absorbs an older one if its own plan shows that symptom too.
+        symptoms = [symptom for finding in unfixed for symptom in finding["symptoms"]]
+        lost = [title for title, symptom in self.titles.items() if title not in titles and symptom not in symptoms]
+        assert not lost, f"lost: {lost}"
         self.titles = titles
 
     def check_none_is_invented(self, result):
