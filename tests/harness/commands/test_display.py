@@ -150,8 +150,11 @@ def test_json_is_all_that_a_pipe_receives(tmp_path):
 
 
 BACKGROUND_JOB = """
-import os, signal, subprocess, sys, time
+import os, signal, subprocess, sys, termios, time
 signal.signal(signal.SIGTTOU, signal.SIG_IGN)
+modes = termios.tcgetattr(0)
+modes[3] &= ~termios.ECHO  # the echo of the typed line could come after the prompt
+termios.tcsetattr(0, termios.TCSANOW, modes)
 reading, writing = os.pipe()
 job = subprocess.Popen([sys.executable, "-c", sys.argv[1], str(reading)], pass_fds=[reading], process_group=0)
 os.write(writing, b"show the detail\\nprint started\\n")
