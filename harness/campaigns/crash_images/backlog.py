@@ -82,7 +82,7 @@ class Backlog:
         self._overdraft = 0
         """The calls that the first pass may make beyond that."""
         self.spent_calls = 0
-        """Those of all finished runs and tests."""
+        """The system calls of all finished runs and tests."""
         self._started = 0
         self._running: dict[int, CrashTest] = {}
         self._to_confirm: list[CrashTest] = []

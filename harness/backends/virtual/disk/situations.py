@@ -76,7 +76,7 @@ class Situations:
         """The writes to each file since the latest change of a name."""
         self._value_bytes = 0
         self._large_writes: Counter[str] = Counter()
-        """By step, since ``begin``."""
+        """The number of large writes at each step since ``begin``."""
         self._is_recovering = False
         """From a restart to the first reply."""
 

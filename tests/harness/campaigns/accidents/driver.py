@@ -66,7 +66,7 @@ class Driver:
         self.accidents = 0
         self.nights = 0
         self.titles = {}
-        """Those of all findings so far, each with its first symptom."""
+        """The title and the first symptom of each finding so far."""
         self.replayed = set()
 
     def run(self, accidents):
