@@ -1,4 +1,4 @@
-"""``python -m benchmarks.search``: compare two searches by their triggers or on real bugs, or time real findings."""
+"""``python -m benchmarks.search``: score the search on real bugs, compare two searches, or time real findings."""
 
 import os
 import sys
@@ -16,7 +16,7 @@ from benchmarks.search.campaigns import read_runs, run_campaign, tree_of
 from benchmarks.search.findings import planted, row_and_control, time_to_finding
 from benchmarks.search.floors import floor
 from benchmarks.search.rates import mean_ratio
-from benchmarks.search.releases import releases
+from benchmarks.search.releases import releases, score_revision
 from harness.devtools.revisions import run_python
 
 CAMPAIGN_S = 300
@@ -32,6 +32,7 @@ def main() -> None:
 
 main.add_command(floor)
 main.add_command(releases)
+main.add_command(score_revision)
 
 
 @main.command()

@@ -1,10 +1,11 @@
-"""Compares two revisions of the search on published releases that have many known bugs.
+"""Scores the search on published releases that have many known bugs, or compares two revisions of it there.
 
-Both sides search at the same time, because the work that fits into a processor second depends on the machine's load.
+In a comparison, both sides search at the same time, because the work that fits into a processor second depends on the
+machine's load.
 """
 
 import dataclasses
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from multiprocessing.pool import ThreadPool
 
@@ -23,29 +24,56 @@ from harness.runs.system_plan import DEFAULT_STRATEGY
 RICH_IN_BUGS = ("etcd-3.4.3", "etcd-3.5.1", "pysyncobj-0.3.7")
 POSITIVE = click.IntRange(min=1)
 RELEASE = click.Choice(list(read_releases()))
+releases_option = click.option("--release", "ids", multiple=True, type=RELEASE, default=RICH_IN_BUGS, show_default=True)
+seeds_option = click.option("--seeds", type=POSITIVE, default=3, show_default=True, help="Campaigns for each release.")
+budget_option = click.option(
+    "--budget", type=POSITIVE, default=600, show_default=True, help="Processor seconds for each campaign."
+)
+
+
+@click.command("score")
+@click.argument("revision", default="HEAD")
+@releases_option
+@seeds_option
+@budget_option
+@click.option("--jobs", type=POSITIVE, default=2, show_default=True, help="How many campaigns run at once.")
+def score_revision(revision: str, ids: tuple[str, ...], seeds: int, budget: int, jobs: int) -> None:
+    """Count the real bugs that a Git revision finds. Repeat the command to go on after an interrupt."""
+    side = _side(revision)
+    bugs = (*bugs_in_view(), *bugs_set_aside())
+    with ThreadPool(jobs) as threads:
+        scores = threads.map(lambda campaign: campaign(side), _campaigns(bugs, ids, seeds, budget), chunksize=1)
+    click.echo("\n".join(summary(bugs, scores)))
 
 
 @click.command()
 @click.argument("before")
 @click.argument("after", default="HEAD")
-@click.option("--release", "ids", multiple=True, type=RELEASE, default=RICH_IN_BUGS, show_default=True)
-@click.option("--seeds", type=POSITIVE, default=3, show_default=True, help="Campaigns for each release and side.")
-@click.option("--budget", type=POSITIVE, default=600, show_default=True, help="Processor seconds for each campaign.")
+@releases_option
+@seeds_option
+@budget_option
 def releases(before: str, after: str, ids: tuple[str, ...], seeds: int, budget: int) -> None:
     """Compare the real bugs that two Git revisions find. Repeat the command to go on after an interrupt."""
-    try:
-        sides = [Side.of(revision, DEFAULT_STRATEGY) for revision in (before, after)]
-    except UserError as error:
-        raise click.UsageError(str(error)) from None
+    sides = [_side(before), _side(after)]
     if sides[0].code == sides[1].code:
         raise click.UsageError(f"{before} and {after} have the same search; commit your change first")
     bugs = (*bugs_in_view(), *bugs_set_aside())
-    chosen = [read_releases()[name] for name in ids]
-    campaigns = [partial(_score, bugs, release, trial + 1, budget) for trial in range(seeds) for release in chosen]
     with ThreadPool(len(sides)) as threads:
-        pairs = [threads.map(campaign, sides) for campaign in campaigns]
+        pairs = [threads.map(campaign, sides) for campaign in _campaigns(bugs, ids, seeds, budget)]
     scores_before, scores_after = zip(*pairs, strict=True)
     click.echo("\n".join(comparison(bugs, scores_before, scores_after)))
+
+
+def _side(revision: str) -> Side:
+    try:
+        return Side.of(revision, DEFAULT_STRATEGY)
+    except UserError as error:
+        raise click.UsageError(str(error)) from None
+
+
+def _campaigns(bugs: Sequence[Bug], ids: Sequence[str], seeds: int, budget_s: int) -> list[Callable[[Side], Score]]:
+    chosen = [read_releases()[name] for name in ids]
+    return [partial(_score, bugs, release, trial + 1, budget_s) for trial in range(seeds) for release in chosen]
 
 
 def _score(bugs: Sequence[Bug], release: Release, trial: int, budget_s: int, side: Side) -> Score:
@@ -56,6 +84,23 @@ def _score(bugs: Sequence[Bug], release: Release, trial: int, budget_s: int, sid
     if not outcome.scores:
         raise click.ClickException(f"{side.version} has no score on {release.id}: {outcome.skipped[release.id]}")
     return outcome.scores[0]
+
+
+def summary(bugs: Sequence[Bug], scores: Sequence[Score]) -> Iterator[str]:
+    """There is one score for each campaign. Unconfirmed finds do not count."""
+    rows = []
+    for release in dict.fromkeys(score.row for score in scores):
+        campaigns = [score for score in scores if score.row == release]
+        found = [str(len(_finds(bugs, [score]))) for score in campaigns]
+        rows.append((release, str(len(campaigns[0].bugs)), ", ".join(found)))
+    yield markdown_table(("release", "listed bugs", "found with each seed"), rows)
+
+    finds = _finds(bugs, scores)
+    chances = sum(len(score.bugs) for score in scores)
+    listed = {bug for score in scores for bug in score.bugs}
+    yield f"finds: {sum(finds.values())} of {chances}"
+    yield f"different bugs: {len(finds)} of {len(listed)}"
+    yield f"never found: {', '.join(sorted(listed - finds.keys())) or 'none'}"
 
 
 def comparison(bugs: Sequence[Bug], before: Sequence[Score], after: Sequence[Score]) -> Iterator[str]:

@@ -1,6 +1,6 @@
 """A bug is credited in every release that has it, and a comparison names the bugs that were lost."""
 
-from benchmarks.search.releases import comparison
+from benchmarks.search.releases import comparison, summary
 from harness.devtools.known_bugs.releases.catalogue import Bug, may_have, read_releases
 from harness.devtools.known_bugs.releases.tables import totals
 from harness.devtools.known_bugs.state import BugResult, Score
@@ -26,3 +26,16 @@ def test_find_in_another_release_counts_once_and_a_miss_there_does_not():
 def test_bug_whose_find_is_no_longer_confirmed_is_lost():
     *_, gained, lost = comparison([BUG], [score(BUG.buggy, found_s=5)], [score(BUG.buggy, found_s=5, refuted=1)])
     assert (gained, lost) == ("gained: none", "lost: bug")
+
+
+def test_summary_counts_each_confirmed_find_and_each_bug_once():
+    scores = [
+        score(BUG.buggy, found_s=5),
+        score("etcd-3.4.9", found_s=5),
+        score(BUG.buggy, found_s=5, refuted=1),
+        score("etcd-3.4.9"),
+        score(BUG.buggy),
+    ]
+    table, *totals_lines = summary([BUG], scores)
+    assert table.splitlines()[2:] == ["| etcd-3.5.1 | 1 | 1, 0, 0 |", "| etcd-3.4.9 | 1 | 1, 0 |"]
+    assert totals_lines == ["finds: 2 of 5", "different bugs: 1 of 1", "never found: none"]
