@@ -13,6 +13,7 @@ COUNTS = {"acceptor": 3, "proposer": 2, "learner": 2}
 PORTS = {"acceptor": 5000, "proposer": 6000, "learner": 7000}
 MAJORITY = COUNTS["acceptor"] // 2 + 1
 TIMEOUT_S = 0.2
+BACKOFF_S = 0.02
 
 
 class Agent:
@@ -106,6 +107,7 @@ class Proposer(Agent):
 
     def on_refusal(self, sender, ballot):
         self.highest = max(self.highest, ballot)
+        self.deadline = min(self.deadline, time.monotonic() + random.uniform(0, BACKOFF_S))
 
     def prepare(self):
         self.ballot = None
