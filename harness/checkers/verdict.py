@@ -88,7 +88,7 @@ def assemble(
     measured = metrics(case.calls, faults, started, case.healed_ns or case.ended_ns, availability.availability_of(case))
     summary = sentence(verdict, checks, faults, case.calls, interrupted=interrupted, steps=len(plan.steps))
     if verdict is Verdict.PASS:
-        summary = _agreement_sentence(counted, faults) or summary
+        summary = _agreement_sentence(checks, faults) or summary
         summary += availability.mention(checks) + not_tested.mention(checks, missing)
     elif verdict is Verdict.FAIL:
         summary = refused_calls.mention(refused) + summary
@@ -195,9 +195,9 @@ def sentence(
         ok = sum(call.type == "ok" for call in calls)
         if steps:
             played = "one step" if steps == 1 else f"{steps:,} steps"
-            return f"All {len(worst_checks)} checks passed: {ok:,} operations succeeded in {played} without a clock."
+            return f"{_passed(checks)}: {ok:,} operations succeeded in {played} without a clock."
         conditions = _effective(faults) + failovers.mention(checks)
-        return f"All {len(worst_checks)} checks passed: {ok:,} operations succeeded under {conditions}."
+        return f"{_passed(checks)}: {ok:,} operations succeeded under {conditions}."
     if not worst_checks:
         return "The run was interrupted; what was recorded shows no violation."
     violation = leading_violation(worst_checks)
@@ -217,14 +217,23 @@ def sentence(
     return ("Interrupted; " if interrupted else "") + text
 
 
-def _agreement_sentence(passed: Sequence[CheckResult], faults: Sequence[FaultResult]) -> str:
+def _passed(checks: Sequence[CheckResult]) -> str:
+    """How many checks a passing run has made. It says "all" only if none was left out."""
+    untested = sum(check.not_tested for check in checks)
+    if not untested:
+        return f"All {len(checks)} checks passed"
+    return f"{len(checks) - untested} checks passed, {untested} not tested"
+
+
+def _agreement_sentence(checks: Sequence[CheckResult], faults: Sequence[FaultResult]) -> str:
     """For a system that declares a fault model. Its evidence is the instances, and not the operations."""
-    stats = next((check.stats for check in passed if "fault_model" in check.stats), None)
+    made = (check for check in checks if not check.not_tested)
+    stats = next((check.stats for check in made if "fault_model" in check.stats), None)
     if stats is None:
         return ""
     instances = "one instance" if stats["compared"] == 1 else f"{stats['compared']:,} instances"
     return (
-        f"All {len(passed)} checks passed: the learners agreed on {instances} under {_effective(faults)}. "
+        f"{_passed(checks)}: the learners agreed on {instances} under {_effective(faults)}. "
         f"Assumed: {stats['fault_model']}."
     )
 

@@ -197,6 +197,9 @@ def _outage_rows(label: str, outcome: Outcome, columns: int, max_rows: int) -> l
         return [f"{label}{outcome.title}: none"]
     heading = f"{label}{outcome.title}, {_seconds(total_ns)} of {outcome.load_ns / 1e9:.0f} s:"
     causes_ns = Counter({LABELS[cause]: ns for cause, ns in outcome.metrics["outage_causes_ns"].items() if ns})
+    if causes_ns.keys() == {LABELS["unknown"]}:
+        longest = span(outcome.metrics["longest_outage_ns"])
+        return _filled(heading, [f"the longest {longest}", "cause unknown"], columns)
     return _breakdown(heading, causes_ns, lambda cause, ns: f"{cause} {_seconds(ns)}", columns, max_rows)
 
 

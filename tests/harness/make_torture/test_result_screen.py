@@ -104,6 +104,13 @@ def test_causes_that_do_not_fit_still_add_up_to_the_total():
     assert sum(float(item.split()[-2]) for item in items) == 36
 
 
+def test_outages_without_any_known_cause_are_shown_with_the_longest():
+    outcomes = crowded_outcomes([0, 0, 0, 0])
+    unexplained = {"outage_causes_ns": {"unknown": 36 * SECOND, "host": 0}, "longest_outage_ns": 130 * MILLISECOND}
+    outcomes[1].metrics = METRICS | unexplained
+    assert "outages  three replicas, 36.0 s of 40 s: the longest 130 ms, cause unknown" in lines_of(outcomes)
+
+
 def test_figures_are_those_of_the_run(tmp_path):
     power_cut = Fault("power", "leader", at_ns=300 * MILLISECOND, duration_ns=100 * MILLISECOND)
     results = write_simulated_run(Plan(duration_ns=800 * MILLISECOND, faults=(power_cut,)), tmp_path)
