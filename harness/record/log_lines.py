@@ -16,6 +16,7 @@ from typing import NamedTuple
 import msgspec
 
 from harness.record.line_authors import UNKNOWN, read_authors
+from harness.record.line_matches import matches_from
 
 LOAD_BEGINS = "-- here the load begins --"
 LEFT_OUT = "... lines left out here: the program printed more than can be kept ..."
@@ -160,6 +161,10 @@ class Logs:
         compiled = re.compile(pattern)
         hits = [hit for file in self.files for hit in file.search(compiled)]
         return sorted(hits, key=lambda hit: hit[0].time_ns)
+
+    def search_all(self, pattern: str | re.Pattern[str]) -> list[tuple[LogLine, re.Match[str]]]:
+        """Like ``search``, but a line appears once for each of its matches."""
+        return [(line, match) for line, first in self.search(pattern) for match in matches_from(first)]
 
     def unreadable(self, pattern: str | re.Pattern[str]) -> int:
         """In how many places ``search`` may have missed a match: overlong lines, and the middles of truncated logs."""

@@ -261,6 +261,8 @@ def _decreases(
         numbers = tuple(map(_number, value.split()))
         now = _Reading(line, value, numbers)
         previous = last.get(owner, now)
+        if previous is not now and previous.line is line:  # a remark, as in "term=5 (was term=4)"
+            continue
         last[owner] = now
         if numbers >= previous.numbers:
             continue

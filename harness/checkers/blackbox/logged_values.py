@@ -28,14 +28,14 @@ class Claim(NamedTuple):
 
 
 def claims(logs: Logs, pattern: str) -> list[Claim]:
-    """The nodes' log lines that match one pattern, ordered by time."""
+    """Every match of one pattern in the nodes' logs, ordered by time."""
     compiled = re.compile(pattern)
     keys = groups(compiled, "key")
     values = groups(compiled, "value")
     agents = [AGENT] if has_agent(pattern) else []
     return [
         Claim(line, _joined(match, keys), _joined(match, values) if values else None, _joined(match, agents))
-        for line, match in logs.search(compiled)
+        for line, match in logs.search_all(compiled)
     ]
 
 

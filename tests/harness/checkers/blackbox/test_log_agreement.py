@@ -33,6 +33,7 @@ DIGEST = "def digest(self, node, cluster): ..."
         ("n1", 2, "applied 7: x", "\n", ["agreement/two-values"]),
         ("n1", 2, "leads term 1", "\n", []),
         ("n2", 1, "leads term 1", "\n", ["agreement/two-claims"]),
+        ("n2", 1, "leads term 2, leads term 1", "\n", ["agreement/two-claims"]),
         ("n2", 1, "applied 7: ab", "", []),  # killed in the middle of the line
         ("n2", 1, "leads term 1", "", []),
     ],

@@ -1,0 +1,25 @@
+import re
+
+import pytest
+
+from harness.record.line_matches import matches_from
+
+
+@pytest.mark.parametrize(
+    ("pattern", "line", "values"),
+    [
+        (r"learned \d+ (?P<value>\w+)", "learned 1 a and then learned 2 b in 3 ms", ["a", "b"]),
+        (r"(?<=learned )(?P<value>\w+)", "learned a; learned b", ["a", "b"]),
+        (r"\d+: (?P<value>\w+)", "batch [1: a, 2: b]", ["a", "b"]),
+        (r"(?P<value>\d+)", "1000007 1000008", ["1000007", "1000008"]),
+        (r"(?P<value>\d+)", "1000007 (took 12 ms)", ["1000007"]),
+        (r"(?i)(?P<value>v[a-z0-9]+)", "v7, before it v6", ["v7"]),
+        (r"(?P<instance>\d+) (?P<value>\w+)", "3 a after 12 ms", ["a"]),
+        (r"(?P<value>.*)", "a b", ["a b"]),
+        (r"(?P<value>\d*)", "7 ", ["7"]),
+        (r"^learned (?P<value>\w+)", "learned a; learned b", ["a"]),
+    ],
+)
+def test_every_step_of_a_line_is_read_but_no_remark(pattern, line, values):
+    first = re.search(pattern, f"{line}\n")
+    assert [match["value"] for match in matches_from(first)] == values
