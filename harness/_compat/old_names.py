@@ -736,6 +736,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "harness.regression.text": {"BROKEN_AT_MOST": "MAX_VIOLATIONS"},
     "harness.runs.black_box": {
+        "CLIENTS_START_NS": "harness.runs.lifecycle:CLIENTS_START_NS",
         "LOOK_AGAIN_NS": "harness.runs.read_back:REREAD_PAUSE_NS",
         "LONGEST_READ_BACK": "harness.runs.read_back:FINAL_READS_FACTOR",
         "SILENCE": "SILENCE_FACTOR",

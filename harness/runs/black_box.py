@@ -5,54 +5,42 @@ acknowledged write is still there after the last power cut. A *verification* tes
 (``nemesis/verification.py``). A *note* is a row of the record, from which the checkers learn what happened here.
 """
 
-from collections.abc import Mapping
-from typing import Any, cast
+from typing import cast
 
-import msgspec
-
-from harness.backends.contract import BackendError, BlackBoxBackend, HasDisks
-from harness.backends.output import FIRST_BYTES
-from harness.backends.startup import SetUp
+from harness.backends.contract import BlackBoxBackend
 from harness.checkers.blackbox import not_formed
 from harness.clients.finale import FINALE_IS_OVER
 from harness.consistency_levels import WEAK, level_of
 from harness.errors import UserError
 from harness.record.availability import READS
-from harness.record.rows import NOT_TESTED
-from harness.record.unstarted import NOTE as UNSTARTED
 from harness.runs.audit import Audit
 from harness.runs.early_end import have_diverged
 from harness.runs.forming import Forming
-from harness.runs.opened_files import planned_cluster
+from harness.runs.lifecycle import Lifecycle, validate_system
 from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack, successful_operations
 from harness.runs.run import Run
-from harness.runs.scheduling import check_targets, unavailable_kinds
 from harness.runs.start_order import ServiceHost, StartOrder
 from harness.runs.supervisor import Supervisor
 from harness.systems import declared
-from harness.systems.container import image_digests
 from harness.systems.error_handlers import may_swallow_errors
 from harness.systems.extras import with_extras
 from harness.systems.hooks import (
     has_hook,
     images_of,
-    roles_of,
     services_of,
     specifications_of,
-    trusted_names,
     undoing_actions,
 )
 from harness.systems.placement import service_of
-from harness.systems.requirements import check_server_version, check_workload_settings
-from harness.systems.resolve import is_bundled, system_of, system_used
-from harness.systems.trusted import trust_in, trusted_programs
+from harness.systems.requirements import check_workload_settings
+from harness.systems.resolve import is_bundled, system_used
+from harness.systems.trusted import trusted_programs
 from harness.workloads.catalogue import choose_workload, find_workload, with_options
 from harness.workloads.extras import has_watchers, lease_ms, side_loads_of
 from harness.workloads.specified.calls import recorded_name
 from harness.workloads.specified.scripted import mismatches
 from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Workload as WorkloadClass
-from nemesis.calls import SKIPPED_CALLS
 from nemesis.chained_scheduler import GRID_NS
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY
@@ -60,9 +48,7 @@ from nemesis.halted_nodes import NEEDS_RESTART
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, SECOND, Plan, PlanError, Workload
 from nemesis.port import UNPLANNED, Evidence
 from nemesis.storm.scheduler import StormScheduler
-from nemesis.suggest import did_you_mean
 
-CLIENTS_START_NS = 30 * SECOND
 LISTEN_NS = 10 * SECOND
 SILENCE_FACTOR = 2
 """A system that completes no operation for this multiple of its recovery time is considered dead.
@@ -96,7 +82,8 @@ class BlackBoxProcedure:
         self._run = run
         self._backend = cast(BlackBoxBackend, run.backend)
         self._system = self._backend.system
-        self._set_up = SetUp(self._system, self._backend, run.directory, run.plan.cluster.shared_localhost)
+        self._lifecycle = Lifecycle(run)
+        self._set_up = self._lifecycle.set_up
         self._start_order: StartOrder | None = None
         if images_of(self._system):
             self._start_order = StartOrder(run, cast(ServiceHost, run.backend), self._set_up)
@@ -128,65 +115,41 @@ class BlackBoxProcedure:
 
     @staticmethod
     def validate(plan: Plan) -> None:
-        system = system_of(plan)
-        image_digests(system_used(plan), system)
-        check_server_version(system)
-        if trusted_names(system):
-            trust_in(system, planned_cluster(plan, system))
-        for index, fault in enumerate(plan.faults):
-            name = str(fault.params.get("name", ""))
-            actions = system.actions
-            if fault.kind == "action" and name not in actions:
-                known = f"it has {', '.join(actions)}" if actions else "it declares none"
-                raise UserError(
-                    f"faults[{index}]: the system has no action {name!r}{did_you_mean(name, actions)}; {known}"
-                )
+        validate_system(plan)
 
     def should_record(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
-        """Pass exits during start-up to the code that waits for the nodes, and keep expected ones out of the record.
-
-        The note "background" says that a node's command has exited, but has left processes running.
-        """
+        """The exit of a job is expected, and one that the supervisor answers with a restart is no failed start."""
         if self._run.phase == "start" and kind in ("exit", "background"):
             if self._start_order and self._start_order.take_exit(names[0], evidence):
                 return False
             if kind == "exit" and self._run.supervisor and self._run.supervisor.retries_first_boot(names[0], evidence):
                 return True
-            self._set_up.record_exit(kind, names[0], evidence)
-        return kind != "background" or self._run.phase != "stop"  # at shutdown, a node's processes exit in any order
+        return self._lifecycle.should_record(kind, names, evidence)
 
     def start(self) -> None:
         """Start the nodes and clients. Only faults with ``while_forming`` see the events of the start-up."""
-        self._run.note(declared.NOTE, (), msgspec.to_builtins(declared.declared_by(self._system)))
-        plan = self._run.plan
-        check_targets(plan, self._system, self._backend.cluster)
-        if quorums := declared.quorums_of(self._system, self._backend.cluster):
-            self._run.note(declared.QUORUM_NOTE, (), {"quorums": quorums})
-        if self._system.agreement and roles_of(self._system):
-            self._run.note(declared.ROLES_NOTE, (), {node.name: node.role for node in self._backend.cluster.nodes})
-        if trusted := trusted_programs(self._system, self._backend.cluster):
-            self._run.note(declared.TRUSTED_NOTE, (), dict(trusted))
-        if plan.workload.patient and (trusted or any(service.restart for service in services_of(self._system))):
+        self._lifecycle.declare(declared.quorums_of(self._system, self._backend.cluster))
+        self._adopt_services()
+        self._start_nodes()
+        if self._run.abandoned:
+            return
+        self._lifecycle.nodes_are_ready()
+        self._start_clients()
+        self._lifecycle.end_first_boot()
+
+    def _adopt_services(self) -> None:
+        """Apply their restart policies and grace periods."""
+        trusted = trusted_programs(self._system, self._backend.cluster)
+        has_policy = any(service.restart for service in services_of(self._system))
+        if self._run.plan.workload.patient and (trusted or has_policy):
             self._run.supervisor = Supervisor(self._run, self._backend)
         for node in self._backend.cluster.nodes:
             if (grace_s := service_of(self._system, node).stop_grace_s) is not None:
                 self._run.scheduler.nodes.grace_ns[node.number] = round(grace_s * SECOND)
-        if missing := unavailable_kinds(plan, self._system, self._backend.unsupported_kinds()):
-            self._run.note(NOT_TESTED, (), missing)
-        self._start_nodes()
-        if self._run.abandoned:
-            return
-        self._set_up.before_load()
-        self._start_clients()
-        if plan.durable_first_boot and isinstance(self._backend, HasDisks):
-            self._backend.sync_disks()
 
     def _start_nodes(self) -> None:
         """Return when all are ready. The *probe* is the process that calls the system's ``setup`` and ``ready``."""
-        try:
-            self._backend.start()
-        except BackendError as error:
-            raise self._set_up.not_started(error) from error
+        self._lifecycle.start_backend()
         if self._start_order:
             self._start_order.start_the_rest()
         forming = Forming(self._run, self._backend, self._set_up)
@@ -215,12 +178,7 @@ class BlackBoxProcedure:
         workload = self._choose_workload(offered)
         self._check_script(workload)
         self._adopt_workload(workload, offered)
-        self._backend.start_clients(workload)
-        if not self._run.wait_until(self._backend.clients.has_reported, CLIENTS_START_NS):
-            raise BackendError(
-                f"the process that runs the clients did not start within {CLIENTS_START_NS / 1e9:g} s; "
-                "check that the system file loads quickly, and that the machine is not overloaded"
-            )
+        self._lifecycle.start_clients(workload)
 
     def _choose_workload(self, offered: set[str]) -> str:
         """Return the workload that the plan names, or else the first one that the ``offered`` client methods allow."""
@@ -331,14 +289,8 @@ class BlackBoxProcedure:
         limit_ns = FIRST_SUCCESS_NS + plan.timing.operation_timeout_ns + int(self._extra_recovery_s * SECOND)
         if plan.faults or plan.storm is not None or now_ns < min(limit_ns, plan.duration_ns):
             return False
-        has_succeeded = self._run.wait_until(lambda: bool(self._client_report().get("ok")), limit_ns - now_ns)
-        return not has_succeeded and bool(self._client_report().get("invoke"))
-
-    def _client_report(self) -> Mapping[str, Any]:
-        backend = self._backend
-        if isinstance(backend, ClientHost):
-            return backend.client_report()
-        return backend.client_totals() or {}
+        has_succeeded = self._run.wait_until(lambda: bool(self._lifecycle.client_report().get("ok")), limit_ns - now_ns)
+        return not has_succeeded and bool(self._lifecycle.client_report().get("invoke"))
 
     def converged(self) -> bool:
         """Convergence cannot be observed from outside, so the final reads query every node instead."""
@@ -402,24 +354,26 @@ class BlackBoxProcedure:
 
     def _await_consumers(self) -> None:
         """Wait until every consumer of a log or watch has reached the end, for as long as their backlog shrinks."""
-        run = self._run
+        run, report = self._run, self._lifecycle.client_report
         healthy = not run.scheduler.active() and not run.scheduler.verification.failed
-        if not healthy or "backlog" not in self._client_report() or run.plan.cluster.deployment == "maelstrom":
+        if not healthy or "backlog" not in report() or run.plan.cluster.deployment == "maelstrom":
             return
         for _ in range(FINAL_READS_FACTOR):
-            before = self._client_report()["backlog"]
-            done, starvation = run.wait_for_recovery(lambda: not self._client_report()["behind"], run.plan.settle_ns)
-            if done or self._client_report()["backlog"] >= before:
-                run.note("consumers", (), {"behind": self._client_report()["behind"]} | starvation)
+            before = report()["backlog"]
+            done, starvation = run.wait_for_recovery(lambda: not report()["behind"], run.plan.settle_ns)
+            if done or report()["backlog"] >= before:
+                run.note("consumers", (), {"behind": report()["behind"]} | starvation)
                 return
-        run.note("slow_consumers", (), {"behind": self._client_report()["behind"]})
+        run.note("slow_consumers", (), {"behind": report()["behind"]})
 
     def _await_finale(self) -> None:
         """Let the workload perform its finale. One that is cut short shows in the coverage of the checks."""
         run = self._run
         if self._has_finale and not run.scheduler.active() and not run.scheduler.verification.failed:
             self._backend.send_to_clients("finale")
-            run.wait_until(lambda: FINALE_IS_OVER in self._client_report(), FINALE_FACTOR * run.plan.settle_ns)
+            run.wait_until(
+                lambda: FINALE_IS_OVER in self._lifecycle.client_report(), FINALE_FACTOR * run.plan.settle_ns
+            )
 
     def read_back(self) -> None:
         run = self._run
@@ -451,19 +405,4 @@ class BlackBoxProcedure:
             self._audit.after_final_reads()
 
     def stop(self) -> None:
-        """After an interrupt the nodes get no time to shut down: closing the backend kills them."""
-        for process in self._set_up.silent_dependencies():
-            self._run.note(declared.SILENT_NOTE, (process,), {})
-        self._run.note("disks", self._run.names, self._set_up.disks())
-        if unstarted := self._client_report().get(UNSTARTED):
-            self._run.note(UNSTARTED, (), unstarted)
-        if skipped := self._client_report().get(SKIPPED_CALLS):
-            self._run.note(SKIPPED_CALLS, (), {"calls": skipped})
-        if unread := self._client_report().get("unread"):
-            self._run.note("unread", (), {"changes": unread})
-        if remarks := self._client_report().get("remarks"):
-            self._run.note("client_remarks", (), {"remarks": remarks})
-        if floods := self._set_up.nodes_with_truncated_logs():
-            self._run.note("flood", tuple(floods), {"first_bytes": FIRST_BYTES})
-        if not self._run.interrupted:
-            self._backend.stop_agents()
+        self._lifecycle.stop()

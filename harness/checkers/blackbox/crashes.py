@@ -38,7 +38,16 @@ from harness.checkers.blackbox.excused_exits import (
     unfinished_restart,
     was_cured_by_fault,
 )
-from harness.checkers.blackbox.facts import SIGNAL_NOTE, node_of, notes, restarts, shutdown_ns, tested_logs, trusted
+from harness.checkers.blackbox.facts import (
+    SIGNAL_NOTE,
+    node_of,
+    notes,
+    ready_ns,
+    restarts,
+    shutdown_ns,
+    tested_logs,
+    trusted,
+)
 from harness.checkers.blackbox.last_words import ROUNDING_NS, last_words
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
@@ -101,11 +110,12 @@ def check(case: Case) -> CheckResult:
 def _counts(case: Case, ended: Exit) -> bool:
     """Whether this exit must be checked.
 
-    Before the load, a node may give up because its peers are away. It is started again, and must then get ready.
+    Before it is ready, a node may give up because its peers are away. It is started again, and must then get ready.
     """
     if ended.node in trusted(case):
         return False
-    if ended.time_ns >= 0 and not case.notes(not_formed.NOTE):
+    was_ready = ended.time_ns >= 0 or _on_record_clock(case, ended.time_ns) > ready_ns(case)
+    if was_ready and not case.notes(not_formed.NOTE):
         return True
     return ended.code in CRASH_CODES and any(fault.while_forming for fault in case.plan.faults)
 

@@ -1,7 +1,8 @@
 """Look up the notes that the harness recorded during a run, for the black-box checkers.
 
-A *note* is a row of the fault log that belongs to no fault of the plan; ``harness/runs/black_box.py`` writes most of
-them. A run ends in this order: the *final heal* of all faults, the *final fault*, a restart, one or more rounds of
+A *note* is a row of the fault log that belongs to no fault of the plan; ``lifecycle.py`` and ``black_box.py`` in
+``harness/runs`` write most of them.
+A run ends in this order: the *final heal* of all faults, the *final fault*, a restart, one or more rounds of
 *final reads* at every node, a *verification* that every kind of operation works, more final reads, changes of old
 keys, and the shutdown.
 All times here are on the record's clock.
@@ -35,6 +36,8 @@ SIGNAL_NOTE = "fatal_signal"
 
 The evidence has the ``signal``, and what the program last ``said``.
 """
+READY_NOTE = "ready"
+"""The nodes have started. The load begins later, after the start of the clients or after a warm-up."""
 EXIT_CAUSE = "cause"
 """In the evidence of an exit: the kind of fault that had hit a dependency. The supervisor restarts such a process."""
 FIRST_BOOT = "first boot"
@@ -130,6 +133,11 @@ def final_rounds_ns(case: Case) -> list[int]:
 def final_reads_end_ns(case: Case) -> float:
     """When the final reads were over, if the history goes on with changes of old keys."""
     return min((row.time_ns for row in notes(case, rewrites.BEGIN)), default=math.inf)
+
+
+def ready_ns(case: Case) -> int:
+    """When the nodes had started. Older records show only the start of the load."""
+    return min((row.time_ns for row in notes(case, READY_NOTE)), default=case.started_ns)
 
 
 def shutdown_ns(case: Case, default: float) -> float:

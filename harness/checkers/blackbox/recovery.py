@@ -75,10 +75,10 @@ def check(case: Case) -> CheckResult:
         return CheckResult(
             NAME, Verdict.INCONCLUSIVE, "the record does not show when the faults were healed", about=ABOUT
         )
-    if not any(call.type == "ok" for call in case.calls) and not any(_exits(case)):
+    if not any(call.type == "ok" for call in case.calls) and not any(ended_nodes(case)):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, "no operation ever succeeded", about=ABOUT)
     unreadable = unreadable_answers(case)
-    if unreadable and not any(_exits(case)):
+    if unreadable and not any(ended_nodes(case)):
         text = f"an unreadable answer cannot be told from an outage: {unreadable[0]}"
         return CheckResult(NAME, Verdict.INCONCLUSIVE, text, about=ABOUT)
     bound_s = case.plan.settle_ns / 1e9
@@ -99,8 +99,8 @@ def check(case: Case) -> CheckResult:
     excused += excused_keys
     outages = [*stalls, *stuck, *_no_progress(case, bound_s), *lost, *unwritable, *_stalled_consumers(case, bound_s)]
     outages += excused_outages.unearned(case)
-    violations = list(_exits(case))
-    doubts = list(_starvation(case))
+    violations = list(ended_nodes(case))
+    doubts = list(starvation(case))
     first_outage_ns = min((outage.time_ns for outage in outages), default=0)
     cause = _caused_by_harness(case, first_outage_ns) if outages else None
     if cause:
@@ -125,18 +125,25 @@ def check(case: Case) -> CheckResult:
 
 def _caused_by_harness(case: Case, time_ns: int) -> Excuse | None:
     """The first outage decides, because nothing shows that the system has recovered from it before the later ones."""
-    if damaged := damaged_disks.damaged_majority(case, time_ns):
-        text = (
-            f"the system stopped serving after faults had damaged the files of {listed(damaged)}, "
-            "which it need not survive; damage fewer nodes, or add nodes with --nodes"
-        )
-        return Excuse("outage/damaged-majority", text)
+    if excuse := excuse_for_damage(case, time_ns):
+        return excuse
     if text := overload(case, time_ns):
         return Excuse("outage/overload", text)
     return None
 
 
-def _starvation(case: Case) -> Iterable[Excuse]:
+def excuse_for_damage(case: Case, time_ns: int) -> Excuse | None:
+    damaged = damaged_disks.damaged_majority(case, time_ns)
+    if not damaged:
+        return None
+    text = (
+        f"the system stopped serving after faults had damaged the files of {listed(damaged)}, "
+        "which it need not survive; damage fewer nodes, or add nodes with --nodes"
+    )
+    return Excuse("outage/damaged-majority", text)
+
+
+def starvation(case: Case) -> Iterable[Excuse]:
     for starved in (row.evidence[STARVED] for row in case.faults if STARVED in row.evidence):
         text = (
             f"the machine is overloaded: the system had not recovered after {seconds(starved['waited_ns'])}, but "
@@ -195,7 +202,7 @@ def _stalled_consumers(case: Case, bound_s: float) -> Iterable[Violation]:
             yield Violation("recovery/consumer-stalled", f"{text}; {behind[0]}", silent_since_ns)
 
 
-def _exits(case: Case) -> Iterable[Violation]:
+def ended_nodes(case: Case) -> Iterable[Violation]:
     """Each node's first exit after printing the system's ``bug_line``, or after the heal.
 
     A disk fault can excuse an exit. So can ``expected_errors``, which must match the bug line if there is one.

@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from harness.checkers.blackbox import recovery
 from harness.checkers.blackbox.facts import note
 from harness.checkers.blackbox.stalled_majority import stalls
 from harness.checkers.case import Case, conclude
@@ -24,6 +25,7 @@ from harness.checkers.consensus.agreement import no_match
 from harness.checkers.consensus.lives import ALIVE_NOTE, crash_times, is_alive, killed_children
 from harness.checkers.consensus.record import ConsensusRecord, Step, record_of
 from harness.checkers.recording import Recording, listed, seconds
+from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.consensus import CATCH_UP, PROGRESS
 from nemesis.faults import KINDS, Trait, fault_params, has_trait
@@ -223,4 +225,10 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
     if debts and not violations:
         why = "the agents were still working off a backlog when the run ended; lower max_rate, or raise recovery_s"
         return CheckResult(name, Verdict.INCONCLUSIVE, why, about=about)
+    if violations and (excuse := _caused_by_harness(case)):
+        return CheckResult(name, Verdict.INCONCLUSIVE, excuse.example, about=about, excused=(excuse,))
     return conclude(name, about, case, (), violations, summary, None, coverage)
+
+
+def _caused_by_harness(case: Case) -> Excuse | None:
+    return recovery.excuse_for_damage(case, case.ended_ns) or next(iter(recovery.starvation(case)), None)

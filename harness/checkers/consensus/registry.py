@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox import assertions, complete_record, crashes, log_agreement, user_checkers
+from harness.checkers.blackbox import assertions, complete_record, crashes, log_agreement, recovery, user_checkers
 from harness.checkers.case import Case, conclude
 from harness.checkers.consensus import agreement, liveness, validity, votes
 from harness.checkers.consensus.record import record_of
@@ -19,7 +19,8 @@ LOG_INVARIANTS = "invariants"
 def check_consensus(case: Case) -> list[CheckResult]:
     checkers = [
         (complete_record.NAME, complete_record.ABOUT, _check_record),
-        *entries((agreement, validity, votes, assertions, crashes)),
+        *entries((agreement, validity, votes, assertions)),
+        (crashes.NAME, crashes.ABOUT, _check_crashes),
         (PROGRESS, liveness.ABOUT_PROGRESS, liveness.check_progress),
         (CATCH_UP, liveness.ABOUT_CATCH_UP, liveness.check_catch_up),
     ]
@@ -29,6 +30,16 @@ def check_consensus(case: Case) -> list[CheckResult]:
     if invariants := guarded(LOG_INVARIANTS, log_agreement.ABOUT, log_agreement.check, case):
         results.append(replace(invariants, name=LOG_INVARIANTS))
     return [*results, *user_checkers.check_all(case, taken=[result.name for result in results])]
+
+
+def _check_crashes(case: Case) -> CheckResult:
+    """``crashes`` leaves some exits to ``recovery``, of which a ``Consensus`` needs only that rule."""
+    result = crashes.check(case)
+    if result.violations or case.healed_ns is None:
+        return result
+    if ended := list(recovery.ended_nodes(case)):
+        return conclude(crashes.NAME, crashes.ABOUT, case, (), ended, "", result.stats, result.coverage)
+    return result
 
 
 def _check_record(case: Case) -> CheckResult:

@@ -12,8 +12,7 @@ from typing import cast
 import msgspec
 import psutil
 
-from harness.backends.contract import BackendError, BlackBoxBackend
-from harness.backends.startup import SetUp
+from harness.backends.contract import BlackBoxBackend
 from harness.checkers.case import Case
 from harness.checkers.consensus.liveness import TCP_NOTE, Liveness
 from harness.checkers.consensus.lives import ALIVE_NOTE, FINISHED_NOTE
@@ -21,25 +20,23 @@ from harness.checkers.consensus.record import record_of
 from harness.clients.submissions import READY
 from harness.errors import UserError
 from harness.record.log_lines import Logs
-from harness.record.rows import NOT_TESTED, Operation, RecordedRun, RowWriter
+from harness.record.rows import Operation, RecordedRun, RowWriter
 from harness.runs.consensus.fault_model import fault_model
 from harness.runs.consensus.history import history_of
+from harness.runs.lifecycle import Lifecycle, validate_system
 from harness.runs.run import Run
-from harness.runs.scheduling import check_targets, unavailable_kinds
-from harness.systems import consensus, declared
+from harness.systems import consensus
 from harness.systems.consensus import CATCH_UP, PROGRESS, Consensus, Declaration, defines, load_hook
-from harness.systems.container import image_digests
 from harness.systems.hooks import client_nodes, client_roles
-from harness.systems.resolve import system_of, system_used
+from harness.systems.resolve import system_of
 from nemesis.chained_scheduler import GRID_NS
 from nemesis.children import ChildHost
+from nemesis.deadline import Deadline
 from nemesis.faults import KINDS
-from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.port import Evidence
 
-LOAD_START_NS = 30 * SECOND
 MAX_BUSY_NS = 3 * SECOND
 """How long the start of a role may keep its processes busy. One that polls never falls idle."""
 PAUSE_NS = 250 * MILLISECOND
@@ -60,7 +57,8 @@ class ConsensusProcedure:
         self._system = cast(Consensus, self._backend.system)
         self._cluster = self._backend.cluster
         self._model = fault_model(self._system, self._cluster)
-        self._set_up = SetUp(self._system, self._backend, run.directory)
+        self._lifecycle = Lifecycle(run)
+        self._set_up = self._lifecycle.set_up
         self._crash_stop = run.scheduler.nodes.crash_stop
         self._crash_stop.update(node.number for node in self._cluster.nodes if node.name not in self._model.restarting)
         self._gone: set[int] = set()
@@ -74,7 +72,7 @@ class ConsensusProcedure:
         system = system_of(plan)
         if not isinstance(system, Consensus):
             raise UserError("this plan was made for a Consensus, so it cannot run another kind of system")
-        image_digests(system_used(plan), system)
+        validate_system(plan)
         if plan.storm is not None or plan.calls or plan.final_power_cut or plan.heal != "all":
             raise UserError("the plan of a Consensus cannot have storm, calls, heal or final_power_cut; remove them")
         if not plan.workload.rate:
@@ -89,33 +87,33 @@ class ConsensusProcedure:
             self._run.note(FINISHED_NOTE, names, {})
             self._crash_stop.update(node.number for node in self._cluster.nodes if node.name in names)
             return False
-        if kind == "exit" and self._run.phase == "start":
-            self._set_up.record_exit(kind, names[0], evidence)
-        return kind != "background"
+        if kind == "background":  # a main() may return once it has started the agents
+            return False
+        return self._lifecycle.should_record(kind, names, evidence)
 
     # -- the start
 
     def start(self) -> None:
-        run, backend = self._run, self._backend
-        self._note_declarations()
-        check_targets(run.plan, self._system, self._cluster)
-        backend.start()
-        backend.start_clients(consensus.PLUGIN)
-        if not run.wait_until(backend.clients.has_reported, LOAD_START_NS):
-            raise BackendError("the process that submits values did not start; the machine may be overloaded")
+        run, lifecycle = self._run, self._lifecycle
+        self._note_declaration()
+        lifecycle.declare(self._model.serving_quorums())
+        lifecycle.start_backend()
+        lifecycle.start_clients(consensus.PLUGIN)
         *earlier, last = self._stages()
         for stage in earlier:
-            self._start_nodes(stage)
+            lifecycle.start_nodes(stage)
             self._let_start()
-        self._start_nodes(last)
+        lifecycle.start_nodes(last)
         # A program that makes its own values begins at once, and so must the faults.
         if load_hook(self._system) or defines(self._system, "setup") or defines(self._system, "ready"):
             self._let_start()
             self._prepare_load()
+        lifecycle.nodes_are_ready()
+        lifecycle.end_first_boot()
         if run.plan.workload.warms_up and load_hook(self._system) and not self._system.single_decree:
             self._warm_up()
 
-    def _note_declarations(self) -> None:
+    def _note_declaration(self) -> None:
         run, system = self._run, self._system
         copied = {name: getattr(system, name) for name in Declaration.__struct_fields__ if name in vars(Consensus)}
         declaration = Declaration(
@@ -129,10 +127,6 @@ class ConsensusProcedure:
             **copied,
         )
         run.note(consensus.NOTE, (), msgspec.to_builtins(declaration))
-        run.note(declared.NOTE, (), msgspec.to_builtins(declared.declared_by(system)))
-        run.note(declared.QUORUM_NOTE, (), {"quorums": self._model.serving_quorums()})
-        if missing := unavailable_kinds(run.plan, system, self._backend.unsupported_kinds()):
-            run.note(NOT_TESTED, (), missing)
 
     def _stages(self) -> list[list[int]]:
         """The roles that take values start last. If they are unknown, all start together, so that none is late."""
@@ -142,11 +136,6 @@ class ConsensusProcedure:
             return [[node.number for node in nodes]]
         stages = [(role,) for role in self._model.roles if role not in takers]
         return [[node.number for node in nodes if node.role in roles] for roles in (*stages, takers)]
-
-    def _start_nodes(self, numbers: list[int]) -> None:
-        for name, evidence in self._backend.restart(numbers).items():
-            if "error" in evidence:
-                raise self._set_up.not_started(BackendError(f"{name} did not start: {evidence['error']}"))
 
     def _let_start(self) -> None:
         """In real time, also wait a while for the programs to fall idle."""
@@ -160,7 +149,7 @@ class ConsensusProcedure:
 
     def _prepare_load(self) -> None:
         def state() -> str:
-            return str(cast(ClientHost, self._backend).client_report()["state"])
+            return str(self._lifecycle.client_report()["state"])
 
         self._backend.send_to_clients("prepare")
         timeout_s = self._system.start_timeout_s
@@ -213,17 +202,20 @@ class ConsensusProcedure:
         self._backend.send_to_clients("probe")
         if any(map(self._backend.listening, run.names)):
             run.note(TCP_NOTE, (), {})
+        deadline = Deadline(self._backend, run.plan.settle_ns)
         waited_ns = 0
         while waited_ns < MAX_RECOVERIES * run.plan.settle_ns + run.plan.duration_ns:
             pause_ns = min(max(FIRST_POLL_NS, waited_ns), run.plan.settle_ns // 4)
             run.sleep(pause_ns)
             waited_ns += pause_ns
-            if self._has_settled(waited_ns):
+            if self._has_settled(waited_ns, deadline):
                 break
+        if starvation := deadline.starvation():
+            run.note("settled", (), starvation)
         self._backend.send_to_clients("stop")
         run.sleep(PAUSE_NS)
 
-    def _has_settled(self, waited_ns: int) -> bool:
+    def _has_settled(self, waited_ns: int, deadline: Deadline) -> bool:
         run = self._run
         children = cast(ChildHost, self._backend).children
         alive = {view.name: [child.pid for child in children(view.id)] for view in self._backend.agents() if view.up}
@@ -237,6 +229,8 @@ class ConsensusProcedure:
         if record.values.conflicts:
             return True
         if not record.values.compared and waited_ns < run.plan.settle_ns:
+            return False
+        if debts and not run.is_deterministic and deadline.left_ns() > 0:  # other programs have held up the nodes
             return False
         now_ns = self._backend.now_ns()
         timed_out_ns = now_ns - run.plan.timing.operation_timeout_ns
@@ -262,8 +256,7 @@ class ConsensusProcedure:
         with self._run.watchdog.paused():
             writer.write(self._history())
         writer.close()
-        if not self._run.interrupted:
-            self._backend.stop_agents()
+        self._lifecycle.stop()
 
 
 def _is_busy(pid: int) -> bool:

@@ -19,10 +19,11 @@ from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun, RowWriter
 from harness.record.store import environment, write_environment, write_plan
 from harness.redaction.masking import Mask
-from harness.runs.black_box import CLIENTS_START_NS, BlackBoxProcedure
+from harness.runs.black_box import BlackBoxProcedure
 from harness.runs.crash_images.earlier_record import Record, write_past
 from harness.runs.crash_images.plans import Variant, reseeded_plan
 from harness.runs.crash_images.taking import Found, Image
+from harness.runs.lifecycle import CLIENTS_START_NS
 from harness.runs.opened_files import with_opened_files
 from harness.runs.run import Run, scrub
 from harness.systems.secret_values import collecting_given_secrets

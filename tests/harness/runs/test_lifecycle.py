@@ -1,0 +1,67 @@
+"""A ``System`` and a ``Consensus`` start and stop alike. Whatever only a ``System`` has is listed here, with the reason."""
+
+import ast
+import inspect
+
+import pytest
+
+from harness.checkers import registry
+from harness.checkers.consensus import registry as consensus_registry
+from harness.runs import black_box
+from harness.runs.consensus import procedure as consensus_procedure
+
+BELONG_TO_LIFECYCLE = {"stop_agents", "sync_disks", "before_load", "disks", "unavailable_kinds", "check_targets"}
+NOTES_OF_SYSTEM_ONLY = {
+    "not_formed.NOTE": "a Consensus cannot have while_forming",
+    "'workload'": "the note `consensus` takes its place",
+    "'nobody_served'": "a Consensus gets no answers, and `progress` reads its logs instead",
+    "VERIFY": "it needs clients",
+    "'consumers'": "it needs clients",
+    "'slow_consumers'": "it needs clients",
+    "'last_reads'": "it needs clients",
+}
+CHECKS_OF_SYSTEM_ONLY = {
+    "dependencies": "a Consensus cannot have `trusted`",
+    "set_up": "the trial finds a broken load, and `evidence` reports data that a power cut cannot reach",
+    "lost_writes": "it needs reads",
+    "consistency": "it needs reads",
+    "eventually": "it needs reads",
+    "failovers": "a Consensus cannot have `leader`",
+}
+
+
+def method_calls(module):
+    calls = (node for node in ast.walk(ast.parse(inspect.getsource(module))) if isinstance(node, ast.Call))
+    return [(ast.unparse(call.func), call.args) for call in calls]
+
+
+def lifecycle_steps(module):
+    called = (name.rpartition(".") for name, _ in method_calls(module))
+    return {method for owner, _, method in called if owner.endswith("lifecycle")}
+
+
+def notes(module):
+    return {ast.unparse(arguments[0]) for name, arguments in method_calls(module) if name.endswith("run.note")}
+
+
+@pytest.mark.parametrize("procedure", [black_box, consensus_procedure])
+def test_procedure_leaves_the_start_and_the_stop_to_the_lifecycle(procedure):
+    called = [name for name, _ in method_calls(procedure)]
+    assert not [name for name in called if name.rpartition(".")[2] in BELONG_TO_LIFECYCLE]
+    assert not [name for name in called if name.endswith(("backend.start", "backend.start_clients"))]
+    assert "validate_system" in called
+
+
+def test_both_procedures_take_the_same_steps():
+    starts_roles_in_turn = {"start_nodes"}
+    assert lifecycle_steps(black_box) == lifecycle_steps(consensus_procedure) - starts_roles_in_turn
+
+
+def test_each_note_that_a_consensus_lacks_has_a_reason():
+    assert notes(black_box) - notes(consensus_procedure) == set(NOTES_OF_SYSTEM_ONLY)
+
+
+def test_each_check_that_a_consensus_lacks_has_a_reason():
+    used = vars(consensus_registry).values()
+    lacking = [module for module in (*registry.BLACK_BOX, *registry.EVERY_SYSTEM) if module not in used]
+    assert {module.__name__.rpartition(".")[2] for module in lacking} == set(CHECKS_OF_SYSTEM_ONLY)
