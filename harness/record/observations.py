@@ -74,6 +74,8 @@ class Message(Observation):
     """The sending process; 0 if it is unknown."""
     queued_for_ns: int = 0
     """How long before this write to a pipe its thread was woken, as a Queue's feeder is by ``put``."""
+    thread: int = 0
+    """The sending thread; 0 if it is unknown."""
 
 
 class ServiceRequest(Observation):
@@ -96,6 +98,7 @@ class Receipt(Observation):
 
     message: int
     pid: int
+    thread: int = 0
 
 
 Operation = Literal["write", "sync", "truncate", "create", "remove", "rename", "read"]

@@ -77,6 +77,7 @@ class Observer:
         stream = _stream_of(sock)
         message = self._message(sock.target, stream.connection, data, stream.tail)
         message.pid = thread.process.pid if thread else 0
+        message.thread = thread.tid if thread else 0
         tail_bytes = max(self._log.finder.longest_bytes, CONTEXT_BYTES)
         stream.tail = (stream.tail + data[-tail_bytes:])[-tail_bytes:]
         stream.sent_bytes += len(data)
@@ -95,11 +96,12 @@ class Observer:
         """Returns the number to pass to the receiver's ``arrived``."""
         message = self._message(target, 0, data, b"")
         message.pid = thread.process.pid
+        message.thread = thread.tid
         return self._log.add(self._machine.name, message, thread)
 
     def read_datagram(self, thread: Thread, number: int) -> None:
         if self._receipts is not None:
-            self._log.add(self._machine.name, Receipt(number, thread.process.pid))
+            self._log.add(self._machine.name, Receipt(number, thread.process.pid, thread.tid))
 
     def add(self, observation: Observation, thread: Thread | None) -> None:
         self._log.add(self._machine.name, observation, thread)

@@ -65,7 +65,7 @@ class Receipts:
                 self._sent(thread, fd, thread.read(address, size), woken_ns)
             elif name in ("read", "recvfrom"):
                 for number in self._read(thread, fd, address, size):
-                    self._log.add(self._node, Receipt(number, thread.process.pid))
+                    self._log.add(self._node, Receipt(number, thread.process.pid, thread.tid))
 
     def _sent(self, thread: Thread, fd: int, data: bytes, woken_ns: int | None) -> None:
         with thread.process.borrowed(fd) as own_fd:
@@ -75,6 +75,7 @@ class Receipts:
             return
         content = data if len(data) <= MAX_CONTENT_BYTES else b""
         message = Message("", 0, len(data), self._log.preview(data, []), content=content, pid=thread.process.pid)
+        message.thread = thread.tid
         if woken_ns is not None and thread.tid != thread.process.pid:
             message.queued_for_ns = thread.machine.scheduler.now - woken_ns
         is_main_thread = thread.tid == thread.process.pid  # a feeder's stack says nothing
