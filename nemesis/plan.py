@@ -40,6 +40,8 @@ _OMITTED_IF_UNUSED = (
     "workload.audit",
     "workload.patient",
     "workload.paced",
+    "workload.keeps_rate",
+    "workload.offers_again",
     "workload.waits",
     "timing.adaptive",
     "steps",

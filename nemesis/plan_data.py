@@ -244,6 +244,13 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     It is set for you, as `audit` is.
     """
+    keeps_rate: bool = False
+    """With a ``Consensus``: the warm-up and the final probes keep to `rate`, and every phase to the file's `max_rate`.
+
+    It is set for you, as `audit` is.
+    """
+    offers_again: bool = False
+    """With a ``Consensus``: a refused value goes to the next node. It is set for you, except in a search."""
 
 
 class Network(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -3,6 +3,9 @@
 It records only what it has submitted. The learners' output shows later what became of each value. The harness sends
 these commands: ``prepare`` (call ``setup`` and ``ready``), ``start``, ``avoid NODE``, ``restarted NODE``, ``probe`` (go on
 with one value at a time), ``stop`` and ``finish``.
+
+An *offer* is one call that gives a value to a node. Each has an ``invoke`` row, and a second row if the call raised. Only
+``Refused`` says that the value was not taken. After any other error, even of the connection, it may have been.
 """
 
 import math
@@ -11,6 +14,7 @@ import queue
 import subprocess
 import threading
 import time
+from collections.abc import Sequence
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
@@ -21,14 +25,15 @@ import msgspec
 from harness.clients.caller import close, describe_exception
 from harness.clients.context import current_context, open_system
 from harness.clients.operator_hooks import Restarts
-from harness.record.rows import SUBMISSIONS, Operation, RowWriter
+from harness.clients.rate_limit import RateLimit
+from harness.record.rows import SUBMISSIONS, Operation, OperationType, RowWriter
 from harness.systems.awaiting import awaited
-from harness.systems.consensus import Consensus, load_hook
+from harness.systems.consensus import Consensus, load_hook, probe_interval_s
 from harness.systems.hooks import client_nodes
 from harness.systems.incarnation import submit_command
 from harness.systems.system import Cluster, Node, Refused
 from nemesis.draws import stream
-from nemesis.plan import Plan
+from nemesis.plan import SECOND, Plan, Workload
 from paxos_impl.ipc.seq_queue import SeqQueue
 
 FIRST_VALUE = 1_000_001
@@ -36,7 +41,6 @@ FIRST_VALUE = 1_000_001
 KEY = "1"
 """The key for a client's ``write``."""
 TICK_S = 0.1
-PROBE_S = 0.25
 MAX_THREADS = 1000
 READY = "ready"
 
@@ -44,15 +48,17 @@ READY = "ready"
 class Submitter:
     """Calls the system's hook. That may block, so each call that finds all threads busy starts another."""
 
-    def __init__(self, system: Consensus, cluster: Cluster, writer: RowWriter) -> None:
+    def __init__(self, system: Consensus, cluster: Cluster, writer: RowWriter, limit: RateLimit | None = None) -> None:
         self._system = system
         self._cluster = cluster
         self._writer = writer
         self._hook = load_hook(system)
         self._programs: dict[Node, subprocess.Popen[bytes]] = {}
-        self._waiting: queue.SimpleQueue[Operation] = queue.SimpleQueue()
+        self._waiting: queue.SimpleQueue[tuple[Operation, Sequence[Node]]] = queue.SimpleQueue()
         self._idle = threading.Semaphore(0)
         self._threads = 0
+        self._last_taker: Node | None = None
+        self.limit = limit or RateLimit()
         self.submitted = 0
 
     def start_programs(self) -> None:
@@ -67,7 +73,8 @@ class Submitter:
         os.set_blocking(program.stdin.fileno(), False)
         return program
 
-    def submit(self, node: Node) -> None:
+    def submit(self, node: Node, others: Sequence[Node] = ()) -> None:
+        """If the node refuses the value, it is offered to the ``others``."""
         value = str(FIRST_VALUE + self.submitted)
         self.submitted += 1
         row = Operation("invoke", time.monotonic_ns(), 0, self.submitted, "submit", "", value, node=node.number)
@@ -75,22 +82,39 @@ class Submitter:
         if self._programs:
             self._attempt(row)
             return
-        self._waiting.put(row)
+        self._waiting.put((row, others))
         if not self._idle.acquire(blocking=False) and self._threads < MAX_THREADS:
             self._threads += 1
             threading.Thread(target=self._serve, daemon=True).start()
 
     def _serve(self) -> None:
         while True:
-            self._attempt(self._waiting.get())
+            self._offer(*self._waiting.get())
             self._idle.release()
 
-    def _attempt(self, row: Operation) -> None:
+    def _offer(self, row: Operation, others: Sequence[Node]) -> None:
+        """Like a client that remembers the leader, it turns first to the node that last took a value."""
+        untried = list(others)
+        due_ns = row.time_ns
+        while self._attempt(row) == "fail" and untried:
+            due_ns += round(self.limit.wait_for_turn() * SECOND)  # that wait is no part of the system's latency
+            node = next((other for other in untried if other == self._last_taker), untried[0])
+            untried.remove(node)
+            row = msgspec.structs.replace(row, time_ns=time.monotonic_ns(), intended_ns=due_ns, node=node.number)
+            self._writer.write([row])
+
+    def _attempt(self, row: Operation) -> OperationType:
+        node = self._cluster.nodes[row.node]
         try:
-            self._send(row.value, self._cluster.nodes[row.node])
+            self._send(row.value, node)
         except (Exception, SystemExit) as error:
-            outcome = "fail" if isinstance(error, Refused) else "info"
+            outcome: OperationType = "fail" if isinstance(error, Refused) else "info"
             self._writer.write([msgspec.structs.replace(row, type=outcome, error=describe_exception(error))])
+            if node == self._last_taker:
+                self._last_taker = None
+            return outcome
+        self._last_taker = node
+        return "ok"
 
     def _send(self, value: str, node: Node) -> None:
         if self._hook == "submit":
@@ -135,6 +159,7 @@ class _Load:
         self._restarts = Restarts(system, cluster)
         self._draw = stream(f"{plan.seed}/load")
         self._turns = count(plan.seed)
+        self._probe_s = probe_interval_s(plan.workload)
         self._is_probing = False
         self.due_s = math.inf
         self.state = "starting"
@@ -176,19 +201,43 @@ class _Load:
     def submit_due(self) -> None:
         if time.monotonic() < self.due_s:
             return
-        burst = 1 if self._is_probing else self._workload.clients
+        burst = self._burst()
+        if burst and not self._submitter.limit.admits(burst):
+            self.due_s = self._submitter.limit.free_s
+            return
         for _ in range(burst):
-            if self._is_probing or not 0 < self._workload.operations <= self._submitter.submitted:
-                self._submitter.submit(self._nodes[next(self._turns) % len(self._nodes)])
-        mean_s = PROBE_S if self._is_probing else burst / self._workload.rate
+            self._submit_to_next_node()
+        mean_s = self._probe_s if self._is_probing else self._workload.clients / self._workload.rate
         self.due_s += mean_s * (0.5 + self._draw())
+
+    def _burst(self) -> int:
+        if self._is_probing:
+            return 1
+        if not self._workload.operations:
+            return self._workload.clients
+        remaining = max(0, self._workload.operations - self._submitter.submitted)
+        return min(self._workload.clients, remaining)
+
+    def _submit_to_next_node(self) -> None:
+        """A refused probe goes nowhere else, so that ``validity`` sees whether refusals are true."""
+        turn = next(self._turns) % len(self._nodes)
+        node, *others = self._nodes[turn:] + self._nodes[:turn]
+        offers_again = self._workload.offers_again and not self._is_probing
+        self._submitter.submit(node, others if offers_again else ())
+
+
+def _rate_limit(workload: Workload, system: Consensus) -> RateLimit:
+    """A higher rate in the plan is the user's own choice, and overrides ``max_rate``."""
+    if workload.keeps_rate and workload.rate <= system.max_rate:
+        return RateLimit(system.max_rate)
+    return RateLimit()
 
 
 def run_submissions(connection: SeqQueue, plan_text: bytes, cluster: Cluster, directory: str) -> None:
     """The main function of the load process. Its reports also tell the harness that it is alive."""
     plan, system, _ = open_system(plan_text)
     assert isinstance(system, Consensus)
-    submitter = Submitter(system, cluster, RowWriter(Path(directory, SUBMISSIONS)))
+    submitter = Submitter(system, cluster, RowWriter(Path(directory, SUBMISSIONS)), _rate_limit(plan.workload, system))
     load = _Load(plan, system, cluster, submitter)
     command = ""
     command_number = 0

@@ -157,6 +157,8 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
         base["workload"].pop("warms_up", None)
         base["workload"].pop("patient", None)
         base["workload"].pop("paced", None)
+        base["workload"].pop("keeps_rate", None)
+        base["workload"].pop("offers_again", None)
     elif _has_stall(written.get("faults")):  # on one processor, Go and tokio run nothing else during a stall
         base["virtual"]["processors"] = max(processor_counts(load(used)))
     if re.search(r"request \S+ to ", str(written.get("faults"))):

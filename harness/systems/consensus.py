@@ -3,11 +3,14 @@
 ``docs/reference/consensus.md`` is the manual.
 """
 
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 import msgspec
 
 from harness.systems.system import Cluster, Node, System
+
+if TYPE_CHECKING:
+    from nemesis.plan import Workload
 
 NOTE = "consensus"
 """The kind of the note under which ``Declaration`` is stored in a run's record."""
@@ -16,6 +19,7 @@ PATTERNS = ("learned", "promised", "accepted", "submitted", "received")
 CATCH_UP = "catch-up"
 PROGRESS = "progress"
 LOAD_HOOKS = ("submit", "submit_command", "connect", "connect_cluster")
+PROBE_S = 0.25
 
 
 class Consensus(System):
@@ -120,6 +124,11 @@ def load_hook(system: System) -> str:
     if not isinstance(system, Consensus):
         return ""
     return next((name for name in LOAD_HOOKS if defines(system, name)), "")
+
+
+def probe_interval_s(workload: "Workload") -> float:
+    """The mean time between two *probes*: the single values of the warm-up, and those after the faults."""
+    return max(PROBE_S, 1 / workload.rate) if workload.keeps_rate else PROBE_S
 
 
 def log_files_of(system: System) -> tuple[str, ...]:

@@ -27,15 +27,17 @@ from harness.checkers.consensus.record import ConsensusRecord, Step, record_of
 from harness.checkers.recording import Recording, listed, seconds
 from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
-from harness.systems.consensus import CATCH_UP, PROGRESS
+from harness.systems.consensus import CATCH_UP, PROGRESS, probe_interval_s
 from nemesis.faults import KINDS, Trait, fault_params, has_trait
-from nemesis.plan import SECOND
+from nemesis.plan import SECOND, Plan
 
 ABOUT_PROGRESS = "After the faults, and beside a dead minority, new values are learned."
 ABOUT_CATCH_UP = "After the faults, each living learner learns what the others have learned."
 TCP_NOTE = "listens_on_tcp"
 AFTER_LAST_MESSAGE_NS = 3 * SECOND
 """The agents get at least this time after the last message that a fault may have held up."""
+PROBES_FOR_EACH_NODE = 2
+"""However low the rate, a stall needs this many values in vain for each node that takes them."""
 QUEUE_LOCK = "a process that is killed while it holds the lock of a Queue blocks the others"
 
 
@@ -43,6 +45,15 @@ class Debt(NamedTuple):
     violation: Violation
     since_ns: int
     """When it last shrank, or else the end of the faults."""
+
+
+def probing_ns(plan: Plan, takers: int) -> int:
+    """How long the rate may hold back the values that show a stall: the pause after the last burst, and the probes."""
+    if not plan.workload.keeps_rate:
+        return 0
+    values = plan.workload.clients + PROBES_FOR_EACH_NODE * takers
+    longest_interval_s = 1.5 * probe_interval_s(plan.workload)
+    return int(values * longest_interval_s * SECOND)
 
 
 class Liveness:
@@ -55,9 +66,11 @@ class Liveness:
         self.late_requests = [request for request in self.record.requests if request.time_ns > self._healed_ns]
 
     def is_overdue(self, debt: Debt) -> bool:
-        seen_ns = self._case.notes(ALIVE_NOTE)[-1].time_ns - self._case.started_ns
-        settle_ns = self._case.plan.settle_ns
-        return seen_ns >= max(debt.since_ns + settle_ns, self._last_late_message_ns() + AFTER_LAST_MESSAGE_NS)
+        due_ns = debt.since_ns + self._case.plan.settle_ns
+        return self._seen_ns() >= max(due_ns, self._last_late_message_ns() + AFTER_LAST_MESSAGE_NS)
+
+    def _seen_ns(self) -> int:
+        return self._case.notes(ALIVE_NOTE)[-1].time_ns - self._case.started_ns
 
     def _last_late_message_ns(self) -> int:
         """Delays add up. TCP doubles its timeout at each loss, so it may stay silent for as long as the losses lasted."""
@@ -149,6 +162,17 @@ class Liveness:
     def _last_progress_ns(self) -> int:
         return max([self._healed_ns, *(request.learned_ns or 0 for request in self.record.requests)])
 
+    def _probed_since_ns(self) -> int:
+        """The recovery time counts from the first probe. It lasts until each node has had time to serve its probes."""
+        plan = self._case.plan
+        if not plan.workload.keeps_rate or not self.record.declared.has_load:
+            return 0
+        needed = PROBES_FOR_EACH_NODE * len(self.record.declared.takers)
+        if len(self.late_requests) < needed:
+            return self._seen_ns()
+        timed_out_ns = self.late_requests[needed - 1].time_ns + plan.timing.operation_timeout_ns
+        return max(self.late_requests[0].time_ns, timed_out_ns - plan.settle_ns)
+
     def has_progressed(self) -> bool:
         if self.record.declared.single_decree:
             return bool(self.record.decisions)
@@ -177,7 +201,8 @@ class Liveness:
         if any(killed_children(self._case, node) for node in self._alive):
             text += f"; an acceptor was killed, and {QUEUE_LOCK}"
         violation = self._run.violation(text, rule="progress/stalled", anomaly="No progress")
-        yield Debt(replace(violation, time_ns=self._case.started_ns + since_ns), since_ns)
+        violation = replace(violation, time_ns=self._case.started_ns + since_ns)
+        yield Debt(violation, max(since_ns, self._probed_since_ns()))
 
     def due_receipts(self) -> list[Step]:
         steps = self.record.steps("received")

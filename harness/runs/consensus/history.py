@@ -24,7 +24,8 @@ def history_of(requests: Iterable[Request], timeout_ns: int, started_ns: int, en
         sent_ns = started_ns + request.time_ns
         is_free = free_from and free_from[0][0] < sent_ns
         process = heapq.heappop(free_from)[1] if is_free else next(new_processes)
-        invocation = Operation("invoke", sent_ns, process, seq, "submit", "", request.value, sent_ns, request.node)
+        due_ns = max(started_ns, sent_ns - request.redirected_ns)
+        invocation = Operation("invoke", sent_ns, process, seq, "submit", "", request.value, due_ns, request.node)
         completion = _completion(replace(invocation, intended_ns=0), request, timeout_ns)
         if completion.type != "info":
             heapq.heappush(free_from, (completion.time_ns, process))

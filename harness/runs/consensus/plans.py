@@ -29,11 +29,12 @@ def with_consensus_defaults(plan: Plan, system: Consensus, clients: int | None, 
     if used.workload:
         raise UserError("--workload, --keys and --mix do not apply to a Consensus, whose load is a series of values")
     usual_rate = min(RATE, system.max_rate)
+    load = replace(plan.workload, warms_up=True, keeps_rate=True, offers_again=True)
     return replace(
         plan,
         system=replace(used, plugin=PLUGIN),
         cluster=replace(plan.cluster, roles=tuple(roles_of(system).items()), shared_localhost=system.shared_localhost),
-        workload=replace(plan.workload, clients=clients or 1, rate=usual_rate if rate is None else rate, warms_up=True),
+        workload=replace(load, clients=clients or 1, rate=usual_rate if rate is None else rate),
         virtual=replace(plan.virtual, typical_speeds=True, lazy_threads=True, lazy_leader=True),
         final_power_cut=False,
     )
@@ -65,7 +66,9 @@ def with_competing_load(plan: Plan, clients: int | None, rate: float | None) -> 
     takers = sum(roles_of(system)[role] for role in client_roles(system)) or plan.cluster.nodes
     usual_rate = min(choice(stream(f"{plan.seed}/rate"), SEARCH_RATES), system.max_rate)
     load = replace(plan.workload, clients=clients or max(2, takers), rate=usual_rate if rate is None else rate)
-    return replace(plan, workload=replace(load, warms_up=False), virtual=replace(plan.virtual, limits_bursts=True))
+    # Every node gets a value anyway, and `validity` can check a refusal only if the value goes nowhere else.
+    load = replace(load, warms_up=False, offers_again=False)
+    return replace(plan, workload=load, virtual=replace(plan.virtual, limits_bursts=True))
 
 
 def recovery_fields(base: Plan, number: int, duration_ns: int) -> dict[str, Any]:

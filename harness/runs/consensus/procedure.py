@@ -14,7 +14,7 @@ import psutil
 
 from harness.backends.contract import BlackBoxBackend
 from harness.checkers.case import Case
-from harness.checkers.consensus.liveness import TCP_NOTE, Liveness
+from harness.checkers.consensus.liveness import TCP_NOTE, Liveness, probing_ns
 from harness.checkers.consensus.lives import ALIVE_NOTE, FINISHED_NOTE
 from harness.checkers.consensus.record import record_of
 from harness.clients.submissions import READY
@@ -63,6 +63,7 @@ class ConsensusProcedure:
         self._crash_stop.update(node.number for node in self._cluster.nodes if node.name not in self._model.restarting)
         self._gone: set[int] = set()
         """The nodes that are down for good."""
+        self._probing_ns = probing_ns(run.plan, len(client_nodes(self._system, self._cluster)))
         self._polled_grid = 0
         self._logs: Logs | None = None
         self._next_totals_s = 0.0
@@ -163,7 +164,7 @@ class ConsensusProcedure:
     def _warm_up(self) -> None:
         """The first election would count as an outage. If nothing is learned, the checks will say so."""
         self._backend.send_to_clients("probe")
-        for _ in range(self._run.plan.settle_ns // FIRST_POLL_NS):
+        for _ in range((self._run.plan.settle_ns + self._probing_ns) // FIRST_POLL_NS):
             self._run.sleep(FIRST_POLL_NS)
             if record_of(self._case()).decisions:
                 break
@@ -204,7 +205,7 @@ class ConsensusProcedure:
             run.note(TCP_NOTE, (), {})
         deadline = Deadline(self._backend, run.plan.settle_ns)
         waited_ns = 0
-        while waited_ns < MAX_RECOVERIES * run.plan.settle_ns + run.plan.duration_ns:
+        while waited_ns < MAX_RECOVERIES * run.plan.settle_ns + run.plan.duration_ns + self._probing_ns:
             pause_ns = min(max(FIRST_POLL_NS, waited_ns), run.plan.settle_ns // 4)
             run.sleep(pause_ns)
             waited_ns += pause_ns
@@ -228,7 +229,7 @@ class ConsensusProcedure:
         record = liveness.record
         if record.values.conflicts:
             return True
-        if not record.values.compared and waited_ns < run.plan.settle_ns:
+        if not record.values.compared and waited_ns < run.plan.settle_ns + self._probing_ns:
             return False
         if debts and not run.is_deterministic and deadline.left_ns() > 0:  # other programs have held up the nodes
             return False
