@@ -21,6 +21,7 @@ from harness.backends.registry import find_backend
 from harness.errors import UserError
 from harness.failures.reproducing.backend_choice import deterministic_backend, named_backend
 from harness.failures.reproducing.causes import SHORT_PLAN, signature_of
+from harness.failures.reproducing.failing_steps import missed_by_failing_run
 from harness.failures.reproducing.passed_retests import note_retest
 from harness.failures.reproducing.pinning.start import on_one_build
 from harness.failures.reproducing.retest import MAX_IN_MEMORY_RUNS, MAX_RUNS, PlanRetest, Retest, RetestResult
@@ -82,7 +83,8 @@ def retest(
             max_runs = runs or (MAX_IN_MEMORY_RUNS if runner.in_memory else MAX_RUNS)
             keep = partial(_keep, runner, Path(store), listener)
             changes = subject.changes(changed, on_cluster=cluster is not None)
-            current = Retest(str(subject.path), _measured_on(runner.backend, plan), signatures, keep, changes)
+            missed = missed_by_failing_run(plan, subject.path)
+            current = Retest(str(subject.path), _measured_on(runner.backend, plan), signatures, keep, changes, missed)
             report = RetestReport(listener, current, runner.backend, max_runs, on_cluster=cluster is not None)
             with (
                 on_one_build(runner, plan, scratch),

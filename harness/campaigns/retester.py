@@ -10,6 +10,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.errors import HarnessFault, UserError
+from harness.failures.reproducing.failing_steps import missed_by_failing_run
 from harness.failures.reproducing.passed_retests import earlier_pass
 from harness.failures.reproducing.retest import MAX_IN_MEMORY_RUNS, MAX_RUNS, PlanRetest, Retest
 from harness.failures.reproducing.runner import Attempt, Runner
@@ -99,7 +100,8 @@ class Retester:
         if finding.state == FIXED:
             most = RUNS_OF_FIXED
         tactics = self.runner.tactics()
-        retest = Retest(str(path), plan, others, partial(_keep_for_shrinking, finding))
+        keep = partial(_keep_for_shrinking, finding)
+        retest = Retest(str(path), plan, others, keep, missed_before=missed_by_failing_run(plan, path))
 
         def progress(so_far: PlanRetest) -> None:
             self.progress(finding, so_far.variations, retest.expected_runs(most))

@@ -135,7 +135,7 @@ class RecordedRunner:
             first.time_ns,
             healed_ns=results.healed_ns or 0,
             operations=results.counts.get("by_type", {}).get("ok", 0),
-            begun=_begun(results, rows, trail),
+            begun=begun_faults(results, rows, trail),
             violations=violations,
             verdict=results.verdict,
             digest=str(results.environment.get("digest", "")),
@@ -201,7 +201,8 @@ def kinds_of_rules(rules: Iterable[str]) -> frozenset[str]:
     return frozenset(kinds)
 
 
-def _begun(results: Results, rows: Sequence[FaultEvent], trail: Trail | None) -> dict[int, Begun]:
+def begun_faults(results: Results, rows: Sequence[FaultEvent] = (), trail: Trail | None = None) -> dict[int, Begun]:
+    """The faults that began, by index. Their leaders come from ``rows``, and their anchors from ``trail``."""
     elections = [row for row in rows if row.kind == "leader" and row.targets]
     begun = {}
     for fault in (*results.faults, *results.verifications):

@@ -4,7 +4,7 @@ Only a run that reached the plan's sites, and whose checks were conclusive, coun
 """
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from math import ceil
 
 import msgspec
@@ -91,6 +91,7 @@ class Retest:
     """``keep`` stores a failed run and returns its directory. ``known``: other bugs, whose failures are skipped.
 
     ``changes`` compares the runs with the failing one; without it, the caller must know that the build has changed.
+    ``missed_before``: the indexes of the faults that the failing run did not reach. No variation has to reach them.
     """
 
     def __init__(
@@ -100,6 +101,7 @@ class Retest:
         known: Sequence[Signature],
         keep: Callable[[Plan, Attempt], str],
         changes: Changes | None = None,
+        missed_before: Collection[int] = (),
     ) -> None:
         self.result = PlanRetest(name, tested=changes.tested if changes else None)
         # A site that is gone is an error in a fault that the user wrote. A ``scenario`` marks the fault as generated,
@@ -108,6 +110,8 @@ class Retest:
         self._measured = plan.reproducer or Reproducer(symptoms=(), backend="")
         if self._measured.packs and not can_pack(plan, self._measured.backend):
             self._measured = replace(self._measured, packs=None)
+        # A measured failure rate holds only for variations that reach every fault.
+        self._optional = () if self._measured.variations else missed_before
         self._known = known
         self._keep = keep
         self._changes = changes
@@ -139,7 +143,8 @@ class Retest:
         if packed:
             size += f" in {sum(runs)} runs"
         if not measured.variations:
-            return f"{odds.UNMEASURED_REACHED} variations that reach the steps; the plan has no measured failure rate"
+            steps = "the steps that the failing run reached" if self._optional else "the steps"
+            return f"{odds.UNMEASURED_REACHED} variations that reach {steps}; the plan has no measured failure rate"
         rate = f"{measured.failed} of {count(measured.variations, 'variation')}"
         chance = odds.expected_chance(measured, runs)
         if chance <= HIGHEST_CHANCE:
@@ -225,7 +230,7 @@ class Retest:
             result.chance = chance_of_passing(self._measured, *self._passed)
 
     def _count_single(self, plan: Plan, attempt: Attempt) -> None:
-        missed = _not_reached(plan, attempt)
+        missed = _not_reached(plan, attempt, self._optional)
         self._note_missed(missed)
         if not missed:
             self.result.reached += 1
@@ -311,12 +316,14 @@ class Retest:
         return not result.reached and any(step in result.not_reached for step in steps)
 
 
-def _not_reached(plan: Plan, attempt: Attempt) -> list[str]:
+def _not_reached(plan: Plan, attempt: Attempt, optional: Collection[int] = ()) -> list[str]:
     """Why a run without a new failure says nothing about the bug; empty if it does."""
     if attempt.rule:
         return ["the end of the run, because of a known finding"]
     missed = []
     for index in missed_faults(plan, attempt):
+        if index in optional:
+            continue
         fault = plan.faults[index]
         event = event_of(fault.trigger)
         if index in attempt.begun or not event:
