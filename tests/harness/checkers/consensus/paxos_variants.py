@@ -55,6 +55,7 @@ class Model:
         self.voters = defaultdict(set)
         self.printed = defaultdict(list)
         self.crashes_ns = defaultdict(list)
+        self.proposed_ns = {}
         self.crash_share = self.rng.choice((0, 0.03, 0.2))
         self.rounds = dict.fromkeys(PROPOSERS, 0)
         if variant.first_ballot_skips_phase_1:
@@ -124,6 +125,7 @@ class Model:
             value = f"value of {ballot}"
             if votes and variant.mistake != "ignores votes":
                 _, value = votes[0] if variant.mistake == "takes the lowest vote" else votes[-1]
+            self.proposed_ns.setdefault(value, self.now_ns)
             self.broadcast(self.on_accept, instance, ballot, value)
 
     def on_accept(self, acceptor, instance, ballot, value):
@@ -146,9 +148,13 @@ class Model:
         learned = {(step.instance, step.value) for step in self.printed["learned"]}
         return len(learned) > len(dict(learned))
 
-    def broken_rules(self):
+    def broken_rules(self, idle_crashes_ns=(), knows_submissions=False):
+        """``idle_crashes_ns``: when all acceptors also restarted, while they were storing nothing."""
         promises, votes = self.printed["promised"], self.printed["accepted"]
-        doubts = Doubts(VIRTUAL_MARGIN_NS, self.crashes_ns)
+        crashes_ns = {acceptor: [*idle_crashes_ns, *self.crashes_ns[acceptor]] for acceptor in self.acceptors}
+        doubts = Doubts(VIRTUAL_MARGIN_NS, crashes_ns)
+        doubts.idle_crashes_ns = {acceptor: set(idle_crashes_ns) for acceptor in self.acceptors}
+        doubts.submitted_ns = self.proposed_ns if knows_submissions else {}
         votings = [
             Voting(self.acceptors, self.variant.vote_quorum, reading, doubts, promises, votes)
             for reading in readings({step.ballot for step in promises + votes})

@@ -8,6 +8,7 @@ from harness.checkers.consensus.record import record_of
 from harness.checkers.consensus.registry import check_consensus
 from harness.checkers.coverage import derive_verdict
 from harness.findings.symptoms import failures_in
+from harness.record.file_operations import FileOperation, write_file_operations
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent, RecordedRun
 from harness.record.store import write_rows
@@ -252,3 +253,56 @@ def test_request_ends_when_the_first_learner_prints_its_value(record):
     ends = [(row.type, row.value, row.time_ns) for row in history if row.type != "invoke"]
     assert ends == [("ok", "x", ns(1.25)), ("info", "late", ns(4)), ("info", "x", ns(8))]
     assert len(history) == 6
+
+
+def learn_on_one_vote(record):
+    record.declared |= VOTES
+    record.log(1, "submitting x")
+    record.log(2, "accepted 0 1 x")
+    record.log(3, "learned 0 x", NODES)
+
+
+@pytest.mark.parametrize(("crash_s", "expected"), [(0.5, "decision/no-quorum"), (1.5, Verdict.PASS)])
+def test_crash_can_hide_a_vote_only_once_its_value_exists(record, crash_s, expected):
+    learn_on_one_vote(record)
+    record.fault("kill", "n2", crash_s, crash_s + 0.001)
+    assert record.outcome("votes") == expected
+
+
+def test_crash_has_not_hidden_a_vote_that_is_printed_later(record):
+    learn_on_one_vote(record)
+    record.fault("kill", "n2", 2, 2.001)
+    record.log(4, "accepted 0 1 x", ("n2",), incarnation=2)
+    assert record.outcome("votes") == "decision/no-quorum"
+
+
+@pytest.mark.parametrize(
+    ("stored_s", "crash_s", "expected"),
+    [
+        (0.1, 0.5, "promise/no-quorum"),
+        (0.49, 0.5, Verdict.PASS),
+        (1.2, 1.5, Verdict.PASS),
+        (0.1, 2, Verdict.PASS),
+    ],
+    ids=["idle", "just stored", "stored and not yet printed", "another acceptor had the request"],
+)
+def test_crash_can_hide_a_promise_only_if_there_is_a_sign_of_it(record, stored_s, crash_s, expected):
+    record.declared |= VOTES
+    record.log(1, "promised 1", ("n1", "n3"))
+    record.log(2, "promised 2")
+    record.log(3, "accepted 0 2 x")
+    record.fault("kill", "n2", crash_s, crash_s + 0.001)
+    (record.directory / "trace").mkdir()
+    write_file_operations(record.directory, [FileOperation(ns(stored_s), "n2", "write", ("log",))])
+    assert record.outcome("votes") == expected
+
+
+def test_crash_has_not_hidden_a_promise_if_a_lower_one_follows(record):
+    record.declared |= VOTES
+    record.fault("kill", "n2", 0.5, 0.501)
+    record.log(1, "promised 1", ("n1", "n3"))
+    record.log(2, "promised 2")
+    record.log(3, "accepted 0 2 x")
+    assert record.outcome("votes") is Verdict.PASS
+    record.log(1, "promised 1", ("n2",), incarnation=2)
+    assert record.outcome("votes") == "promise/no-quorum"

@@ -6,7 +6,7 @@ from itertools import pairwise
 import pytest
 
 from harness.checkers.consensus.ballots import readings
-from harness.checkers.consensus.doubts import Doubts
+from harness.checkers.consensus.doubts import VIRTUAL_MARGIN_NS, Doubts
 from tests.harness.checkers.consensus.paxos_variants import Model, Variant
 
 
@@ -16,7 +16,7 @@ def test_correct_variants_raise_no_alarm(seeds):
     for seed in seeds:
         model = Model(Variant.correct(seed), seed)
         assert not model.learners_disagree(), seed
-        assert not model.broken_rules(), (seed, model.variant)
+        assert not model.broken_rules(knows_submissions=seed % 2), (seed, model.variant)
         decided += bool(model.printed["learned"])
     assert decided > len(seeds) / 5
 
@@ -39,6 +39,19 @@ def test_correct_variants_raise_no_alarm(seeds):
 def test_mistake_shows_while_the_learners_still_agree(mistake, rule):
     models = (Model(Variant(mistake=mistake), seed) for seed in range(500))
     assert any(rule in model.broken_rules() and not model.learners_disagree() for model in models)
+
+
+@pytest.mark.parametrize(
+    "mistake", ["small quorum", "counts a promise twice", "counts across ballots", "forgets votes"]
+)
+def test_earlier_restarts_excuse_nothing(mistake):
+    failing = 0
+    for seed in range(40):
+        model = Model(Variant(mistake=mistake, one_promise_for_all=bool(seed % 2)), seed)
+        rules = model.broken_rules()
+        failing += bool(rules)
+        assert model.broken_rules([-9 * VIRTUAL_MARGIN_NS, -2 * VIRTUAL_MARGIN_NS]) == rules, seed
+    assert failing
 
 
 def rises_in_some_reading(texts):
