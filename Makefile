@@ -66,10 +66,14 @@ set-up:
 lock: set-up ## update constraints.txt, which `make` installs from, to the newest package versions
 	@$(UV_COMPILE) $(UV_EVERY_PYTHON) --custom-compile-command 'make lock' --output-file constraints.txt
 
+# The environment may have a SYSTEM for another purpose, so there it counts only if it names a Python file.
+OWN_SYSTEM = $(or $(filter command line,$(origin SYSTEM)),$(findstring .py,$(value SYSTEM)))
+
 torture: set-up ## test the built-in Paxos, or yours with SYSTEM=my_paxos.py, and write reports (two minutes; option: SEED=N)
-ifeq ($(origin SYSTEM),command line)
+ifneq ($(OWN_SYSTEM),)
 	@exec $(BIN)/torture run --summary --system "$$SYSTEM" $(if $(SEED),--seed '$(SEED)') $(TORTURE_OPTIONS)
 else
+	@[ -z "$$SYSTEM" ] || printf 'note: SYSTEM=%s in the environment is ignored, because it names no Python file. To test it, write it after `make torture`.\n' "$$SYSTEM" >&2
 	@exec $(BIN)/python -m harness.make_torture $(if $(SEED),--seed '$(SEED)') \
 		-- $(TORTURE_ORDERS) -- $(TORTURE_RUN) -- $(TORTURE_ROLES) -- $(TORTURE_SIMULATE)
 endif
