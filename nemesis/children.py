@@ -3,8 +3,12 @@
 * ``child:any``: a random one.
 * ``child:3``: the third oldest of those that are running.
 * ``child:TEXT``: a random one whose name is TEXT, or else whose name or command line contains it.
+
+Python's ``multiprocessing`` may start two *helpers*: the resource tracker and the fork server. They are no part of the
+program, so a plan with ``spares_helpers`` does not count them as children.
 """
 
+import re
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol, runtime_checkable
 
@@ -15,6 +19,11 @@ ANY = "any"
 HIT = "children"
 """The evidence key that maps each node to the child that the fault has hit there."""
 _SHOWN_CHARACTERS = 80
+_HELPER_SCRIPT = re.compile(rb"\0-c\0[^\0]*from multiprocessing\.(resource_tracker|forkserver) import main;")
+"""The code that Python gives to a helper's interpreter, as it appears in /proc/PID/cmdline."""
+_FLAGS_FIELD = 6
+"""In /proc/PID/stat, counted from the field after the name."""
+_PF_FORKNOEXEC = 0x40
 
 
 class Child(NamedTuple):
@@ -23,16 +32,26 @@ class Child(NamedTuple):
     """As in /proc/PID/comm."""
     command: str
     """The command line, which a program may have replaced by a title such as "postgres: checkpointer"."""
+    is_helper: bool = False
 
     @classmethod
-    def from_proc(cls, pid: int, comm: bytes, cmdline: bytes) -> "Child":
-        command = cmdline.replace(b"\0", b" ")
-        return cls(pid, comm.decode(errors="replace").strip(), command.decode(errors="replace").strip())
+    def from_proc(cls, pid: int, comm: bytes, cmdline: bytes, stat: bytes = b"") -> "Child":
+        """The arguments are the contents of these files in /proc/PID."""
+        name = comm.decode(errors="replace").strip()
+        command = cmdline.replace(b"\0", b" ").decode(errors="replace").strip()
+        is_helper = bool(stat and _HELPER_SCRIPT.search(cmdline)) and _has_called_exec(stat)
+        return cls(pid, name, command, is_helper)
 
     @property
     def title(self) -> str:
         """What the child has in common with a process that replaces it."""
         return f"{self.name} ({self.command[:_SHOWN_CHARACTERS]})"
+
+
+def _has_called_exec(stat: bytes) -> bool:
+    """The fork server's children have its command line. The kernel marks them as having only been forked."""
+    _, _, after_name = stat.rpartition(b")")
+    return not int(after_name.split()[_FLAGS_FIELD]) & _PF_FORKNOEXEC
 
 
 @runtime_checkable

@@ -503,6 +503,8 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """With a specification: the clients make these calls and no others, instead of the load that `workload` describes."""
     spares_parents: bool = False
     """With `system`: a node is not restarted because a `kill` has hit its child. It is set if `kill` is excluded."""
+    spares_helpers: bool = False
+    """The resource tracker and the fork server of `multiprocessing` are no children. It is set for a `Consensus`."""
 
     @property
     def built_in(self) -> bool:

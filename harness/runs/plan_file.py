@@ -153,6 +153,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
         base["virtual"].pop("busy_waits", None)
         base.pop("leader_from_logs", None)
         base.pop("spares_parents", None)
+        base.pop("spares_helpers", None)
         base["workload"].pop("audit", None)
         base["workload"].pop("warms_up", None)
         base["workload"].pop("patient", None)

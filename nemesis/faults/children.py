@@ -23,6 +23,11 @@ def _host(nodes: Nodes) -> ChildHost:
     return nodes.backend
 
 
+def children_of(nodes: Nodes, node: int) -> list[Child]:
+    """The children that a fault may hit, oldest first."""
+    return [child for child in _host(nodes).children(node) if not (child.is_helper and nodes.spares_helpers)]
+
+
 def _release(active: Active, nodes: Nodes) -> Evidence:
     return nodes.backend.release_processes(active.index) if isinstance(nodes.backend, ChildHost) else {}
 
@@ -49,7 +54,7 @@ class OnChild(Steps):
         hit: Evidence = {}
         misses: dict[str, str] = {}
         for node, name in zip(active.targets, active.names, strict=True):
-            children = host.children(node)
+            children = children_of(nodes, node)
             candidates = matching(process, children)
             if not candidates:
                 misses[name] = _no_match(process, name, children)
@@ -85,7 +90,7 @@ class KillChild(OnChild):
             killed = active.evidence.get(HIT, {}).get(name)
             if node in nodes.crash_stop:
                 continue
-            if killed and _count(killed["title"], _host(nodes).children(node)) < killed["alike"]:
+            if killed and _count(killed["title"], children_of(nodes, node)) < killed["alike"]:
                 incomplete.append(node)
         if not incomplete:
             return {}

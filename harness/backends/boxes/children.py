@@ -42,7 +42,8 @@ class ChildFaults:
         for process in forked:
             with suppress(psutil.NoSuchProcess, FileNotFoundError, ProcessLookupError):  # it has exited meanwhile
                 folder = Path(f"/proc/{process.pid}")
-                child = Child.from_proc(process.pid, (folder / "comm").read_bytes(), (folder / "cmdline").read_bytes())
+                contents = ((folder / name).read_bytes() for name in ("comm", "cmdline", "stat"))
+                child = Child.from_proc(process.pid, *contents)
                 by_age.append((process.create_time(), child))
         return [child for _, child in sorted(by_age)]
 

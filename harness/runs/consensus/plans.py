@@ -37,6 +37,7 @@ def with_consensus_defaults(plan: Plan, system: Consensus, clients: int | None, 
         workload=replace(load, clients=clients or 1, rate=usual_rate if rate is None else rate),
         virtual=replace(plan.virtual, typical_speeds=True, lazy_threads=True, lazy_leader=True),
         final_power_cut=False,
+        spares_helpers=True,
     )
 
 

@@ -30,9 +30,9 @@ from harness.systems.consensus import CATCH_UP, PROGRESS, Consensus, Declaration
 from harness.systems.hooks import client_nodes, client_roles
 from harness.systems.resolve import system_of
 from nemesis.chained_scheduler import GRID_NS
-from nemesis.children import ChildHost
 from nemesis.deadline import Deadline
 from nemesis.faults import KINDS
+from nemesis.faults.children import children_of
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.port import Evidence
@@ -218,8 +218,8 @@ class ConsensusProcedure:
 
     def _has_settled(self, waited_ns: int, deadline: Deadline) -> bool:
         run = self._run
-        children = cast(ChildHost, self._backend).children
-        alive = {view.name: [child.pid for child in children(view.id)] for view in self._backend.agents() if view.up}
+        up = (view for view in self._backend.agents() if view.up)
+        alive = {view.name: [child.pid for child in children_of(run.scheduler.nodes, view.id)] for view in up}
         run.note(ALIVE_NOTE, (), dict(alive))
         if not alive:
             return True

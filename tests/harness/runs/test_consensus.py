@@ -2,6 +2,7 @@
 
 import re
 import shutil
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -123,3 +124,14 @@ def test_campaign_adds_up_the_compared_instances_and_states_its_fault_model():
     assert {"check/validity", "check/progress"} <= set(result.not_tried), "it submits nothing, and ends"
     assert "check/agreement" not in result.not_tried
     assert "Not checked:" in Path(result.report).read_text()
+
+
+@pytest.mark.usefixtures("queues")
+@pytest.mark.parametrize("method", ["forkserver", pytest.param("spawn", marks=pytest.mark.nightly)])
+def test_helpers_of_multiprocessing_are_no_agents(method):
+    edit("main.py", "    inboxes =", f"    __import__('multiprocessing').set_start_method({method!r})\n    inboxes =")
+    edit("main.py", "(*range(10), None)", "range(100)")
+    result = run(kill("all", process="child:1"), duration="1s")
+    assert result.verdict == "PASS", result.results.sentence
+    lines = Counter(re.findall(r"(L.) learned", (result.directory / "logs" / "n1.1.log").read_text()))
+    assert lines["L1"] < lines["L2"] == lines["L3"]

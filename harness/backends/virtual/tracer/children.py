@@ -18,7 +18,7 @@ def children_of(machine: Machine) -> list[Child]:
 
 def _describe(process: Process) -> Child:
     thread = process.threads[0]
-    return Child.from_proc(process.pid, thread.proc_file("comm"), thread.proc_file("cmdline"))
+    return Child.from_proc(process.pid, *map(thread.proc_file, ("comm", "cmdline", "stat")))
 
 
 def _threads(machine: Machine, params: Mapping[str, Parameter]) -> list[Thread]:
