@@ -9,6 +9,8 @@ import re
 import sys
 import time
 from collections import defaultdict
+from collections.abc import Iterable
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import Any
@@ -22,6 +24,7 @@ from harness.checkers.blackbox.runtime_errors import reason
 from harness.errors import UserError
 from harness.record import assertions
 from harness.record.log_lines import last_lines
+from harness.systems.consensus import log_files_of
 from harness.systems.hooks import CLIENT_IS_WRONG, SETUP, SETUP_IS_WRONG, default_nodes, images_of, other_sizes
 from harness.systems.member_checks import misspelt_hooks
 from harness.systems.system import System
@@ -59,14 +62,22 @@ _has_started: set[str] = set()
 class SetUp:
     """The state of a run's start-up, and the diagnosis if it failed."""
 
-    def __init__(self, system: System, world: BlackBoxBackend, directory: Path, shared_localhost: bool = False) -> None:
+    def __init__(
+        self,
+        system: System,
+        world: BlackBoxBackend,
+        directory: Path,
+        shared_localhost: bool = False,
+        is_strict: bool = False,
+    ) -> None:
+        """``is_strict`` applies to the search for data outside the disk; see ``stray_data.py``."""
         self._shared_localhost = shared_localhost
         self.system = system
         self.backend = world
         self.logs = directory / "logs"
         self.name = system.name or type(system).__name__
         self._next_report_s = time.monotonic() + REPORT_S
-        self._stray_data: dict[str, StrayData] = defaultdict(StrayData)
+        self._stray_data: dict[str, StrayData] = defaultdict(partial(StrayData, is_strict))
         self._listened: list[str] = []
         """The trusted programs whose nodes listened before the load."""
         self.ended: dict[str, Evidence] = {}
@@ -295,9 +306,9 @@ class SetUp:
         for node in self.backend.cluster.nodes:
             self._stray_data[node.name].before_load(self._files_outside_disk(node.name))
 
-    def before_final_restart(self) -> None:
-        for node in self.backend.cluster.nodes:
-            self._stray_data[node.name].before_restart(self._files_outside_disk(node.name))
+    def before_restart(self, nodes: Iterable[str]) -> None:
+        for node in nodes:
+            self._stray_data[node].before_restart(self._files_outside_disk(node))
 
     def _files_outside_disk(self, name: str) -> dict[str, Path]:
         return self.backend.files_outside_disk(name) if isinstance(self.backend, HasDisks) else {}
@@ -315,9 +326,10 @@ class SetUp:
                 continue
             data, others = self._stray_data[node.name].at_end(self._files_outside_disk(node.name))
             if not counts["writes"] and not trust:  # an application may keep all its data in its dependencies
-                data, others = data + others, []
                 if node.role not in images_of(self.system):
-                    data += written_elsewhere(self.backend.processes(node.name), node.folder)
+                    others += written_elsewhere(self.backend.processes(node.name), node.folder)
+                data += [file for file in others if not any(map(Path(file).match, log_files_of(self.system)))]
+                others = []
             data = [file for file in dict.fromkeys(data) if Path(file).parent.name != assertions.FOLDER]
             if trust and trust[node.name].trusted:  # it gets no disk faults, so its files may be anywhere
                 data, others = [], []

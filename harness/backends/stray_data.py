@@ -2,6 +2,9 @@
 
 Programs also write logs, generated configuration and unpacked libraries there, and those do not matter. What sets
 *data* apart is that it changes during the load, and that the node reads it again. The file's access time shows that.
+
+Servers write many such files, and a finding costs their run its verdict. So by default, the usual names of
+configuration, locks and logs are left out. The *strict* search goes only by what happens to a file.
 """
 
 import os
@@ -20,6 +23,8 @@ NEVER_DATA = re.compile(
     r"|[./](pid|lock|lck)$|\.(conf|config|cfg|cnf|properties|ini|ya?ml|toml|xml|env|sh|so|jar)$",
     re.IGNORECASE,
 )
+NOT_THE_PROGRAMS = re.compile(r"^/(run|dev|var/run)/|/(__pycache__|hsperfdata_[^/]*)/")
+"""The directories that a power cut empties, and those that the Python and Java runtimes write for themselves."""
 LOG_NAME = re.compile(r"/logs?/|\.(log|out|err)(\.[\d-]+)?$")
 TIME_OF_DAY = re.compile(rb"\d\d:\d\d:\d\d")
 
@@ -35,38 +40,43 @@ class StrayFiles(NamedTuple):
 class StrayData:
     """Watches one node. Each method takes its files outside the disk: path on the node -> path for the harness."""
 
-    def __init__(self) -> None:
+    def __init__(self, is_strict: bool = False) -> None:
+        self._is_strict = is_strict
+        self._ignored = NOT_THE_PROGRAMS if is_strict else NEVER_DATA
         self._before_load: dict[str, object] = {}
         self._accessed_ns: dict[str, int] = {}
 
     def before_load(self, files: Mapping[str, Path]) -> None:
-        for name, file, status in _candidates(files):
+        for name, file, status in _candidates(files, self._ignored):
             with suppress(OSError):
                 self._before_load[name] = _fingerprint(status, _head(file))
         self.before_restart(files)  # only now, because reading the files has changed their access times
 
     def before_restart(self, files: Mapping[str, Path]) -> None:
-        for name, _, status in _candidates(files):
+        for name, _, status in _candidates(files, self._ignored):
             self._accessed_ns.setdefault(name, status.st_atime_ns)
 
     def at_end(self, files: Mapping[str, Path]) -> StrayFiles:
         found = StrayFiles([], [])
-        for name, file, status in _candidates(files):
-            if name not in self._accessed_ns or not status.st_size:
+        for name, file, status in _candidates(files, self._ignored):
+            is_watched = self._is_strict or name in self._accessed_ns
+            if not is_watched or not status.st_size:
                 continue
             head = b""
             with suppress(OSError):  # it may belong to another user
                 head = _head(file)
-            if _fingerprint(status, head) == self._before_load.get(name) or _is_log(name, head):
+            if _fingerprint(status, head) == self._before_load.get(name):
                 continue
-            was_read = status.st_atime_ns != self._accessed_ns[name]
+            if not self._is_strict and _is_log(name, head):
+                continue
+            was_read = status.st_atime_ns != self._accessed_ns.get(name, status.st_atime_ns)
             (found.data if was_read else found.others).append(name)
         return found
 
 
-def _candidates(files: Mapping[str, Path]) -> Iterator[tuple[str, Path, os.stat_result]]:
+def _candidates(files: Mapping[str, Path], ignored: re.Pattern[str]) -> Iterator[tuple[str, Path, os.stat_result]]:
     for name, file in files.items():
-        if NEVER_DATA.search(name):
+        if ignored.search(name):
             continue
         try:
             status = file.lstat()

@@ -10,6 +10,7 @@ import msgspec
 
 from harness.campaigns.clock import CampaignClock
 from harness.campaigns.tasks import RunRow, Task
+from harness.checkers.not_tried import Untried, untried_by_both
 from harness.failures.reproducing.ongoing import OngoingRun
 from harness.findings.finding import Finding
 from harness.record.campaign_verdict import FINISHED, campaign_sentence, campaign_verdict
@@ -252,9 +253,7 @@ class CampaignState:
             self.first.setdefault(row.rule or row.undecided, FinishedTask(task, row.stored()))
 
     def _add_caveats(self, row: RunRow) -> None:
+        earlier = Untried(self.not_tried, self.excused)
+        self.not_tried = untried_by_both(earlier, Untried(row.not_tried, row.excused))
         self.excused = added_up([*self.excused, *row.excused])
         self.refused_calls.update(row.refused_calls)
-        if self.not_tried is None:
-            self.not_tried = row.not_tried
-        elif row.not_tried is not None:
-            self.not_tried = tuple(name for name in self.not_tried if name in row.not_tried)

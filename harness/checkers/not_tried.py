@@ -1,13 +1,17 @@
 """The kinds of fault that a run did not try, so that a PASS says what it does not cover.
 
 An entry is a kind, such as ``power``, or a variant, such as ``power/scattered``. If a kind was not tried, its variants
-are listed too. So what a campaign has not tried is the intersection of its runs' lists.
+are listed too. So what a campaign has not tried is the intersection of its runs' lists. The exception is a
+run that has shown data which no disk fault reaches, because the other runs' disk faults have then missed it too.
 The list of a plan with steps also has ``TIMED_RUNS``.
 """
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import NamedTuple
 
+from harness.checkers.blackbox.data_elsewhere import DISK_FAULTS
 from harness.plugins.registry import plugin_for
+from harness.record.excuses import DATA_ELSEWHERE, Excuse
 from nemesis.aim import is_failed_call
 from nemesis.faults import KINDS, Fault, fault_params, io_error, sync_error
 from nemesis.faults.kind import Kind
@@ -33,6 +37,28 @@ def not_tried(plan: Plan, effective: Iterable[Fault], unavailable: Collection[st
     possible = (name for kind in kinds for name in (kind.name, *_variants(kind)))
     untried = tuple(name for name in possible if name not in tried and name not in inapplicable)
     return (*untried, TIMED_RUNS) if plan.steps else untried
+
+
+class Untried(NamedTuple):
+    """What one or more runs have not tried."""
+
+    names: tuple[str, ...] | None
+    """None if that is unknown."""
+    excused: Sequence[Excuse]
+
+    def out_of_reach(self) -> set[str]:
+        if all(excuse.rule != DATA_ELSEWHERE for excuse in self.excused):
+            return set()
+        return {name for name in self.names or () if name.partition("/")[0] in DISK_FAULTS}
+
+
+def untried_by_both(first: Untried, second: Untried) -> tuple[str, ...] | None:
+    if first.names is None:
+        return second.names
+    if second.names is None:
+        return first.names
+    untried = (set(first.names) & set(second.names)) | first.out_of_reach() | second.out_of_reach()
+    return tuple(name for name in dict.fromkeys(first.names + second.names) if name in untried)
 
 
 def _names(fault: Fault) -> Iterator[str]:

@@ -12,7 +12,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.checkers import not_tested, refused_calls
-from harness.checkers.blackbox import dependencies, failovers
+from harness.checkers.blackbox import data_elsewhere, dependencies, failovers
 from harness.checkers.blackbox.facts import final_fault, note
 from harness.checkers.blackbox.logged_errors import warnings_of
 from harness.checkers.calls import Call
@@ -145,6 +145,8 @@ def _effective_faults(case: Case, faults: Sequence[FaultResult]) -> list[Fault]:
     effective = [case.plan.faults[fault.index] for fault in faults if fault.landed]
     if final := final_fault(case):
         effective.append(Fault(final.begin.kind))
+    if any(data_elsewhere.excuses(case, faults)):
+        return [fault for fault in effective if fault.kind not in data_elsewhere.DISK_FAULTS]
     return effective
 
 

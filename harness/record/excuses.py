@@ -25,6 +25,7 @@ class Rule(NamedTuple):
 
 
 BROKEN_DEPENDENCY = "outage/broken-dependency"
+DATA_ELSEWHERE = "fault/data-elsewhere"
 ROLE_WITHOUT_STEPS = "unchecked/role"
 UNCONFIRMED_IMAGE = "unconfirmed/crash-image"
 RULES = {
@@ -223,6 +224,12 @@ RULES = {
         is_routine=True,
     ),
     "unknown/action": Rule("an operator action that may or may not have taken effect", "it raised an exception"),
+    DATA_ELSEWHERE: Rule(
+        "a power cut or another disk fault that cannot reach a node's data. No disk fault then counts as tried",
+        "the node changes a file outside `node.folder` and reads it again, or writes only outside that folder. "
+        "The run of a `System` is also inconclusive",
+        is_warning=True,
+    ),
     "fault/no-effect": Rule(
         "a fault without effect",
         "other faults masked it, or the search generated it and another fault took effect",

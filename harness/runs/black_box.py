@@ -318,7 +318,7 @@ class BlackBoxProcedure:
         Without disks that can lose power, the nodes are killed instead. Do nothing if no client has made progress.
         """
         run, backend = self._run, self._backend
-        self._set_up.before_final_restart()
+        self._set_up.before_restart(run.names)
         if run.ends_early and self._system.agreement:
             with run.watchdog.paused():
                 self._has_diverged = have_diverged(run.directory, run.plan)

@@ -12,6 +12,7 @@ import msgspec
 from harness.backends.contract import BackendError, BlackBoxBackend, HasDisks
 from harness.backends.output import FIRST_BYTES
 from harness.backends.startup import SetUp
+from harness.checkers.blackbox.data_elsewhere import DISK_FAULTS
 from harness.checkers.blackbox.facts import READY_NOTE
 from harness.errors import UserError
 from harness.record.rows import NOT_TESTED
@@ -52,11 +53,18 @@ def validate_system(plan: Plan) -> None:
 class Lifecycle:
     """A procedure calls ``declare``, ``start_backend``, ``start_clients``, ``nodes_are_ready`` and ``stop``."""
 
-    def __init__(self, run: Run) -> None:
+    def __init__(self, run: Run, is_strict: bool = False) -> None:
+        """``is_strict`` applies to the search for data outside the disks; see ``backends/stray_data.py``."""
         self._run = run
         self._backend = cast(BlackBoxBackend, run.backend)
         self._system = self._backend.system
-        self.set_up = SetUp(self._system, self._backend, run.directory, run.plan.cluster.shared_localhost)
+        self.set_up = SetUp(self._system, self._backend, run.directory, run.plan.cluster.shared_localhost, is_strict)
+        run.on_fault_begin = self._watch_other_files
+
+    def _watch_other_files(self, kind: str, targets: tuple[str, ...]) -> None:
+        """What a node reads after this fault, and has not stored on its disk, is out of the fault's reach."""
+        if kind in DISK_FAULTS:
+            self.set_up.before_restart(name for name in targets if name in self._run.names)
 
     def should_record(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
         """Pass exits during the start to the code that waits for the nodes.

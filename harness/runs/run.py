@@ -260,6 +260,8 @@ class Run:
         """Set by the procedure if the load, or waiting for the system to settle, would be pointless."""
         self.supervisor: Supervisor | None = None
         """Set by the procedure."""
+        self.on_fault_begin: Callable[[str, tuple[str, ...]], None] = lambda kind, targets: None
+        """Set by the procedure. It is called when a planned fault has been injected."""
         self.errors: list[str] = []
         self.refusal: UserError | None = None
         """Why the system did not come up, or why the backend cannot run it."""
@@ -579,6 +581,8 @@ class Run:
         self._fault_rows.write([self.supervisor.observe(row) if self.supervisor else row])
         if edge != "note":
             self.watchdog.beat()
+        if edge == "begin" and row.is_planned:
+            self.on_fault_begin(kind, targets)
         if edge == "begin" and isinstance(self.backend, MeasuresCoverage):
             self.backend.fault_begins()
         if edge == "begin" and row.is_planned and self.plan.virtual.reseeds:

@@ -12,10 +12,10 @@ from msgspec.structs import replace
 from harness.abridging import abridged
 from harness.checkers.blackbox import not_formed, runtime_errors
 from harness.checkers.blackbox.crashes import LOOP_NOTE, last_output, requested_exits
+from harness.checkers.blackbox.data_elsewhere import DISK_FAULTS
 from harness.checkers.blackbox.excused_exits import CRASH_CODES
 from harness.checkers.blackbox.facts import SIGNAL_NOTE, note, restarts, shutdown_ns, tested_logs, trusted
 from harness.checkers.blackbox.last_words import last_words
-from harness.checkers.blackbox.set_up import DISK_FAULTS
 from harness.checkers.case import Case
 from harness.checkers.coverage import all_of
 from harness.checkers.recording import Exit, Recording, listed, seconds

@@ -8,6 +8,7 @@ change the verdict.
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
+from harness.checkers.blackbox.data_elsewhere import DISK_FAULTS, stray_files
 from harness.checkers.blackbox.facts import EXIT_CAUSE, declared, note, notes
 from harness.checkers.blackbox.refused_disks import refusals
 from harness.checkers.calls import Call
@@ -15,14 +16,12 @@ from harness.checkers.case import Case
 from harness.record.results import CheckResult, Coverage, Verdict
 from harness.record.rows import TIMED_OUT
 from nemesis.dates import CERTIFICATE_DATE, certificate_advice
-from nemesis.faults import KindsWhere, Trait
 
 NAME = "set-up"
 ABOUT = "Clients are served, and the program keeps its files in the folder that power cuts affect."
 MIN_FAILURES = 10
 """A function (such as read) that never succeeded counts as broken only if it was tried at least this often."""
 NO_ANSWER = "the client did not return in time"
-DISK_FAULTS = KindsWhere(lambda kind: kind.device == "disk" or kind.has(Trait.CUTS_POWER))
 
 
 def check(case: Case) -> CheckResult:
@@ -37,13 +36,9 @@ def check(case: Case) -> CheckResult:
         return CheckResult(
             NAME, Verdict.INCONCLUSIVE, text, violations=(), stats=stats | {"errors": errors}, about=ABOUT
         )
-    disks = note(case, "disks")
-    elsewhere = {name: disk["writes_elsewhere"] for name, disk in disks.items() if disk["writes_elsewhere"]}
+    elsewhere = stray_files(case)
     if elsewhere and any(row.kind in DISK_FAULTS and row.edge == "begin" for row in case.faults):
-        name, files = next(iter(elsewhere.items()))
-        where = f"writes to {files[0]} but not to node.folder"
-        if disks[name]["writes"]:
-            where = f"keeps data in {files[0]}, outside its simulated disk"
+        name, where = next(iter(elsewhere.items()))
         text = (
             f"{name} {where}, so power loss cannot affect it; point its data "
             "directory at node.folder, or in an image make that directory a volume"

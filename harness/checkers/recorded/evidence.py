@@ -17,6 +17,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
+from harness.checkers.blackbox import data_elsewhere
 from harness.checkers.blackbox.facts import trusted
 from harness.checkers.case import Case
 from harness.checkers.consensus.lives import FINISHED_NOTE
@@ -116,7 +117,7 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
     if case.calls:
         summary += f"; {operations} succeeded during faults (summed per fault)"
     coverage = Coverage(stats["landed"], len(faults), "faults")
-    excused = in_one_run(_excuses(faults))
+    excused = in_one_run([*_excuses(faults), *data_elsewhere.excuses(case, faults)])
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage, excused=excused)
 
 

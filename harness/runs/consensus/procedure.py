@@ -57,7 +57,7 @@ class ConsensusProcedure:
         self._system = cast(Consensus, self._backend.system)
         self._cluster = self._backend.cluster
         self._model = fault_model(self._system, self._cluster)
-        self._lifecycle = Lifecycle(run)
+        self._lifecycle = Lifecycle(run, is_strict=True)
         self._set_up = self._lifecycle.set_up
         self._crash_stop = run.scheduler.nodes.crash_stop
         self._crash_stop.update(node.number for node in self._cluster.nodes if node.name not in self._model.restarting)

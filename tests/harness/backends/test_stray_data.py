@@ -34,3 +34,25 @@ def test_data_changes_during_the_load_and_is_read_again(tmp_path, name, before, 
         os.utime(file, ns=(1, file.stat().st_mtime_ns))
     found = watcher.at_end(files)._asdict()
     assert {key: names for key, names in found.items() if names} == ({kind: [name]} if kind else {})
+
+
+@pytest.mark.parametrize(
+    ("name", "is_data"),
+    [
+        ("/tmp/votes.yaml", True),
+        ("/home/me/.cache/votes", True),
+        ("/var/log/acceptor.log", True),
+        ("/dev/shm/votes", False),
+        ("/tmp/paxos/__pycache__/acceptor.cpython-314.pyc", False),
+    ],
+)
+@pytest.mark.parametrize("is_read", [True, False])
+def test_strict_search_goes_by_what_the_node_reads_after_a_cut(tmp_path, name, is_data, is_read):
+    file = tmp_path / "file"
+    watcher = StrayData(is_strict=True)
+    watcher.before_load({})
+    file.write_text("12:00:00 promised 7\n")
+    watcher.before_restart({name: file})
+    if is_read:
+        os.utime(file, ns=(1, file.stat().st_mtime_ns))
+    assert watcher.at_end({name: file}).data == ([name] if is_data and is_read else [])

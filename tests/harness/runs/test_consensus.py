@@ -135,3 +135,18 @@ def test_helpers_of_multiprocessing_are_no_agents(method):
     assert result.verdict == "PASS", result.results.sentence
     lines = Counter(re.findall(r"(L.) learned", (result.directory / "logs" / "n1.1.log").read_text()))
     assert lines["L1"] < lines["L2"] == lines["L3"]
+
+
+@pytest.mark.usefixtures("queues")
+@pytest.mark.parametrize(("mode", "is_data"), [("a+", True), pytest.param("a", False, marks=pytest.mark.nightly)])
+def test_power_cut_is_not_tried_if_a_node_reads_its_state_from_tmp(mode, is_data):
+    edit("my_paxos.py", "    nodes = 1", "    nodes = 1\n    restarts = True")
+    opens = (
+        f"    state = open('/tmp/state.yaml', {mode!r}, 1)\n    state.seek(0)\n    state.readable() and state.read()\n"
+    )
+    edit("main.py", "    inboxes =", f"{opens}    open('own.log', 'ab', 0).write(b'up')\n    inboxes =")
+    edit("main.py", "        time.sleep(0.1)", "        time.sleep(0.1)\n        print(value, file=state)")
+    results = run(kill("all") | {"kind": "power"}).results
+    assert results.verdict == "PASS", results.sentence
+    assert ("power" in results.not_tried) == is_data
+    assert any("/tmp/state.yaml" in excuse.example for excuse in results.excused) == is_data

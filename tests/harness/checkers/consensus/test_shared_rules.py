@@ -2,8 +2,12 @@
 
 import pytest
 
+from harness.checkers.not_tried import Untried, untried_by_both
+from harness.checkers.verdict import assemble
+from harness.record.excuses import DATA_ELSEWHERE, Excuse
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
+from tests.guilty_twins import guilty_twin
 from tests.harness.checkers.consensus.test_checks import HEALED_S, Record, ns
 
 
@@ -62,3 +66,34 @@ def test_stall_is_excused_only_if_a_majority_has_lost_its_files(stalled, nodes, 
     for node in nodes:
         stalled.fault("wipe", node, 2, 3)
     assert stalled.outcome("progress") == outcome
+
+
+def after_power_cut(record, stray_node):
+    record.declared["kinds"] = ("kill", "power")
+    record.fault("power", "n1", 2, 3)
+    record.rows[0].evidence["n1"] = {"state": "gone"}
+    record.decide(HEALED_S + 1, 1, "y")
+    note(record, 16, "disks", **{stray_node: {"writes": 0, "syncs": 0, "writes_elsewhere": ["/tmp/votes"]}})
+    plan = record.case().plan
+    return assemble(record.directory, plan, world="virtual", interrupted=False, reproduce="", environment={})
+
+
+@pytest.mark.parametrize(("stray_node", "not_tried"), [("n1", ["power"]), ("n2", [])])
+def test_power_cut_that_misses_the_data_is_not_tried(record, stray_node, not_tried):
+    results = after_power_cut(record, stray_node)
+    assert results.verdict is Verdict.PASS, results.sentence
+    assert [name for name in results.not_tried if name == "power"] == not_tried
+    assert ["/tmp/votes" in excuse.example for excuse in results.excused] == [True] * len(not_tried)
+
+
+@guilty_twin("fault/data-elsewhere")
+def test_data_elsewhere_excuses_no_disagreement(record):
+    record.log(4, "learned 0 z", ("n1",), incarnation=2)
+    assert after_power_cut(record, "n1").verdict is Verdict.FAIL
+
+
+def test_one_run_with_data_elsewhere_voids_the_power_cuts_of_a_campaign():
+    missed = Untried(("pause", "power"), [Excuse(DATA_ELSEWHERE, "")])
+    other = Untried(("drop",), [])
+    assert untried_by_both(missed, other) == untried_by_both(other, missed) == ("power",)
+    assert untried_by_both(missed._replace(excused=[]), other) == ()
