@@ -138,6 +138,7 @@ def test_every_old_name_in_the_table_resolves() -> None:
         pytest.param("836d97cc", marks=pytest.mark.slow),
         pytest.param("e597d581", marks=pytest.mark.slow),
         "15cb03db",
+        "efa636d6",
     ],
 )
 def test_program_written_against_a_release_still_runs(release: str, tmp_path: Path) -> None:

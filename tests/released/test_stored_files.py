@@ -10,6 +10,13 @@ Each archive in ``stored/`` holds what these commands of that release wrote, wit
     torture shrink FAILURE --budget 30
     torture known known.toml FAILURE --note "ticket 12"
     torture bundle FAILURE --out bug.bundle.zip
+
+Since efa636d6 it also has a ``Consensus`` that prints its votes. In ``broken/``, its acceptors ignore their promises.
+
+    torture init --paxos my_paxos.py
+    torture run --system my_paxos.py --backend virtual --faults kill,pause --duration 4s --rate 5 --seed 1 --store passed
+    torture simulate --system broken/my_paxos.py --duration 5s --runs 4 --jobs 1 --fail-fast --shrink-for 0
+        --no-explain --store failed
 """
 
 import json
@@ -30,9 +37,15 @@ ARCHIVES = sorted(Path(__file__).with_name("stored").glob("*.tar.xz"))
 REAL_RUN = "store/latest"
 PAXOS_FAILURE = "paxos/campaign/latest/failure-election-no-pre-vote-0"
 OWN_FAILURE = "own/campaign/latest/failure-durability-lost-write-0"
+CONSENSUS_RUN = "passed/latest"
+CONSENSUS_FAILURE = "failed/campaign/latest/failure-promise-broken-0"
 LOST_WRITE = "durability/lost-write"
 
 needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason=why_no_virtual_time() or "")
+
+with_consensus = pytest.mark.parametrize(
+    "stored", [ARCHIVES[0].with_name("efa636d6.tar.xz")], ids=["efa636d6"], indirect=True
+)
 
 
 @pytest.fixture(params=ARCHIVES, ids=lambda archive: archive.name.partition(".")[0])
@@ -143,3 +156,17 @@ def test_campaign_continues_and_recognises_the_known_finding(torture):
     options = ("--runs", "1", "--jobs", "1", "--known", "known.toml", "--store", "own")
     campaign = torture("simulate", "--system", "my_store.py --no-sync", "--continue", "own/campaign/latest", *options)
     assert (campaign["verdict"], campaign["failures"]) == ("PASS", 1)
+
+
+@pytest.mark.slow
+@with_consensus
+@pytest.mark.parametrize("run", [CONSENSUS_RUN, CONSENSUS_FAILURE])
+def test_consensus_run_gets_the_same_verdicts_and_a_report(run, stored, read):
+    test_run_gets_the_same_verdicts_and_a_report(run, stored, read)
+
+
+@pytest.mark.slow
+@needs_virtual_time
+@with_consensus
+def test_consensus_plan_fails_in_the_same_way(torture):
+    assert torture("replay", f"{CONSENSUS_FAILURE}/plan.json")["results"][0]["rule"] == "promise/broken"
