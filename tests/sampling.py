@@ -2,6 +2,8 @@
 
 The other cases of a slow test become nightly. So that each is tried before some merge, the commit chooses which fifth
 runs; ``TEST_SAMPLE=N`` repeats a choice. Those of a quick test become slow. CI runs both tiers, so that sample is fixed.
+
+A slow test that has only one case runs in one of the five samples, and is nightly in the others.
 """
 
 import hashlib
@@ -35,11 +37,24 @@ def chosen_sample(root):
     return int(given)
 
 
+def _hashed(name):
+    return int(hashlib.sha256(name.encode()).hexdigest(), 16)
+
+
 def sample_of(names, sample):
     """All samples have the same size, and together they have every case. A hash spreads similar cases over them."""
-    ranked = sorted(names, key=lambda name: hashlib.sha256(name.encode()).digest())
+    ranked = sorted(names, key=_hashed)
     size = math.ceil(len(ranked) / SAMPLES)
     return {ranked[(sample * size + offset) % len(ranked)] for offset in range(size)}
+
+
+def cases_that_stay(names, next_tier, sample):
+    """The cases of one test that run as they are marked."""
+    if next_tier == "slow":
+        return sample_of(names, 0)
+    if len(names) == 1:
+        return {name for name in names if _hashed(name) % SAMPLES == sample}
+    return sample_of(names, sample)
 
 
 def pytest_configure(config):
@@ -66,8 +81,7 @@ def pytest_collection_modifyitems(config, items):
             next_tier = "nightly" if "slow" in marks else "slow"
             tables[item.function, next_tier].append(item)
     for (_, next_tier), cases in tables.items():
-        sample = config.stash[CHOSEN] if next_tier == "nightly" else 0
-        kept = sample_of([case.name for case in cases], sample)
+        kept = cases_that_stay([case.name for case in cases], next_tier, config.stash[CHOSEN])
         for case in cases:
             if case.name not in kept:
                 case.add_marker(next_tier)

@@ -3,7 +3,7 @@ import subprocess
 import pytest
 
 from harness.record.own_commit import git_environment
-from tests.sampling import SAMPLES, VARIABLE, chosen_sample, sample_of
+from tests.sampling import SAMPLES, VARIABLE, cases_that_stay, chosen_sample, sample_of
 
 
 def test_samples_have_equal_sizes_and_cover_every_case():
@@ -13,6 +13,19 @@ def test_samples_have_equal_sizes_and_cover_every_case():
         assert set().union(*samples) == set(names)
         (size,) = set(map(len, samples))
         assert size < count / SAMPLES + 1
+
+
+def test_slow_test_with_one_case_is_in_exactly_one_sample():
+    names = [f"test_{number}" for number in range(100)]
+    samples = [[name for name in names if cases_that_stay([name], "nightly", sample)] for sample in range(SAMPLES)]
+    assert sorted(name for sample in samples for name in sample) == sorted(names)
+    assert all(samples)
+
+
+def test_quick_sample_does_not_depend_on_the_commit():
+    for names in (["test"], [f"test[{number}]" for number in range(10)]):
+        (kept,) = {frozenset(cases_that_stay(names, "slow", sample)) for sample in range(SAMPLES)}
+        assert kept
 
 
 def test_commit_chooses_the_sample_unless_the_variable_does(tmp_path, monkeypatch):
