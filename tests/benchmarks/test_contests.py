@@ -2,9 +2,12 @@
 
 import random
 
+import pytest
+
 from benchmarks.contests import PAIRS, ratio_cells
 
 
+@pytest.mark.slow
 def test_interval_holds_the_true_ratio_in_95_percent_of_noisy_measurements():
     draw = random.Random(1)
     hits = 0

@@ -36,6 +36,7 @@ def one_vote_is_no_quorum():
     return Tally(lambda voters: len(voters) > 1).add(0, (1, 0), 1, ()) is None
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
 def test_only_the_mutant_that_a_check_notices_is_caught():
     trials = Trials([observe("check", one_vote_is_no_quorum, [TALLY])], budget_s=60)

@@ -20,6 +20,7 @@ def test_revisions_may_differ_in_limits_but_not_in_faults_or_timeouts():
             require_same_conditions(plan, changed)
 
 
+@pytest.mark.slow
 def test_plans_have_the_faults_that_earlier_releases_were_measured_with():
     faults = msgspec.json.encode([plan_of(seed).faults for seed in range(40)])
     assert sha256(faults).hexdigest().startswith("dc7b8716a8dacb31")

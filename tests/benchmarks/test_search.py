@@ -152,6 +152,7 @@ def test_ablation_replaces_only_names_that_exist(mechanism):
         assert [word for word in replaced if word not in source] == []
 
 
+@pytest.mark.slow
 def test_ablated_copy_is_what_a_process_imports(tmp_path, monkeypatch):
     monkeypatch.setattr("benchmarks.search.ablations.SOURCE", ["nemesis"])  # the other packages are not changed
     tree = copy_without(ROOT, ABLATIONS, tmp_path)

@@ -36,6 +36,7 @@ def plan_of(system: Any, **options: Any) -> Plan:
     return decode_plan(encode_plan(task_maker(system, normalized(options), Listener())(1).make_plan()))
 
 
+@pytest.mark.slow
 def test_importing_harness_loads_nothing_heavy_and_old_modules_keep_their_names(tmp_path: Path) -> None:
     program = """
 import sys, harness
@@ -56,6 +57,7 @@ def test_system_can_be_given_as_an_object_a_class_or_a_file(system: Any) -> None
     assert (type(system_of(plan)).__name__, plan.duration_ns) == ("MyStore", 20 * SECOND)
 
 
+@pytest.mark.slow
 def test_an_object_of_a_local_class_keeps_its_state_in_another_process(tmp_path: Path) -> None:
     class Local(System):
         settings = {"sync": ("on", "off")}  # noqa: RUF012

@@ -116,6 +116,7 @@ def failed_run(recorded_failure: Path, tmp_path: Path) -> Path:
 # Help and wrong usage.
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("command", COMMANDS)
 def test_every_command_has_help(call: Call, command: str) -> None:
     ended = call(command, "--help")
@@ -146,6 +147,7 @@ def test_every_option_has_a_help_text() -> None:
     assert silent == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("args", "told"),
     [
@@ -237,6 +239,7 @@ def test_errors_are_printed_as_json_with_the_json_option(
     }
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("text", "where"),
     [
@@ -307,6 +310,7 @@ def test_disk_error_is_reported_in_one_line(
     assert ("disk space" in ended.err) == (number == errno.ENOSPC)
 
 
+@pytest.mark.slow
 def test_campaign_prints_its_findings_even_if_the_disk_is_full(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_: object, **__: object) -> None:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
@@ -391,6 +395,7 @@ def test_planted_bug_from_a_users_file_works_in_every_command(
     assert broken.returncode == 1 and shrunk.json["sentence"][:40] in broken.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize(
     ("ends", "told"),
@@ -419,6 +424,7 @@ def test_run_that_cannot_finish_suggests_replay_instead_of_shrink(
         assert again.code == int(path != kept) and told in again.out
 
 
+@pytest.mark.slow
 def test_violation_is_reported_even_if_a_full_disk_truncates_the_record(
     call: Call, good: Path, failed_run: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
@@ -442,6 +448,7 @@ def test_nondeterministic_planted_bug_is_a_user_error(call: Call, tmp_path: Path
     assert "bugs.py:MINE is not deterministic" in ended.err
 
 
+@pytest.mark.slow
 def test_replay_runs_a_plan_file(call: Call, good: Path, bad: Path) -> None:
     ended = call("replay", good, "--tries", 2, "--json")
     told = ended.json
@@ -460,6 +467,7 @@ def test_replay_in_lockstep_gives_the_same_digest(call: Call, bad: Path) -> None
     assert here["results"] == there["results"]
 
 
+@pytest.mark.slow
 def test_replay_reports_whether_it_matches_the_recording(call: Call, failed_run: Path, good: Path) -> None:
     ended = call("replay", failed_run)
     assert ended.code == 0
@@ -483,6 +491,7 @@ def test_shrinking_a_passing_plan_exits_with_3(call: Call, good: Path) -> None:
     assert (ended.code, ended.json["exit_code"], ended.json["verdict"]) == (3, 3, "PASS")
 
 
+@pytest.mark.slow
 def test_check_and_report_work_on_a_stored_run(call: Call, failed_run: Path) -> None:
     ended = call("check", failed_run, "--json")
     assert (ended.code, ended.json["verdict"], ended.json["world"]) == (1, "FAIL", "simulated")
@@ -514,6 +523,7 @@ def test_check_refuses_options_that_do_not_apply(call: Call, failed_run: Path, t
     assert "--export" in ended.err
 
 
+@pytest.mark.slow
 def test_run_command_works_on_real_processes(call: Call, good: Path) -> None:
     ended = call("run", "--plan", good, "--json")
     told = ended.json
@@ -626,6 +636,7 @@ def test_repeated_ctrl_c_ends_a_campaign_immediately(tmp_path: Path) -> None:
     wait_for_end(workers)
 
 
+@pytest.mark.slow
 def test_matrix_warns_if_its_state_file_is_from_another_version(call: Call, tmp_path: Path) -> None:
     given = ["matrix", "--ids", "P01", "--strategy", "calm", "--budget", 1, "--trials", 1, "--jobs", 1]
     given += ["--state", "state.jsonl", "--json"]
@@ -809,6 +820,7 @@ def test_interrupted_matrix_compares_confirms_and_writes_nothing(
     assert "nothing is compared" in ended.err
 
 
+@pytest.mark.slow
 def test_interrupted_confirmation_exits_with_130_and_writes_no_page(
     call: Call, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -857,6 +869,7 @@ def test_help_imports_nothing_heavy(command: list[str]) -> None:
     assert (ended.returncode, without_progress(ended.stderr)) == (0, "")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("arguments", [["list", "mutants"], ["list", "mutants", "--json"]])
 def test_closed_output_pipe_is_neither_an_error_nor_a_violation(arguments: list[str]) -> None:
     reader, writer = os.pipe()
@@ -928,6 +941,7 @@ def test_no_color_variable_disables_colours(value: str, coloured: bool, tmp_path
     assert ("\x1b[" in told) == coloured
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arguments", "full", "code"),
@@ -951,6 +965,7 @@ def test_unwritable_output_never_exits_with_the_violation_code(
     assert full == "stderr" or "output could not be written: No space left on device" in ended.stderr
 
 
+@pytest.mark.slow
 def test_closed_standard_input_is_a_user_error() -> None:
     ended = subprocess.run(
         ["sh", "-c", 'exec "$@" <&-', "sh", *TORTURE, "check", "-"], capture_output=True, text=True, check=False
@@ -982,6 +997,7 @@ def test_history_can_be_read_from_a_pipe(call: Call, answer: int) -> None:
     assert "model register" in ended.out
 
 
+@pytest.mark.slow
 def test_matrix_reports_undetected_bugs(call: Call, tmp_path: Path) -> None:
     (tmp_path / "bugs.py").write_text(BUGS.replace("return True", "return super().is_quorum(*args, **options)"))
     ended = call("matrix", "--mutants", "bugs.py", "--strategy", "calm", "--budget", 1, "--trials", 1)
@@ -992,6 +1008,7 @@ def test_matrix_reports_undetected_bugs(call: Call, tmp_path: Path) -> None:
     assert "a minority is enough" in page and "survived 1 schedules; is_quorum was called in 1 of them" in page
 
 
+@pytest.mark.slow
 def test_matrix_reports_a_nondeterministic_bug(call: Call, tmp_path: Path) -> None:
     text = "import itertools\nSTEPS = itertools.count()\n" + BUGS
     (tmp_path / "bugs.py").write_text(text.replace("return True", "assert next(STEPS) < 40; return len(args[0]) > 1"))
@@ -1001,6 +1018,7 @@ def test_matrix_reports_a_nondeterministic_bug(call: Call, tmp_path: Path) -> No
     assert "? INCONCLUSIVE  0 of 1 bugs killed, 1 trial gave no repeatable result" in ended.out
 
 
+@pytest.mark.slow
 def test_users_file_that_hangs_on_import_is_a_user_error(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -189,6 +189,7 @@ def test_imports_are_found_at_any_depth_but_not_in_strings() -> None:
     assert [ast.unparse(node) for node in found] == ["import a", "from c import d"]
 
 
+@pytest.mark.slow
 def test_every_package_has_its_layer() -> None:
     assert {package_of(module) for module in imports()} <= set(LAYER_OF), "add the new package to LAYERS"
 
@@ -207,6 +208,7 @@ def test_no_module_is_imported_by_its_old_path() -> None:
     assert [edge for edge in edges() if edge[1] not in imports()] == []
 
 
+@pytest.mark.slow
 def test_every_module_is_used_by_the_product() -> None:
     """A module that only tests or benchmarks import is dead. If a release had it, it belongs in ``harness/_compat``."""
     product = {module: path for module, path in sources().items() if not module.startswith("harness._compat")}
@@ -286,6 +288,7 @@ def test_generic_code_does_not_import_the_built_in_paxos() -> None:
     assert found == [("harness.systems.paxos_server", "paxos_impl")], "only that system's client uses the public API"
 
 
+@pytest.mark.slow
 def test_importing_the_plugin_registry_imports_no_plugin() -> None:
     code = "import sys, harness.plugins.registry; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()

@@ -78,6 +78,7 @@ def test_violation_is_reported_as_a_test_failure(pytester: pytest.Pytester, runs
     assert runs.called == [{"faults": "kill", "duration": "2s", "system": system}]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("family", "owner"), [("xunit2", "testsuite"), ("legacy", "testcase")])
 def test_report_is_a_property_where_the_schema_allows_one(
     pytester: pytest.Pytester, runs: Runs, family: str, owner: str
@@ -96,6 +97,7 @@ def test_failure_message_leads_with_the_explanation(pytester: pytest.Pytester, r
     assert 'id="cause"' in (runs.broken / "report.html").read_text()
 
 
+@pytest.mark.slow
 def test_failing_plan_is_rerun_first_until_it_passes_several_times(pytester: pytest.Pytester, runs: Runs) -> None:
     run(pytester)
     runs.fail = False

@@ -32,6 +32,7 @@ def test_generated_plans_are_valid_after_encoding_and_scaling(plan: Plan, factor
     validate(scaled(plan, factor))
 
 
+@pytest.mark.slow
 @given(plans(base=Plan(cluster=Cluster(nodes=4), name="mine"), kinds=("kill",), most_faults=2, triggers=False))
 def test_settings_fixed_by_the_caller_are_kept(plan: Plan) -> None:
     assert plan.cluster.nodes == 4
@@ -63,6 +64,7 @@ def test_every_fault_kind_is_generated_with_times_and_triggers(kind: str) -> Non
     assert simplest(drawn.filter(lambda fault: fault.trigger is not None)).kind == kind
 
 
+@pytest.mark.slow
 def test_other_modules_do_not_import_hypothesis() -> None:
     code = "import sys, nemesis.scheduler, harness.paxos.strategies.portfolio; print('hypothesis' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout == "False\n"

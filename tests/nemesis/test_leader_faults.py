@@ -9,6 +9,7 @@ from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [100, pytest.param(5000, marks=pytest.mark.nightly)])
 @pytest.mark.parametrize("deployment", ["collapsed", "classic"])
 def test_each_leader_fault_is_alone_and_outlasts_an_election(deployment, seeds):

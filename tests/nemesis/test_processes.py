@@ -96,6 +96,7 @@ def test_heal_resumes_paused_processes(spawn: Spawn, faults: ProcessFaults) -> N
     assert faults.heal() == {}
 
 
+@pytest.mark.slow
 def test_stutter_pauses_repeatedly_and_leaves_the_process_running(spawn: Spawn, faults: ProcessFaults) -> None:
     victim = spawn(code=BUSY)
     faults.stutter(3, [victim], running=0.2, period_ns=20_000_000)
@@ -111,6 +112,7 @@ def test_stutter_pauses_repeatedly_and_leaves_the_process_running(spawn: Spawn, 
     assert faults.end_stutter(3) == {}
 
 
+@pytest.mark.slow
 def test_stutter_begins_only_when_every_victim_is_stopped(spawn: Spawn, faults: ProcessFaults) -> None:
     victims = [spawn(name) for name in ("r0", "r1")]
     faults.stutter(0, victims, running=0.5, period_ns=600 * 10**9)
@@ -118,6 +120,7 @@ def test_stutter_begins_only_when_every_victim_is_stopped(spawn: Spawn, faults: 
     assert [(one["stops"], one["seen_stopped"]) for one in faults.end_stutter(0).values()] == [(1, 1), (1, 1)]
 
 
+@pytest.mark.slow
 def test_prepared_helpers_are_used_and_the_others_end_with_the_heal(spawn: Spawn, faults: ProcessFaults) -> None:
     victim = spawn()
     earlier = set(psutil.Process().children())
@@ -128,6 +131,7 @@ def test_prepared_helpers_are_used_and_the_others_end_with_the_heal(spawn: Spawn
     assert [psutil.pid_exists(pid) for pid in helpers] == [False, False]
 
 
+@pytest.mark.slow
 def test_a_stutter_does_not_wake_a_paused_process(spawn: Spawn, faults: ProcessFaults) -> None:
     victim = spawn(code=BUSY)
     faults.stutter(0, [victim], running=0.5, period_ns=2_000_000)
@@ -158,6 +162,7 @@ def test_killed_stutter_helper_leaves_no_process_paused(spawn: Spawn, faults: Pr
     assert eventually(lambda: victim.state() != "stopped")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("held", [False, True])
 def test_harness_death_during_a_stutter_leaves_no_process_paused(spawn: Spawn, held: bool) -> None:
     victim = spawn()

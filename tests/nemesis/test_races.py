@@ -2,6 +2,8 @@
 
 from collections import Counter
 
+import pytest
+
 from nemesis.draws import stream
 from nemesis.faults.interleave import named_places
 from nemesis.plan import SECOND
@@ -32,6 +34,7 @@ def scene_with(*counts):
     return Scene(offer, KINDS, Cluster(3), knowledge, Dice(stream("test"), SECOND))
 
 
+@pytest.mark.slow
 def test_each_rare_meeting_line_is_swept_under_load_and_then_the_sweep_ends():
     scene = scene_with(LINES_KNOWN)
     swept = Counter()

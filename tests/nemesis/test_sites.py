@@ -42,6 +42,7 @@ def test_a_learned_log_site_is_a_valid_trigger_that_matches_its_line(line):
         assert watcher.log_lines(0, line.encode() + b"\n") == [site]
 
 
+@pytest.mark.slow
 @given(st.sampled_from(["create", "rename"]), st.lists(st.text("ab1./ -*@", min_size=1, max_size=12), min_size=2))
 def test_a_learned_file_site_matches_its_operation(operation, names):
     paths = tuple(names[: 1 + (operation == "rename")])
@@ -50,6 +51,7 @@ def test_a_learned_file_site_matches_its_operation(operation, names):
     assert watcher.file_operation(0, operation, *paths) == [site]
 
 
+@pytest.mark.slow
 @given(st.text("ab*", max_size=6), st.text("ab", max_size=8))
 def test_wildcards_match_like_the_shell(pattern, text):
     assert matches(pattern, text) == fnmatchcase(text, pattern)

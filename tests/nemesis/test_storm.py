@@ -253,6 +253,7 @@ def test_the_stored_plan_repeats_the_run(nodes: int, names_leader: bool) -> None
         assert second.rows == first.rows
 
 
+@pytest.mark.slow
 def test_plans_are_valid_for_a_system_with_a_slow_failover():
     for seed in range(2):
         validate(storm(Model(failover_ns=28 * SECOND), seed, ("partition", "clock_jump", "delay", "slow_sync")))
@@ -268,6 +269,7 @@ def test_plans_that_use_knowledge_from_earlier_runs_replay_without_it(campaign):
         assert again.rows == model.rows
 
 
+@pytest.mark.slow
 def test_campaign_uses_all_scenario_parts_and_fault_kinds_except_corrupt_and_wipe(campaign):
     faults = [fault for plan in campaign[2] for fault in plan.faults]
     assert {fault.kind for fault in faults if fault.name == "strike"} == set(OFFERED) - {"corrupt", "wipe"}
@@ -281,6 +283,7 @@ def test_rare_and_frequent_trigger_sites_get_about_equally_many_faults(campaign)
     assert strikes["file:rename new -> snap-*"] > strikes["file:sync log"] / 3  # it occurs 20 times less often
 
 
+@pytest.mark.slow
 def test_first_surge_has_no_strike_so_that_it_shows_the_periodic_work(campaign):
     first = next(fault for plan in campaign[2] for fault in plan.faults if "surge" in parts_of(fault))
     assert parts_of(first) == ["surge"]
@@ -326,6 +329,7 @@ def test_old_messages_reach_a_leader_after_its_successor_is_elected_and_while_it
     assert outlasted > 2
 
 
+@pytest.mark.slow
 def test_only_the_withholding_counts_as_the_strike_of_its_episode(campaign):
     strikes = [fault for plan in campaign[2] for fault in plan.faults if fault.name == "strike"]
     assert {fault.kind for fault in strikes if "withhold strike" in fault.scenario} == {"withhold"}
@@ -393,6 +397,7 @@ def test_replaced_leader_gets_its_old_replies_when_it_leads_again_without_a_quor
     assert comebacks > len(episodes) / 2 > 3
 
 
+@pytest.mark.slow
 def test_campaign_learns_the_election_log_line_and_uses_it_to_end_faults(campaign):
     assert any(fault.until == "log:won at" for plan in campaign[2][-4:] for fault in plan.faults)
 
@@ -402,6 +407,7 @@ def test_only_the_first_run_of_a_campaign_measures_the_failover(campaign):
     assert [plan.faults[0].scenario == "1: first failover" for plan in campaign[2][:4]] == [True, False, False, False]
 
 
+@pytest.mark.slow
 def test_every_episode_is_verified_before_the_next_begins(campaign):
     for model, plan in zip(*campaign[1:], strict=True):
         unverified = None
@@ -522,6 +528,7 @@ def test_some_runs_of_five_nodes_keep_two_removed_and_cut_them_off_with_the_lead
     assert together > 2
 
 
+@pytest.mark.slow
 def test_actions_also_start_during_other_stimuli(campaign):
     scenarios = {
         parts_of(plan.faults[row[2]])[0]
@@ -623,6 +630,7 @@ def test_stalls_at_source_lines_are_staggered_and_the_node_then_crashes():
         assert (crash.kind, crash.trigger) == ("kill", "agent @follower1 fault:strike")
 
 
+@pytest.mark.slow
 def test_follow_up_fault_spares_the_triggering_node_and_the_lagging_minority(campaign):
     checked = 0
     for model, plan in zip(*campaign[1:], strict=True):
@@ -777,6 +785,7 @@ def test_episodes_take_the_node_that_last_logged_its_election_for_the_leader():
     assert again.rows == model.rows
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("nodes", "most"), [(2, 1), (3, 1), (5, 2)])
 def test_generated_damage_stays_within_a_minority_also_in_a_replay(nodes, most):
     model = Model(nodes)

@@ -1,5 +1,7 @@
 """A young campaign's runs are short, and leave slow work until after the first pass."""
 
+import pytest
+
 from nemesis.plan import SECOND, Storm
 from nemesis.storm import tuning
 from nemesis.storm.fitting import fitted
@@ -47,6 +49,7 @@ def episodes_after(spent_calls, start_calls=0):
     return learned_by(Costly(start_calls), Memory(episodes=20), spent_calls).episodes
 
 
+@pytest.mark.slow
 def test_runs_grow_with_the_work_of_the_campaign():
     young = tuning.YOUNG_CAMPAIGN_CALLS
     assert episodes_after(0) <= 2 < episodes_after(young - 1) < 12 <= episodes_after(young)

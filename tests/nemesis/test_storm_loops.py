@@ -122,6 +122,7 @@ def actions_of_transfers(plan):
     return list(transfers.values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("works", [True, False])
 def test_state_transfer_asks_the_leader_to_compact_only_if_that_has_replaced_a_file(works):
     plan = storm(Compacting(works), 1, offered=(*CRASHES_AND_LOAD, "action"), seconds=20)
@@ -136,6 +137,7 @@ def test_node_that_needs_a_state_transfer_is_soon_a_new_member():
     assert any(actions.get("remove") == actions.get("add") == actions["away"] for actions in transfers)
 
 
+@pytest.mark.slow
 def test_missing_state_transfer_is_reported():
     memory = Memory()
     storm(Model(), 1, offered=CRASHES_AND_LOAD, seconds=40, known=memory)
@@ -182,6 +184,7 @@ def test_only_the_follower_that_has_installed_a_snapshot_is_then_left_to_campaig
     assert len({absent, hit["pause"], hit["kill"]}) == 3
 
 
+@pytest.mark.slow
 def test_node_that_survives_a_disk_error_restarts_in_the_same_episode():
     class Swallowing(Model):
         def disk_fault(self, index, kind, agents, *details):
@@ -314,6 +317,7 @@ def test_slow_removal_is_awaited_and_not_repeated_on_another_node():
     assert ["action remove" in scenario for scenario in first_episodes] == [True, False]
 
 
+@pytest.mark.slow
 @favouring("state transfer", "steady load")
 def test_steps_of_a_transfer_are_learned_although_it_begins_only_during_the_verification():
     class BackingOff(Installing):

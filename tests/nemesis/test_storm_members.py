@@ -1,5 +1,6 @@
 """Changes of the members must not keep the search from checking nodes, or from playing its tests in full."""
 
+import pytest
 from msgspec.structs import replace
 
 from nemesis.aliases import LEADER
@@ -41,6 +42,7 @@ def lost_removal(script):
     return script.opening(subject=LEADER)
 
 
+@pytest.mark.slow
 @favouring("lost removal", "split")
 def test_node_is_verified_again_after_a_failed_removal_although_it_cannot_be_added(monkeypatch):
     monkeypatch.setitem(STIMULI, lost_removal.name, lost_removal)
@@ -74,6 +76,7 @@ def test_node_that_was_really_removed_needs_no_repair():
     assert operator.next_repair({"n2": "remove"}) is None
 
 
+@pytest.mark.slow
 def test_no_disk_is_wiped_while_a_removal_leaves_none_to_spare():
     members_at_wipes = []
 

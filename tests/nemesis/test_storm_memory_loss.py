@@ -114,6 +114,7 @@ def test_follower_that_answers_before_it_syncs_becomes_the_only_witness_of_those
     assert lagging.begin_ns < crash.begin_ns == cut.begin_ns == lagging.end_ns
 
 
+@pytest.mark.slow
 def test_lone_node_that_answers_before_it_syncs_loses_power():
     model = Appending(careless=True)
     model.nodes = 1

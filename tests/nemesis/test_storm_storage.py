@@ -36,6 +36,7 @@ def search(model, kind="power", **offered):
     return model.run(StormScheduler(plan, model, model.record, offer))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("nodes", "reordered"), [(1, 1), (3, 1), (5, 2)])
 def test_writes_are_reordered_on_a_minority_and_the_stored_plan_repeats_that(nodes, reordered):
     first, second = GroupCommit(nodes), GroupCommit(nodes)
@@ -45,6 +46,7 @@ def test_writes_are_reordered_on_a_minority_and_the_stored_plan_repeats_that(nod
     assert second.rows == first.rows
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("promises", "modes"),
     [((), {"reordered", "scattered"}), (("ordered_appends",), {"reordered"}), (("ordered_writes",), set())],
@@ -54,6 +56,7 @@ def test_power_cuts_keep_the_promises_of_the_storage(promises, modes):
     assert {fault.params["unsynced"] for fault in plan.faults if fault.kind == "power"} == {"lost", "torn", *modes}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("corruptions", [("bit",), ("misdirected", "truncated")])
 def test_corruption_is_of_the_declared_kinds(corruptions):
     plan = search(Model(), "corrupt", corruptions=corruptions)

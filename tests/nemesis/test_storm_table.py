@@ -137,6 +137,7 @@ def filled():
     return fill(Program)
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize(("shape", "nodes", "names_leader"), [(1, 1, False), (2, 3, True), (5, 2, False)])
 def test_every_step_is_hit_by_every_fault_and_checked_and_the_plans_replay(shape, nodes, names_leader):
@@ -175,6 +176,7 @@ def test_step_that_only_follows_an_error_is_listed_without_a_route():
     assert {(entry.context.route, entry.state) for entry in uncovered} == {(ELSEWHERE, State.UNREACHED)}
 
 
+@pytest.mark.slow
 def test_stored_table_with_crashes_and_causes_keeps_its_cells_and_can_be_completed():
     memory = Memory(table=Table(ways=["kill", *WAYS]))
     after_kill = Context(START, causes=(Cell(APPEND, "kill"),))
@@ -198,6 +200,7 @@ def test_costly_action_does_not_take_most_of_a_campaign(monkeypatch):
     assert 0 < sum(one.cost for one in own) < sum(one.cost for one in records) / 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("feature", "kind"), [("disk errors", "io_error"), ("the action flush", "action")])
 def test_run_that_avoids_a_feature_leaves_its_cells_open(feature, kind, monkeypatch):
     _, memory = play(Program(), Memory(), 0, kinds=("kill", "action"))
@@ -240,6 +243,7 @@ def test_failed_cell_is_named_and_the_others_are_still_filled():
     assert CLAIM not in sentence_of(memory)
 
 
+@pytest.mark.slow
 def test_cell_that_ends_each_run_without_a_verdict_is_given_up():
     class Excused(Fragile):
         client_report = Program.client_report
@@ -325,6 +329,7 @@ def test_cell_passes_only_if_its_checks_and_its_run_do(checked_ns, has_passed, f
     assert table.sections[STEADY].rows[APPEND].ways["kill"] == expected
 
 
+@pytest.mark.slow
 def test_simultaneous_runs_begin_with_different_cells():
     _, memory = play(Program(), Memory(), 0, kinds=("kill", "action"))
     firsts = []
@@ -382,6 +387,7 @@ def test_each_step_of_a_transfer_fails():
     assert cells == [("state transfer", State.PASSED)] * len(INSTALLATION)
 
 
+@pytest.mark.slow
 def test_first_run_of_a_cluster_surveys_its_routes_although_only_crashes_are_allowed():
     plan, learned = play(Receiving(), Memory(), 0, kinds=("kill", "surge", "action"))
     visited = {section.context.route for section in learned.table.sections.values() if section.visits}
@@ -405,6 +411,7 @@ def test_cluster_gets_cells_and_elections_from_the_start():
     assert {"table", "election", "partition"} <= parts_and_kinds(lambda: Program(nodes=3), first_seed=0)
 
 
+@pytest.mark.slow
 def test_servers_around_one_database_get_no_elections_or_transfers():
     class Stack(Program):
         def take(self, scheduler, node, step):
@@ -416,6 +423,7 @@ def test_servers_around_one_database_get_no_elections_or_transfers():
     assert found.isdisjoint(("election", "leader churn", "state transfer"))
 
 
+@pytest.mark.slow
 def test_program_without_files_gets_no_disk_errors():
     class InMemory(Program):
         def take(self, scheduler, node, step):

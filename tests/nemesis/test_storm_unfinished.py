@@ -21,6 +21,7 @@ def with_large_values(scene, *kinds):
     return replace(scene, offer=offer, kinds=(*scene.kinds, *kinds))
 
 
+@pytest.mark.slow
 @favouring("needed disk fails", "restart")
 def test_stimulus_whose_disk_errors_hit_nothing_is_reported(monkeypatch):
     monkeypatch.setattr(KINDS["disk_full"].steps, "took_effect", lambda targets, evidence: False)

@@ -77,6 +77,7 @@ def test_plans_are_equal_in_another_process() -> None:
         assert there.stdout.strip() == here
 
 
+@pytest.mark.slow
 def test_settings_fixed_by_the_caller_are_kept() -> None:
     frame = Frame(
         Plan(name="mine"),
@@ -118,6 +119,7 @@ def test_extreme_sizes_strategy_reaches_sizes_that_others_do_not() -> None:
     assert 0 < len(full) < len(plans) / 4
 
 
+@pytest.mark.slow
 def test_portfolio_includes_every_weighted_strategy() -> None:
     names = {generated("portfolio", seed).strategy for seed in range(400)}
     assert names == {name for name, strategy in STRATEGIES.items() if strategy.weight > 0} | {
@@ -154,6 +156,7 @@ def test_client_timeouts_grow_on_a_slow_machine() -> None:
     assert slow.timing.operation_timeout_ns == slow.costs.slower * small.timing.operation_timeout_ns == 400_000_000
 
 
+@pytest.mark.slow
 def test_optional_features_are_combined_in_one_plan() -> None:
     plans = [generated("together", seed) for seed in range(200)]
     leased = [(plan, {fault.kind for fault in plan.faults}) for plan in plans if plan.cluster.reads == "lease"]
@@ -177,6 +180,7 @@ def test_fast_uniform_injects_every_kind_about_once_per_timeout() -> None:
     assert kinds == set(KINDS_AND_WEIGHTS)
 
 
+@pytest.mark.slow
 def test_swarm_omits_some_fault_kinds() -> None:
     kinds = [{fault.kind for fault in generated("swarm", seed).faults} for seed in SEEDS]
     assert sum(len(one) for one in kinds) / len(kinds) < len(KINDS_AND_WEIGHTS) / 2
@@ -329,6 +333,7 @@ def test_repeated_crash_strategy_hits_a_node_that_just_caught_up() -> None:
     assert again > len(SEEDS) / 2
 
 
+@pytest.mark.slow
 def test_random_quorums_strategy_picks_the_candidate_and_its_voters() -> None:
     plans = [generated("coup", seed) for seed in SEEDS]
     fully_healed = [plan for plan in plans if plan.heal != "majority"]  # other endings may be a jump of clocks too
@@ -372,6 +377,7 @@ def test_one_millisecond_duration_gives_a_valid_plan(name: str) -> None:
         assert generate(name, seed, Frame(duration_ns=MILLISECOND)).duration_ns == MILLISECOND
 
 
+@pytest.mark.slow
 def test_single_scenario_strategies_fit_a_short_duration() -> None:
     for name in SHORT:
         for nodes in (1, 2, 3):
@@ -469,6 +475,7 @@ def test_conflicting_values_strategy_sometimes_leaves_a_gap() -> None:
     assert 10 < len(gaps) < 40
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["usurp", "portfolio"])
 def test_some_plans_make_the_current_leader_run_for_election_again(name: str) -> None:
     plans = [generated(name, seed) for seed in range(200)]
@@ -557,6 +564,7 @@ def test_session_limit_is_at_least_the_number_of_clients(strategy: str) -> None:
     assert all(plan.limits.max_sessions >= plan.workload.clients for plan in plans)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("strategy", [name for name in STRATEGIES if name not in ("torture", "message-orders")])
 def test_catch_up_page_size_fits_at_least_four_values(strategy: str) -> None:
     """With one value a page, a learner that misses forty slots needs forty round trips, and clients give up
@@ -603,6 +611,7 @@ def test_some_plans_kill_a_candidate_permanently_after_its_prepare() -> None:
     assert {len(faults) for _, faults in told} == {2, 3}
 
 
+@pytest.mark.slow
 def test_client_count_is_reduced_so_that_requests_finish_before_their_timeout() -> None:
     """Eight clients that give up after 300 ms, with 20 ms a slot and one slot in flight: each gives up just before
     its turn, comes back as a new client, and nobody makes progress (seed 160011504)."""
@@ -613,6 +622,7 @@ def test_client_count_is_reduced_so_that_requests_finish_before_their_timeout() 
     assert "liveness/no-progress" in {one.rule for one in simulate(eight).violations}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("strategy", STRATEGIES)
 def test_largest_value_size_gives_a_valid_plan(strategy: str) -> None:
     for seed in range(4):

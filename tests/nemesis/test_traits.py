@@ -86,6 +86,7 @@ def test_list_of_fault_names_is_recognised(source: str) -> None:
     assert lines_with_lists(source) == [1]
 
 
+@pytest.mark.slow
 def test_only_code_that_chooses_faults_lists_their_names() -> None:
     found = {}
     for package in ("harness", "nemesis", "reports"):

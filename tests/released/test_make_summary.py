@@ -80,6 +80,7 @@ def test_exit_code_is_the_worse_of_run_and_simulate(codes: tuple[int, int], both
     assert worst_exit_code(codes) == both
 
 
+@pytest.mark.slow
 def test_it_still_runs_as_a_module(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "harness.commands.make_summary", "130", "130", "130"]
     ended = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)

@@ -1,5 +1,7 @@
 """The released backends were single objects. Their members are still found, although parts now hold them."""
 
+import pytest
+
 from harness.worlds.lockstep.world import LockstepWorld
 from harness.worlds.simulated.world import SimulatedWorld, simulate
 from nemesis.plan import MILLISECOND, Plan
@@ -7,6 +9,7 @@ from nemesis.plan import MILLISECOND, Plan
 PLAN = Plan(duration_ns=400 * MILLISECOND, settle_ns=400 * MILLISECOND)
 
 
+@pytest.mark.slow
 def test_simulator_has_its_old_members_and_calls_an_overridden_factory() -> None:
     made = []
 

@@ -57,6 +57,7 @@ def test_a_mixin_can_override_the_old_method(base):
     assert Mixed().run() == ["mixin", "base"]
 
 
+@pytest.mark.slow
 def test_a_subclass_of_the_released_simulator_can_override_a_fault():
     from harness.worlds.simulated.world import SimulatedWorld
     from nemesis.faults import Fault

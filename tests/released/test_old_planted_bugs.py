@@ -24,6 +24,7 @@ def run(name, seed):
     return Simulation(plan_for("portfolio", seed, mutants), parts=plant(mutants), stop_at_first=True).run()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("id_", ["P38", "P14", "E17", "L29", "N02", "R07"])
 @pytest.mark.sampled
 def test_planted_bug_in_the_old_api_gives_the_same_run_as_in_the_new_api(id_):

@@ -129,6 +129,7 @@ def test_every_old_name_in_the_table_resolves() -> None:
             assert set(names) <= set(star_imported)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "release",
     [

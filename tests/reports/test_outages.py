@@ -44,6 +44,7 @@ def test_due_operations_match_the_rate_although_many_never_started(model):
     assert metrics["operations_due"] == pytest.approx(2 * RATE, rel=0.06)
 
 
+@pytest.mark.slow
 def test_page_and_gate_have_the_figures_of_the_results(model):
     metrics = model.results.metrics
     expected = (metrics["operations_due"], metrics["operations_served"], metrics["outage_ns"])

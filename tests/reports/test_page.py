@@ -96,6 +96,7 @@ def test_an_agreement_violation_names_slot_learners_values_and_rules(make_run: M
         assert words in text
 
 
+@pytest.mark.slow
 def test_a_linearizability_violation_shows_operations_and_reasons(make_run: MakeRun) -> None:
     text = Outline(_page(make_run("linearizability", operations=200))).text
     assert "client 901" in text and str(1000 << 32 | 901) not in text
@@ -103,6 +104,7 @@ def test_a_linearizability_violation_shows_operations_and_reasons(make_run: Make
         assert words in text
 
 
+@pytest.mark.slow
 def test_faults_without_effect_or_recovery_are_marked(make_run: MakeRun) -> None:
     model = load(make_run("inconclusive", operations=400))
     first, *others = model.faults
@@ -113,6 +115,7 @@ def test_faults_without_effect_or_recovery_are_marked(make_run: MakeRun) -> None
     assert "4 of 5 planned faults took effect" in text
 
 
+@pytest.mark.slow
 def test_page_lists_coverage_gaps(make_run: MakeRun) -> None:
     text = Outline(_page(make_run("pass", operations=200))).text
     assert "kill never hit p1, a0, a1, a2, l0 or l1" in text
@@ -139,6 +142,7 @@ def test_page_includes_the_plot_library_licence() -> None:
     assert asset("uPlot.iife.min.js").startswith("/*! https://github.com/leeoniya/uPlot (v1.6.32) */")
 
 
+@pytest.mark.slow
 def test_untrusted_values_are_escaped(make_run: MakeRun) -> None:
     html = _page(make_run("hostile", operations=200))
     plain = Outline(_page(make_run("linearizability", operations=200)))
@@ -213,6 +217,7 @@ def test_unwritable_report_becomes_a_warning(make_run: MakeRun) -> None:
     assert (run / "report.html").is_file()
 
 
+@pytest.mark.slow
 def test_coverage_lists_checks_as_the_released_tuples(make_run: MakeRun) -> None:
     model = load(make_run("pass"))
     listed = [(name, verdict) for name, verdict, _summary, _about in coverage(model).checks]

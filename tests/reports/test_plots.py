@@ -72,6 +72,7 @@ def test_plot_renders_for_an_error_of_the_harness(make_run: MakeRun) -> None:
     assert picture is not None and picture.startswith(SIGNATURE)
 
 
+@pytest.mark.slow
 def test_plots_render_for_an_empty_run(tmp_path: Path) -> None:
     written, warnings = draw_all(load(tmp_path))
     assert warnings == [] and len(written) == 3
@@ -84,6 +85,7 @@ def blank_timelines(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setitem(PICTURES, name, lambda _: SIGNATURE)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("blank_timelines")
 def test_pictures_are_drawn_unless_the_environment_turns_them_off(
     make_run: MakeRun, monkeypatch: pytest.MonkeyPatch
@@ -128,6 +130,7 @@ def test_only_the_first_lane_of_a_fault_kind_is_labelled() -> None:
     assert _lane_names(["kill", "partition", "partition", "drop"]) == ["kill", "partition", "", "drop"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("low", "high", "labels"),
     [

@@ -81,6 +81,7 @@ def by_window(points, share, model, windows):
     return [np.quantile(latencies, share) if latencies else math.nan for latencies in grouped]
 
 
+@pytest.mark.slow
 def test_every_due_operation_is_a_point_of_the_timeline(panels, points, everything):
     _, scatter, *_ = panels(plots.timeline_png)
     drawn = {line.get_label(): line for line in scatter.lines if len(line.get_xdata())}
@@ -91,6 +92,7 @@ def test_every_due_operation_is_a_point_of_the_timeline(panels, points, everythi
     assert sum(due_s < 2.5 for due_s, _ in everything) == pytest.approx(2.5 * RATE, rel=0.05)
 
 
+@pytest.mark.slow
 def test_throughput_adds_up_to_the_successes(panels, model, history):
     _, _, throughput, _ = panels(plots.timeline_png)
     rates, edges_s, _ = throughput.patches[0].get_data()
@@ -98,6 +100,7 @@ def test_throughput_adds_up_to_the_successes(panels, model, history):
     assert rates * model.window_ns / 1e9 == pytest.approx(np.histogram(ends_s, edges_s)[0])
 
 
+@pytest.mark.slow
 def test_latency_picture_has_the_percentiles_of_all_due_operations(panels, model, points, everything):
     _, over_time, distribution = panels(plots.latency_png)
     for line, share in zip(over_time.lines, (0.5, 0.95, 0.99), strict=True):
@@ -110,6 +113,7 @@ def test_latency_picture_has_the_percentiles_of_all_due_operations(panels, model
     assert f"p90  {span(percentile(everything, 0.9) * 1e6)}" in [text.get_text() for text in distribution.texts]
 
 
+@pytest.mark.slow
 def test_no_colour_of_the_availability_picture_has_two_meanings(panels):
     meanings = defaultdict(set)
     for legend in filter(None, (panel.get_legend() for panel in panels(plots.availability_png))):

@@ -49,6 +49,7 @@ def _runs(rng: np.random.Generator, slower: float) -> tuple[list[float], list[fl
     return base.tolist(), head.tolist()
 
 
+@pytest.mark.slow
 def test_twenty_percent_slowdown_is_detected_without_false_alarms() -> None:
     rng = np.random.Generator(np.random.PCG64(1))
     seen = sum(paired_ratio(*_runs(rng, 1.2), floor=0.05, resamples=500).worse for _ in range(100))

@@ -29,6 +29,7 @@ def test_small_run_is_shown_without_sampling(make_run: MakeRun) -> None:
     assert len(chosen.rows) == chosen.total == 300 and chosen.complete
 
 
+@pytest.mark.slow
 def test_sampling_keeps_all_slow_and_failed_operations(make_run: MakeRun, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(timeline, "MAX_ORDINARY_POINTS", 50)
     model = load(make_run("pass", operations=2_000))
@@ -40,6 +41,7 @@ def test_sampling_keeps_all_slow_and_failed_operations(make_run: MakeRun, monkey
     assert np.all(np.diff(chosen.rows) > 0)
 
 
+@pytest.mark.slow
 def test_page_notes_when_slow_or_failed_operations_are_sampled(
     make_run: MakeRun, monkeypatch: pytest.MonkeyPatch
 ) -> None:

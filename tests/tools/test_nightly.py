@@ -83,6 +83,7 @@ def test_parts_that_do_not_fit_come_first_in_the_next_night(monkeypatch):
     assert call("ghi") == (True, PARTS)
 
 
+@pytest.mark.slow
 def test_postponed_part_is_reported_with_its_first_date_until_it_has_run(monkeypatch, capsys):
     nightly.DIRECTORY.mkdir(parents=True)
     nightly.POSTPONED.write_text("third 2020-02-03\nsecond\nremoved")

@@ -39,6 +39,7 @@ def run(folder, backend, script, pattern="*.log"):
     return execute(plan, folder / "store", backend=backend, report=False).directory
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("folder", [".", "/tmp"])
 @pytest.mark.parametrize("backend", BACKENDS)
 def test_lines_of_log_files_enter_the_log_and_the_grid(tmp_path, backend, folder):
@@ -55,6 +56,7 @@ def test_lines_of_log_files_enter_the_log_and_the_grid(tmp_path, backend, folder
     assert (grid.compared, [row.name for row in grid.learners]) == (2, ["learner1", "learner2"])
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(bool(why_no_virtual_time()), reason="virtual time")
 def test_partial_lines_of_two_processes_do_not_mix(tmp_path):
     directory = run(tmp_path, "virtual", "printf 'decided 1 '; sh -c 'echo decided 2 $$'; echo $$")

@@ -39,6 +39,7 @@ with memory.memory_directory() as made:
 """
 
 
+@pytest.mark.slow
 def test_only_directories_of_killed_runs_are_removed(base: Path) -> None:
     """What others use stays, whoever they are: their process may belong to another container and be invisible here."""
     runs = [

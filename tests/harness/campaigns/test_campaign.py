@@ -131,6 +131,7 @@ def rows_of(directory: str) -> list[RunRow]:
     return [msgspec.json.decode(line, type=RunRow) for line in Path(directory, "rows.jsonl").read_bytes().splitlines()]
 
 
+@pytest.mark.slow
 def test_campaign_stores_one_row_per_run_and_a_summary(tmp_path: Path) -> None:
     result = run_campaign(iter(small(seed) for seed in range(6)), store=tmp_path, jobs=2)
     assert (result.runs, result.failures, result.reruns) == (6, 0, 1)
@@ -208,6 +209,7 @@ def test_worker_crash_is_a_failure_and_other_results_are_preserved(
     assert result.exit_code == 1
 
 
+@pytest.mark.slow
 def test_hanging_run_is_a_failure(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
     tasks = [small(1, planted("HANGS")), small(2)]
     result = run_campaign(iter(tasks), store=tmp_path, jobs=1, hang_s=300.0)
@@ -258,6 +260,7 @@ def test_machine_errors_are_not_failures(tmp_path: Path, monkeypatch: pytest.Mon
     assert load_plan(Path(errors.directory, "plan.json")).seed == 3
 
 
+@pytest.mark.slow
 def test_machine_error_does_not_hide_a_failure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     fail_seed_3(monkeypatch, MemoryError())
     result = run_campaign(iter([failing(0), small(3)]), store=tmp_path, jobs=1)
@@ -273,6 +276,7 @@ def test_memory_error_in_a_node_step_is_not_blamed_on_the_node(monkeypatch: pyte
         simulation.simulate(small(0).make_plan())
 
 
+@pytest.mark.slow
 def test_different_digests_for_one_plan_are_a_harness_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(SimulatedNetwork, "_new_stream", lambda *_: random.SystemRandom().random)
     with pytest.raises(
@@ -281,6 +285,7 @@ def test_different_digests_for_one_plan_are_a_harness_error(tmp_path: Path, monk
         run_campaign(iter([small(5)]), store=tmp_path, jobs=1)
 
 
+@pytest.mark.slow
 def test_nondeterministic_user_planted_bug_is_a_user_error(tmp_path: Path, planted: Callable[[str], Plant]) -> None:
     with pytest.raises(UserError, match=r":RANDOM is not deterministic \(strategy small, seed 5\): .* self"):
         run_campaign(iter([small(5, planted("RANDOM"))]), store=tmp_path, jobs=1)
@@ -300,6 +305,7 @@ def test_interrupt_keeps_and_checks_the_finished_runs(tmp_path: Path, planted: C
     assert read_results(Path(result.clusters[0].directory)).verdict is Verdict.FAIL
 
 
+@pytest.mark.slow
 def test_an_interrupted_campaign_without_failures_is_inconclusive(tmp_path: Path) -> None:
     def interrupt(state: CampaignState) -> None:
         if state.runs:
@@ -316,6 +322,7 @@ def test_an_interrupted_campaign_without_failures_is_inconclusive(tmp_path: Path
         time.sleep(0.02)
 
 
+@pytest.mark.slow
 def test_a_time_limit_ends_an_endless_campaign(tmp_path: Path) -> None:
     result = run_campaign(iter(small(seed) for seed in iter(int, 1)), store=tmp_path, jobs=1, seconds=0.2)
     assert result.runs > 0

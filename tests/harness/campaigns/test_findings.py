@@ -68,6 +68,7 @@ def known(tmp_path_factory):
     return SimpleNamespace(clock=clock, full=full)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [{}, {"jobs": 3}, {"make_executor": lambda: local_executor(1)}])
 @pytest.mark.sampled
 def test_three_bugs_give_three_findings_although_two_share_a_symptom(tmp_path, options):
@@ -79,6 +80,7 @@ def test_three_bugs_give_three_findings_although_two_share_a_symptom(tmp_path, o
     assert kept == {one.directory for one in (*result.findings, *result.clusters)}
 
 
+@pytest.mark.slow
 def test_with_two_bugs_known_exactly_the_third_is_new(tmp_path, known):
     result = campaign(tmp_path, "clock", "disk", "full", known=[known.clock, known.full])
     listed = [(one["status"], one["sentence"]) for one in campaign_summary(result)["findings"]]
@@ -91,16 +93,19 @@ def test_with_two_bugs_known_exactly_the_third_is_new(tmp_path, known):
     assert (totals["failures"], totals["skipped"]) == ("1", "2")
 
 
+@pytest.mark.slow
 def test_known_findings_pass_and_those_that_are_gone_are_named(tmp_path, known):
     result = campaign(tmp_path, "clock", known=[known.clock, known.full], fail_fast=True)
     assert (result.exit_code, result.runs, result.failures, result.absent) == (0, len(EPISODES), 2, ["full"])
 
 
+@pytest.mark.slow
 def test_failure_whose_cause_is_unclear_is_new(tmp_path, known):
     (finding,) = campaign(tmp_path, "clock", known=[known.clock], shrink_s=0).findings
     assert (finding.status, finding.resembles) == ("new", "clock")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("first_episode", "status"), [("kill", "known"), ("partition", "new")])
 def test_known_crash_needs_its_restart_however_long_ago(tmp_path, first_episode, status):
     entry = Known("full", (PANIC,), (Step("kill"), Step("disk_full")))
@@ -110,12 +115,14 @@ def test_known_crash_needs_its_restart_however_long_ago(tmp_path, first_episode,
     assert finding.status == status
 
 
+@pytest.mark.slow
 def test_known_failure_does_not_hide_a_later_one_in_the_same_run(tmp_path, known):
     episodes = ["disk_full sync_error kill"]
     result = campaign(tmp_path, "full", "disk", episodes=episodes, known=[known.full])
     assert [(one.status, one.sentence) for one in result.findings] == [("new", "disk"), ("known", "full")]
 
 
+@pytest.mark.slow
 def test_likely_duplicate_does_not_hide_an_unfamiliar_symptom_in_the_same_run(tmp_path, known):
     episodes = ["clock_jump partition disk_full"]
     result = campaign(tmp_path, "clock", "full", episodes=episodes, known=[known.clock])
@@ -158,6 +165,7 @@ def test_race_that_no_fault_caused_is_provoked_with_a_stall():
     assert [(fault.kind, fault.trigger) for fault in plan.faults] == [("stall", f"agent @leader {SITE}")]
 
 
+@pytest.mark.slow
 def test_shrinking_adds_no_fault_that_the_system_excludes(monkeypatch):
     system = SimpleNamespace(excluded_faults=("stall",))
     monkeypatch.setattr("harness.systems.resolve.system_of", lambda _: system)
@@ -250,6 +258,7 @@ def test_older_finding_is_recognized_in_a_few_runs_but_only_if_its_cause_suffice
     assert (result.replays <= 3) is is_recognized
 
 
+@pytest.mark.slow
 def test_two_causes_of_one_bug_are_one_finding_whose_retest_and_known_entries_have_both(tmp_path):
     episodes = ["clock_jump action", "clock_jump partition", "sync_error kill"]
     result = campaign(tmp_path, "clock", "clock and action", "disk", episodes=episodes)
@@ -289,6 +298,7 @@ def test_plan_that_failed_only_once_more_is_no_evidence_of_a_second_bug(failed, 
     assert [finding.unsorted for finding in grouping.findings()] == unsorted
 
 
+@pytest.mark.slow
 def test_duplicates_that_cannot_be_shrunk_stop_being_kept(tmp_path, monkeypatch):
     monkeypatch.setattr("harness.campaigns.triage.MAX_CAUSES", 2)
     monkeypatch.setattr("harness.campaigns.triage.SHORT_PLAN", 0)  # no shrunk plan is small enough to be a cause

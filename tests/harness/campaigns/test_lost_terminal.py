@@ -63,6 +63,7 @@ def hang_up():
     signal.raise_signal(signal.SIGHUP)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("happen", [hang_up, failing_write(errno.EPIPE), failing_write(errno.ENOSPC)])
 def test_api_campaign_is_interrupted_with_a_report(happen, hangup_handler, tmp_path):
     hangup_handler(signal.SIG_DFL)
@@ -73,6 +74,7 @@ def test_api_campaign_is_interrupted_with_a_report(happen, hangup_handler, tmp_p
     assert signal.getsignal(signal.SIGHUP) == signal.SIG_DFL
 
 
+@pytest.mark.slow
 def test_campaign_under_nohup_goes_on(hangup_handler, tmp_path):
     hangup_handler(signal.SIG_IGN)
     listener = Accident(hang_up)

@@ -116,6 +116,7 @@ def faults_of_runs(folder):
     return counts
 
 
+@pytest.mark.slow
 def test_finding_is_shrunk_before_its_run_is_repeated(tmp_path):
     result = night(tmp_path, Logged(tmp_path / "program", "full"), FAILING)
     whole, *shrinking, repeat = faults_of_runs(tmp_path)
@@ -137,6 +138,7 @@ def test_passed_retest_is_not_repeated_on_the_same_build(tmp_path, monkeypatch, 
     assert (len(faults_of_runs(tmp_path)) > 1) == is_rebuilt_again
 
 
+@pytest.mark.slow
 def test_failure_of_an_inherited_finding_is_not_new(tmp_path):
     runner = Built(tmp_path / "program", "full", "disk")
     night(tmp_path, runner, FAILING)
@@ -153,6 +155,7 @@ def _die_at_the_first_finding(store):
     run_campaign(tasks, store=store, runner=Built(store / "program", "full"), jobs=1, progress=die)
 
 
+@pytest.mark.slow
 def test_killed_campaign_has_a_report_and_its_finding_is_shrunk_the_next_night(tmp_path):
     process = multiprocessing.get_context("fork").Process(target=_die_at_the_first_finding, args=(tmp_path,))
     process.start()
@@ -195,6 +198,7 @@ class Stuck(BugModel):
         return super().attempt(plan, scratch, **options)
 
 
+@pytest.mark.slow
 def test_run_that_outlasts_the_time_limit_is_abandoned(tmp_path):
     def skip_the_night(state):
         if state.runs:
@@ -232,6 +236,7 @@ def test_disturbed_run_is_repeated(tmp_path):
     assert result.voided == {"n1 was killed": 2}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("error", [Disturbed("n1 was killed"), UserError("n1 has too many threads")])
 def test_run_without_a_result_is_kept_and_the_campaign_goes_on(tmp_path, error):
     result = night(tmp_path, Unlucky(tmp_path / "tries", error, 99), *[HARMLESS] * 4)
@@ -278,6 +283,7 @@ def test_finding_is_announced_only_when_a_full_disk_has_let_it_be_committed(tmp_
     assert len(Path(result.directory, "rows.jsonl").read_text().splitlines()) == 4
 
 
+@pytest.mark.slow
 def test_campaign_that_is_killed_while_it_starts_is_removed_by_the_next(tmp_path):
     arguments = (tmp_path, "campaign", 0, BugModel())
     process = multiprocessing.get_context("fork").Process(target=CampaignStore, args=arguments)

@@ -42,6 +42,7 @@ def test_announced_findings_survive_power_cuts_on_the_modelled_disk(tmp_path, un
     assert next(check for check in results.checks if check.name == "durability").coverage.checked >= 2
 
 
+@pytest.mark.slow
 def test_run_of_a_finding_is_synced_before_the_finding_is_announced(tmp_path, monkeypatch):
     synced = set()
     monkeypatch.setattr("os.fsync", lambda descriptor: synced.add(os.fstat(descriptor).st_ino))
@@ -86,6 +87,7 @@ def test_no_single_damaged_file_loses_a_finding_or_blocks_the_next_campaign(tmp_
         assert result.findings[0].directory, file
 
 
+@pytest.mark.slow
 def test_finding_that_has_lost_all_its_files_stays_listed_and_the_user_is_told(tmp_path):
     program = tmp_path / "program"
     found = night(tmp_path, Built(program, "full"), FAILING)
@@ -96,6 +98,7 @@ def test_finding_that_has_lost_all_its_files_stays_listed_and_the_user_is_told(t
     assert states(night(tmp_path, Built(program), HARMLESS)) == ["not confirmed fixed"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["campaign.json", "search.json"])
 def test_campaign_without_a_database_is_continued_despite_a_damaged_view(tmp_path, name):
     found = Path(night(tmp_path, BugModel("full"), FAILING).directory)

@@ -68,6 +68,7 @@ def test_fail_reply_is_a_definite_failure_and_info_reply_an_unknown_outcome(prog
     assert declines(raised.value) == declined
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize(
     ("reply", "quoted"),

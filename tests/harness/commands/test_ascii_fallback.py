@@ -41,6 +41,7 @@ def test_verdict_is_printed_in_any_terminal_encoding(encoding: str, sign: str, t
     assert output.getvalue().decode(encoding).startswith(f"{sign} ")
 
 
+@pytest.mark.slow
 def test_json_is_utf_8_and_undecodable_file_names_are_printable(tmp_path: Path) -> None:
     name = os.fsdecode(b"caf\xe9 \xe2\x9c\x94")  # a byte of Latin-1, and a sign in UTF-8
     told = torture("latin-1", "check", str(tmp_path / "✔.edn"), "--json")

@@ -47,6 +47,7 @@ def start():
     os.close(reading)
 
 
+@pytest.mark.slow
 def test_text_appears_above_the_frame_and_the_frame_is_erased_at_the_end(start):
     screen, orders = start()
     screen.wait_for("idle (0:0")
@@ -60,6 +61,7 @@ def test_text_appears_above_the_frame_and_the_frame_is_erased_at_the_end(start):
     assert not screen.emulator.cursor.hidden
 
 
+@pytest.mark.slow
 def test_frame_follows_a_resize(start):
     screen, orders = start(columns=100)
     print("show " + "wide " * 17 + "end", file=orders)
@@ -72,6 +74,7 @@ def test_frame_follows_a_resize(start):
     assert [line.split()[0] for line in lines] == ["before", "between", "counting", "wide"]
 
 
+@pytest.mark.slow
 def test_frame_is_cut_to_a_low_terminal(start):
     screen, orders = start(rows=2)
     print("show the detail", file=orders)
@@ -81,12 +84,14 @@ def test_frame_is_cut_to_a_low_terminal(start):
     assert screen.text == "before\nafter"
 
 
+@pytest.mark.slow
 def test_users_text_in_a_frame_stays_text(start):
     screen, orders = start()
     print("show ESC[2J[bold]x[/bold]:smile:", file=orders)
     screen.wait_for("before", "\\u001b[2J[bold]x[/bold]:smile:")
 
 
+@pytest.mark.slow
 def test_no_color_gives_a_frame_without_styles(start):
     screen, orders = start(env=os.environ | {"NO_COLOR": "1"})
     print("show the detail", file=orders)
@@ -95,6 +100,7 @@ def test_no_color_gives_a_frame_without_styles(start):
     assert b"\x1b[0m" not in screen.output
 
 
+@pytest.mark.slow
 def test_dumb_terminal_gets_lines_although_the_command_only_waits(start):
     screen, orders = start(term="dumb")
     print("show the detail", file=orders)
@@ -102,6 +108,7 @@ def test_dumb_terminal_gets_lines_although_the_command_only_waits(start):
     assert b"\x1b" not in screen.output
 
 
+@pytest.mark.slow
 def test_ascii_terminal_gets_an_ascii_bar(start):
     screen, orders = start(env=os.environ | {"PYTHONIOENCODING": "latin-1"})
     print("show the detail", file=orders)

@@ -30,6 +30,7 @@ def events(*arguments: object) -> str:
     return result.output
 
 
+@pytest.mark.slow
 def test_events_from_all_sources_are_sorted_by_time(run: Path) -> None:
     lines = events(run).splitlines()
     times = [float(line.split()[0]) for line in lines]
@@ -43,6 +44,7 @@ def test_intended_and_actual_start_have_the_same_origin(run: Path) -> None:
     assert all(0 <= event["intended_ns"] <= event["time_ns"] for event in invocations)
 
 
+@pytest.mark.slow
 def test_events_can_be_filtered(run: Path) -> None:
     lines = events(run, "--who", "r2,faults", "--since", "1s", "--until", "1300ms").splitlines()
     assert lines and {line.split()[1] for line in lines} <= {"r2", "faults"}

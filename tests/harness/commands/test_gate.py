@@ -106,6 +106,7 @@ def test_planted_bug_exits_with_1_and_writes_no_baseline(torture: Torture, tmp_p
     assert (tmp_path / "b.json").read_bytes() == before
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("one_plan")
 def test_gate_exits_with_3_if_the_baseline_was_measured_on_other_plans(torture: Torture, tmp_path: Path) -> None:
     assert torture(*GATE, "--write-baseline", "--salts", 1) == 0
@@ -115,6 +116,7 @@ def test_gate_exits_with_3_if_the_baseline_was_measured_on_other_plans(torture: 
     assert "--write-baseline" in torture.json["sentence"]
 
 
+@pytest.mark.slow
 def test_draw_plans_option_generates_new_plans(torture: Torture, tmp_path: Path) -> None:
     assert torture("gate", "--draw-plans", "--plans", "drawn.jsonl", "--json") == 0
     assert len((tmp_path / "drawn.jsonl").read_bytes().splitlines()) == torture.json["plans"] >= 200
@@ -153,6 +155,7 @@ def test_unwritable_report_directory_is_a_user_error(torture: Torture, tmp_path:
     assert "choose another" in torture.err
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("one_plan")
 def test_violation_is_printed_even_if_its_report_cannot_be_written(
     torture: Torture, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

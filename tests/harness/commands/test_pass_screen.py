@@ -68,6 +68,7 @@ def test_any_passing_run_fits(screen, results, tmp_path):
         assert_fits_with_its_warning(screen(print_verdict, varied, tmp_path, []))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_piped", [False, True])
 def test_any_passing_campaign_fits_twelve_lines(screen, capsys, is_piped):
     plain = CampaignResult(5, 900, 400, 0, 1, 2.0, False, [], {}, "store/campaign/20270102T173844-1", slots=77)

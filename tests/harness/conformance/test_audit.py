@@ -61,12 +61,14 @@ class FreezesOldKeys(Service):
         raise self.error("row is locked")
 
 
+@pytest.mark.slow
 def test_backlog_that_keeps_shrinking_is_late(tmp_path, monkeypatch):
     results = results_of(specified(tmp_path, LAGGING), Service, tmp_path, monkeypatch, recovery_s=1, job_s=0.08)
     assert results.verdict == "PASS", results.sentence
     assert excused(results, "outage/late")
 
 
+@pytest.mark.slow
 def test_change_that_no_restart_brings_back_is_lost(tmp_path, monkeypatch):
     results = results_of(specified(tmp_path, LAGGING), DropsOneJob, tmp_path, monkeypatch, recovery_s=1)
     assert rules_of(results) == {"linearizability/no-state-left"}
@@ -79,6 +81,7 @@ def test_key_that_recovers_in_time_passes(tmp_path, monkeypatch):
     assert "RuntimeError: row is locked" in results.counts["errors"]
 
 
+@pytest.mark.slow
 def test_key_whose_writes_never_return_fails(tmp_path, monkeypatch):
     def hang(_):
         rewrites.time.sleep(10_000)
@@ -92,6 +95,7 @@ def test_old_key_that_ignores_writes_fails(tmp_path, monkeypatch):
     assert results.verdict == "FAIL"
 
 
+@pytest.mark.slow
 def test_only_a_specification_may_refuse_a_key(tmp_path, monkeypatch):
     results = results_of(specified(tmp_path, STRICT), FreezesOldKeys, tmp_path, monkeypatch, error=Declined)
     assert results.verdict == "PASS", results.sentence
@@ -100,6 +104,7 @@ def test_only_a_specification_may_refuse_a_key(tmp_path, monkeypatch):
     assert rules_of(results) == {"recovery/key-unwritable"}
 
 
+@pytest.mark.slow
 @guilty_twin("error/without-fault")
 def test_key_that_only_the_final_restart_frees_fails(tmp_path, monkeypatch):
     class LeaksLock(FreezesOldKeys):
@@ -119,6 +124,7 @@ def test_errors_are_quoted_unless_a_fault_or_a_role_explains_them(habits, is_quo
     assert "was lost" in quote if is_quoted else not quote
 
 
+@pytest.mark.slow
 @guilty_twin("unchecked/changes")
 def test_loss_of_changes_that_no_query_shows_is_a_warning(tmp_path, monkeypatch):
     class DropsLabels(Service):
@@ -135,6 +141,7 @@ def test_loss_of_changes_that_no_query_shows_is_a_warning(tmp_path, monkeypatch)
     assert any("what label changes" in warning.example for warning in caveats_of(results).warnings)
 
 
+@pytest.mark.slow
 def test_changes_beyond_the_limit_of_reads_are_counted(tmp_path, monkeypatch):
     monkeypatch.setattr(requests, "MIN_NEEDED_READS", 10)
     monkeypatch.setattr(requests, "NEEDED_READS_PER_CHANGE", 0)
@@ -143,12 +150,14 @@ def test_changes_beyond_the_limit_of_reads_are_counted(tmp_path, monkeypatch):
     assert "too many" in excused(results_of(row, Service, tmp_path, monkeypatch), "unchecked/changes")
 
 
+@pytest.mark.slow
 def test_idle_invariant_is_a_warning_beside_another_check(tmp_path, monkeypatch):
     results = results_of(specified(tmp_path, STRICT + IDLE_INVARIANT), Service, tmp_path, monkeypatch)
     assert results.verdict == "PASS"
     assert "is_drained" in excused(results, "unchecked/invariant")
 
 
+@pytest.mark.slow
 @guilty_twin("unchecked/invariant")
 def test_idle_invariant_alone_is_inconclusive(tmp_path, monkeypatch):
     row = specified(tmp_path, f"        linearizable = False{STRICT}{IDLE_INVARIANT}")

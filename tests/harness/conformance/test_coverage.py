@@ -10,6 +10,7 @@ from tests.harness.conformance.backend import run
 from tests.harness.conformance.rows import Row
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("workload", "method", "answer", "named"),
     [
@@ -36,6 +37,7 @@ def test_unreadable_answer_is_named(workload, method, answer, named, tmp_path, m
     assert named in results.sentence
 
 
+@pytest.mark.slow
 def test_bank_that_skips_transfers_silently_is_inconclusive(tmp_path, monkeypatch):
     class Silent(stores.Store):
         def change(self, node, f, arguments):
@@ -66,6 +68,7 @@ def test_silent_stream_is_excused_only_if_a_fault_may_have_cut_it(kind, verdict,
     assert results.verdict == verdict, results.sentence
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("workload", "store", "rule"),
     [
@@ -82,6 +85,7 @@ def test_defect_breaks_its_rule(workload, store, rule, tmp_path, monkeypatch):
     assert rule in {violation.rule for violation in results.violations}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("workload", ["register", "set", "counter", "queue", "bank", "append", "log"])
 @pytest.mark.parametrize(("store", "verdict"), [(stores.Store, "PASS"), (stores.LeavesNodeBroken, "FAIL")])
 def test_light_load_is_enough(workload, store, verdict, tmp_path, monkeypatch):

@@ -78,6 +78,7 @@ def test_correct_store_passes_with_all_extras(results_of):
     assert results.verdict == "PASS", results.sentence
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("state", "rule"),
     [
@@ -103,6 +104,7 @@ def test_extras_assume_only_what_the_system_declares():
     assert with_extras("register", ALL, Etcd(), ("read", "write", "cas")) == "register"
 
 
+@pytest.mark.slow
 def test_seed_switches_extras_unless_the_workload_is_named():
     drawn = [plan_for(PlanOptions("etcd", seed=seed)).workload.extras for seed in range(12)]
     for name in ALL:

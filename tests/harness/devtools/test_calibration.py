@@ -31,6 +31,7 @@ def test_virtual_time_calibration_detects_slowdowns_with_few_false_alarms() -> N
     assert "election timeout × 1.2" in table(found)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("after_runs", [0, 1])
 def test_interrupt_ends_the_calibration(after_runs) -> None:
     """Not only the measurement that is under way."""
@@ -45,6 +46,7 @@ def test_interrupt_ends_the_calibration(after_runs) -> None:
     assert found.interrupted and len(finished) == 1
 
 
+@pytest.mark.slow
 def test_calibration_on_a_quiet_machine_detects_slowdowns_without_false_alarms() -> None:
     found = calibrate_wall(runs(0.03), pairs=12, comparisons=10)
     assert found.false_alarms.times == 0

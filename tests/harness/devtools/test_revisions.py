@@ -49,6 +49,7 @@ def repository(template: Path, tmp_path: Path) -> Path:
     return shutil.copytree(template, tmp_path / "repository")
 
 
+@pytest.mark.slow
 def test_a_revision_runs_its_own_tree_and_leaves_nothing_behind(repository: Path) -> None:
     with checked_out("HEAD~1", repository) as revision:
         assert not (revision.tree / "harness" / "new.py").exists()
@@ -80,6 +81,7 @@ def test_outside_a_repository_there_are_no_revisions(tmp_path: Path) -> None:
         pass
 
 
+@pytest.mark.slow
 def test_a_revision_without_this_project_cannot_be_run(repository: Path) -> None:
     git(repository, "rm", "--quiet", "-r", "harness")
     git(repository, "commit", "--quiet", "-m", "gone")
@@ -92,6 +94,7 @@ def test_hanging_revision_is_a_harness_error(repository: Path) -> None:
         ask(revision, ["slow"], 0.5)
 
 
+@pytest.mark.slow
 def test_comparison_in_a_git_hook_leaves_the_commit_untouched(repository: Path) -> None:
     """Git tells a hook by GIT_INDEX_FILE and GIT_DIR what it is committing."""
     hook = repository / ".git" / "hooks" / "pre-commit"

@@ -96,6 +96,7 @@ def test_logged_group_is_a_warning_about_its_member():
 LINES = printed(together(load_log()), lose_peer()).split("\n")
 
 
+@pytest.mark.slow
 @settings(max_examples=40, derandomize=True, deadline=None)
 @given(st.lists(st.sampled_from(LINES), min_size=1, max_size=25))
 def test_lines_in_any_order_can_be_read(lines):

@@ -50,6 +50,7 @@ def test_crashes_have_the_same_symptom_exactly_if_they_have_the_same_bug(languag
     assert [(one, other) for one, other in pairs if is_same(one[1], other[1]) != (one[0] == other[0])] == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_known_finding_matches_its_own_bug_and_no_other(language, tmp_path):
     for bug, symptom in dict(symptoms(language)).items():

@@ -126,6 +126,7 @@ def test_signature_explains_only_failures_with_its_cause(symptom, known, seen, e
     assert Signature((symptom,), cause(known)).explains(symptom, cause(seen)) is explained
 
 
+@pytest.mark.slow
 @settings(max_examples=30)
 @given(any_text())
 def test_any_text_survives_the_known_file(tmp_path_factory, text):
@@ -190,6 +191,7 @@ def test_crashes_at_different_files_point_to_two_bugs(site, differs):
     assert first.differs_from(second, are_reliable=True) is differs
 
 
+@pytest.mark.slow
 @given(st.uuids())
 @example("0a1b2c3d-bfdf-4abc-aaaa-0123456789ab")
 def test_any_uuid_is_masked_whole(uuid):

@@ -46,6 +46,7 @@ def arguments(workload: str) -> tuple[str, ...]:
     return ("--", "--counts") if workload.endswith("counter") else ("--",)
 
 
+@pytest.mark.slow
 def test_echo_node_passes(tmp_path: Path) -> None:
     said = maelstrom(tmp_path, "echo")
     assert (said["verdict"], said["mistakes"]) == ("PASS", []), said
@@ -93,6 +94,7 @@ def test_missing_init_reply_is_reported(words: tuple[str, ...], told: str, tmp_p
     assert told in str(done.exception)
 
 
+@pytest.mark.slow
 def test_wrong_in_reply_to_error_names_the_actual_request(tmp_path: Path) -> None:
     reply = json.dumps({"src": "n0", "dest": "c0", "body": {"type": "init_ok", "in_reply_to": 2}})
     given = ["maelstrom", "-w", "echo", "--bin", "sh", "--node-count", "1", "--store", str(tmp_path)]
@@ -100,6 +102,7 @@ def test_wrong_in_reply_to_error_names_the_actual_request(tmp_path: Path) -> Non
     assert "init was answered with type 'init_ok' and in_reply_to 2" in str(done.exception)
 
 
+@pytest.mark.slow
 def test_output_before_init_is_the_only_error_reported(tmp_path: Path) -> None:
     """Maelstrom does not listen to it any more, so its answer to init is missed."""
     program = tmp_path / "node"

@@ -38,6 +38,7 @@ def test_variables_override_the_seed_and_the_store():
     assert [str(one["store"]) for one in options] == ["store/orders", "store", "my store", "store"]
 
 
+@pytest.mark.slow
 def test_error_in_one_part_is_kept_and_the_next_part_runs(tmp_path, monkeypatch):
     def broken(*_, **__):
         raise RuntimeError("a bug of the harness")

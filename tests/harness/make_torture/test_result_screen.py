@@ -58,6 +58,7 @@ def rows_of(lines):
     return [row for line in lines for row in chop_cells(line, 80) or [""]]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("first", "others"), list(product(STATUSES, repeat=2)))
 def test_result_leaves_room_for_the_command_the_error_of_make_and_the_prompt(first, others):
     lines = lines_of(crowded_outcomes([first, others, others, 0]))
@@ -111,6 +112,7 @@ def test_outages_without_any_known_cause_are_shown_with_the_longest():
     assert "outages  three replicas, 36.0 s of 40 s: the longest 130 ms, cause unknown" in lines_of(outcomes)
 
 
+@pytest.mark.slow
 def test_figures_are_those_of_the_run(tmp_path):
     power_cut = Fault("power", "leader", at_ns=300 * MILLISECOND, duration_ns=100 * MILLISECOND)
     results = write_simulated_run(Plan(duration_ns=800 * MILLISECOND, faults=(power_cut,)), tmp_path)

@@ -36,6 +36,7 @@ def test_served_share_is_the_same_with_few_and_many_clients(seed):
     assert few == pytest.approx(many, abs=0.02)
 
 
+@pytest.mark.slow
 def test_only_operations_that_have_waited_for_their_timeout_never_start():
     assert paused(700, clients=2).service_level.served_share == 1
     times_ns = unstarted_times_ns(paused(2000, clients=4).faults)

@@ -38,6 +38,7 @@ def test_hypothesis_finds_no_violation_in_the_correct_paxos(plan: object) -> Non
     run_state_machine_as_test(machine_of(plan), settings=thorough)  # type: ignore[arg-type]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", ["P01", "A02"])
 def test_planted_bugs_are_found(bug: str) -> None:
     """Any run shows these two, so nothing depends on what Hypothesis tries."""
@@ -47,6 +48,7 @@ def test_planted_bugs_are_found(bug: str) -> None:
         )
 
 
+@pytest.mark.slow
 def test_run_without_faults_yields_a_plan_without_faults() -> None:
     world = SteppedSimulation(SMALL)
     world.begin()
@@ -59,6 +61,7 @@ def test_run_without_faults_yields_a_plan_without_faults() -> None:
     assert [process.incarnation for process in world.processes] == [2, 2, 2]
 
 
+@pytest.mark.slow
 def test_all_faults_are_healed_at_the_end() -> None:
     machine = ClusterMachine()
     machine.begin(warm_ms=400)

@@ -135,6 +135,7 @@ def test_relayed_messages_arrive_only_in_steps_with_detours(detours: bool) -> No
     assert delivered == ({"Detour", "Relayed"} if detours else set())
 
 
+@pytest.mark.slow
 def test_generated_plans_pass_and_use_every_feature() -> None:
     unreached = {"value inherited", "same round", "snapshot installed", "vote cut off", "gap filled"}
     plans = []
@@ -150,6 +151,7 @@ def test_generated_plans_pass_and_use_every_feature() -> None:
     assert {plan.cluster.reads for plan in plans} == {"log", "index"}
 
 
+@pytest.mark.slow
 def test_a_stored_plan_repeats_its_run_and_its_record_passes(tmp_path: Path) -> None:
     plans = (generate(STRATEGY, seed) for seed in range(1000))
     for how in ("scattered", "disk_full", "wipe", "corrupt"):

@@ -26,6 +26,7 @@ def steady(begin_ms, end_ms):
     return [(due, due + 2, True) for due in range(begin_ms, end_ms, 25)]
 
 
+@pytest.mark.slow
 @given(st.integers(50 * MS, 10**16))
 def test_window_width_is_round_and_scales_with_the_run(duration):
     width = window_width_ns(duration)

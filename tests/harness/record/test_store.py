@@ -101,6 +101,7 @@ def test_invalid_plan_error_says_where_the_problem_is(tmp_path: Path) -> None:
         load_plan_or_run(tmp_path)
 
 
+@pytest.mark.slow
 def test_environment_records_versions_but_no_host_or_user_name(tmp_path: Path) -> None:
     facts = environment()
     write_environment(tmp_path, facts)

@@ -43,6 +43,7 @@ def test_secrets_of_a_file(name, data, expected):
     assert list(secrets_in(name, data)) == expected
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "shown",
     [

@@ -56,6 +56,7 @@ def tokens(rng):
         yield "".join(rng.choices(alphabet, k=rng.randint(24, 48)))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("template", URLS)
 def test_token_anywhere_in_a_url_is_masked(template):
     for seed in range(4):
@@ -110,6 +111,7 @@ def plan(tmp_path):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["ALERTS_URL", "INHERITED"])
 @pytest.mark.parametrize("seeds", [range(20), pytest.param(range(20, 400), marks=pytest.mark.nightly)])
 def test_credentials_and_query_of_a_generated_url_are_masked(plan, monkeypatch, name, seeds):

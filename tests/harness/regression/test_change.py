@@ -33,6 +33,7 @@ def repository(template, tmp_path, monkeypatch):
     return Repository(shutil.copytree(template, tmp_path.resolve() / "my project"))
 
 
+@pytest.mark.slow
 def test_branch_is_compared_with_its_merge_base_although_main_has_moved(repository):
     fork = repository.commit("HEAD")
     commit(repository, {"src/other.py": "1"})
@@ -43,12 +44,14 @@ def test_branch_is_compared_with_its_merge_base_although_main_has_moved(reposito
     assert (change.base, change.files, change.accepted) == (fork, ("src/b.py",), ("syncs per command",))
 
 
+@pytest.mark.slow
 def test_clean_main_is_compared_with_the_previous_commit(repository):
     for where in (repository, clone_of(repository)):
         change = find_change(where, matters)
         assert (change.base, change.files) == (repository.commit("HEAD^"), ("src/a.py",))
 
 
+@pytest.mark.slow
 def test_unpushed_commits_on_main_are_judged_together(repository):
     clone = clone_of(repository)
     commit(clone, {"src/b.py": "1"})
@@ -56,6 +59,7 @@ def test_unpushed_commits_on_main_are_judged_together(repository):
     assert find_change(clone, matters).files == ("src/b.py", "src/c.py")
 
 
+@pytest.mark.slow
 def test_new_file_is_an_edit_only_if_it_matters_and_hides_no_commit(repository):
     (repository.top / "notes.txt").write_text("")
     assert not find_change(repository, matters).edited
@@ -64,6 +68,7 @@ def test_new_file_is_an_edit_only_if_it_matters_and_hides_no_commit(repository):
     assert (change.base, change.files) == (repository.commit("HEAD^"), ("src/a.py", "src/new.py"))
 
 
+@pytest.mark.slow
 def test_pull_request_is_compared_with_its_target(repository, monkeypatch):
     repository.git("switch", "--quiet", "--create", "release")
     target = commit(repository, {"src/b.py": "1"})
@@ -73,6 +78,7 @@ def test_pull_request_is_compared_with_its_target(repository, monkeypatch):
     assert find_change(repository, matters).base == target
 
 
+@pytest.mark.slow
 def test_shallow_clone_has_no_base(repository):
     assert find_change(clone_of(repository, "--depth", "1"), matters).base is None
 
@@ -83,6 +89,7 @@ def test_unknown_base_is_refused(repository, name):
         find_change(repository, matters, name)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("path", "text"), [("README", "edited"), ("src/a.py", "2  # a comment")])
 def test_harmless_edit_or_commit_does_not_hide_the_commit_before_it(repository, path, text):
     base = repository.commit("HEAD^")
@@ -92,6 +99,7 @@ def test_harmless_edit_or_commit_does_not_hide_the_commit_before_it(repository, 
     assert find_change(repository, lambda _: True).base == base
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("flag", ["--assume-unchanged", "--skip-worktree"])
 def test_edit_that_git_status_hides_is_a_change(repository, flag):
     git(repository, "update-index", flag, "src/a.py", "README")
@@ -100,6 +108,7 @@ def test_edit_that_git_status_hides_is_a_change(repository, flag):
     assert (change.base, change.files) == (change.head, ("src/a.py",))
 
 
+@pytest.mark.slow
 def test_forgotten_branch_does_not_revive_an_old_acceptance(repository):
     git(repository, "branch", "master")
     commit(repository, {"src/a.py": "3"}, "Gate-Accept: all")
@@ -108,6 +117,7 @@ def test_forgotten_branch_does_not_revive_an_old_acceptance(repository):
     assert (change.base, change.accepted) == (change.head, ())
 
 
+@pytest.mark.slow
 def test_named_head_is_compared_with_the_checked_out_main_branch(repository):
     git(repository, "switch", "--create", "topic")
     commit(repository, {"src/b.py": "1"})
@@ -116,6 +126,7 @@ def test_named_head_is_compared_with_the_checked_out_main_branch(repository):
     assert find_change(repository, matters, head_name="topic").files == ("src/b.py", "src/c.py")
 
 
+@pytest.mark.slow
 def test_main_branch_of_a_fork_is_compared_with_upstream(repository):
     git(repository, "update-ref", "refs/remotes/upstream/main", "HEAD")
     commit(repository, {"src/b.py": "1"})
@@ -124,6 +135,7 @@ def test_main_branch_of_a_fork_is_compared_with_upstream(repository):
     assert find_change(repository, matters).files == ("src/b.py", "src/c.py")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", ["GitHub", "GitLab"])
 def test_all_commits_of_a_push_are_judged(repository, server, monkeypatch, tmp_path):
     before = repository.commit("HEAD")
@@ -152,6 +164,7 @@ def released(repository, by="file"):
     return release
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize("by", ["file", "tag"])
 @pytest.mark.parametrize("kind", ["clone", "shallow", "detached", "bare commit", "copy in CI", "tagged head"])
@@ -173,12 +186,14 @@ def test_every_checkout_judges_all_commits_since_the_release(repository, by, kin
     assert (change.reference.commit, change.reference.accepted) == (clone.commit("HEAD^"), ("syncs +7%",))
 
 
+@pytest.mark.slow
 def test_clone_that_ends_after_the_release_is_judged_from_its_oldest_commit(repository):
     released(repository)
     commit(repository, {"src/d.py": "1"})
     assert find_change(clone_of(repository, "--depth=3"), matters).files == ("src/c.py", "src/d.py")
 
 
+@pytest.mark.slow
 def test_change_with_a_later_base_is_also_compared_with_the_release(repository):
     release = released(repository)
     change = find_change(repository, matters)

@@ -50,6 +50,7 @@ def tree(tmp_path):
     return tmp_path / "tree"
 
 
+@pytest.mark.slow
 def test_second_checkout_removes_old_files_and_keeps_build_products(project, tree):
     check_out(project, commit(project, {"src/a.py": "2", "src/b.py": "1"}), tree)
     (tree / "src/program").write_text("")
@@ -64,6 +65,7 @@ def test_checkout_can_be_limited_to_folders(project, tree):
     assert {file.name for file in tree.iterdir()} == {".git", "src"}
 
 
+@pytest.mark.slow
 def test_build_can_use_git_without_reaching_the_users_repository(project):
     git(project, "tag", "--message", "A release", "v1")
     before = snapshot(project.top)
@@ -81,6 +83,7 @@ def test_filter_that_the_project_names_gives_the_content(project, tree):
     assert (tree / "data").read_text() == "content"
 
 
+@pytest.mark.slow
 def test_submodule_follows_the_commit_and_the_users_stays_as_it_is(project, versions, tree):
     git(project, "config", "submodule.recurse", "true")
     (project.top / "lib/code").write_text("staged")
@@ -100,6 +103,7 @@ def test_edit_in_an_ignored_submodule_is_a_change(project, versions):
     assert project.changed_files(old, new) == ["lib"]
 
 
+@pytest.mark.slow
 def test_submodule_that_became_a_folder_is_checked_out_in_both_directions(project, versions, tree):
     git(project, "rm", "lib")
     vendored = commit(project, {"lib/copy": ""})
@@ -119,6 +123,7 @@ def test_nested_submodule_is_checked_out_from_a_linked_worktree(project, version
     assert (tree / "project/lib/code").read_text() == "new"
 
 
+@pytest.mark.slow
 def test_commit_that_a_shallow_submodule_lacks_is_fetched_or_reported(project, versions, template, tree, tmp_path):
     clone = clone_of(project, "--recurse-submodules", "--shallow-submodules")
     before = snapshot(clone.top)
@@ -134,6 +139,7 @@ def test_commit_that_a_shallow_submodule_lacks_is_fetched_or_reported(project, v
         hidden.rename(library)
 
 
+@pytest.mark.slow
 def test_submodule_that_the_build_fetched_does_not_outlive_its_commit(project, versions, tree):
     clone = clone_of(project)
     for version, text in zip(versions, ("old", "new"), strict=True):

@@ -12,6 +12,7 @@ from harness.regression.confined_build import TRUST_VARIABLE
 pytestmark = pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs namespaces")
 
 
+@pytest.mark.slow
 def test_only_the_tree_and_the_caches_keep_what_a_build_writes(tmp_path, monkeypatch):
     tree = tmp_path / "my home/project"
     kept = [tree / "server.py", tmp_path / "my home/.cache/go-build/entry"]

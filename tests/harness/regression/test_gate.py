@@ -68,6 +68,7 @@ def stored(plans: list[Plan], measured: Measurement, tmp_path: Path) -> tuple[Pa
 # What is stored.
 
 
+@pytest.mark.slow
 def test_stored_plans_are_valid_and_numerous_enough() -> None:
     plans = read_plans(PLANS)
     assert len(plans) == sum(count for _, count in FAMILIES) >= 200
@@ -83,6 +84,7 @@ def test_baseline_matches_the_stored_plans() -> None:
     assert BASELINE.stat().st_size < 40_000
 
 
+@pytest.mark.slow
 def test_stored_plans_round_trip_and_omit_default_values(tmp_path: Path) -> None:
     drawn = generate_plans()[::20]
     write_plans(drawn, tmp_path / "plans.jsonl")

@@ -75,6 +75,7 @@ def restyled(random, text):
     return random.choice(["\n", "\r\n"]).join(lines)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("edits", [200, pytest.param(5000, marks=pytest.mark.nightly)])
 def test_change_is_seen_exactly_if_the_syntax_tree_differs(edits):
     outcomes = set()

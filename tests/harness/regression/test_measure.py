@@ -22,6 +22,7 @@ def event(edge: str, fault: int, time_ns: int, targets: tuple[str, ...] = ("r0",
     return FaultEvent(time_ns, edge, fault, "kill", targets, {})  # type: ignore[arg-type]
 
 
+@pytest.mark.slow
 def test_figures_of_an_earlier_definition_are_not_compared() -> None:
     head = pooled([measure(KILL).figures] * 3)
     base = replace(head, recovery_ns=head.recovery_ns // 2, outage_ns=head.outage_ns // 2, p99_ns=head.p99_ns // 2)
@@ -44,6 +45,7 @@ def test_fault_episodes_end_at_the_final_heal_and_omit_permanent_faults() -> Non
     assert episodes(rows, 100) == [(10, 15), (20, 100)]
 
 
+@pytest.mark.slow
 def test_fault_free_run_loses_no_operation_and_needs_few_messages() -> None:
     one = measure(CALM)
     assert one.rule == ""
@@ -55,10 +57,12 @@ def test_fault_free_run_loses_no_operation_and_needs_few_messages() -> None:
     assert 2 * MS < figures.p99_ns < 400 * MS
 
 
+@pytest.mark.slow
 def test_measuring_a_plan_twice_gives_identical_results() -> None:
     assert measure(KILL) == measure(KILL)
 
 
+@pytest.mark.slow
 def test_doubled_election_timeout_slows_recovery() -> None:
     slow = replace(KILL, timing=replace(KILL.timing, election_timeout_ns=2 * KILL.timing.election_timeout_ns))
     before, after = measure(KILL).figures, measure(slow).figures
@@ -66,6 +70,7 @@ def test_doubled_election_timeout_slows_recovery() -> None:
     assert after.recovery_ns > 1.3 * before.recovery_ns
 
 
+@pytest.mark.slow
 def test_a_broken_rule_is_reported() -> None:
     assert measure(replace(KILL, mutant=Plant("P01", hash_of(find("P01"))))).rule == "election/no-pre-vote"
 

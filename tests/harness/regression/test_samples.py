@@ -68,6 +68,7 @@ def test_growth_within_the_tolerance_or_the_slack_passes():
     assert measured(dict, lambda: {"": 11.0}, replace(SYNCS, slack=10))[0].decision == "worse"
 
 
+@pytest.mark.slow
 def test_noise_far_above_the_tolerance_is_no_regression():
     random = Random(1)
 
@@ -79,6 +80,7 @@ def test_noise_far_above_the_tolerance_is_no_regression():
     assert all(one.head_value <= 1.05 * one.base_value for one in findings if one.decision == "same")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("slowdown", "exit_code", "at_least"), [(1, 0, 200), (2.5, 4, 150)])
 def test_bursts_of_load_neither_fail_a_change_nor_hide_a_slow_one(slowdown, exit_code, at_least):
     random = Random(3)
@@ -167,6 +169,7 @@ def test_regression_fails_unless_it_is_accepted():
     assert "<failure" not in junit_xml(accepted)
 
 
+@pytest.mark.slow
 def test_page_shows_a_creep_that_no_single_commit_fails_for(tmp_path):
     results = [judged(2, 2, 1.0, 1.0), judged(3, 9, 1.0, 1.04), judged(4, 10, 1.04, 1.08)]
     assert {result.exit_code for result in results} == {0}

@@ -1,5 +1,7 @@
 """The gate's seed depends on the change to the code, and on nothing else."""
 
+import pytest
+
 from harness.regression.change import find_change
 from harness.regression.seeds import seed_of
 from tests.harness.regression.repositories import commit, git, new_repository
@@ -10,6 +12,7 @@ def seed(repository, base, head=None):
     return seed_of(repository, change, change.files)
 
 
+@pytest.mark.slow
 def test_seed_is_the_same_before_and_after_committing(tmp_path):
     repository = new_repository(tmp_path)
     base = commit(repository, {"a.c": "1\n", "gone.c": "2\n", ".gitattributes": "*.c text\n"})

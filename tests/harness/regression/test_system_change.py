@@ -23,6 +23,7 @@ needs_programs = pytest.mark.skipif(
 )
 
 
+@pytest.mark.slow
 def test_changed_lines_are_read_from_the_diff(tmp_path):
     repository = new_repository(tmp_path)
     commit(repository, {"a b.c": "1\n2\n3\n4\n5\n6\n", "größe.c": "1\n"})

@@ -39,6 +39,7 @@ def test_crash_is_detected_although_other_processes_of_the_node_survive(tmp_path
     assert "exited with code 3" in crashes[("n3",)]
 
 
+@pytest.mark.slow
 def test_assertions_of_nodes_and_clients_survive_file_truncation(tmp_path, backend):
     server = f"""
 def record(line):
@@ -87,6 +88,7 @@ input()
     assert results.verdict == "PASS", results.sentence
 
 
+@pytest.mark.slow
 def test_system_can_run_without_a_terminal(tmp_path, backend):
     server = "assert not os.isatty(1) and os.environ['PYTHONUNBUFFERED']\nserve()"
     assert results_of(tmp_path, backend, server, "terminal = False").verdict == "PASS"

@@ -51,6 +51,7 @@ def test_search_avoids_the_effect(tmp_path, effect):
     assert not having(effect, faults(excluded_kinds(system)))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("effect", OFFERED)
 def test_shrinker_gate_and_final_cut_avoid_the_effect(tmp_path, effect):
     plan = plan_with(tmp_path, system=f"excluded_faults = ({effect!r},)", kinds=None, nodes=3)

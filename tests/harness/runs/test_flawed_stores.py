@@ -81,6 +81,7 @@ def rules(results):
     return [violation.rule for check in results.checks for violation in check.violations]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("flaw", "rule", "faults", "setup"), FLAWED)
 def test_a_flawed_store_fails(flaw, rule, faults, setup, tmp_path):
     results = run(tmp_path, flaw, faults, **setup).results

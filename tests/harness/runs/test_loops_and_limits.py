@@ -69,6 +69,7 @@ def test_endless_loop_is_not_mistaken_for_a_crash_without_a_message():
     assert not is_similar(loop, Symptom("crash/unprovoked", CRASH, "Crash", place="died of SIGSEGV"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("server", "named"),
     [

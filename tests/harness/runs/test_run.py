@@ -110,6 +110,7 @@ def test_the_classic_deployment_runs_every_role_in_a_process_of_its_own(tmp_path
     ]  # fmt: skip
 
 
+@pytest.mark.slow
 def test_processes_links_disks_and_clocks_are_faulted_at_once_and_healed(tmp_path: Path) -> None:
     half = 500 * MS
     plan = plan_of(
@@ -165,6 +166,7 @@ def test_run_does_not_wait_for_an_agent_that_refuses_its_corrupt_log(tmp_path: P
     assert settled.evidence["all_back"] is True, "r1 was waited for until the bound was over"
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize(
     "fault",
@@ -443,6 +445,7 @@ def test_suspending_the_harness_is_recorded_and_does_not_fail_the_run(
     assert stopped.evidence["harness_ms"] > 2000
 
 
+@pytest.mark.slow
 def test_killed_launcher_voids_the_run(tmp_path: Path) -> None:
     others = descendants()
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import msgspec
+import pytest
 
 from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.simulated_run import write_simulated_run
@@ -22,6 +23,7 @@ def planted(bug: str) -> Plan:
     return msgspec.structs.replace(generate("calm", 1, SMALL), mutant=Plant(bug, ""))
 
 
+@pytest.mark.slow
 def test_violation_seen_only_by_the_simulator_is_added_to_the_stored_results(tmp_path: Path) -> None:
     plan = planted("E14")
     assert {one.rule for one in simulate(plan).violations} == {"election/no-pre-vote"}

@@ -6,6 +6,8 @@ import subprocess
 import sys
 import time
 
+import pytest
+
 from harness.runs import stall_detector
 from harness.runs.stall_detector import StallDetector
 from tests.processes import wait_until
@@ -24,6 +26,7 @@ print(json.dumps(detector.stalls))
 """
 
 
+@pytest.mark.slow
 def test_suspension_is_a_stall_of_the_whole_cluster():
     with subprocess.Popen([sys.executable, "-c", WATCH], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
         child.stdout.readline()

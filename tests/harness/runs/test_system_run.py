@@ -202,6 +202,7 @@ def test_wiped_node_is_replaced_through_the_replace_hook(
     assert "--replaces" in (logs / "n2.2.log").read_text()
 
 
+@pytest.mark.slow
 def test_missing_program_is_reported_with_install_advice(tmp_path: Path) -> None:
     file = FILE.replace("[sys.executable", '["no-such-program"').replace(
         "start_timeout_s", 'missing = "apt install it"; start_timeout_s'
@@ -211,6 +212,7 @@ def test_missing_program_is_reported_with_install_advice(tmp_path: Path) -> None
     assert "apt install it" in told
 
 
+@pytest.mark.slow
 def test_immediate_exit_is_reported_with_the_last_output(tmp_path: Path) -> None:
     told = mistake(tmp_path, "print('no such option: --nodes'); raise SystemExit(3)")
     assert "n1 exited with code 3 before it was ready" in told
@@ -218,6 +220,7 @@ def test_immediate_exit_is_reported_with_the_last_output(tmp_path: Path) -> None
     assert "full paths" not in told
 
 
+@pytest.mark.slow
 def test_program_that_misses_a_file_is_told_where_it_starts(tmp_path: Path) -> None:
     assert "full paths" in mistake(tmp_path, "open('settings.toml')")
 
@@ -231,6 +234,7 @@ def test_script_whose_program_is_missing_gets_install_advice(tmp_path: Path) -> 
     assert "install it: apt install it" in told
 
 
+@pytest.mark.slow
 def test_client_whose_package_is_missing_gets_install_advice(tmp_path: Path) -> None:
     told = mistake(tmp_path, file=FILE.replace("return Client(", "import no_such_package\n        return Client("))
     assert "no_such_package" in told
@@ -247,6 +251,7 @@ def test_port_is_suspected_only_if_the_client_cannot_connect(tmp_path: Path, err
     assert ("check that your client uses that port" in told) == blames_port
 
 
+@pytest.mark.slow
 def test_program_that_never_listens_is_reported(tmp_path: Path) -> None:
     told = mistake(tmp_path, "import time; time.sleep(600)", impatient(FILE))
     assert "not ready within 2 s" in told
@@ -260,12 +265,14 @@ def test_listening_on_localhost_is_reported_with_the_right_address(not_ready: Ca
     assert "node.address" in told
 
 
+@pytest.mark.slow
 def test_daemonized_program_runs_with_a_warning(tmp_path: Path) -> None:
     results = run(tmp_path, f"import os\nif os.fork(): os._exit(0)\n{FINE}")
     assert results.verdict is Verdict.PASS, results.sentence
     assert "went into the background" in said(results, "set-up")
 
 
+@pytest.mark.slow
 def test_daemonizing_is_named_as_the_cause_if_the_program_is_not_ready(tmp_path: Path) -> None:
     program = "import os, time\nif os.fork(): os._exit(0)\ntime.sleep(600)"
     assert "went into the background" in mistake(tmp_path, program, impatient(FILE))
@@ -322,6 +329,7 @@ def test_run_whose_clients_always_fail_does_not_pass(tmp_path: Path) -> None:
     assert "KeyError: 'token'" in results.sentence
 
 
+@pytest.mark.slow
 def test_client_without_known_methods_gets_a_list_of_required_ones(tmp_path: Path) -> None:
     file = FILE.replace("def read", "def fetch").replace("def write", "def store")
     told = mistake(tmp_path, file=file)

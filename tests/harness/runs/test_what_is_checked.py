@@ -33,6 +33,7 @@ def test_operation_mix_of_a_plan_is_followed_and_unknown_operations_are_refused(
         execute(replace(plan, workload=replace(plan.workload, mix={"delete": 1})), tmp_path, backend="virtual")
 
 
+@pytest.mark.slow
 def test_users_fault_without_effect_makes_the_run_inconclusive(tmp_path):
     harmless = Fault("client_reset", "all", at_ns=0, duration_ns=300 * MILLISECOND, params={"probability": 0.0})
     plan = replace(plan_with(tmp_path), faults=(harmless,), final_power_cut=False)

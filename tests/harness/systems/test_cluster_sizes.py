@@ -27,6 +27,7 @@ def subclass(tmp_path):
     return write
 
 
+@pytest.mark.slow
 def test_other_sizes_take_turns_at_every_fourth_seed():
     assert sizes() == [3, 3, 3, 1, 3, 3, 3, 5]
 

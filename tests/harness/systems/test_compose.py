@@ -156,6 +156,7 @@ def test_compose_file_errors_name_their_cause(tmp_path, text, message):
     assert not (tmp_path / "system.py").exists()
 
 
+@pytest.mark.slow
 def test_mangled_compose_file_gives_a_system_or_a_user_error(project):
     draw, words = random.Random(1), COMPOSE.split(" ")
     for _ in range(60):

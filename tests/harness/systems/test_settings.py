@@ -15,6 +15,7 @@ def settings(seed, *fixed):
     return plan_for(PlanOptions("etcd", fixed, seed=seed)).system.settings
 
 
+@pytest.mark.slow
 def test_generated_plans_store_their_settings_and_the_set_option_overrides_one():
     drawn = [settings(seed) for seed in range(8)]
     assert len({one["snapshot_count"] for one in drawn}) > 4 and "reads" not in drawn[0]

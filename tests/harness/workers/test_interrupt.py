@@ -24,6 +24,7 @@ except KeyboardInterrupt:
 """
 
 
+@pytest.mark.slow
 def test_interrupt_during_a_fork_is_deferred_until_after_it() -> None:
     run = subprocess.run([sys.executable, "-c", DURING_A_FORK], capture_output=True, text=True, timeout=60, check=False)
     assert (run.stdout, run.stderr) == ("heard\n", "")

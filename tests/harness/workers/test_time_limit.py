@@ -31,6 +31,7 @@ def test_timer_is_disarmed_after_the_block() -> None:
     assert signal.getsignal(signal.SIGALRM) is before
 
 
+@pytest.mark.slow
 def test_endless_loop_in_another_thread_is_stopped() -> None:
     stopped = []
 

@@ -57,6 +57,7 @@ def test_append_keys_are_never_overwritten() -> None:
     assert appended <= read and written <= read
 
 
+@pytest.mark.slow
 def test_transactions_and_plain_appends_use_separate_lists() -> None:
     found = intents(Workload(mix={"append": 1.0, "txn": 1.0}, keys=3))
     alone = {intent.key for intent in found if intent.f == "append"}

@@ -44,6 +44,7 @@ def test_two_values_in_a_slot_are_explained_step_by_step(make_run: MakeRun) -> N
     assert ys == sorted(ys)
 
 
+@pytest.mark.slow
 def test_messages_are_arrows_only_if_the_network_recorded_them(make_run: MakeRun) -> None:
     run = make_run("agreement", operations=400)
     model = load(run)
@@ -107,6 +108,7 @@ def test_diagram_falls_back_to_learners_without_a_trace(make_run: MakeRun) -> No
     assert diagram(load(run), violation) is None
 
 
+@pytest.mark.slow
 def test_a_violation_without_a_slot_shows_what_its_agents_did_before(make_run: MakeRun) -> None:
     model = load(make_run("pass", operations=600))
     found = diagram(model, Violation("acceptor/promise", "…", time_ns=model.duration_ns // 2, agents=("a1",)))

@@ -14,6 +14,7 @@ from tests.harness.backends.boxes.conftest import BYSTANDER, Running, echo_comma
 from tests.processes import is_alive
 
 
+@pytest.mark.slow
 def test_each_node_has_a_machine_of_its_own(run: Running, node: Node) -> None:
     views = run.world.agents()
     assert [(view.name, view.up) for view in (views[0], views[node.number])] == [("n1", True), (node.name, True)]
@@ -21,6 +22,7 @@ def test_each_node_has_a_machine_of_its_own(run: Running, node: Node) -> None:
     assert run.ask(node.name, "who").split()[::3] == [node.name, "127.0.0.1"]
 
 
+@pytest.mark.slow
 def test_writes_to_temporary_directories_are_private_to_each_node(run: Running, node: Node) -> None:
     assert run.ask(node.name, "scratch one") == "one"
     assert run.ask(BYSTANDER, "scratch two") == "two"
@@ -73,6 +75,7 @@ def test_helper_process_can_be_started_with_a_3_mb_argument(run: Running) -> Non
     assert helper.queue.get(timeout=30) == b"3000000"
 
 
+@pytest.mark.slow
 def test_clock_faults_are_reported_as_unsupported(run: Running) -> None:
     assert run.world.unsupported["clock_jump"] == NO_CLOCKS
     with pytest.raises(NotSupported, match="clock"):

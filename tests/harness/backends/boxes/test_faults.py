@@ -11,6 +11,7 @@ from nemesis.port import LinkRule
 from tests.harness.backends.boxes.conftest import BYSTANDER, Running
 
 
+@pytest.mark.slow
 def test_power_cut_loses_unsynced_data_and_can_be_repeated_while_the_node_is_off(run: Running, node: Node) -> None:
     run.ask(node.name, "keep synced")
     run.ask(node.name, "jot forgotten")
@@ -43,6 +44,7 @@ def test_partition_between_clients_and_a_node_can_be_healed(run: Running, node: 
     assert run.ask(node.name, "who")
 
 
+@pytest.mark.slow
 def test_tcp_survives_lossy_links_and_affected_packets_are_counted(run: Running, node: Node) -> None:
     """TCP hides loss and order from the program, not from the evidence."""
     run.ask(node.name, "who")
@@ -60,6 +62,7 @@ def test_tcp_survives_lossy_links_and_affected_packets_are_counted(run: Running,
     assert run.ask(node.name, "who")
 
 
+@pytest.mark.slow
 def test_pause_and_resume_affect_all_processes_of_a_program(run: Running, node: Node) -> None:
     run.ask(node.name, "who")
     assert run.world.pause([node.number])[node.name]["state"] == "stopped"

@@ -7,6 +7,7 @@ import signal
 from collections.abc import Callable
 
 import psutil
+import pytest
 
 from harness.systems.system import Node
 from tests.harness.backends.boxes.conftest import BYSTANDER, Running
@@ -27,6 +28,7 @@ def processes_of(run: Running) -> list[psutil.Process]:
     return [supervisor, *supervisor.children(recursive=True)]
 
 
+@pytest.mark.slow
 def test_a_node_restarts_while_the_disk_of_another_does_not_answer(run: Running, node: Node) -> None:
     run.ask(BYSTANDER, "jot so that its attributes are not cached")
     run.world.kill([node.number])
@@ -59,6 +61,7 @@ def test_resuming_an_old_disk_event_does_not_unblock_a_later_write(run: Running,
     assert counts["syncs"] == 0 or counts["holds_expired"]
 
 
+@pytest.mark.slow
 def test_close_ends_everything_also_if_a_disk_server_is_frozen(start: Start) -> None:
     run = start(nodes=2)
     run.ask("n2", "keep this")

@@ -25,6 +25,7 @@ def shared_system() -> Echo:
     return Isolated()
 
 
+@pytest.mark.slow
 def test_power_cut_resets_boot_id_and_tmpfs_but_kill_does_not(run: Running, node: Node) -> None:
     look = "sh cat /proc/sys/kernel/random/boot_id /run/torture-mark /dev/shm/torture-mark /tmp/torture-mark"
     run.ask(node.name, "sh for place in /run /dev/shm /tmp; do echo $place > $place/torture-mark; done")
@@ -47,6 +48,7 @@ def test_sync_and_syncfs_reach_the_disk(run: Running, node: Node, command: str, 
     assert run.ask(node.name, "kept") == (kept or "nothing")
 
 
+@pytest.mark.slow
 def test_a_program_sees_no_error_before_a_power_cut(run: Running, node: Node) -> None:
     run.replace_program(node, "sh", "-c", "for n in 1 2 3; do (while echo x >> log; do :; done; echo EIO) & done; wait")
     run.world.watch(["appended"])
@@ -59,6 +61,7 @@ def test_a_program_sees_no_error_before_a_power_cut(run: Running, node: Node) ->
         assert "EIO" not in (run.world.directory / f"logs/{node.name}.{incarnation}.log").read_text()
 
 
+@pytest.mark.slow
 def test_a_program_that_refuses_root_is_an_ordinary_user_who_owns_its_folder(start: Start) -> None:
     class NotRoot(Isolated):
         refuses_root = True
@@ -82,6 +85,7 @@ def test_isolated_run_is_refused_if_the_host_lacks_isolation_features(
     assert not (tmp_path / "logs").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("disks", ["", "no FUSE"])
 def test_data_folder_path_has_no_special_characters_wherever_the_run_is_stored(
     start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, disks: str
@@ -101,6 +105,7 @@ def test_a_program_that_is_missing_at_a_restart_is_the_users_mistake(run: Runnin
         run.replace_program(node, "absent-version")
 
 
+@pytest.mark.slow
 def test_a_program_inherits_no_descriptor_of_the_harness(run: Running, node: Node) -> None:
     run.replace_program(node, "sh", "-c", "ls -1 /proc/$$/fd; true")
     assert run.world._wait(lambda: not run.world.agents()[node.number].up, 30)

@@ -17,6 +17,7 @@ def next_event(run: Running) -> WatchedEvent:
     return run.world.events.popleft()
 
 
+@pytest.mark.slow
 def test_power_fails_between_a_write_and_its_sync(run: Running, node: Node) -> None:
     run.ask(node.name, "keep old")
     run.world.watch(["appended"])
@@ -28,6 +29,7 @@ def test_power_fails_between_a_write_and_its_sync(run: Running, node: Node) -> N
     assert run.ask(node.name, "kept") == "old"
 
 
+@pytest.mark.slow
 def test_power_can_fail_after_a_sync_but_before_it_returns(run: Running, node: Node) -> None:
     run.world.watch(["synced"])
     assert run.ask(node.name, "keep new", timeout_s=0.05) == "TimeoutError"
@@ -46,6 +48,7 @@ def test_killed_program_exits_even_while_blocked_in_a_paused_disk_write(run: Run
     assert run.world.kill([node.number])[node.name]["state"] == "gone"
 
 
+@pytest.mark.slow
 def test_log_line_fires_a_trigger_event(run: Running, node: Node) -> None:
     run.world.watch(["said:marked"])
     run.ask(BYSTANDER, "say nothing of note")

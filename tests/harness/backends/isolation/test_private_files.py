@@ -92,6 +92,7 @@ def test_node_writes_stay_private_in_directories_that_contain_mount_points(
     host.node(rebooted, boot=1, isolated=isolated)
 
 
+@pytest.mark.slow
 @inside
 def test_only_full_isolation_makes_other_host_directories_read_only(tmp_path: Path) -> None:
     host = Host(tmp_path)

@@ -62,6 +62,7 @@ def output(*class_path):
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, timeout=60).stdout
 
 
+@pytest.mark.slow
 def test_probed_class_passes_verification_and_prints_the_same(compiled, tmp_path):
     library = build_library("", "shapes", [compiled.read_bytes()], OwnCode())
     (probed,) = library.classes.values()
@@ -78,6 +79,7 @@ def test_probed_class_passes_verification_and_prints_the_same(compiled, tmp_path
     assert len(table.offsets(f"line:Shapes.java:{number}")) == 4, "three copies of `finally`, and the lambda"
 
 
+@pytest.mark.slow
 def test_damaged_classes_give_a_consistent_table(compiled):
     original = compiled.with_name("Probe_in_the_same_size.class").read_bytes()
     draw = random.Random(1)

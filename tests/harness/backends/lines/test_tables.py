@@ -100,6 +100,7 @@ def test_c_source_lines_are_named_by_the_shortest_unambiguous_path(c_program, op
     assert not any("zip.c" in site for site in table.sites)
 
 
+@pytest.mark.slow
 def test_dwarf_rows_equal_those_of_pyelftools(build):
     with build({"log.cc": CPP}, "g++ -g -O2 log.cc -o server").open("rb") as file:
         information = ELFFile(file).get_dwarf_info()
@@ -111,16 +112,19 @@ def test_dwarf_rows_equal_those_of_pyelftools(build):
     assert ours and [row for row in ours if row[0] not in ends] == [row for row in theirs if row[0] not in ends]
 
 
+@pytest.mark.slow
 def test_code_that_the_linker_discarded_has_no_lines(build):
     table = table_of(build(C_FILES, gcc("-g -ffunction-sections -Wl,--gc-sections")))
     assert "line:log.c:3" in table.sites and not table.files_named("net/log.c")
 
 
+@pytest.mark.slow
 def test_include_and_exclude_patterns_select_the_source_files_of_the_line_table(c_program):
     table = table_of(c_program("-g"), OwnCode(include="zip|main", exclude="."))
     assert {Path(path).name for path in table.outline.files} == {"main.c", "zip.c"}
 
 
+@pytest.mark.slow
 def test_a_separate_debug_file_is_found_by_build_id_or_link(build, tmp_path):
     program = build(C_FILES, gcc("-g -Wl,--build-id=0xab12"), "objcopy --only-keep-debug server server.debug")
     whole = table_of(program)
@@ -134,6 +138,7 @@ def test_a_separate_debug_file_is_found_by_build_id_or_link(build, tmp_path):
     assert table_of(program).lines_at == whole.lines_at
 
 
+@pytest.mark.slow
 def test_without_debug_information_the_sites_are_function_entries(build):
     program = build(C_FILES, gcc(""))
     named = table_of(program)
@@ -158,6 +163,7 @@ def test_unknown_line_or_function_is_explained(c_program, site, message):
     assert message in site_error(site, [table_of(c_program("-g"))])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("files", "command", "site", "function"),
     [
@@ -206,6 +212,7 @@ def test_optimized_rust_line_of_inlined_calls_maps_near_the_function_entry(build
     assert 0 <= table.offsets("line:db.rs:3")[0] - table.offsets("function:put")[0] < 32
 
 
+@pytest.mark.slow
 def test_line_table_is_cached_by_binary_content(c_program, tmp_path, monkeypatch):
     monkeypatch.setattr(cache, "MIN_CACHED_LINES", 1)
     program = c_program("-g")
@@ -218,6 +225,7 @@ def test_line_table_is_cached_by_binary_content(c_program, tmp_path, monkeypatch
     assert table_of(c_program("-g -gz -O2")).key != first.key
 
 
+@pytest.mark.slow
 def test_damaged_binaries_never_raise(c_program, tmp_path):
     program = shutil.copy(c_program("-g"), tmp_path / "server")
     image, draw = program.read_bytes(), random.Random(1)

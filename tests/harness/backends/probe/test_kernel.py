@@ -33,11 +33,13 @@ def tried(before: str) -> Abilities:
 MOST = "/proc/sys/user/max_user_namespaces"
 
 
+@pytest.mark.slow
 def test_an_ordinary_user_needs_user_namespaces() -> None:
     found = tried(f"echo 1 > {MOST} && exec unshare --map-user=1000")
     assert f"sysctl -w user.{Path(MOST).name}=" in found.boxes
 
 
+@pytest.mark.slow
 def test_root_has_all_features_even_without_user_namespaces() -> None:
     assert tried(f"echo 0 > {MOST} &&") == CAPABLE
 

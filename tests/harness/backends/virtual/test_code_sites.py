@@ -100,6 +100,7 @@ def test_a_stall_exposes_a_race_and_its_evidence_names_the_line(run):
     assert not broken(run(stall(f"5th line:counter.c:{line('BETWEEN_READINGS')}"), checked=True))
 
 
+@pytest.mark.slow
 def test_stalled_node_can_be_killed_and_breakpoints_work_after_its_restart(run):
     kill = {"kind": "kill", "target": "all", "at": "100ms", "duration": "50ms"}
     result = run(stall("2nd log:value *"), kill, stall("function:recover", "10ms"))
@@ -128,6 +129,7 @@ def test_a_line_without_code_is_refused_with_a_suggestion(run):
         run(stall(f"line:counter.c:{line('STALE') + 3}"))
 
 
+@pytest.mark.slow
 def test_stall_fault_has_no_effect_if_no_trigger_selects_a_thread(run):
     (fault,) = run({"kind": "stall", "at": "100ms", "duration": "50ms"}).results.faults
     assert not fault.landed and "no thread" in fault.evidence["nobody"]
@@ -153,6 +155,7 @@ int main(int count, char **words) {
 """
 
 
+@pytest.mark.slow
 def test_lines_of_a_loaded_library_are_reached_in_forked_processes(cluster, tmp_path):
     (tmp_path / "main.c").write_text(FORKING)
     (tmp_path / "vote.c").write_text("int votes;\nvoid vote(void) {\n    votes++;\n}\n")

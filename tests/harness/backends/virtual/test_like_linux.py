@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 PROGRAMS = Path(__file__).with_name("like_linux.py")
 NAMES = re.findall(r"^def (like_linux_\w+)", PROGRAMS.read_text(), re.MULTILINE)
 COMMAND = (sys.executable, "-S", "-B", str(PROGRAMS))
@@ -21,6 +23,7 @@ def test_program_behaves_as_expected_on_linux(virtual_time, tmp_path):
     assert_all_passed(ended.stdout.splitlines())
 
 
+@pytest.mark.slow
 def test_program_behaves_in_virtual_time_as_on_linux(cluster):
     cluster.start_command(0, COMMAND)
     assert_all_passed(cluster.finish(0))

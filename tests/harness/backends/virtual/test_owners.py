@@ -15,6 +15,7 @@ def assert_all_calls_report(lines, user, group):
     assert set(groups.values()) == {group}, groups
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("user", "group"), [(0, 0), (1234, 567)])
 def test_every_call_reports_the_user_of_the_node(cluster, user, group):
     cluster.start_command(0, PROGRAM, user=user, group=group)

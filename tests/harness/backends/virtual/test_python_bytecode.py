@@ -33,6 +33,7 @@ def run_import(new_cluster):
     return run
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("folder", ["project", "lib/python3/site-packages"])
 def test_module_is_compiled_once_and_by_no_node(run_import, tmp_path, monkeypatch, folder):
     source = tmp_path / folder / "module.py"
@@ -45,6 +46,7 @@ def test_module_is_compiled_once_and_by_no_node(run_import, tmp_path, monkeypatc
     assert run_import(source, python_bytecode=False)[0] == ["compiled", str(source)]
 
 
+@pytest.mark.slow
 def test_hosts_cache_neither_changes_a_run_nor_hides_an_edit(run_import, tmp_path):
     source = tmp_path / "module.py"
     source.write_text("print('old')")
@@ -58,6 +60,7 @@ def test_hosts_cache_neither_changes_a_run_nor_hides_an_edit(run_import, tmp_pat
     assert run_import(source)[0] == ["new"]
 
 
+@pytest.mark.slow
 def test_node_keeps_its_optimization_level_and_sees_its_syntax_errors(run_import, tmp_path):
     source = tmp_path / "module.py"
     source.write_text("print(__debug__)")

@@ -98,6 +98,7 @@ def test_the_stored_plan_of_a_generated_run_replays_exactly_anywhere(strategy, t
     assert str(STORE.with_name("small_store.py")) in first.results.environment["programs"]
 
 
+@pytest.mark.slow
 def test_exit_after_an_unsupported_syscall_is_not_a_failure(tmp_path):
     (tmp_path / "server.py").write_text("import ctypes\nassert ctypes.CDLL(None).syscall(425, 1, 0) >= 0\n")
     (tmp_path / "system.py").write_text(SYSTEM.format(script=str(tmp_path / "server.py")))
@@ -169,6 +170,7 @@ def test_a_bundled_system_runs_and_replays_exactly(name, tmp_path):
     assert again.results.environment["digest"] == first.results.environment["digest"]
 
 
+@pytest.mark.slow
 def test_client_memory_addresses_are_the_same_in_every_run(tmp_path):
     client = "def read(self, key): return self.ask(f'{id([key])}-{id(bytes(len(key) * 999))}') or self.ask(key)"
     one = plan_with(tmp_path, client=client)

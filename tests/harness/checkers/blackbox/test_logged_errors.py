@@ -61,6 +61,7 @@ def faulty_run(directory):
     return run
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("text", "kind", "message"), ERRORS, ids=[message for _, _, message in ERRORS])
 def test_errors_are_recognized_masked_and_counted(tmp_path, text, kind, message):
     run = faulty_run(tmp_path)
@@ -119,6 +120,7 @@ def test_too_many_messages_are_cut_off_with_a_remark():
     assert LogWarnings().merge(warnings).truncated
 
 
+@pytest.mark.slow
 @given(st.sampled_from(ERRORS), st.integers(0, 200), any_text(max_size=20))
 def test_damaged_lines_are_read_without_an_error(sample, position, noise):
     text = sample[0]

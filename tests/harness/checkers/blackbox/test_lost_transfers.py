@@ -107,6 +107,7 @@ def test_timeouts_that_take_effect_very_late_are_no_violation(seed, burst):
     assert bank.check()[0] != "FAIL"
 
 
+@pytest.mark.slow
 def test_request_may_arrive_as_long_after_a_partition_as_it_was_held_up():
     def history():
         bank = Bank().outage(10)

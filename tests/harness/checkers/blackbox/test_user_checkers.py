@@ -21,6 +21,7 @@ class FencedNodesRefuse(Checker):
 '''
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("read_at", "verdict"), [(3.1, Verdict.FAIL), (2.9, Verdict.PASS)])
 def test_history_faults_and_logs_share_one_clock(tmp_path: Path, read_at: float, verdict: Verdict) -> None:
     run = Run(tmp_path, "checkers = [FencedNodesRefuse]", SERVED_WHILE_FENCED)
@@ -35,6 +36,7 @@ def test_history_faults_and_logs_share_one_clock(tmp_path: Path, read_at: float,
         assert [event["kind"] for event in found.events] == ["fault", "log", "operation"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("body", "verdict"),
     [

@@ -185,6 +185,7 @@ def test_checker_agrees_with_brute_force_definition(level, kind, count):
     assert min(verdicts[True], verdicts[False]) >= count // 25, verdicts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["cas-register", "set"])
 def test_stronger_levels_imply_weaker_ones(kind):
     for seed in range(200):

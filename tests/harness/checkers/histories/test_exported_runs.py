@@ -38,6 +38,7 @@ def as_recorded(row):
     return msgspec.structs.replace(row, process=process, applied=applied, seen=seen)
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize("name", CHECKED)
 def test_export_of_each_workload_keeps_its_verdict(tmp_path, name):

@@ -88,6 +88,7 @@ class Script(Model):
         return state + 1 if got == json.dumps(self.ops[state], sort_keys=True) else Illegal(got)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("format", FORMATS)
 @pytest.mark.parametrize(
     "ops",
@@ -116,6 +117,7 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.slow
 @settings(derandomize=True, max_examples=40, deadline=None)
 @given(
     st.lists(st.tuples(st.sampled_from(["book", "set", "append"]), VALUES, VALUES), min_size=1, max_size=3),
@@ -144,6 +146,7 @@ def test_values_compare_as_in_python(check, condition, right, wrong):
     assert check(accept_if(condition), [("ask", None, right), ("ask", None, wrong)]).verdict == "FAIL"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("f", "condition", "right", "wrong"),
     [
@@ -183,6 +186,7 @@ def test_older_lock_gets_the_standard_names_and_no_refused_acquire(check):
     assert check(step, [("lock", None, True), ("lock", None, True)]).verdict == "FAIL"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("format", FORMATS)
 def test_older_register_may_hold_none_and_false(check, format):
     step = """
@@ -254,6 +258,7 @@ def test_mutable_state_survives_backtracking(init, items, tmp_path):
 GUARD = "if op.value == 9: return Illegal('nine')\n"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("members", "step", "message"),
     [

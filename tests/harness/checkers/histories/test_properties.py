@@ -121,6 +121,7 @@ def meaning(history: History) -> tuple[list[Any], list[tuple[int, int]]]:
     return told, [(a, b) for a, one in enumerate(ops) for b, two in enumerate(ops) if one.ret < two.call]
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize("name", [name for name in WRITERS if name != "lines.jsonl"])
 @quick

@@ -140,6 +140,7 @@ def test_unknown_status_word_can_be_mapped_with_names_option(save: Any) -> None:
     assert check_file(path, names={"NACK": "info"}).verdict is Verdict.PASS
 
 
+@pytest.mark.sampled
 def test_ambiguous_failed_cas_is_refused_only_if_it_changes_the_verdict(save: Any) -> None:
     assert check_file(save(put("a"), cas("z", "b", success=False), get("a"))).verdict is Verdict.PASS
     path = save(put("a"), cas("a", "b", success=False), get("b"))
@@ -264,6 +265,7 @@ def read_then_write(read_fields: str, write_fields: str = "") -> str:
     )
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", ["val", "contents"])
 @pytest.mark.parametrize("leftover", ["", ":value nil"])
 @pytest.mark.parametrize("write_has_field", [False, True])
@@ -285,6 +287,7 @@ def transaction(asked: str, completion: str) -> str:
     return f"{{:type :invoke, :f :txn, :value {asked}, :process 0}}\n{{:type :ok, :f :txn, {completion}, :process 0}}\n"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("name", "f", "result", "writes"),
     [

@@ -42,6 +42,7 @@ def cases(seeds, tmp_path):
         yield rng, folder, PROGRAMS[rng.choice(list(PROGRAMS))], random_wording(rng), seed % 2 == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", SEEDS)
 def test_model_of_a_history_file(seeds, tmp_path):
     wrong = []
@@ -60,6 +61,7 @@ def test_model_of_a_history_file(seeds, tmp_path):
     assert not wrong, "\n".join(wrong)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", SEEDS)
 def test_specification(seeds, tmp_path):
     for rng, folder, program, wording, is_correct in cases(seeds, tmp_path):

@@ -159,6 +159,7 @@ def compare(model: Model, asks: Asks, seed: int, histories: int) -> tuple[int, i
     return tally[True], tally[False]
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize(("name", "asks"), CASES)
 def test_every_model_agrees_with_brute_force_on_a_few_histories(name: str, asks: Asks) -> None:
@@ -174,6 +175,7 @@ def test_every_model_agrees_with_brute_force_on_many_histories(name: str, asks: 
     compare(MODELS[name](FIRST[name]) if name in FIRST else MODELS[name](), asks, 2, 15_000)
 
 
+@pytest.mark.slow
 def test_zones_engine_checks_most_unambiguous_histories_without_search() -> None:
     """Otherwise the comparison above would be of the search with itself."""
     generator = Generator(3)
@@ -187,6 +189,7 @@ def test_zones_engine_checks_most_unambiguous_histories_without_search() -> None
     assert alone > 250
 
 
+@pytest.mark.slow
 def test_several_keys_are_checked_at_once() -> None:
     generator = Generator(4)
     model = CasRegister()
@@ -274,6 +277,7 @@ def test_state_cache_is_cleared_while_nothing_is_in_flight(monkeypatch: pytest.M
     assert max(kept) <= 12
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("model", "asks"), [(CasRegister(), ask_few_values), (MODELS["text"](), ask_text)])
 def test_checking_a_window_of_a_legal_history_never_reports_a_violation(model: Model, asks: Asks) -> None:
     generator = Generator(6)

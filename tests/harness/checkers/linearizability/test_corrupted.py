@@ -73,6 +73,7 @@ def verdicts(ops: list[Op]) -> set[bool | None]:
     return {check(History(ops), CasRegister(), engine=engine).legal for engine in ("auto", "search")}  # type: ignore[arg-type]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unique", [True, False])
 def test_long_legal_histories_are_accepted(unique: bool) -> None:
     draw = random.Random(1)

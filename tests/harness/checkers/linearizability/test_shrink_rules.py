@@ -61,6 +61,7 @@ def test_shrink_rules_keep_a_legal_history_legal(rule: str) -> None:
     assert used > 50, used
 
 
+@pytest.mark.slow
 def test_shrink_rules_keep_a_legal_text_history_legal() -> None:
     generator, draw, used = Generator(9), random.Random(10), 0
     for number in range(2000):

@@ -48,6 +48,7 @@ def compare(executions: Executions, count: int, most: int = 4) -> Counter[tuple[
     return tally
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("write", ["append", "w"])
 @pytest.mark.parametrize(("count", "most"), [(500, 4), pytest.param(2500, 5, marks=pytest.mark.slow)])
 def test_checker_always_reaches_a_verdict_if_values_are_unique(write: str, count: int, most: int) -> None:
@@ -58,6 +59,7 @@ def test_checker_always_reaches_a_verdict_if_values_are_unique(write: str, count
         assert tally[level, None] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("write", ["append", "w"])
 def test_checker_never_gives_a_wrong_verdict_if_values_repeat(write: str) -> None:
     tally = compare(Executions(5, write, repeats=True), 150)
@@ -78,6 +80,7 @@ def test_unknown_initial_values_never_cause_a_false_alarm(write: str) -> None:
     assert alarms > 20
 
 
+@pytest.mark.slow
 def test_checker_reaches_a_verdict_on_a_long_snapshot_isolation_history() -> None:
     history = History(snapshot_database(1, 1500))
     assert check(history, make_model("multi-register", None, "snapshot-isolation")).legal is True

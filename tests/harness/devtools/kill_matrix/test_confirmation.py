@@ -61,6 +61,7 @@ def seen_when_planted(plan: Plan) -> Try:
     return broken("decision/two-values") if plan.mutant is not None else NOTHING
 
 
+@pytest.mark.slow
 def test_plan_that_killed_a_mutant_breaks_the_same_rule_when_rerun(kill: Trial) -> None:
     plan = killing_plan(kill)
     assert plan.mutant is not None and plan.mutant.id == "P28"
@@ -79,6 +80,7 @@ def test_killing_plan_is_shrunk_confirmed_in_lockstep_and_given_to_the_real_time
     assert (done.free_tries, done.free_rule) == (1, "decision/two-values")
 
 
+@pytest.mark.slow
 def test_liveness_failure_does_not_confirm_a_safety_bug(kill: Trial) -> None:
     def stuck(plan: Plan) -> Try:
         return broken("liveness/no-progress") if plan.mutant is not None else NOTHING

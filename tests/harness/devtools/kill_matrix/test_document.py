@@ -55,6 +55,7 @@ def test_old_rows_keep_their_version_when_others_are_measured(tmp_path: Path) ->
     assert "| 0.1.0 |" in document(after)
 
 
+@pytest.mark.slow
 def test_trials_record_their_code_hash(tmp_path: Path) -> None:
     path = tmp_path / "matrix.json"
     done = run_trial(Task("P01", "calm", 0, 1, with_client_view=False))

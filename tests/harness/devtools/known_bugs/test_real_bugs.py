@@ -39,6 +39,7 @@ def cells(row: Row, *lines: Trial | Smallest) -> list[str]:
     return [cell.strip() for cell in line.split("|")[1:-1]]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("row", read_rows(), ids=lambda row: row.id)
 def test_each_known_bug_has_a_supported_workload_and_a_source(row: Row) -> None:
     asked = row.asked(1)
@@ -114,6 +115,7 @@ def smallest_apart(row: Row, seed: int, run: Path, progress: object, deadline: f
     return Smallest(row.id, row.command, "rule", "lost", (), True, 3, 3, True)
 
 
+@pytest.mark.slow
 def test_parallel_trials_each_run_once(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(matrix, "installed_version", lambda row: "7.0")
     monkeypatch.setattr(matrix, "run_trial", found_apart)

@@ -101,6 +101,7 @@ def test_incomplete_campaign_gets_no_score(change, ten_seconds, searches):
     assert not ten_seconds.file.exists()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("options", "exit_code", "scores"),
     [

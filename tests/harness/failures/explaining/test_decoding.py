@@ -113,6 +113,7 @@ def test_random_bytes_are_hardly_ever_decoded():
     assert len(decoded) <= 1
 
 
+@pytest.mark.slow
 def test_damaged_records_never_raise_and_stay_short():
     draw = random.Random(2)
     record = {"type": "append", "entries": [[1, b"\xff\0", {"key": "r1"}]] * 3, "term": 7}
@@ -174,6 +175,7 @@ def test_call_in_a_pickle_is_shown_but_not_made(tmp_path):
     assert not (tmp_path / "made").exists()
 
 
+@pytest.mark.slow
 def test_damaged_pickle_raises_nothing():
     draw = random.Random(1)
     shared = [1, 2]

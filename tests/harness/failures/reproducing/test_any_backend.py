@@ -83,6 +83,7 @@ def folders(result: CampaignResult) -> set[str]:
     return {path.name for path in Path(result.directory).iterdir() if path.is_dir()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("remote", [False, True])
 def test_only_the_first_run_of_a_finding_is_repeated_and_saved(tmp_path: Path, remote: bool) -> None:
     executor = (lambda: local_executor(1)) if remote else None
@@ -93,38 +94,45 @@ def test_only_the_first_run_of_a_finding_is_repeated_and_saved(tmp_path: Path, r
     assert result.situations == {"failover": 4, "never": 0}
 
 
+@pytest.mark.slow
 def test_repeat_all_option_reruns_every_run(tmp_path: Path) -> None:
     result = campaign(tmp_path, StandIn(every_third_fails), 9, repeat_all=True)
     assert (result.runs, result.failures, result.reruns, result.mismatches) == (9, 3, 9, ())
 
 
+@pytest.mark.slow
 def test_fail_fast_ends_a_campaign_at_its_first_failure(tmp_path: Path) -> None:
     result = campaign(tmp_path, StandIn(every_third_fails), 9, fail_fast=True)
     assert (result.runs, result.failures, result.reruns) == (1, 1, 1)
 
 
+@pytest.mark.slow
 def test_real_time_campaign_reruns_nothing_and_saves_several_failures(tmp_path: Path) -> None:
     result = campaign(tmp_path, StandIn(every_third_fails, deterministic=False), 9)
     assert (result.reruns, result.digest, len(folders(result))) == (0, "", 3)
 
 
+@pytest.mark.slow
 def test_digest_mismatch_is_reported_and_the_campaign_continues(tmp_path: Path) -> None:
     result = campaign(tmp_path, StandIn(leaks), 3)
     assert (result.runs, len(result.mismatches)) == (3, 3)
     assert result.mismatches[0].endswith("explained")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("outcome", "exit_code"), [("INCONCLUSIVE", 3), ("ERROR", 70)])
 def test_campaign_of_inconclusive_runs_does_not_pass(tmp_path: Path, outcome: str, exit_code: int) -> None:
     result = campaign(tmp_path, StandIn(by_name), 3, replace(BASE, name=outcome))
     assert (result.verdict, result.exit_code, folders(result)) == (outcome, exit_code, {f"{outcome.lower()}-1"})
 
 
+@pytest.mark.slow
 def test_errors_in_a_row_end_a_campaign(tmp_path: Path) -> None:
     with pytest.raises(HarnessFault, match="in a row"):
         campaign(tmp_path, StandIn(by_name), 1000, replace(BASE, name="ERROR"))
 
 
+@pytest.mark.slow
 def test_thread_reuses_its_child_process_until_it_dies() -> None:
     first = call_in_own_process(os.getpid)
     assert call_in_own_process(os.getpid) == first != os.getpid()
@@ -174,6 +182,7 @@ def test_shrinking_isolates_the_two_necessary_faults_and_preserves_the_violated_
         assert sorted(one.faults_after for one in results)[2] == 2
 
 
+@pytest.mark.slow
 def test_the_number_of_jobs_does_not_change_the_result(tmp_path: Path) -> None:
     def two_faults(jobs: int) -> Plan:
         runs = ShrinkRuns(StandIn(needs_two_faults), jobs=jobs, scratch=tmp_path)
@@ -187,6 +196,7 @@ def needs_two_faults(plan: Plan) -> str:
     return LOST if {"partition", "power"} <= {fault.kind for fault in plan.faults} else "PASS"
 
 
+@pytest.mark.slow
 def test_an_interrupted_shrink_saves_the_best_plan_so_far(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     failures = itertools.count()
 

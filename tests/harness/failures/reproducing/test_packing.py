@@ -80,6 +80,7 @@ def retest(plan, runner, scratch):
         return Retest("plan", plan, (), lambda *_: "").run(trials, TACTICS, MAX_RUNS, lambda _: None)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", BUGS)
 def test_unfixed_bug_passes_no_more_often_than_stated(name, tmp_path):
     plan = measured(BUGS[name])

@@ -92,6 +92,7 @@ def test_plan_without_a_record_is_run_and_its_digest_reported(tmp_path: Path) ->
     assert len(result.tries[0].digest) == 32
 
 
+@pytest.mark.slow
 def test_a_failed_run_is_reproduced_in_the_simulator_and_in_lockstep(tmp_path: Path) -> None:
     results = write_simulated_run(plan_of("P01"), tmp_path)
     assert results.verdict is Verdict.FAIL
@@ -102,6 +103,7 @@ def test_a_failed_run_is_reproduced_in_the_simulator_and_in_lockstep(tmp_path: P
         assert result.tries[0].digest == result.recorded_digest
 
 
+@pytest.mark.slow
 def test_replay_of_a_passing_run_is_a_reproduction_if_it_passes_again(tmp_path: Path) -> None:
     assert write_simulated_run(plan_of(), tmp_path).verdict is not Verdict.FAIL
     result = replay(tmp_path)
@@ -109,6 +111,7 @@ def test_replay_of_a_passing_run_is_a_reproduction_if_it_passes_again(tmp_path: 
     assert (result.exit_code, result.reproduced) == (0, 1)
 
 
+@pytest.mark.slow
 def test_replay_with_a_different_digest_is_not_a_reproduction(tmp_path: Path) -> None:
     write_simulated_run(plan_of("P01"), tmp_path)
     write_plan(tmp_path, plan_of("P01", seed=2))

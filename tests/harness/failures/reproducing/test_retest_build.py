@@ -101,6 +101,7 @@ def fix(project):
     (project / "server").write_text((project / "server").read_text() + ", and syncs")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("system", [None, "store.py"])
 def test_retest_passes_only_once_something_has_changed(project, runner, system):
     plan = shrunk(project)
@@ -125,6 +126,7 @@ def test_current_system_file_runs_and_not_the_plans_copy(project, runner):
     assert retested(plan).tested.changes == ["store.py", "server2"]
 
 
+@pytest.mark.slow
 def test_missing_variable_prevents_a_pass_and_no_secret_is_stored(project, runner, monkeypatch):
     monkeypatch.setenv("STORE_SYNC", "off")
     monkeypatch.setenv("STORE_TOKEN", "hunter2-x9k2")
@@ -141,6 +143,7 @@ def test_missing_variable_prevents_a_pass_and_no_secret_is_stored(project, runne
     assert retested(plan, changed="no STORE_SYNC").verdict == "PASS"
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("is_absolute", [False, True])
 @pytest.mark.parametrize("below", ["", "src"])
 def test_second_checkout_tests_its_own_files(project, runner, monkeypatch, is_absolute, below):
@@ -163,6 +166,7 @@ def test_argument_that_leads_to_the_first_checkout_is_refused(project, runner, m
         retested(plan.name)
 
 
+@pytest.mark.slow
 def test_project_in_another_directory_is_tested_only_if_the_plan_is_in_it_or_it_is_named(project, runner, monkeypatch):
     plan = shrunk(project)
     fix(project)
@@ -192,6 +196,7 @@ def test_bundle_tests_the_users_files_and_never_its_own(project, runner, monkeyp
         retested(archive.filename)
 
 
+@pytest.mark.slow
 def test_plan_of_an_earlier_release_is_compared_with_its_run_or_says_that_it_cannot_be(project, runner, monkeypatch):
     plan = shrunk(project, has_build=False)
     alone = retested(plan)

@@ -79,6 +79,7 @@ def test_bug_that_needs_one_kill_shrinks_to_at_most_one_fault(shrunk: Shrunk) ->
     assert clean(result.plan)
 
 
+@pytest.mark.slow
 def test_shrinking_reduces_the_run_as_well_as_the_faults() -> None:
     workload = Workload(clients=8, keys=5)
     plan = plan_of(*FORGETS, mutant="A02", cluster=Cluster(nodes=5), workload=workload)
@@ -90,6 +91,7 @@ def test_shrinking_reduces_the_run_as_well_as_the_faults() -> None:
     assert small.duration_ns < plan.duration_ns
 
 
+@pytest.mark.slow
 def test_every_shrink_step_still_fails_with_the_planted_bug_and_passes_without_it(shrunk: Shrunk) -> None:
     _, result, steps = shrunk
     assert len(steps) > 3
@@ -163,6 +165,7 @@ def test_shrinking_a_liveness_failure_keeps_its_time_bound(tmp_path: Path) -> No
     assert clean(result.plan)
 
 
+@pytest.mark.slow
 def test_shrinking_reports_a_plan_that_does_not_fail() -> None:
     plan = plan_of(*NOISE)
     result = shrink(plan)
@@ -178,6 +181,7 @@ def test_shrinking_stays_within_its_replay_budget() -> None:
     assert simulate(result.plan, stop_at_first=True).violations[0].rule == result.rule
 
 
+@pytest.mark.slow
 def test_shrinking_is_deterministic() -> None:
     one, other = (shrink(plan_of(*FORGETS, mutant="A02"), budget=40) for _ in range(2))
     assert one.plan == other.plan
@@ -208,6 +212,7 @@ def test_generated_regression_test_is_valid_python_for_any_message() -> None:
     compile(regression_test(result, "shrunk.json"), "test_shrunk.py", "exec")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("bug", "share_left"), [("A02", 0.0), ("D09", 1.0)])
 def test_shrinking_removes_malformed_requests_unless_the_bug_needs_them(bug: str, share_left: float) -> None:
     result = shrink(plan_of(mutant=bug, workload=Workload(malformed=1.0)))

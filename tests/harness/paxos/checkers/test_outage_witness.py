@@ -48,6 +48,7 @@ class Recorded:
         return [phase.cause for phase in self.phases()]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("deployment", ["collapsed", "classic"])
 def test_noticing_ends_with_the_pre_vote_and_electing_with_the_new_leader(tmp_path, deployment):
     run = Recorded(tmp_path, "kill", "leader", deployment)

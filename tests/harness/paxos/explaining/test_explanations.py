@@ -47,6 +47,7 @@ def summary_of(bug, run):
     return "\n".join(explained(plan, run).summary)
 
 
+@pytest.mark.slow
 def test_repeated_accept_and_the_line_that_answered_it_are_shown(tmp_path):
     plan = plan_with("REPEAT")
     plan = replace(plan, disk=replace(plan.disk, sync_ns=45 * MILLISECOND), settle_ns=2000 * MILLISECOND)
@@ -62,6 +63,7 @@ def test_repeated_accept_and_the_line_that_answered_it_are_shown(tmp_path):
     assert any("# REPEAT" in line for source in explanation.sources for line in source.lines)
 
 
+@pytest.mark.slow
 def test_line_that_only_traces_a_step_is_not_blamed(tmp_path):
     plans = (replace(generate("message-orders", seed), mutant=plant_of("P01")) for seed in range(200))
     plan = next(plan for plan in plans if simulate(plan).violations)
@@ -71,6 +73,7 @@ def test_line_that_only_traces_a_step_is_not_blamed(tmp_path):
     assert ".trace(" not in blame
 
 
+@pytest.mark.slow
 def test_missing_log_record_is_pointed_out(tmp_path):
     assert "no log record of that promise" in summary_of("UNLOGGED", tmp_path)
 
@@ -100,6 +103,7 @@ def test_stall_shows_where_the_request_stopped_and_the_condition_that_holds_it(t
     assert line_of(bug) in summary
 
 
+@pytest.mark.slow
 def test_stall_that_cannot_be_replayed_is_explained_from_its_trace(tmp_path):
     plan = plan_with("SILENT")
     run = tmp_path
@@ -130,6 +134,7 @@ def test_follower_that_lies_in_its_trace_is_caught_by_reads(tmp_path):
     assert not simulate(replace(plan, mutant=None)).violations
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize("strategy", ["critical-steps", "members", "checksums", "large-values"])
 def test_probes_do_not_change_the_run(strategy):

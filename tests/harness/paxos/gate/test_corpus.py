@@ -27,6 +27,7 @@ def test_only_plans_that_reached_a_rare_changed_line_are_varied():
     assert set(islice(corpus.parents(), 50)) == {b"rare", b"offspring"}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("strategy", ["message-orders", *arms.STRATEGIES])
 def test_variations_are_valid_plans_without_further_damage(strategy):
     for seed in range(3):
@@ -39,6 +40,7 @@ def test_variations_are_valid_plans_without_further_damage(strategy):
         assert sum(bool(step.how) for step in plan.steps) <= sum(bool(step.how) for step in first.steps)
 
 
+@pytest.mark.slow
 def test_orders_run_different_variations_of_their_parent(monkeypatch):
     monkeypatch.setattr(arms, "ORDERS_AT_ONCE", 3)
     [parent] = orders.check(CheckOrders(7, 1)).plans

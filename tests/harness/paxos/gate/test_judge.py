@@ -143,6 +143,7 @@ def judged(project, budget_s, **options):
     return judge(Options(store, budget_s, jobs=1, **options), Listener(), project.top)
 
 
+@pytest.mark.slow
 def test_change_to_comments_and_other_folders_runs_nothing(tmp_path):
     project = new_repository(tmp_path / "project")
     commit(project, {"paxos_impl/log.py": "SIZE = 1\n"})
@@ -187,6 +188,7 @@ def test_every_scenario_is_a_valid_plan():
         assert scenario.request(1).traced_until_ns < plan.duration_ns
 
 
+@pytest.mark.slow
 def test_meters_import_only_released_modules():
     """Otherwise they could not measure an older base."""
     for file in (PACKAGE_ROOT / "harness/paxos/meters").glob("*.py"):
@@ -345,6 +347,7 @@ def test_change_to_the_tcp_layer_is_searched_and_measured_only_there(project, mo
     assert any("metrics under faults" in note for note in result.notes)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("method", "edit", "blamed"),
     [

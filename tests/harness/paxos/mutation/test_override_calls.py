@@ -77,6 +77,7 @@ def planted(tmp_path: Path, text: str, name: str) -> str:
     return f"{file}:{name}"
 
 
+@pytest.mark.slow
 def test_call_counting_wraps_every_kind_of_method_and_restores_it_afterwards(tmp_path: Path) -> None:
     (odd,) = find(planted(tmp_path, ODD, "ODD"))
     class_ = odd.classes[0][1]
@@ -117,6 +118,7 @@ def test_call_counting_instruments_at_least_one_method_of_every_planted_bug() ->
         assert [dict(vars(class_)) for class_ in classes] == before, name
 
 
+@pytest.mark.slow
 def test_wrapped_methods_are_restored_after_a_crash(tmp_path: Path) -> None:
     text = (
         HEAD + '@mutant("X", "-", rule="-", breaks="P")\nclass X(Acceptor):\n    def may_promise(self, ballot): 1 / 0\n'
@@ -144,6 +146,7 @@ def test_method_that_is_never_called_is_reported(tmp_path: Path) -> None:
     assert "NEVER/calm base 0: 1 schedules; on_checkpoint_durable was never called" in result.survivors[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "override",
     [

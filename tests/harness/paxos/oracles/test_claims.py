@@ -78,6 +78,7 @@ class _AnnouncesWhatItHasLearned(Proposer):
         super().pump()
 
 
+@pytest.mark.slow
 def test_search_finds_a_deposed_leader_that_announces_what_it_has_learned(monkeypatch):
     monkeypatch.setattr(message_orders, "DEPOSED_SHARE", 1.0)
     parts = replace(CORRECT, proposer=_AnnouncesWhatItHasLearned)

@@ -14,6 +14,7 @@ def test_every_malformed_request_is_invalid():
     assert all(problem_with(Command(1, 1, 1, *request)) for request in REQUESTS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("bug", "rules"), [("", []), ("D09", ["proposal/malformed"])])
 def test_malformed_requests_never_take_a_slot(bug, rules):
     plan = Plan(duration_ns=SECOND, workload=Workload(malformed=1.0))

@@ -33,6 +33,7 @@ def bisect(tmp_path, monkeypatch, capsys):
     return run
 
 
+@pytest.mark.slow
 def test_graph_has_both_sides_of_a_merge(tmp_path):
     repository, commits = write_history(tmp_path, 5, {}, branch=range(2, 3))
     graph = read_graph(repository, commits[0], commits[5])
@@ -72,6 +73,7 @@ def test_metric_is_found_by_words_or_by_the_name_in_the_gate():
             find_metric(words, COSTS, list(SCENARIOS))
 
 
+@pytest.mark.slow
 def test_mistakes_are_usage_errors(bisect, tmp_path):
     write_history(tmp_path, 2, {})
     slowdown = ("--metric", "syncs", "--system", "tiny.py")

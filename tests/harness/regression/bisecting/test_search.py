@@ -34,6 +34,7 @@ def wrong_answers(histories, odds):
     return wrong
 
 
+@pytest.mark.slow
 def test_flaky_bug_is_found_in_straight_and_merged_histories():
     assert wrong_answers(HISTORIES, odds=1000) == 0
 
@@ -111,6 +112,7 @@ def test_resumed_search_repeats_no_run(tmp_path, runs):
     assert runs + resumed.runs <= whole.runs + 2
 
 
+@pytest.mark.slow
 def test_noisy_slowdown_is_told_from_a_smaller_one():
     for seed in range(HISTORIES):
         culprit, smaller = Random(seed).sample(range(1, 31), 2)

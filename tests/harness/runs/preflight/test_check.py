@@ -135,6 +135,7 @@ def add_with_time(self, shelf, title):
     return added and added | {"at": 1.5}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("make_client", "advice"),
     [
@@ -181,6 +182,7 @@ def test_id_that_the_service_chooses():
         check(CountingShelf, *record(CountingShelf, Library(), 1))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "error_at",
     [

@@ -28,6 +28,7 @@ def either_search(request, monkeypatch):
         monkeypatch.setattr(Witness, "_repair", lambda *_: None)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("specification", ALL)
 def test_correct_service_with_unanswered_calls_passes(specification):
     history = simulate(specification, seed=1, calls=300)
@@ -42,6 +43,7 @@ def test_forgotten_change_is_proved(specification):
     assert any(check(specification, history).legal is False for history in histories)
 
 
+@pytest.mark.slow
 def test_work_grows_in_step_with_the_history_although_unanswered_calls_pile_up():
     short, long = (check(Bank, simulate(Bank, seed=3, calls=calls)) for calls in (500, 2500))
     assert long.legal is True

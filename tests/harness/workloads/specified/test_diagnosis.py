@@ -174,6 +174,7 @@ def test_broken_invariant_is_titled_by_its_name():
     assert check(Counter, history_of((0, 5, "decrement", {}, None))).anomaly == "Broken invariant `is_not_negative`"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("service", "kind", "class_"),
     [

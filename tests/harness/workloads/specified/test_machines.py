@@ -263,6 +263,7 @@ class Machine(StateMachine):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("machine", "message", "correction"),
     [

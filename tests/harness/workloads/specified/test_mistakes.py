@@ -42,6 +42,7 @@ def line_of(text):
     return TEMPLATE[: TEMPLATE.index(text)].count("\n") + 1
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("edits", "place", "advice"),
     [
@@ -75,6 +76,7 @@ def test_mistake_is_reported_with_its_line(edited, edits, place, advice):
     assert re.search(rf"inn\.py, line {line_of(place) if place else ''}", str(raised.value))
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "edits",
     [
@@ -103,12 +105,14 @@ def collections_that_read_the_clock():
     gc.set_threshold(*thresholds)
 
 
+@pytest.mark.slow
 def test_specification_is_not_blamed_for_the_garbage_collector(edited, collections_that_read_the_clock):
     allocating = edited((BOOKED, "return bool([[] for _ in range(200)])"))
     assert check_alone(find_workload(allocating).description, {})
     assert gc.isenabled()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["Queue", "Jobs", "Tickets", "Orders"])
 def test_correct_specification_gets_no_remark(name):
     description = describe(getattr(specifications, name))
@@ -147,6 +151,7 @@ def test_missing_client_method_names_the_near_miss(edited):
         choose_workload(edited(), {"book", "cancle", "guests"}, "Hotel")
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("page", "name"),
     [("guides/specify.md", "Room"), ("guides/specify.md", "Concert"), ("reference/specifications.md", "Likes")],

@@ -28,6 +28,7 @@ def append_and_sync(times: int, sync: bool = True) -> None:
     os._exit(0)
 
 
+@pytest.mark.slow
 @inside
 def test_the_power_is_cut_between_a_write_and_its_sync(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
@@ -45,6 +46,7 @@ def test_the_power_is_cut_between_a_write_and_its_sync(tmp_path: Path) -> None:
     assert (disk.folder / "log").read_bytes() == b"01"
 
 
+@pytest.mark.slow
 @inside
 def test_killing_a_program_loses_no_written_data(tmp_path: Path) -> None:
     """The machine goes on, and so does its memory of what was written."""
@@ -59,6 +61,7 @@ def test_killing_a_program_loses_no_written_data(tmp_path: Path) -> None:
     assert (disk.folder / "log").read_bytes() == b"0"
 
 
+@pytest.mark.slow
 @inside
 def test_mmap_writes_survive_a_kill(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
@@ -154,6 +157,7 @@ def test_io_error_fails_the_given_number_of_writes_but_no_reads(tmp_path: Path) 
     assert disk.control.counts()["operations_failed"] == len(changes)
 
 
+@pytest.mark.slow
 @inside
 def test_slow_sync_does_not_block_other_operations(tmp_path: Path) -> None:
     disk = Disk(tmp_path)

@@ -215,6 +215,7 @@ def test_named_pipes_and_sockets_work(tmp_path: Path) -> None:
     assert stat.S_ISFIFO((top / "pipe").stat().st_mode)
 
 
+@pytest.mark.slow
 @inside
 def test_large_directory_is_listed_completely_while_it_changes(tmp_path: Path) -> None:
     disk = Disk(tmp_path)

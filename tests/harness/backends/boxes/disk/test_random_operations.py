@@ -75,6 +75,7 @@ WORDS = ["open"] * 4 + ["write", "pwrite"] * 3 + ["read", "truncate", "allocate"
 WORDS += ["rmdir", "unlink", "rename", "rename", "link", "symlink", "list", "stat"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("seed", range(4))
 @inside
 def test_random_operations_behave_as_on_a_real_directory(tmp_path: Path, seed: int) -> None:

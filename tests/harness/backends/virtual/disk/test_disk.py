@@ -25,6 +25,7 @@ def run(cluster, name):
     return cluster.finish(0)
 
 
+@pytest.mark.slow
 def test_power_cut_loses_exactly_the_unsynced_writes(cluster):
     cluster.simulation.set_disk_condition(0, "slow_sync", 20_000_000)
     run(cluster, "change_files")
@@ -46,6 +47,7 @@ def test_mapped_writes_mix_with_writes_truncations_and_syncs_as_in_a_page_cache(
     assert ast.literal_eval(report) == {"files compared": 60, "wrong": []}
 
 
+@pytest.mark.slow
 def test_io_error_fails_the_given_number_of_operations_without_changing_data(cluster):
     cluster.simulation.prepare_disk(0, {"file": "old"}, empty=False)
     cluster.simulation.set_disk_condition(0, "fail_operations", 8)
@@ -67,6 +69,7 @@ def test_program_behaves_as_expected_on_linux(name, tmp_path, virtual_time):
     assert ended.returncode == 0, ended.stderr.decode()
 
 
+@pytest.mark.slow
 def test_full_disk_gives_enospc_and_statfs_reports_it(new_cluster):
     assert run(new_cluster(disk_mb=16), "fill_disk") == []
 
@@ -80,6 +83,7 @@ def test_exceeding_a_limit_ends_the_run_with_the_node_name(new_cluster, name, li
         run(new_cluster(**{limit: 48}), name)
 
 
+@pytest.mark.slow
 def test_mapped_files_untouched_pages_and_forks_do_not_count_as_memory(new_cluster):
     assert run(new_cluster(memory_mb=48), "share_memory") == ["48"]
 
@@ -99,6 +103,7 @@ def test_faults_have_the_outcome_of_ext4_and_xfs(cluster, case):
     step(f"after_{case}")
 
 
+@pytest.mark.slow
 def test_risky_disk_states_fire_triggers(cluster):
     sites = ["file:send-unsynced log.*", "file:open-inherited log.*", "file:sync-over-inherited log.1 -> log.2"]
     for script in ("echo a > log.1; echo done > /dev/udp/10.77.0.2/9", "cat log.1 > log.2; sync log.2"):

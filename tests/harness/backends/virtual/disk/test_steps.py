@@ -91,6 +91,7 @@ def test_kill_comes_before_or_after_the_call(cluster, event, size):
     assert (cluster.directory / "data/n1/spare").stat().st_size == size
 
 
+@pytest.mark.slow
 def test_counting_and_holding_calls_does_not_change_the_run(new_cluster):
     plain = start(new_cluster)
     plain.advance(2)

@@ -33,6 +33,7 @@ def started(new_cluster):
     return start
 
 
+@pytest.mark.slow
 def test_multicast_between_separate_machines(started):
     check(started(False), "groups", "separate_machines", "node_addresses")
 
@@ -42,6 +43,7 @@ def test_shared_localhost(started):
     check(started(True), "one_machine", "groups", "node_addresses")
 
 
+@pytest.mark.slow
 def test_each_copy_has_its_own_fate_and_record(started):
     cluster = started(True)
     cluster.simulation.network.links.add([LinkRule(0, "partition", 2, 0, {})])
@@ -61,6 +63,7 @@ def test_port_of_dead_node_refuses(started):
     check(cluster, "n1_is_back")
 
 
+@pytest.mark.slow
 def test_ipv6_is_shared_but_a_numeric_node_address_is_not(new_cluster):
     cluster = new_cluster(shared_localhost=True)
     listen = "server = socket.socket(socket.AF_INET6); server.bind(('::', PORT)); server.listen()"

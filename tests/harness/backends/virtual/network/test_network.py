@@ -71,6 +71,7 @@ def verdict(plan, tmp_path):
     return execute(plan, tmp_path / "runs", backend="virtual", report=False).results.verdict
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("share", [0.0, 0.5])
 def test_messages_arrive_in_pieces_only_if_the_plan_says_so(new_cluster, share):
     cluster = new_cluster(split_share=share)
@@ -80,6 +81,7 @@ def test_messages_arrive_in_pieces_only_if_the_plan_says_so(new_cluster, share):
     assert (line.count("|") > 39) == bool(share)
 
 
+@pytest.mark.slow
 def test_small_buffers_make_writes_short_and_lose_nothing(new_cluster):
     cluster = new_cluster(socket_buffer_bytes=4096, split_share=0.2)
     data = "data = bytes(range(251)) * 400"
@@ -89,6 +91,7 @@ def test_small_buffers_make_writes_short_and_lose_nothing(new_cluster):
     assert cluster.finish(1) == ["4096", "100400"]
 
 
+@pytest.mark.slow
 def test_small_buffers_do_not_cap_the_bandwidth(new_cluster):
     cluster = new_cluster(socket_buffer_bytes=4096)
     cluster.simulation.network.links.add([LinkRule(0, "delay", 1, 0, {"delay_ns": SECOND // 10, "jitter_ns": 0})])
@@ -113,6 +116,7 @@ def test_keepalive_ends_a_connection_only_if_every_probe_is_lost(cluster, partit
     assert cluster.finish(1) == [outcome]
 
 
+@pytest.mark.slow
 def test_keepalive_notices_a_node_that_has_rebooted(cluster):
     options = "peer.setsockopt(1, socket.SO_KEEPALIVE, 1); peer.setsockopt(6, socket.TCP_KEEPIDLE, 5)"
     cluster.start(0, "execute", LISTEN, "time.sleep(99)")
@@ -123,6 +127,7 @@ def test_keepalive_notices_a_node_that_has_rebooted(cluster):
     assert cluster.finish(1) == ["ECONNRESET"]
 
 
+@pytest.mark.slow
 def test_connect_goes_on_if_the_server_loses_power_before_its_reply_gets_through(cluster):
     cluster.simulation.network.links.add([LinkRule(0, "drop", 0, 1, {"probability": 1.0})])
     cluster.start(0, "execute", LISTEN)
@@ -145,6 +150,7 @@ def test_ss_lists_the_sockets_and_processes_of_its_own_node(cluster):
     assert row.split()[:4] == ["LISTEN", "0", "0", "0.0.0.0:7000"] and f"pid={pid}," in row
 
 
+@pytest.mark.slow
 def test_nodes_have_their_own_mac_addresses(cluster):
     by_call = "fcntl.ioctl(socket.socket(), 0x8927, b'net0'.ljust(40, bytes(1)))[18:24].hex(':')"
     seen = [
@@ -154,6 +160,7 @@ def test_nodes_have_their_own_mac_addresses(cluster):
     assert seen[0][0] == seen[0][1] != seen[1][0] == seen[1][1]
 
 
+@pytest.mark.slow
 def test_an_absolute_timer_follows_a_jump_of_the_wall_clock(cluster):
     arm = "libc.timerfd_settime(fd := libc.timerfd_create(0, 0), {}, struct.pack('4q', 0, 0, int(time.time()) + 100, 0), 0)"
     wait = "print(error_of(os.read, fd, 8), round(time.monotonic() - 1000))"
@@ -182,6 +189,7 @@ def test_a_server_that_expects_one_recv_for_each_message_fails(virtual_time, tmp
     assert results.verdict == expected and ("virtual.split_share" in str(results.checks)) == (expected == "FAIL")
 
 
+@pytest.mark.slow
 def test_the_start_date_sets_the_clock_and_the_times_of_files(new_cluster):
     cluster = new_cluster(start_date="2031-05-06T09:00:00+02:00")
     times = "time.time(), os.fstat(os.open('new', os.O_CREAT)).st_mtime"

@@ -51,6 +51,7 @@ def http_session(value):
 SESSIONS = st.sampled_from([redis_session, postgres_session, http_session])
 
 
+@pytest.mark.slow
 @given(SESSIONS, st.binary() | st.just(redis(b"GET", b"inner")), st.sets(st.integers(1, 200)))
 def test_names_depend_neither_on_values_nor_on_splits(session, value, cuts):
     start, rest, expected = session(value)
@@ -60,6 +61,7 @@ def test_names_depend_neither_on_values_nor_on_splits(session, value, cuts):
     assert [command for piece in pieces for command in reader.feed(piece)] == expected
 
 
+@pytest.mark.slow
 @given(SESSIONS, st.lists(st.binary(min_size=1) | st.sampled_from([b"*-1\r\n", b"$-9\r\n", b"*1\r\n", bytes(5)])))
 def test_garbage_gives_only_printable_verbs(session, pieces):
     reader = RequestReader()
@@ -74,6 +76,7 @@ def test_only_the_data_of_a_tls_connection_is_a_request():
     assert [reader.feed(piece) for piece in pieces] == [[], [], [], [UNREADABLE]]
 
 
+@pytest.mark.slow
 @given(TRICKY)
 def test_no_part_of_a_literal_becomes_a_name(text):
     plain = text.replace("'", "''")
@@ -96,6 +99,7 @@ def test_statement_is_named_by_verb_and_table(sql, name):
     assert list(statements_in(sql)) == [name]
 
 
+@pytest.mark.slow
 @given(st.integers(0) | st.sampled_from(["Ann", "opensesame", "a@b.example", "xKfjQzLp", uuid.UUID(int=0xDEAD << 80)]))
 def test_values_in_a_key_are_masked(value):
     subjects = Subjects(Mask({"opensesame": "TOKEN"}))

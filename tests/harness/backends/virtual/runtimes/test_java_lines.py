@@ -56,6 +56,7 @@ def run(classes, tmp_path):
     return run
 
 
+@pytest.mark.slow
 def test_lines_and_functions_are_events_and_the_program_sees_nothing(new_cluster, classes):
     cluster = new_cluster(java_lines=True)
     code = CodeSites(OwnCode(), cluster.simulation.breakpoints)

@@ -79,12 +79,14 @@ def test_senders_overtake_each_other_and_keep_their_own_order(cluster, transport
     assert cluster.simulation.network.links.remove(0)["reordered"] > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["drop", "duplicate"])
 def test_queue_never_loses_or_repeats_a_message(cluster, kind):
     assert run(cluster, (MAILBOXES, "Queue", "fork", 0), kind, probability=1.0) == [" ".join(IN_ORDER)] * 2
     assert "untouched" in cluster.simulation.network.links.remove(0)
 
 
+@pytest.mark.slow
 def test_tcp_data_after_the_fault_does_not_overtake_late_data(cluster):
     start(cluster, (MAILBOXES, "tcp", "fork", 0), "delay", delay_ns=1000 * MILLISECOND)
     cluster.advance(17)
@@ -93,11 +95,13 @@ def test_tcp_data_after_the_fault_does_not_overtake_late_data(cluster):
     assert_senders_keep_order(cluster.finish(0))
 
 
+@pytest.mark.slow
 def test_completed_write_is_readable(cluster):
     run(cluster, ("-c", SENT_IS_READABLE), "reorder", **NOISE)
     assert cluster.simulation.network.links.remove(0)["reordered"] > 0
 
 
+@pytest.mark.slow
 def test_sender_goes_on_while_its_first_message_is_late(new_cluster):
     cluster = new_cluster(seed=0)  # without preemption, a new feeder always has to wait for its message
     assert run(cluster, ("-c", FIRST_MESSAGE), "delay", delay_ns=3000 * MILLISECOND) == ["sender 0", "receiver 3"]
@@ -109,6 +113,7 @@ def test_loopback_datagrams_are_lost_and_repeated(cluster, kind, copies):
     assert run(cluster, ("-c", DATAGRAMS), kind, probability=1.0) == ["hello"] * copies
 
 
+@pytest.mark.slow
 def test_same_seed_gives_same_run(new_cluster):
     digests = set()
     for cluster in (new_cluster(), new_cluster()):

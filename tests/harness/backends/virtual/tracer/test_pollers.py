@@ -45,6 +45,7 @@ def command_for(language, directory):
     return (str(directory / "echo"),)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("language", "loop", "latency_ms"),
     [

@@ -172,6 +172,7 @@ def run_twice(new_cluster, folder, source, *options, **virtual):
     return clusters[0].lines(0), clusters[0].simulation.finish(str(clusters[0].directory / "data"))["calls"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [1, 4])
 def test_every_way_to_query_the_cpu_count_gives_the_same_number(new_cluster, count):
     lines = "open('/proc/{}').read().splitlines()".format
@@ -237,6 +238,7 @@ def test_lazy_go_threads_save_calls_and_delay_timers_only_briefly(new_cluster, t
     assert int(lines[0]) <= 12  # virtual milliseconds
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("gcc"), reason="needs gcc")
 def test_a_busy_loop_that_takes_a_lock_does_not_starve_its_waiter(cluster, tmp_path):
     (tmp_path / "loop.c").write_text(LOCKING_LOOP)

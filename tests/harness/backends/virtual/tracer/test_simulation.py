@@ -43,6 +43,7 @@ def test_nothing_of_the_host_leaks_into_a_run(new_cluster):
     assert "n1" in first_difference(first.directory, other.directory)
 
 
+@pytest.mark.slow
 def test_warm_bytecode_cache_does_not_change_the_run(new_cluster, tmp_path):
     (tmp_path / "module.py").write_text("VALUE = 1")
     digests = []
@@ -69,11 +70,13 @@ def test_run_does_not_depend_on_the_step_size(new_cluster):
     assert digest(whole) == digest(sliced)
 
 
+@pytest.mark.slow
 def test_other_seeds_give_other_thread_interleavings(new_cluster):
     first = new_cluster(0).run(0, "race")
     assert any(new_cluster(seed).run(0, "race") != first for seed in (1, 2))
 
 
+@pytest.mark.slow
 def test_virtual_time_advances_through_long_sleeps_and_clock_polling(cluster):
     cluster.run(0, "execute", "time.sleep(3600)", "end = time.time() + 0.05", "while time.time() < end: pass")
     assert cluster.now_ns / 1e9 - 1000 == pytest.approx(3600, abs=1)
@@ -97,6 +100,7 @@ def test_tcp_retransmits_after_a_partition(talking):
     assert talking.finish(1) == ["a 0", "b 4", "c 5"]
 
 
+@pytest.mark.slow
 def test_a_connect_hangs_during_a_partition_and_fails_late(cluster):
     cut(cluster, (1, 0))
     assert value(cluster, "errno.errorcode.get(error_of(socket.socket().connect, (N1, PORT))),", 1) == ("ETIMEDOUT",)
@@ -166,6 +170,7 @@ def test_silenced_connection_works_again_as_soon_as_the_fault_ends(talking):
     assert talking.lines(1)[1].startswith("b ")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("idle_s", "lines"), [(30, ["ETIMEDOUT", "b'new'"]), (7200, [])])
 def test_chosen_keepalive_soon_ends_a_silenced_connection_while_new_ones_work(cluster, idle_s, lines):
     accept = "server = socket.create_server(('', PORT))", "old, _ = server.accept()"
@@ -189,6 +194,7 @@ def test_withholding_spares_the_other_direction_and_reports_that_it_had_no_effec
     assert (talking.lines(0)[-1], talking.lines(1)) == ("b", ["a 0"])
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(("after_bytes", "received"), [(2, ["ab"]), (3, ["abc"]), (4, ["abc", "d"])])
 def test_severed_connection_delivers_exactly_its_bytes_and_resets_the_sender(cluster, after_bytes, received):
     cluster.start_server(0)
@@ -203,6 +209,7 @@ def test_severed_connection_delivers_exactly_its_bytes_and_resets_the_sender(clu
     assert cluster.simulation.undo(8) == {"n1": {"severed": 0}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("then", "is_served"), [("end", True), ("silence", False)])
 def test_receiver_keeps_waiting_on_a_silently_severed_connection(talking, then, is_served):
     talking.simulation.inject(7, "sever", [0], {"after_bytes": 0, "then": then}, 1)
@@ -212,6 +219,7 @@ def test_receiver_keeps_waiting_on_a_silently_severed_connection(talking, then, 
     assert ("next" in talking.lines(0)) == is_served
 
 
+@pytest.mark.slow
 def test_a_jump_moves_only_the_wall_clock_of_its_node_and_drift_moves_both(cluster):
     clocks = "time.sleep(10) or (round(time.time() - 1767225600), round(time.monotonic() - 1000))"
     cluster.simulation.inject(0, "clock_jump", [0], {"offset_ns": -5 * 10**9}, 0)
@@ -233,6 +241,7 @@ def test_power_cut_discards_unsynced_writes(cluster, unsynced):
     assert elsewhere == ["/tmp/scratch"]
 
 
+@pytest.mark.slow
 def test_failed_sync_is_reported_once_per_descriptor_and_full_disk_rejects_writes(cluster):
     cluster.simulation.set_disk_condition(0, "sync_error", 1)
     opened = "[os.open('f', os.O_CREAT | os.O_RDWR) for _ in 'ab']"
@@ -249,6 +258,7 @@ def test_failed_sync_is_reported_once_per_descriptor_and_full_disk_rejects_write
     )
 
 
+@pytest.mark.slow
 def test_node_is_suspended_at_a_watched_file_event_until_resumed(cluster):
     cluster.start(0, "execute", "open('a', 'w').close()", "os.rename('a', 'b')", "print('went on')")
     cluster.advance(1, lambda: cluster.events, watched=["renamed"])
@@ -256,6 +266,7 @@ def test_node_is_suspended_at_a_watched_file_event_until_resumed(cluster):
     assert cluster.finish(0) == ["went on"]
 
 
+@pytest.mark.slow
 def test_only_a_new_file_is_reported_as_created(cluster):
     cluster.start(0, "execute", "open('a', 'w').close()", "open('a', 'w').close()", "print('went on')")
     cluster.advance(1, lambda: cluster.events, watched=["created"])
@@ -264,6 +275,7 @@ def test_only_a_new_file_is_reported_as_created(cluster):
     assert (cluster.events, cluster.lines(0)) == ([(0, "created")], ["went on"])
 
 
+@pytest.mark.slow
 def test_a_node_changes_nothing_on_the_host_or_on_another_node(cluster, tmp_path):
     paths = [tmp_path / "precious", Path(__file__).with_name("written by a node"), Path("/usr/written by a node")]
     paths[0].write_text("mine")
@@ -275,6 +287,7 @@ def test_a_node_changes_nothing_on_the_host_or_on_another_node(cluster, tmp_path
     ) == ([], [])
 
 
+@pytest.mark.slow
 def test_a_node_finds_its_own_address_by_name_and_by_interface(cluster):
     by_interface = "socket.inet_ntoa(fcntl.ioctl(socket.socket(), 0x8915, b'net0'.ljust(40, bytes(1)))[20:24])"
     assert value(cluster, f"socket.gethostbyname(socket.gethostname()), {by_interface}", 1) == (
@@ -283,6 +296,7 @@ def test_a_node_finds_its_own_address_by_name_and_by_interface(cluster):
     )
 
 
+@pytest.mark.slow
 def test_unsupported_syscall_fails_and_is_recorded(cluster):
     assert value(cluster, f"libc.syscall({x86_64.NUMBERS['io_uring_setup']}, 1, 0), ctypes.get_errno()") == (-1, 38)
     assert cluster.refused == ["io_uring_setup"]
@@ -298,6 +312,7 @@ def test_refused_call_that_a_program_has_survived_does_not_explain_its_exit_afte
     assert cluster.refused == ["io_uring_setup", "perf_event_open"]
 
 
+@pytest.mark.slow
 def test_refused_call_explains_no_exit_that_follows_a_refused_connection(cluster):
     probe = f"libc.syscall({x86_64.NUMBERS['io_uring_setup']}, 0, 0)"
     connect = "assert socket.socket().connect_ex(('10.77.0.2', 5432))"
@@ -307,6 +322,7 @@ def test_refused_call_explains_no_exit_that_follows_a_refused_connection(cluster
     assert cluster.refused == ["io_uring_setup"]
 
 
+@pytest.mark.slow
 def test_program_that_was_killed_soon_after_a_refused_call_has_survived_it(cluster):
     probe = f"libc.syscall({x86_64.NUMBERS['perf_event_open']}, 0, 0)"
     cluster.start(0, "execute", probe, "time.sleep(60)")
@@ -323,6 +339,7 @@ def test_endless_loop_without_syscalls_ends_the_run_and_names_the_node(cluster, 
         cluster.run(1, "execute", "count = 0", f"while True: count += {step}")
 
 
+@pytest.mark.slow
 def test_lock_that_yields_before_sleeping_is_not_delayed(cluster):
     timed = "began = time.monotonic(); [os.sched_yield() for _ in range(1000)]; print(time.monotonic() - began)"
     assert float(cluster.run(0, "execute", timed)[0]) < 0.02  # of virtual time

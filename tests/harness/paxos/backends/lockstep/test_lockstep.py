@@ -120,6 +120,7 @@ OTHERS = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize("fault", [*POWER, *AT_A_POINT, *DISK, *OTHERS], ids=name_of)
 def test_lockstep_digest_matches_the_simulator_under_every_process_and_disk_fault(lockstep, fault: Fault) -> None:
@@ -160,6 +161,7 @@ def test_lockstep_digest_matches_the_simulator_for_many_portfolio_plans(lockstep
     assert different == []
 
 
+@pytest.mark.slow
 def test_lockstep_reproduces_a_simulated_violation_on_real_processes(lockstep) -> None:
     plan = plan_of(mutant=Plant("P01", hash_of(find("P01"))), duration_ns=200 * MS)
     here, there = simulate(plan), lockstep(plan)
@@ -194,6 +196,7 @@ def test_lockstep_agent_is_a_real_process_that_gets_killed(tmp_path: Path, monke
     assert world.forks == 3 + 1 + 3
 
 
+@pytest.mark.slow
 def test_the_new_incarnation_recovers_from_the_real_file(tmp_path: Path) -> None:
     """A log that was changed behind the model's back is noticed before the recovery from it."""
     plan = plan_of(Fault("kill", "agent:r1", at_ns=200 * MS, duration_ns=50 * MS))
@@ -203,6 +206,7 @@ def test_the_new_incarnation_recovers_from_the_real_file(tmp_path: Path) -> None
         world.run()
 
 
+@pytest.mark.slow
 def test_unexpected_process_exit_is_a_harness_error(tmp_path: Path) -> None:
     world = LockstepSimulation(plan_of(), tmp_path)
     world.simulation.loop.at(200 * MS, lambda *_: os.kill(world.lockstep_processes()[0].pid, signal.SIGKILL))
@@ -269,6 +273,7 @@ def test_killing_the_harness_leaves_no_agent_behind(tmp_path: Path) -> None:
     wait_for_end(agents)
 
 
+@pytest.mark.slow
 def test_agent_that_never_answers_is_reported_as_a_hang(monkeypatch):
     ask = LockstepProcess.ask
 

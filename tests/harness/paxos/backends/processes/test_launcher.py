@@ -47,6 +47,7 @@ def test_launcher_accepts_a_plan_larger_than_the_message_size_limit(tmp_path: Pa
         os.close(panels)
 
 
+@pytest.mark.slow
 def test_killed_launcher_is_reported(tmp_path: Path) -> None:
     (tmp_path / "logs").mkdir()
     panels = memory()

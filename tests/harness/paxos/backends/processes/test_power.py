@@ -196,6 +196,7 @@ def _replace_as_a_checkpoint_does(files: DirectoryFiles) -> None:
 CHANGES = [_create, _create_over, _rename, _rename_over, _remove, _replace_as_a_checkpoint_does]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("change", CHANGES)
 def test_power_cut_undoes_directory_changes_unless_the_directory_was_synced(disk, change):
     for name in ("old", "other"):

@@ -159,6 +159,7 @@ def test_frames_of_a_dead_sender_still_arrive_and_its_next_incarnation_reuses_it
     assert decode_frame(b.queue.get(timeout=WAIT_S))[1] == 2
 
 
+@pytest.mark.slow
 def test_a_receiver_that_does_not_read_has_a_bounded_queue_and_blocks_nobody(net: Net) -> None:
     a, stopped, c = net.join(0), net.join(1), net.join(2)
     sent = 0

@@ -74,6 +74,7 @@ def free_ns() -> float:
     return mean_ns(msgspec.structs.replace(WITH_SNAPSHOTS, costs=FREE))
 
 
+@pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize("price", [name for name in Costs.__struct_fields__ if name.endswith(("_ns", "_kb"))])
 def test_each_modelled_processing_cost_increases_client_latency(price: str, free_ns: float) -> None:
@@ -81,6 +82,7 @@ def test_each_modelled_processing_cost_increases_client_latency(price: str, free
     assert mean_ns(msgspec.structs.replace(WITH_SNAPSHOTS, costs=priced)) > 1.02 * free_ns
 
 
+@pytest.mark.slow
 def test_equal_plans_with_costs_give_equal_runs() -> None:
     free = msgspec.structs.replace(SHORT, workload=Workload(clients=2, rate=50.0))
     plan = msgspec.structs.replace(free, costs=Costs(slower=4.0))

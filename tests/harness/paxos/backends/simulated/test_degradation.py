@@ -56,6 +56,7 @@ def run_with(client, plan):
     return [violation.rule for violation in run.violations], run.service_return
 
 
+@pytest.mark.slow
 def test_backoff_that_never_ends_is_a_violation():
     rules, _ = run_with(KeepsBackingOff, plan_with(PAUSE))
     assert rules == [RULE]
@@ -73,6 +74,7 @@ def test_lasting_fault_of_one_node_is_not_judged():
     assert not rules and "lasting fault" in conclusion
 
 
+@pytest.mark.slow
 def test_plan_with_fixed_timeouts_keeps_its_result():
     assert run_with(KeepsBackingOff, plan_with(PAUSE, adaptive=False)) == ([], "")
 

@@ -48,6 +48,7 @@ def test_clock_without_faults_reads_the_simulation_time() -> None:
     assert clock.read_ns(123) == 123 and clock.when_ns(123) == 123
 
 
+@pytest.mark.slow
 @given(
     changes=st.lists(
         st.tuples(st.integers(0, 10**9), st.integers(-(10**9), 10**9), st.sampled_from([0.5, 0.999, 1.0, 1.5])),
@@ -90,6 +91,7 @@ def half_synced(names_synced: bool = True) -> SimulatedDisk:
     return disk
 
 
+@pytest.mark.slow
 @given(steps=st.lists(st.tuples(st.sampled_from("capstrRmdx"), st.integers(0, 40)), max_size=30))
 def test_power_cut_preview_matches_a_real_power_cut(steps: list[tuple[str, int]]) -> None:
     disk = SimulatedDisk()
@@ -121,6 +123,7 @@ def test_power_cut_preview_matches_a_real_power_cut(steps: list[tuple[str, int]]
     assert left_files == {name: disk.read(name) for name in disk.names()}
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("mode", UNSYNCED_MODES)
 @given(share=st.floats(0, 0.999))
 def test_synced_bytes_survive_every_power_cut(mode: str, share: float) -> None:
@@ -232,6 +235,7 @@ def test_injected_sync_failure_happens_once_and_loses_the_unsynced_bytes() -> No
     assert disk.read("f") == b"0123456789x"
 
 
+@pytest.mark.slow
 @given(st.floats(0, 0.999))
 def test_corruption_flips_one_bit_of_old_synced_data(share: float) -> None:
     """Old: later syncs have added to the file. Damage to the newest bytes cannot be told from a torn tail."""

@@ -71,6 +71,7 @@ def test_digest_is_equal_with_and_without_record_and_oracles() -> None:
         assert simulate(plan, record=not record, oracles=False).digest == checked.digest
 
 
+@pytest.mark.slow
 def test_another_seed_gives_another_digest() -> None:
     plan = plans(1)[0]
     assert simulate(plan).digest != simulate(msgspec.structs.replace(plan, seed=plan.seed + 1)).digest
@@ -83,6 +84,7 @@ def other_pythons() -> list[Path]:
     return named + sorted(path for path in versions.glob("3.1[1-9]*/bin/python") if path.exists())
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("python", other_pythons() or [Path("/none")], ids=str)
 def test_digest_is_equal_on_other_python_versions(python: Path) -> None:
     if not python.exists():

@@ -2,6 +2,7 @@
 
 from itertools import pairwise
 
+import pytest
 from msgspec.structs import replace
 
 import harness
@@ -25,6 +26,7 @@ def successes_ms(plan, store):
     return [row.time_ns / MILLISECOND for row in history if row.type == "ok" and 510e6 < row.time_ns < 1500e6]
 
 
+@pytest.mark.slow
 def test_stuttering_node_answers_only_in_its_share_of_each_period(tmp_path):
     times_ms = successes_ms(replace(ONE_NODE, faults=(STUTTER,)), tmp_path)
     assert len(times_ms) > 50
@@ -37,6 +39,7 @@ def test_stutter_does_not_end_a_pause(tmp_path):
     assert {int(time_ms > 750) + int(time_ms > 1150) for time_ms in times_ms} == {0, 2}
 
 
+@pytest.mark.slow
 def test_each_sync_of_a_checkpoint_is_delayed(tmp_path):
     slow = Fault("slow_sync", "all", at_ns=SECOND // 2, duration_ns=SECOND, params={"delay_ns": 30 * MILLISECOND})
     plan = replace(ONE_NODE, faults=(slow,), limits=Limits(snapshot_every=5, keep_slots=2))

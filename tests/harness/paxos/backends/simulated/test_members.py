@@ -28,6 +28,7 @@ def replacement() -> Plan:
     )
 
 
+@pytest.mark.slow
 def test_the_cluster_continues_when_a_second_member_fails() -> None:
     run = simulate(replacement())
     assert run.violations == []

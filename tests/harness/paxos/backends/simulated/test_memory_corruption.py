@@ -49,6 +49,7 @@ def test_memory_corruption_is_detected_and_repaired(target: str, part: str) -> N
     ]  # fmt: skip
 
 
+@pytest.mark.slow
 def test_memory_corruption_persists_without_checksums() -> None:
     plan = plan_of(Fault("rot", "agent:r1", at_ns=1400 * MS), every=0, workload=Workload(rate=100.0, keys=50))
     assert "checksum/unnoticed" in [violation.rule for violation in simulate(plan).violations]

@@ -77,6 +77,7 @@ def test_no_false_alarm_if_pre_vote_grants_for_an_old_incarnation_arrive_late() 
         assert rules(faults, seed, duration_ns=3500 * MS, workload=Workload(clients=1, rate=10.0)) == []
 
 
+@pytest.mark.slow
 def test_no_false_alarm_if_blocking_syncs_delay_retransmissions() -> None:
     lost = Fault("drop", "leader", at_ns=400 * MS, duration_ns=600 * MS, params={"probability": 0.6, "way": "out"})
     slow = Disk(sync_ns=20 * MS, jitter_ns=0, sync_blocks=True)
@@ -84,6 +85,7 @@ def test_no_false_alarm_if_blocking_syncs_delay_retransmissions() -> None:
         assert rules([lost], seed, duration_ns=1500 * MS, timing=Timing(retransmit_ns=2 * MS), disk=slow) == []
 
 
+@pytest.mark.slow
 def test_no_false_alarm_if_leader_changes_make_catch_up_ask_the_same_peer_again() -> None:
     """The leader is asked first, then the other one: but that leads by then, and the one before is the other one."""
     turn = 1200 * MS

@@ -71,6 +71,7 @@ def test_majority_continues_when_one_link_stays_cut(deployment: str, target: str
     assert world(fault, deployment=deployment, heal="all").run().violations == []
 
 
+@pytest.mark.slow
 def test_partition_between_the_leader_and_all_learners_is_always_healed() -> None:
     run = world(cut("agent:l0,l1", "p0"), deployment="classic").run()
     assert [row.time_ns for row in run.faults if row.fault == 0 and row.edge == "end"] == [SECOND]
@@ -86,11 +87,13 @@ def test_majority_continues_when_a_minority_stays_broken(fault: Fault, deploymen
     assert [row.time_ns > run.healed_ns + SECOND for row in ends] == [True]
 
 
+@pytest.mark.slow
 def test_healing_all_ends_every_fault_at_once() -> None:
     run = world(DEAF_LEADER, heal="all").run()
     assert [row.time_ns for row in run.faults if row.fault == 0 and row.edge == "end"] == [run.healed_ns]
 
 
+@pytest.mark.slow
 def test_partial_heal_never_leaves_a_majority_faulty() -> None:
     everyone = Fault("pause", "all", at_ns=900 * MILLISECOND, duration_ns=-1)
     run = world(everyone).run()
@@ -104,6 +107,7 @@ def test_heal_completes_when_delayed_messages_have_arrived() -> None:
     assert SECOND + 200 * MILLISECOND < run.healed_ns <= SECOND + 310 * MILLISECOND
 
 
+@pytest.mark.slow
 def test_leader_that_receives_nothing_but_keeps_leading_is_detected() -> None:
     mutant = plant(find("E20"))
     rules = {one.rule for one in world(DEAF_LEADER, parts=mutant).run().violations}

@@ -25,6 +25,7 @@ def rules_broken(before_end_ms, target="follower"):
     return {violation.rule for violation in violations_of(plan)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", ["leader", "follower"])
 def test_replica_that_is_wiped_just_before_the_end_is_not_blamed(target):
     for before_end_ms in range(1, 120, 17):

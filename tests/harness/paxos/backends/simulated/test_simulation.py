@@ -47,6 +47,7 @@ def evidence(run_: SimulatedRun, kind: str, edge: str = "begin") -> dict[str, An
     return next(dict(row.evidence) for row in run_.faults if row.kind == kind and row.edge == edge and row.fault >= 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("deployment", ["collapsed", "classic"])
 def test_run_without_faults_serves_its_clients_and_passes(deployment: Deployment) -> None:
     calm = run(deployment=deployment)
@@ -99,6 +100,7 @@ def test_paused_agent_handles_its_backlog_on_resume() -> None:
     assert evidence(stopped, "pause", "end")["missed_events"] > 10
 
 
+@pytest.mark.slow
 def test_node_paused_in_the_middle_of_processing_resumes_without_violations() -> None:
     stops = [
         Fault("pause", "agent:r1", at_ns=at * MILLISECOND, duration_ns=20 * MILLISECOND) for at in range(300, 900, 31)
@@ -106,6 +108,7 @@ def test_node_paused_in_the_middle_of_processing_resumes_without_violations() ->
     assert run(*stops, costs=Costs(slower=10.0), duration_ns=900 * MILLISECOND).violations == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sync_blocks", [True, False])
 def test_agent_handles_messages_as_one_batch_after_a_blocking_sync(sync_blocks: bool) -> None:
     """Requests that came during a sync share a slot; timers are late by one sync at most, so the leader stays."""
@@ -126,6 +129,7 @@ def test_power_cut_reports_lost_data_and_agent_restarts() -> None:
     assert {incarnation for _, incarnation, _ in events(cut, "started")} == {1, 2, 3}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["disk_full", "sync_error"])
 def test_an_agent_stops_when_its_disk_fails_and_the_others_continue(kind: str) -> None:
     failed = run(Fault(kind, "agent:r1", at_ns=300 * MILLISECOND, duration_ns=100 * MILLISECOND))
@@ -134,6 +138,7 @@ def test_an_agent_stops_when_its_disk_fails_and_the_others_continue(kind: str) -
     assert failed.commands > 60
 
 
+@pytest.mark.slow
 def test_a_voter_that_lost_its_disk_comes_back_as_a_new_member() -> None:
     wiped = run(Fault("wipe", "agent:r1", at_ns=400 * MILLISECOND, duration_ns=10 * MILLISECOND))
     assert evidence(wiped, "wipe")["r1"]["wiped_bytes"] > 0
@@ -152,6 +157,7 @@ def test_wiped_disk_can_fill_up_and_be_freed() -> None:
     assert freed == {"stopped_by_disk": ["r1"], "restarting": 1}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("deployment", "names", "second_kind"), [("collapsed", ("r0", "r1"), "corrupt"), ("classic", ("a0", "a1"), "wipe")]
 )
@@ -197,6 +203,7 @@ def test_corrupted_durable_data_stops_the_agent_at_its_restart() -> None:
     assert stops > 6
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "params"), [("clock_jump", {"offset_ns": 150 * MILLISECOND}), ("clock_drift", {"rate": 1.3})]
 )
@@ -207,6 +214,7 @@ def test_clock_fault_causes_no_violation(kind: str, params: dict[str, Any]) -> N
     )
 
 
+@pytest.mark.slow
 def test_a_cut_link_loses_messages_one_way_only() -> None:
     deaf = {"shape": "one_way", "direction": "deaf"}
     cut = run(Fault("partition", "agent:r2", at_ns=200 * MILLISECOND, duration_ns=400 * MILLISECOND, params=deaf))
@@ -245,6 +253,7 @@ def nested_steps(cluster: SimulatedCluster) -> list[str]:
     return nested
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("kind", ["chosen", "leader", "propose", "accepted", "promised"])
 def test_trigger_never_nests_two_steps_of_one_agent(kind: str) -> None:
     """A clock that jumps in the middle of a step lets timers run when that step has ended, not inside it."""
@@ -261,6 +270,7 @@ def test_trigger_never_nests_two_steps_of_one_agent(kind: str) -> None:
     assert sum(row.edge == "begin" for row in world.nemesis.faults) > 3
 
 
+@pytest.mark.slow
 def test_enabling_oracles_does_not_change_the_digest_of_a_correct_run() -> None:
     plan = generate("aimed", 3)
     whole, recorded, unjudged = (

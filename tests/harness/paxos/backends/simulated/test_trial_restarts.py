@@ -50,6 +50,7 @@ def test_trial_restarts_do_not_affect_a_correct_run(seed: int) -> None:
     assert world.loop.now_ns == without.loop.now_ns
 
 
+@pytest.mark.slow
 def test_checkpoint_that_loses_state_is_found_without_a_planned_crash() -> None:
     """A replica whose snapshot is told before it is durable: nothing is lost until the power fails just then."""
     plan = with_bug(BASE, "N09")
@@ -71,11 +72,13 @@ def test_lockstep_backend_checks_recovery_at_the_same_points_as_the_simulator(
     assert there.digest == here.digest
 
 
+@pytest.mark.slow
 def test_failed_trial_restart_fires_the_would_forget_trigger() -> None:
     plan = with_bug(msgspec.structs.replace(BASE, final_power_cut=False), "S24")
     assert any(row.fault == 0 and row.edge == "begin" for row in simulate(plan).faults)
 
 
+@pytest.mark.slow
 def test_no_trial_restart_late_in_a_run_or_on_a_damaged_disk() -> None:
     world = Simulation(BASE)
     world.run()

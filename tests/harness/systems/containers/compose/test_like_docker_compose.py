@@ -133,6 +133,7 @@ def assert_same(folder):
     assert {key: (ours[key], theirs[key]) for key in ours if ours[key] != theirs[key]} == {}
 
 
+@pytest.mark.sampled
 @needs_compose
 @pytest.mark.parametrize("name", PROJECTS)
 def test_project_means_the_same(tmp_path, name):
@@ -151,6 +152,7 @@ def random_template(draw, depth=2):
     return "".join(pieces)
 
 
+@pytest.mark.slow
 @needs_compose
 def test_random_templates_and_commands_mean_the_same(tmp_path):
     draw = random.Random(1)

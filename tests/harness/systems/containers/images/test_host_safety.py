@@ -47,6 +47,7 @@ def host(tmp_path):
     return Host(tmp_path / "host")
 
 
+@pytest.mark.slow
 @both_backends
 @pytest.mark.parametrize("links", ["absolute", pytest.param("relative, dangling", marks=pytest.mark.slow)])
 def test_links_in_an_image_stay_inside_it(tmp_path, host, backend, links):
@@ -70,6 +71,7 @@ def test_links_in_an_image_stay_inside_it(tmp_path, host, backend, links):
     host.assert_unchanged()
 
 
+@pytest.mark.slow
 @both_backends
 @pytest.mark.parametrize("in_image", [True, pytest.param(False, marks=pytest.mark.slow)])
 def test_links_that_a_node_makes_stay_inside_it(tmp_path, host, backend, in_image):
@@ -118,6 +120,7 @@ def test_node_that_ruins_a_mount_point_gets_a_message(tmp_path, host, backend, p
     host.assert_unchanged()
 
 
+@pytest.mark.slow
 @both_backends
 def test_only_the_clients_can_write_outside_the_run(tmp_path, host, backend):
     """Write through each process's view of the files, as a mistake in that process would."""
@@ -141,6 +144,7 @@ def test_only_the_clients_can_write_outside_the_run(tmp_path, host, backend):
     host.assert_unchanged()
 
 
+@pytest.mark.slow
 def test_node_without_an_image_writes_only_to_shared_directories(tmp_path, host):
     (tmp_path / "backups").mkdir()
     with ShellNode(tmp_path, "boxes", *NO_IMAGE, 'shared_directories = ("backups",)') as node:

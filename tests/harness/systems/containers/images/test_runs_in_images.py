@@ -107,6 +107,7 @@ def test_static_program_runs_with_the_image_configuration(tmp_path, program, bac
     assert "CLASSPATH" not in printed(done) and "/bin/sh" not in printed(done)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("backend", ["virtual", "boxes"])
 def test_graceful_stop_sends_the_images_stop_signal(tmp_path, backend):
     write_image(tmp_path, script="trap 'exit 7' QUIT; echo waiting; while :; do sleep 0.1; done", StopSignal="SIGQUIT")

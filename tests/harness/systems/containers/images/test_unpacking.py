@@ -159,6 +159,7 @@ def test_size_limit_is_configurable_and_counts_empty_files(tmp_path, monkeypatch
         unpack(tmp_path, tar(*(entry(str(number)) for number in range(100))))
 
 
+@pytest.mark.slow
 def test_a_damaged_archive_gives_the_right_files_or_an_error(tmp_path):
     whole, draw = docker_archive(tmp_path / "image.tar", LAYER).read_bytes(), random.Random(2)
     places = [at for at, byte in enumerate(whole) if byte]
