@@ -347,7 +347,11 @@ class Run:
             self._note_interrupt()
             if self.phase not in ("torture", "stop"):
                 self.note("cut_short", (), {"error": f"interrupted in phase {self.phase!r}"})
-        except (Aborted, Exception, KeyboardInterrupt) as error:
+        except KeyboardInterrupt:  # a repeated Ctrl-C, which may have hit the backend in the middle of a step
+            self.watchdog.interrupt()
+            self._note_interrupt()
+            self._end_without_verdict("the run was killed after the interrupt", {})
+        except (Aborted, Exception) as error:
             if not self.watchdog.aborted:  # after an abort, errors are its consequences
                 self._note_error(error)
 

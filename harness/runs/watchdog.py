@@ -33,6 +33,7 @@ GRACE_S = 1.5
 DEADLINE_S = 2.3
 """Checks and reports must finish this long after Ctrl-C, so that the program can exit within 3 s."""
 TICK_S = 0.1
+RETRY_S = 0.02
 FRAMES_SHOWN = 4
 
 
@@ -166,6 +167,14 @@ def deadline_after(interrupted_s: float | None) -> Iterator[None]:
     def expire(number: int, frame: FrameType | None) -> None:
         raise Aborted
 
+    def retry(unraisable: "sys.UnraisableHookArgs") -> None:
+        """Python would print and drop an exception that hits a finalizer or a weak reference's callback."""
+        if unraisable.exc_type is Aborted:
+            signal.setitimer(signal.ITIMER_REAL, RETRY_S)
+        else:
+            usual_hook(unraisable)
+
+    usual_hook, sys.unraisablehook = sys.unraisablehook, retry
     handler = signal.signal(signal.SIGALRM, expire)
     timer = signal.setitimer(signal.ITIMER_REAL, max(0.001, interrupted_s + DEADLINE_S - time.monotonic()))
     try:
@@ -173,6 +182,7 @@ def deadline_after(interrupted_s: float | None) -> Iterator[None]:
     finally:
         signal.setitimer(signal.ITIMER_REAL, *timer)
         signal.signal(signal.SIGALRM, handler)
+        sys.unraisablehook = usual_hook
 
 
 def _describe(frame: FrameType) -> str:

@@ -96,6 +96,8 @@ class Liveness:
         declared = self.record.declared
         if check in declared.waived:
             return "the system file waives it"
+        if self._case.notes("interrupted") and not self._case.notes(ALIVE_NOTE):
+            return "the run was interrupted"
         if not self._alive:
             return "the program had ended before the faults did"
         if not self.record.decisions and not self._case.plan.faults:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import threading
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -165,6 +166,29 @@ def test_after_an_interrupt_slow_checks_are_left_for_later(run: Run, monkeypatch
     monkeypatch.setattr("harness.runs.execute.check_run", blocks_forever)
     with pytest.raises(KeyboardInterrupt):
         run()
+
+
+def test_repeated_interrupt_is_no_error_of_the_harness(run: Run, monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
+    def interrupted_three_times(*_: Any) -> None:
+        for _ in range(3):
+            signal.raise_signal(signal.SIGINT)
+
+    monkeypatch.setattr(watchdog, "DEADLINE_S", 60.0)
+    monkeypatch.setattr(Toy, "restart", interrupted_three_times)
+    results = run().results
+    assert (results.verdict, results.exit_code) == ("INCONCLUSIVE", 130)
+    assert "Traceback" not in capsys.readouterr().err
+
+
+@pytest.mark.filterwarnings("error::pytest.PytestUnraisableExceptionWarning")
+def test_deadline_that_expires_in_a_finalizer_still_ends_the_work() -> None:
+    class Garbage:
+        def __del__(self) -> None:
+            signal.raise_signal(signal.SIGALRM)
+
+    with pytest.raises(watchdog.Aborted), watchdog.deadline_after(time.monotonic() + 3600):
+        Garbage()
+        threading.Event().wait(30)
 
 
 @pytest.mark.parametrize("name", ["simulator", "free", "bxes"])
