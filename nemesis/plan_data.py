@@ -426,6 +426,11 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
     Crash tests use it to try other recoveries from the same crash.
     """
+    ready_loops: bool = False
+    """With ``busy_waits``, an event loop also naps if its descriptors are always ready and it does nothing with them.
+
+    New plans set it.
+    """
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

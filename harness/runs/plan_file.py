@@ -147,6 +147,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
             "mysql_names",
             "exact_steps",
             "python_bytecode",
+            "ready_loops",
         ):
             base["virtual"].pop(newer_field, None)
         base["virtual"].pop("multicast", None)

@@ -125,6 +125,7 @@ def base_plan(asked: PlanOptions) -> Plan:
             java_lines=True,
             go_statements=True,
             busy_waits=system.busy_waits is True,  # an older system may use the name for something else
+            ready_loops=system.busy_waits is True,
             exact_steps=True,
             python_bytecode=True,
             multicast=True,

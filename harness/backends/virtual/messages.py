@@ -81,6 +81,7 @@ class Setup(NamedTuple):
     log_files: tuple[str, ...] = ()
     lines_by_process: bool = False
     """Whether each process has lines of its own. Otherwise one can continue another's line, as shell scripts do."""
+    has_faults: bool = True
 
 
 class Request(NamedTuple):

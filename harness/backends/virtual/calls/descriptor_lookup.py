@@ -61,7 +61,6 @@ def _describe_special_file(machine: Machine, kind: int, status: os.stat_result) 
     if kind == stat.S_IFCHR and os.major(status.st_rdev) == 1:  # /dev/null, /dev/zero and the like
         return RandomDevice() if status.st_rdev in RANDOM_DEVICES else Description()
     # It may be an inherited or duplicated descriptor of a simulated socket, or of the program's output.
-    may_be_from_tracer = kind in (stat.S_IFSOCK, stat.S_IFIFO) or status.st_dev == machine.supervisor.terminals
-    if may_be_from_tracer and status.st_ino in machine.known_files:
-        return machine.known_files[status.st_ino]
+    if known := machine.known_files.get((status.st_dev, status.st_ino)):
+        return known
     return KernelSocket() if kind == stat.S_IFSOCK else Stream()

@@ -8,6 +8,7 @@ signals that are blocked during the wait.
 """
 
 import errno
+import re
 import select
 import struct
 from collections.abc import Iterator
@@ -28,6 +29,10 @@ _POLL_FD = struct.Struct("iHH")
 _TIMEOUT_BYTES = 16
 _EPOLL_WAIT = NUMBERS["epoll_wait"]
 _SELECT = NUMBERS["select"]
+EPOLL_WAITS = frozenset(NUMBERS[name] for name in ("epoll_wait", "epoll_pwait", "epoll_pwait2"))
+_EPOLL_ENTRY = re.compile(rb"tfd: *(\d+) events: *([0-9a-f]+)")
+_ONLY_ONCE = select.EPOLLET | select.EPOLLONESHOT
+_POLL_EVENTS = 0xFFFF
 
 
 def read_mask(thread: Thread, address: int) -> int | None:
@@ -160,6 +165,23 @@ def polled_descriptors(thread: Thread, first: int, second: int, *_: int) -> dict
         count = signed(first)
         return dict.fromkeys(_members(thread.read(second, (count + 7) // 8), count), select.POLLIN)
     return {}
+
+
+def awaited_events(thread: Thread, first: int, second: int, third: int) -> dict[int, int]:
+    """The descriptors and events that a call of poll, select or epoll asks for. Raises OSError.
+
+    Call this before the kernel overwrites them. An edge-triggered event is left out, because it is reported only once.
+    """
+    if thread.syscall in EPOLL_WAITS:
+        entries = _EPOLL_ENTRY.findall(thread.proc_file(f"fdinfo/{signed(first)}"))
+        interests = sorted((int(fd), int(events, 16)) for fd, events in entries)
+        return {fd: events & _POLL_EVENTS for fd, events in interests if not events & _ONLY_ONCE}
+    wanted = polled_descriptors(thread, first, second)
+    if thread.syscall in (_SELECT, NUMBERS["pselect6"]) and third:
+        count = signed(first)
+        for fd in _members(thread.read(third, (count + 7) // 8), count):
+            wanted[fd] = wanted.get(fd, 0) | select.POLLOUT
+    return wanted
 
 
 def _members(fd_set: bytes, count: int) -> Iterator[int]:

@@ -45,11 +45,10 @@ class Emulated(Stream):
         if flags & os.O_NONBLOCK:
             program_end.setblocking(False)
         status = os.fstat(program_end.fileno())
-        self._inode = status.st_ino
-        self.identity = (status.st_dev, status.st_ino)
+        self.identity = self._file_key = (status.st_dev, status.st_ino)
         self._flags = flags & os.O_NONBLOCK
         self._flags_version = self.machine.flags_changed
-        self.machine.known_files[self._inode] = self
+        self.machine.known_files[self._file_key] = self
         self.machine.scheduler.watch_descriptor(self.end.fileno(), _HANG_UP_ONLY, self.on_events)
         fd = thread.install_fd(program_end.fileno(), bool(flags & os.O_CLOEXEC), replacing)
         program_end.close()
@@ -75,7 +74,7 @@ class Emulated(Stream):
 
     def _uninstall(self) -> None:
         self.close_end()
-        self.machine.known_files.pop(self._inode, None)
+        self.machine.known_files.pop(self._file_key, None)
 
     def notice_close(self) -> None:
         """Check now whether the program has closed its end.

@@ -29,7 +29,6 @@ class SupervisorInterface(Protocol):
     log: CallLog
     pages: ClockPages
     real_start_ns: int
-    terminals: int | None
     proc_device: int
     opened: set[bytes]
     owners: dict[int, Machine]

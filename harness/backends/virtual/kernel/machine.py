@@ -73,8 +73,8 @@ class Machine:
         self.image: Root | None = None
         """Set if its programs run in a container image, so that their paths are not the host's."""
         self.file_metadata: FileMetadata = FileMetadata()
-        self.known_files: dict[int, Description] = {}
-        """Sockets and pipes that the tracer has made, by the number of their inode."""
+        self.known_files: dict[tuple[int, int], Description] = {}
+        """Sockets and pipes that the tracer has made, by their device and inode."""
         self.flags_changed = 0
         """Counts the calls that may have changed O_NONBLOCK or O_APPEND of a descriptor."""
         self.interfaces = -1

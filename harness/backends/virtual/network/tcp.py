@@ -476,7 +476,7 @@ class TcpSocket(InetSocket):
         self.close_end()
         self.unbind()
         if not may_still_have_descriptor:
-            self.machine.known_files.pop(self._inode, None)
+            self.machine.known_files.pop(self._file_key, None)
         linger = self.options.values.get((socket.SOL_SOCKET, socket.SO_LINGER), bytes(8))
         lingers_for_zero_s = any(linger[:4]) and not any(linger[4:])  # struct linger: enabled, seconds
         abruptly = left_data_unread or self._received.unread or lingers_for_zero_s

@@ -242,7 +242,8 @@ def _target(thread: Thread, fd: int) -> str:
     try:
         link = Path(f"/proc/{thread.tid}/fd/{fd}")
         target = os.fspath(link.readlink())
-        file = thread.machine.known_files.get(link.stat().st_ino) if target.startswith("socket:") else None
+        status = link.stat() if target.startswith("socket:") else None
+        file = status and thread.machine.known_files.get((status.st_dev, status.st_ino))
     except OSError:
         return ""
     if isinstance(file, InetSocket):

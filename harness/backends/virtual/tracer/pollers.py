@@ -2,6 +2,7 @@
 
 A *poll* is a call that returns at once with nothing: a read without data, a ``select`` without events, or the yield of
 a thread that keeps reading the clock. ``spin_traps.py`` reports the rounds of loops that make no call at all.
+With ``virtual.ready_loops``, so is a call that reports the same events again, as for a socket that is always writable.
 
 A thread that has only polled for a long time is a *poller*. It naps whenever it repeats a poll, each time for longer.
 A nap ends early when a polled descriptor becomes ready or another thread of the process acts, so the poller reacts to
@@ -14,7 +15,7 @@ from collections import Counter
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 
-from harness.backends.virtual.calls.polling import polled_descriptors
+from harness.backends.virtual.calls.polling import EPOLL_WAITS, awaited_events, polled_descriptors
 from harness.backends.virtual.kernel.injected_code import NO_SHORTCUTS
 from harness.backends.virtual.kernel.scheduler import CALL_NS
 from harness.backends.virtual.kernel.streams import Stream
@@ -37,10 +38,13 @@ def _numbers(names: str) -> frozenset[int]:
 
 _READS = _numbers("read readv recvfrom recvmsg recvmmsg accept accept4")
 _QUERIES = _numbers("poll ppoll select pselect6 wait4 clock_nanosleep sched_yield")
+_EVENT_WAITS = _numbers("poll ppoll select pselect6") | EPOLL_WAITS
 _WRITES = _numbers("write writev")
+_SENDS = _WRITES | _numbers("sendto sendmsg")
 _BOOKKEEPING = _numbers("futex fcntl ioctl setsockopt getsockopt tgkill nanosleep")
 """Neither polls nor work. Runtimes make these calls to pass the processor between threads."""
 _GO_IDLING = _BOOKKEEPING | _numbers("epoll_pwait sched_yield")
+_FINAL_EVENTS = select.POLLHUP | select.POLLERR
 _FUTEX = NUMBERS["futex"]
 _YIELD = NUMBERS["sched_yield"]
 
@@ -49,15 +53,24 @@ _YIELD = NUMBERS["sched_yield"]
 class _Watch:
     polls: int = 0
     prints: int = 0
-    repeats: Counter[tuple[int, ...]] = field(default_factory=Counter)
+    repeats: Counter[tuple[object, ...]] = field(default_factory=Counter)
     """How often each poll was made since the last nap or work."""
     descriptors: dict[int, int] = field(default_factory=dict)
     """What these polls have asked for, as descriptor -> events."""
     nap_ns: int = FIRST_NAP_NS
+    awaited: dict[int, int] | None = None
+    """What the current call asks for, if it is one of ``_EVENT_WAITS`` and the watch began before it."""
 
     @property
     def is_poller(self) -> bool:
         return self.polls >= POLLS_OF_POLLER
+
+    def add_poll(self, poll: tuple[object, ...], descriptors: dict[int, int]) -> bool:
+        """Returns whether it repeats an earlier one."""
+        self.polls += 1
+        self.repeats[poll] += 1
+        self.descriptors |= descriptors
+        return self.repeats[poll] >= REPEATS_BEFORE_NAP
 
     def begin_round(self) -> None:
         self.repeats.clear()
@@ -70,7 +83,7 @@ class Pollers:
         self._calls: Counter[Thread] = Counter()
         self._napping: dict[Process, list[Thread]] = {}
 
-    def before_call(self, thread: Thread) -> None:
+    def before_call(self, thread: Thread, arguments: tuple[int, int, int]) -> None:
         """The thread may have changed memory that another one polls.
 
         Pollers must not keep each other awake. Nor must Go's runtime, which reacts to each nap.
@@ -79,6 +92,10 @@ class Pollers:
         follows_nap = thread.process.monitor is not None and thread.syscall in _GO_IDLING
         if not (watch and watch.is_poller) and not follows_nap:
             self._end_naps(thread.process)
+        if watch and _is_event_wait(thread):
+            watch.awaited = {}
+            with suppress(OSError):
+                watch.awaited = awaited_events(thread, *arguments)
 
     def after_call(self, thread: Thread, arguments: tuple[int, ...], result: int | None, waited_ns: int) -> Waiting:
         """``result`` is None if the kernel has yet to execute the call."""
@@ -94,18 +111,39 @@ class Pollers:
                 yield from thread.machine.scheduler.delay(thread, CALL_NS, wakes_monitor=False)
         elif thread.syscall in _WRITES and not isinstance(thread.process.files.get(fd), Stream):
             _note_print(thread, watch)
-        elif has_slept or (descriptors := _polled_in_vain(thread, arguments, result)) is None:
+        elif has_slept:
             self._note_work(thread, watch)
-        else:
-            poll = (thread.syscall, *descriptors)
-            watch.polls += 1
-            watch.repeats[poll] += 1
-            watch.descriptors |= descriptors
-            if thread.syscall in _READS and watch.polls > 1:
-                thread.process.set_shortcuts(fd, NO_SHORTCUTS)
-            is_repeated = thread.syscall == _YIELD or watch.repeats[poll] >= REPEATS_BEFORE_NAP
-            if watch.is_poller and is_repeated:
-                yield from self._nap(thread, watch)
+        elif _is_event_wait(thread):
+            yield from self._after_event_wait(thread, watch, result)
+        elif not _is_empty_send(thread, result):
+            yield from self._after_other_call(thread, watch, arguments, result)
+
+    def _after_other_call(
+        self, thread: Thread, watch: _Watch, arguments: tuple[int, ...], result: int | None
+    ) -> Waiting:
+        descriptors = _polled_in_vain(thread, arguments, result)
+        if descriptors is None:
+            self._note_work(thread, watch)
+            return
+        is_repeated = watch.add_poll((thread.syscall, *descriptors), descriptors)
+        if thread.syscall in _READS and watch.polls > 1:
+            thread.process.set_shortcuts(signed(arguments[0]), NO_SHORTCUTS)
+        if watch.is_poller and (is_repeated or thread.syscall == _YIELD):
+            yield from self._nap(thread, watch)
+
+    def _after_event_wait(self, thread: Thread, watch: _Watch, result: int | None) -> Waiting:
+        """An event is no work yet; the read or write that follows it is."""
+        if watch.awaited is None:
+            return
+        ready = _ready_events(thread, watch.awaited)
+        if thread.syscall in EPOLL_WAITS and not ready:  # the event, if any, was edge-triggered
+            self._note_work(thread, watch)
+            return
+        is_repeated = watch.add_poll((thread.syscall, *watch.awaited, *ready.items()), watch.awaited)
+        if watch.is_poller and is_repeated:
+            if ready and result is None and thread.notification is not None:
+                thread.execute_call()  # after the nap, it might block
+            yield from self._nap(thread, watch)
 
     def after_spin(self, thread: Thread) -> Waiting:
         watch = self._watches.setdefault(thread, _Watch())
@@ -139,6 +177,30 @@ class Pollers:
         watch.nap_ns = min(2 * watch.nap_ns, LONGEST_NAP_NS)
 
 
+def _is_event_wait(thread: Thread) -> bool:
+    return thread.syscall in _EVENT_WAITS and thread.machine.virtual.ready_loops
+
+
+def _is_empty_send(thread: Thread, result: int | None) -> bool:
+    """Some loops send their buffer whenever they can, even if it is empty."""
+    return result == 0 and thread.syscall in _SENDS and thread.machine.virtual.ready_loops
+
+
+def _ready_events(thread: Thread, descriptors: dict[int, int]) -> dict[int, int]:
+    ready = {}
+    for fd, events in descriptors.items():
+        with suppress(OSError), thread.process.borrowed(fd) as own_fd:
+            if happened := _events_of(own_fd, events):
+                ready[fd] = happened
+    return ready
+
+
+def _events_of(own_fd: int, events: int) -> int:
+    poll = select.poll()
+    poll.register(own_fd, events)
+    return sum(happened for _, happened in poll.poll(0))
+
+
 def _polled_in_vain(thread: Thread, arguments: tuple[int, ...], result: int | None) -> dict[int, int] | None:
     """If the call is a poll, return the descriptors and events for which it has looked."""
     if thread.syscall in _READS:
@@ -170,11 +232,11 @@ def _note_print(thread: Thread, watch: _Watch) -> None:
 
 
 def _wake_when_ready(thread: Thread, fd: int, events: int, undo: ExitStack) -> None:
-    """A descriptor that is ready already, as at the end of a stream, would end every nap."""
+    """An event that holds already, such as the end of a stream, would end every nap."""
     scheduler = thread.machine.scheduler
     own_fd = undo.enter_context(thread.process.borrowed(fd))
-    poll = select.poll()
-    poll.register(own_fd, events)
-    if not poll.poll(0):
-        scheduler.watch_descriptor(own_fd, events | select.EPOLLET, lambda _: scheduler.wake(thread))
+    happened = _events_of(own_fd, events)
+    may_get_more = thread.machine.virtual.ready_loops and not happened & _FINAL_EVENTS
+    if not happened or may_get_more:
+        scheduler.watch_descriptor(own_fd, events & ~happened | select.EPOLLET, lambda _: scheduler.wake(thread))
         undo.callback(scheduler.unwatch_descriptor, own_fd)

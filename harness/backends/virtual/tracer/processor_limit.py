@@ -8,7 +8,7 @@ calls, so it ends each replay at the same moment. With ``virtual.limits_bursts``
 import os
 import resource
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -25,6 +25,8 @@ BURST_S = 20
 BURST_FACTOR = 4
 """A burst may cost ``BURST_S`` plus this many starts. Work that is less than this much slower than usual is no burst."""
 BUSY_CALLS = 1_000_000
+BUSY_CALLS_OF_CALM_RUN = 100_000
+"""With ``virtual.ready_loops``, the limit for a load without faults. No recovery will end such a loop."""
 BUSY_CALLS_PER_VIRTUAL_SECOND = 20_000
 INSPECTED_FACTOR = 10
 """A run that is observed or traced may cost this many times as much."""
@@ -60,16 +62,20 @@ class BurstLimit:
 
 
 class ProcessorLimit:
-    def __init__(self, setup: Setup, machines: Sequence[Machine]) -> None:
+    def __init__(self, setup: Setup, machines: Sequence[Machine], place_of: Callable[[Thread], str]) -> None:
         self._setup = setup
+        self._place_of = place_of
         self._machines = machines
         self._scheduler = machines[0].scheduler
         self._busy_calls: Counter[tuple[str, int]] = Counter()
         """The number of calls for each machine and system call."""
+        self._busy_allowance = BUSY_CALLS
         self._bursts: BurstLimit | None = None
 
     def on_load_begins(self) -> None:
         virtual = self._setup.virtual
+        if virtual.ready_loops and not self._setup.has_faults:
+            self._busy_allowance = min(BUSY_CALLS, self._busy_calls.total() + BUSY_CALLS_OF_CALM_RUN)
         if virtual.limits_bursts and not virtual.processor_s and not self._is_inspected():
             self._bursts = BurstLimit(self._total_s(), self._virtual_s())
 
@@ -90,14 +96,18 @@ class ProcessorLimit:
         """The thread has made ``CALLS_BEFORE_YIELD`` calls without waiting. Raises LimitExceeded."""
         self._busy_calls[self._name(thread.machine), thread.syscall] += CALLS_BEFORE_YIELD
         calls = self._busy_calls.total()
-        if self._setup.virtual.processor_s or calls <= BUSY_CALLS + BUSY_CALLS_PER_VIRTUAL_SECOND * self._virtual_s():
+        if self._setup.virtual.processor_s or calls <= self._allowed_busy_calls():
             return
         [((name, call), _)] = self._busy_calls.most_common(1)
+        place = f", in {self._place_of(thread)}" if thread.machine.is_node and thread.machine.name == name else ""
         raise LimitExceeded(
             f"the run has used up its processor time: {name} calls `{NAMES.get(call, call)}` in a tight loop "
-            f"({calls:,} calls without a wait in {self._virtual_s():.1f} s of virtual time). See its log, and make "
-            f"that loop sleep or wait. {_ADVICE}"
+            f"({calls:,} calls without a wait in {self._virtual_s():.1f} s of virtual time){place}. See its log, and "
+            f"make that loop sleep or wait. {_ADVICE}"
         )
+
+    def _allowed_busy_calls(self) -> float:
+        return self._busy_allowance + BUSY_CALLS_PER_VIRTUAL_SECOND * self._virtual_s()
 
     def _name(self, machine: Machine) -> str:
         if machine.is_node:

@@ -104,8 +104,6 @@ class Supervisor:
         self.fatal_signals = FatalSignals()
         self.real_start_ns = pages.created_ns
         """The host's wall clock when the run began. A later file timestamp would reveal real time to the program."""
-        self.terminals: int | None = None
-        """The device of the terminals that programs print to."""
         self.executed: dict[str, None] = {}
         """The paths of the host's binaries that the programs have loaded, in order."""
         self.opened: set[bytes] = set()

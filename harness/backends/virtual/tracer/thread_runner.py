@@ -215,7 +215,7 @@ class ThreadRunner:
             if may_nap:
                 began_ns = scheduler.now
                 self._spin_traps.note_call(thread)
-                self._pollers.before_call(thread)
+                self._pollers.before_call(thread, (a, b, c))
             wait_count = thread.wait_count
             try:
                 result = process.handlers.get(number, refuse)(thread, a, b, c, d, e, f)

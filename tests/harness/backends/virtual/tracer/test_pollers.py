@@ -50,6 +50,8 @@ def command_for(language, directory):
     ("language", "loop", "latency_ms"),
     [
         ("python", "recv", AT_ONCE_MS),
+        ("python", "writable_epoll", AT_ONCE_MS),
+        pytest.param("python", "writable_select", AT_ONCE_MS, marks=slow),
         pytest.param("python", "get_nowait", AT_ONCE_MS, marks=slow),
         pytest.param("python", "flag", INTERPRETER_LOCK_MS, marks=slow),
         pytest.param("python", "empty", INTERPRETER_LOCK_MS, marks=slow),
@@ -58,6 +60,7 @@ def command_for(language, directory):
             pytest.param(language, loop, latency_ms, marks=nightly)
             for language, loops, latency_ms in (
                 ("python", "two_pollers select_zero shared_flag sleep_zero idle_process", AT_ONCE_MS),
+                ("python", "writable_poll closed_peer empty_sends", AT_ONCE_MS),
                 ("python", "event clock idle_thread", INTERPRETER_LOCK_MS),
                 ("python", "epoll_zero qsize", NAPS_MS),
                 ("c", "flag yield", AT_ONCE_MS),
@@ -72,7 +75,7 @@ def test_server_that_never_sleeps(new_cluster, tmp_path, language, loop, latency
     command = command_for(language, tmp_path)
     digests = set()
     for _ in range(2):
-        cluster = new_cluster(busy_waits=True, typical_speeds=True, processor_s=20)
+        cluster = new_cluster(busy_waits=True, ready_loops=True, typical_speeds=True, processor_s=20)
         cluster.start_command(0, (*command, loop))
         cluster.start_command(1, (sys.executable, "-S", "-c", CLIENT))
         assert max(map(float, cluster.finish(1))) < latency_ms  # of virtual time

@@ -381,3 +381,11 @@ def test_node_that_is_killed_before_its_exec_adds_no_program(cluster):
     programs = cluster.simulation.finish("")["programs"]
     assert any(program.endswith("/true") for program in programs)
     assert not any("python" in program for program in programs)
+
+
+def test_named_pipe_with_the_inode_number_of_the_terminal_is_a_pipe(cluster):
+    script = (
+        "for name in 1 2 3 4 5 6; do mkfifo $name; exec 3<>$name; echo $name >&3; read got <&3; echo got $got; done"
+    )
+    cluster.start_command(0, ("/bin/sh", "-c", script))
+    assert cluster.finish(0) == [f"got {number}" for number in range(1, 7)]

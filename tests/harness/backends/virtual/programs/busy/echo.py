@@ -5,6 +5,7 @@ import contextlib
 import multiprocessing
 import queue
 import select
+import selectors
 import socket
 import sys
 import threading
@@ -50,6 +51,47 @@ def epoll_zero():
     epoll.register(sock, select.EPOLLIN)
     while True:
         if epoll.poll(0):
+            reply(sock.recvfrom(99))
+
+
+def always_writable(selector_class, extra=None):
+    selector = selector_class()
+    selector.register(sock, selectors.EVENT_READ | selectors.EVENT_WRITE)
+    if extra:
+        selector.register(extra, selectors.EVENT_READ)
+    while True:
+        for key, events in selector.select(30):
+            if key.fileobj is extra:
+                extra.recv(1)
+            elif events & selectors.EVENT_READ:
+                reply(sock.recvfrom(99))
+
+
+def writable_select():
+    always_writable(selectors.SelectSelector)
+
+
+def writable_poll():
+    always_writable(selectors.PollSelector)
+
+
+def writable_epoll():
+    always_writable(selectors.EpollSelector)
+
+
+def closed_peer():
+    near, far = socket.socketpair()
+    far.close()
+    always_writable(selectors.EpollSelector, extra=near)
+
+
+def empty_sends():
+    listener = socket.create_server(("127.0.0.1", 7001))
+    link = socket.create_connection(listener.getsockname())
+    while True:
+        readable, _, _ = select.select([sock], [link], [])
+        link.send(b"")
+        if readable:
             reply(sock.recvfrom(99))
 
 
