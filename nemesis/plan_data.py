@@ -431,6 +431,11 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
     New plans set it.
     """
+    late_threads: bool = False
+    """A link fault with `"way": "within"` also acts between the threads of one process.
+
+    New plans set it.
+    """
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -26,6 +26,7 @@ from harness.clients.caller import close, describe_exception
 from harness.clients.context import current_context, open_system
 from harness.clients.operator_hooks import Restarts
 from harness.clients.rate_limit import RateLimit
+from harness.clients.typist import Typist
 from harness.record.rows import SUBMISSIONS, Operation, OperationType, RowWriter
 from harness.systems.awaiting import awaited
 from harness.systems.consensus import Consensus, load_hook, probe_interval_s
@@ -54,6 +55,7 @@ class Submitter:
         self._writer = writer
         self._hook = load_hook(system)
         self._programs: dict[Node, subprocess.Popen[bytes]] = {}
+        self._typists = {node: Typist(node, system.operation_timeout_s) for node in cluster.nodes}
         self._waiting: queue.SimpleQueue[tuple[Operation, Sequence[Node]]] = queue.SimpleQueue()
         self._idle = threading.Semaphore(0)
         self._threads = 0
@@ -121,6 +123,8 @@ class Submitter:
             awaited(self._system.submit(value, node, self._cluster))
         elif self._hook == "submit_command":
             self._send_to_program(value, node)
+        elif self._hook == "submit_line":
+            self._typists[node].type(awaited(self._system.submit_line(value, node, self._cluster)))
         else:
             client: Any = awaited(self._system.connect(node, self._cluster))
             try:

@@ -148,6 +148,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
             "exact_steps",
             "python_bytecode",
             "ready_loops",
+            "late_threads",
         ):
             base["virtual"].pop(newer_field, None)
         base["virtual"].pop("multicast", None)

@@ -126,6 +126,7 @@ def base_plan(asked: PlanOptions) -> Plan:
             go_statements=True,
             busy_waits=system.busy_waits is True,  # an older system may use the name for something else
             ready_loops=system.busy_waits is True,
+            late_threads=True,
             exact_steps=True,
             python_bytecode=True,
             multicast=True,

@@ -18,7 +18,7 @@ PLUGIN = "consensus"
 PATTERNS = ("learned", "promised", "accepted", "submitted", "received")
 CATCH_UP = "catch-up"
 PROGRESS = "progress"
-LOAD_HOOKS = ("submit", "submit_command", "connect", "connect_cluster")
+LOAD_HOOKS = ("submit", "submit_command", "submit_line", "connect", "connect_cluster")
 PROBE_S = 0.25
 
 
@@ -77,6 +77,11 @@ class Consensus(System):
     def submit_command(self, node: Node, cluster: Cluster) -> list[str]:
         """Instead of ``submit``: a client program that reads one value from each line of its standard input, and
         sends it to this node. It runs in the directory of the system file."""
+        raise NotImplementedError
+
+    def submit_line(self, value: str, node: Node, cluster: Cluster) -> str:
+        """Instead of ``submit``: the line that makes this node propose the value, such as ``f"propose {value}"``. It is
+        typed on the standard input of the node's program."""
         raise NotImplementedError
 
     def ready(self, node: Node, cluster: Cluster) -> bool:

@@ -3,6 +3,8 @@
 The caller hands the backend five descriptors (``Channels``). The backend starts the program on the node, and writes its
 exit code to ``status`` as one byte. It closes ``status`` without a code if the node is down, and kills the program if
 the caller closes the other end first.
+
+A request with ``typed`` starts nothing. Its text goes to the standard input of the node's own program.
 """
 
 import os
@@ -21,6 +23,9 @@ from harness.ipc.syscalls import memfd_create
 
 OUTPUT_BYTES_MAX = 16 << 20
 CHUNK_BYTES = 1 << 20
+TYPED = 0
+STILL_UNREAD = 1
+"""The codes for a request with ``typed``."""
 
 
 class ExecRequest(msgspec.Struct, frozen=True):
@@ -29,6 +34,7 @@ class ExecRequest(msgspec.Struct, frozen=True):
     environment: dict[str, str]
     """Variables in addition to those of the node's program."""
     user: str | None
+    typed: bytes = b""
 
 
 class Channels(NamedTuple):
@@ -92,7 +98,8 @@ def run(name: str, request: ExecRequest, stdin: bytes, timeout_s: float) -> subp
     if not ended:
         raise subprocess.TimeoutExpired(request.command, timeout_s, output, errors)
     if not received[status]:
-        raise ConnectionError(f"{request.command[0]} cannot run on {name}, because the node is down")
+        program = request.command[0] if request.command else "the request"
+        raise ConnectionError(f"{program} cannot run on {name}, because the node is down")
     return subprocess.CompletedProcess(request.command, received[status][0], output, errors)
 
 

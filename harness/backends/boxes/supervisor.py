@@ -43,6 +43,7 @@ from harness.backends.isolation.namespaces import Mount, Space
 from harness.backends.isolation.network import CLIENTS_ADDRESS
 from harness.backends.isolation.private_files import mount_scratch
 from harness.backends.isolation.subordinate_ids import reclaim
+from harness.backends.keyboards import Keyboards
 from harness.backends.launcher_protocol import LauncherHandle, receive_request, send_notice, send_request
 from harness.backends.output import NodeOutput, open_streams
 from harness.backends.restoring_mounts import restore_files
@@ -123,6 +124,7 @@ class _Server:
         """The directories of the host that serve as disks, on a machine without FUSE."""
         self.sites = SiteWatcher()
         self.log_tap = LogTap()
+        self._keyboards = Keyboards()
         self.exec_calls, self.exec_callers = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         """Helpers send their calls of ``Node.exec`` to the second socket, and they arrive at the first."""
 
@@ -343,15 +345,21 @@ class _Server:
         """Serve a call of ``Node.exec``. If the node is down, closing the descriptors is the answer."""
         _, fds = receive_request(self.exec_calls)
         call = node_exec.Channels(*fds)
-        node = call.read_request().node
+        request = call.read_request()
+        if request.typed:
+            self._keyboards.type(request, call.status)
+        else:
+            self._fork_exec(request.node, call)
+        for fd in fds:
+            os.close(fd)
+
+    def _fork_exec(self, node: int, call: node_exec.Channels) -> None:
         for fd in list(self.inits):  # the caller may have heard of a start before this process has
             self._read_init(fd)
         for init in self.inits.values():
             if init.ready and init.start.node == node:
                 run = partial(run_in_node, self._setup, init.start, init.pidfd, call)
-                self._fork(_Child("exec", node, init.start.incarnation), {init.pidfd, *fds}, run)
-        for fd in fds:
-            os.close(fd)
+                self._fork(_Child("exec", node, init.start.incarnation), {init.pidfd, *call}, run)
 
     def _open_streams(self, request: Start | RestartProcess, program: Program) -> list[int]:
         """Start a program's log, and return its standard input, output and error."""
@@ -360,6 +368,7 @@ class _Server:
         if file:
             self.assertion_files.guard(Path(setup.directory, assertions.FOLDER, Path(file).name))
         near, far = open_streams(program.terminal)
+        self._keyboards.attach(request.node, program.name, stdin=far[0])
         error_pipe = near[-1]
         with suppress(PermissionError):  # over the user's limit for large pipes; a small pipe is only slower
             fcntl.fcntl(error_pipe, fcntl.F_SETPIPE_SZ, OUTPUT_BYTES)

@@ -26,6 +26,7 @@ from harness.backends.virtual.kernel.semaphores import announce_releases, is_tak
 from harness.backends.virtual.kernel.streams import KernelSocket, Stream, kernel_option
 from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from harness.backends.virtual.tracer.late_threads import draw_delay_ns
 
 _SENDS = frozenset(NUMBERS[name] for name in ("write", "writev", "sendto", "sendmsg"))
 _FUTEX = NUMBERS["futex"]
@@ -57,7 +58,7 @@ class LateSenders:
             if signed(second_argument) == futexes.WAKE:
                 _learn_lock(sender, released=first_argument)
             return
-        pipe = _pipe_to_other_process(thread, signed(first_argument)) if thread.syscall in _SENDS else None
+        pipe = _pipe_to_other_agent(thread, signed(first_argument)) if thread.syscall in _SENDS else None
         if sender.new_pipe is not None and sender.new_pipe is not pipe:
             sender.unlocked.add(sender.new_pipe)
             sender.new_pipe = None
@@ -67,7 +68,7 @@ class LateSenders:
         if pipe is not sender.new_pipe and pipe not in sender.locks and pipe not in sender.unlocked:
             _watch_for_lock(thread, sender, pipe)
         if pipe in sender.unlocked:
-            yield from thread.machine.scheduler.delay(thread, _draw_delay_ns(thread))
+            yield from thread.machine.scheduler.delay(thread, draw_delay_ns(thread))
 
     def after_call(self, thread: Thread, arguments: tuple[int, ...], result: int | None, has_waited: bool) -> Waiting:
         """``result`` is None if the kernel has yet to execute the call."""
@@ -81,15 +82,10 @@ class LateSenders:
             sender.may_wake_late = False
         if not (sender.locks or named_semaphores(thread)):
             return
-        delay_ns = _draw_delay_ns(thread)
+        delay_ns = draw_delay_ns(thread)
         if delay_ns and result is None and thread.notification is not None:
             thread.execute_call()  # later, another reader may have taken what it has waited for
         yield from thread.machine.scheduler.delay(thread, delay_ns)
-
-
-def _draw_delay_ns(thread: Thread) -> int:
-    machine = thread.machine
-    return machine.network.links.lateness_ns(machine.number, machine.scheduler.now)
 
 
 def _watch_for_lock(thread: Thread, sender: _Sender, pipe: Description) -> None:
@@ -125,11 +121,16 @@ def _is_inside_broadcast(thread: Thread, sender: _Sender, arguments: tuple[int, 
     return is_release and not is_feeder and address in sender.locks.values()
 
 
-def _pipe_to_other_process(thread: Thread, fd: int) -> Description | None:
-    """The pipe or Unix socket behind the descriptor, unless it can lead only to the thread's own process."""
+def _pipe_to_other_agent(thread: Thread, fd: int) -> Description | None:
+    """The pipe or Unix socket behind the descriptor, unless it can lead only to the thread itself.
+
+    Without ``virtual.late_threads``, the other threads of its process count as itself.
+    """
     process = thread.process
     processes = thread.machine.processes
-    if len(processes) == 1 or process.from_hook or not (fd in process.files or process.is_open(fd)):
+    has_siblings = thread.machine.virtual.late_threads and len(process.threads) > 1
+    is_alone = len(processes) == 1 and not has_siblings
+    if is_alone or process.from_hook or not (fd in process.files or process.is_open(fd)):
         return None
     description = describe(thread, fd)
     if type(description) not in (Stream, KernelSocket):
@@ -139,4 +140,4 @@ def _pipe_to_other_process(thread: Thread, fd: int) -> Description | None:
             return description if stat.S_ISFIFO(os.fstat(own_fd).st_mode) else None
         creator, _, _ = _CREDENTIALS.unpack(kernel_option(own_fd, socket.SO_PEERCRED, _CREDENTIALS.size))
     has_children = any(other.parent is process for other in processes)
-    return description if creator != process.pid or has_children else None
+    return description if creator != process.pid or has_children or has_siblings else None

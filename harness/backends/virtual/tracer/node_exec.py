@@ -12,6 +12,7 @@ from itertools import count
 from typing import NamedTuple
 
 from harness.backends.exits import shell_code
+from harness.backends.keyboards import Keyboards
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.seccomp import last_error, libc
 from harness.backends.virtual.kernel.tracee import EXEC_PREFIX, Process, Thread
@@ -46,6 +47,7 @@ class Execs:
         self._nodes: dict[int, _Node] = {}
         self._status_fds: dict[Process, int] = {}
         self._numbers = count(1)
+        self.keyboards = Keyboards()
 
     def node_started(self, machine: Machine, box: Box, program: Program) -> None:
         """Later calls get the user and the environment of this program."""
@@ -58,7 +60,9 @@ class Execs:
         try:
             request = channels.read_request()
             node = self._nodes.get(request.node)
-            if node is not None and node.machine.processes:
+            if request.typed:
+                self.keyboards.type(request, channels.status)
+            elif node is not None and node.machine.processes:
                 self._start(node, request, channels)
         except LookupError as error:  # no such user
             os.write(channels.stderr, f"{error!s:.1000}\n".encode())

@@ -46,6 +46,7 @@ from harness.backends.virtual.runtimes.shortcuts import complete_deferred
 from harness.backends.virtual.tracer import spinning
 from harness.backends.virtual.tracer.breakpoints import HANDLED, TRAPPED, Breakpoints
 from harness.backends.virtual.tracer.late_senders import LateSenders
+from harness.backends.virtual.tracer.late_threads import LateThreads
 from harness.backends.virtual.tracer.pollers import Pollers
 from harness.backends.virtual.tracer.request_fate import FATE_CALL, answer_fate
 from harness.backends.virtual.tracer.spin_traps import SpinTraps
@@ -109,6 +110,7 @@ class ThreadRunner:
         self.breakpoints = breakpoints
         self._on_stop = on_stop
         self._late_senders = LateSenders()
+        self._late_threads = LateThreads()
         self._pollers = Pollers()
         self._spin_traps = SpinTraps()
         self._published_machine: Machine | None = None
@@ -254,6 +256,8 @@ class ThreadRunner:
             if faulted_links and own_link in faulted_links:
                 has_waited = thread.wait_count != wait_count
                 yield from self._late_senders.after_call(thread, (a, b, c, d), result, has_waited)
+                if machine.virtual.late_threads:
+                    yield from self._late_threads.after_call(thread, b, result, has_waited)
             if machine.interleaving is not None and result is not None and result >= 0:  # the call is complete
                 yield from machine.interleaving.at_call(thread, number, a, returns=True, result=result)
 

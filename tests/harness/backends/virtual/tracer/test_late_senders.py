@@ -12,6 +12,7 @@ from nemesis.plan import MILLISECOND, Plan
 from nemesis.port import LinkRule
 
 MAILBOXES = Path(__file__).parents[1] / "programs" / "mailboxes.py"
+THREADS = MAILBOXES.with_name("threads.py")
 IN_ORDER = [f"{name}{number}" for number in range(20) for name in "ab"]
 NOISE = {"probability": 0.4, "jitter_ns": 100 * MILLISECOND}
 SENT_IS_READABLE = """
@@ -111,6 +112,19 @@ def test_sender_goes_on_while_its_first_message_is_late(new_cluster):
 @pytest.mark.parametrize(("kind", "copies"), [("drop", 0), ("duplicate", 2)])
 def test_loopback_datagrams_are_lost_and_repeated(cluster, kind, copies):
     assert run(cluster, ("-c", DATAGRAMS), kind, probability=1.0) == ["hello"] * copies
+
+
+@pytest.mark.parametrize("transport", ["Queue", "SimpleQueue", "unix"])
+@pytest.mark.sampled
+def test_broadcasts_of_threads_overtake_each_other(new_cluster, transport):
+    lines = run(new_cluster(late_threads=True), (THREADS, transport), "reorder", **NOISE)
+    assert_senders_keep_order(lines)
+    assert lines[0] != lines[1]
+
+
+def test_threads_of_an_older_plan_are_not_late(cluster):
+    assert run(cluster, (THREADS, "Queue"), "reorder", **NOISE) == [" ".join(IN_ORDER)] * 2
+    assert "untouched" in cluster.simulation.network.links.remove(0)
 
 
 @pytest.mark.slow
