@@ -35,6 +35,7 @@ _OMITTED_IF_UNUSED = (
     "spares_helpers",
     "cluster.shared_localhost",
     "cluster.roles",
+    "cluster.shared_unix_sockets",
     "workload.warms_up",
     "workload.extras",
     "workload.examples",

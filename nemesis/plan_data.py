@@ -116,6 +116,8 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     The first role has the nodes that the others leave.
     """
+    shared_unix_sockets: bool = False
+    """With `system`: a Unix socket that one node has bound can be reached from the other nodes and the clients."""
 
 
 class Timing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -19,6 +19,7 @@ RWF_APPEND = 0x10
 _PIDFD_SEND_SIGNAL = 424
 _PIDFD_OPEN = 434
 _CLOSE_RANGE = 436
+_PIDFD_GETFD = 438
 
 _MFD_CLOEXEC = 0x1
 _MAX_FD = 2**31 - 1
@@ -32,6 +33,11 @@ def memfd_create(name: str) -> int:
 def pidfd_open(pid: int, flags: int = 0) -> int:
     """Return a descriptor that refers to the process, and becomes readable when it has exited."""
     return _syscall(_PIDFD_OPEN, pid, flags)
+
+
+def pidfd_getfd(pidfd: int, fd: int) -> int:
+    """Duplicate a descriptor of another process."""
+    return _syscall(_PIDFD_GETFD, pidfd, fd, 0)
 
 
 def pidfd_send_signal(pidfd: int, signal_number: int) -> None:

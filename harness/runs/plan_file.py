@@ -153,6 +153,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
             base["virtual"].pop(newer_field, None)
         base["virtual"].pop("multicast", None)
         base["virtual"].pop("busy_waits", None)
+        base["cluster"].pop("shared_unix_sockets", None)
         base.pop("leader_from_logs", None)
         base.pop("spares_parents", None)
         base.pop("spares_helpers", None)

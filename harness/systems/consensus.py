@@ -63,7 +63,7 @@ class Consensus(System):
     lossy_links: ClassVar[bool] = True
     """Whether packets may be lost or duplicated. TCP turns a loss into a delay, and Queues never lose a message."""
     shared_localhost: ClassVar[bool] = True
-    """Whether 127.0.0.1 also reaches the other nodes' ports, as if all agents ran on one machine."""
+    """Whether 127.0.0.1 and Unix sockets also reach the other nodes, as if all agents ran on one machine."""
     waived: ClassVar[tuple[str, ...]] = ()
     """The checks that your program does not claim to pass: ``catch-up``, ``progress``, or both."""
 

@@ -17,7 +17,11 @@ _EXAMPLES = {
     "submitted": r"submitting (?P<value>.*)",
     "received": r"received (?P<value>.*)",
 }
-_PARAMETERS = {"submit": ("value", "node", "cluster"), "submit_command": ("node", "cluster"), "submit_line": ("value", "node", "cluster"),}
+_PARAMETERS = {
+    "submit": ("value", "node", "cluster"),
+    "submit_command": ("node", "cluster"),
+    "submit_line": ("value", "node", "cluster"),
+}
 _NEED_CLIENTS = (
     *("workload", "client_command", "consistency", "digest", "leader", "replace"),
     *("trusted", "services", "actions", "cluster_sizes"),

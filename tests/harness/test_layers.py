@@ -54,6 +54,7 @@ INNER_LAYERS = {
     "harness.backends": (
         {"boxes", "virtual", "maelstrom"},
         {OWN_MODULES},
+        {"unix_relay"},
         {"disk_model", "isolation", "observers"},
         {"lines"},
     ),

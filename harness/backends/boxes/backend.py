@@ -194,6 +194,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             sync_calls=abilities().has_sync_calls,
             restoration=RESTORATION.get(),
             shared_localhost=self.plan.cluster.shared_localhost,
+            shared_unix_sockets=self.plan.cluster.shared_unix_sockets and abilities().has_sync_calls,
         )
 
     def _runs_host_files(self, node: BoxedNode) -> bool:

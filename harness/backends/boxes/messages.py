@@ -58,6 +58,7 @@ class Setup(msgspec.Struct, frozen=True, tag=True):
     shared_localhost: bool = False
     log_files: tuple[str, ...] = ()
     stamp_decimals: int = 3
+    shared_unix_sockets: bool = False
 
 
 class Program(msgspec.Struct, frozen=True):

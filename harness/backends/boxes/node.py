@@ -20,7 +20,8 @@ from pathlib import Path
 
 from harness.backends.boxes import messages
 from harness.backends.boxes.messages import Notice, Program, Setup, Start
-from harness.backends.boxes.sync_calls import forward_syncs, sync_disk
+from harness.backends.boxes.socket_calls import MULTICAST_TTL, RelayConnection
+from harness.backends.boxes.sync_calls import forward_syncs, handle_in_thread, sync_disk
 from harness.backends.exits import CRASHES, shell_code
 from harness.backends.isolation import namespaces
 from harness.backends.isolation.image_root import ASSERTIONS, UnusablePath, enter_image, mount_volumes
@@ -44,15 +45,19 @@ def run_node(
     output: int | Sequence[int],
     tell: Notify,
     channel: socket.socket | None = None,
+    unix_arrivals: socket.socket | None = None,
 ) -> int:
     """Run a node until all its processes have exited. This is called in process 1 of a new pid namespace.
 
     ``output`` holds the standard input, output and error of each program. ``tell`` sends a notice to the harness.
-    ``channel`` exchanges messages about named programs with the supervisor.
+    ``channel`` exchanges messages about named programs with the supervisor. ``unix_arrivals`` leads to the relay of
+    Unix sockets.
     """
     all_streams = _streams_by_program(output)
     try:
-        _enter_box(setup, order, network, tell)
+        _enter_box(setup, order, network)
+        if setup.sync_calls:
+            _intercept_calls(setup, order.node, tell, unix_arrivals)
     except UnusablePath as error:
         tell(messages.Failed(f"{setup.nodes[order.node].name} cannot start: {error}", is_limit=True))
         return CANNOT_RUN
@@ -74,7 +79,7 @@ def _streams_by_program(fds: int | Sequence[int]) -> list[Sequence[int]]:
     return [fds[first : first + 3] for first in range(0, len(fds), 3)]
 
 
-def _enter_box(setup: Setup, request: Start, network: int, notify: Notify) -> None:
+def _enter_box(setup: Setup, request: Start, network: int) -> None:
     """Give this process the node's network, host name and file system. Raises OSError."""
     own = setup.nodes[request.node]
     folder = Path(own.folder)
@@ -102,8 +107,18 @@ def _enter_box(setup: Setup, request: Start, network: int, notify: Notify) -> No
         enter_image(request.root, Path(own.scratch), inside, request.boot_id, (directory / "hosts").read_text())
         mount_volumes(request.root, folder)
     write_files(folder, request.files)
-    if setup.disks and setup.sync_calls:
-        forward_syncs(folder, on_first_kill=lambda: notify(messages.SentKill(request.node)))
+
+
+def _intercept_calls(setup: Setup, node: int, notify: Notify, unix_arrivals: socket.socket | None) -> None:
+    """Raises OSError."""
+    folder = Path(setup.nodes[node].folder)
+    rules = [MULTICAST_TTL] if setup.shared_localhost else []
+    if unix_arrivals is not None:
+        rules.append(RelayConnection(unix_arrivals, node, folder).rule)
+    if setup.disks:
+        forward_syncs(folder, on_first_kill=lambda: notify(messages.SentKill(node)), others=rules)
+    elif rules:
+        handle_in_thread(rules)
 
 
 class _NamedPrograms:

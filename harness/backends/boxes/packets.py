@@ -15,6 +15,7 @@ _SYN = 0x02
 _ACK = 0x10
 _UNREACHABLE = b"\x03"
 _ICMP_HEADER_BYTES = 8
+_LOOPBACK_BROADCAST = socket.inet_aton("127.255.255.255")
 
 
 class Flow(NamedTuple):
@@ -24,6 +25,10 @@ class Flow(NamedTuple):
 
     def reverse(self) -> "Flow":
         return Flow(self.protocol, self.destination, self.source)
+
+
+def _is_broadcast(address: bytes) -> bool:
+    return address == _LOOPBACK_BROADCAST if address[0] == 127 else address[3] == 255
 
 
 class Packet:
@@ -36,7 +41,7 @@ class Packet:
         self.source = socket.inet_ntoa(source)
         self.destination = socket.inet_ntoa(destination)
         self.is_later_fragment = bool(fragment & _OFFSET_MASK)
-        self.is_for_group = destination[0] >= 224 or (destination[3] == 255 and destination[0] != 127)
+        self.is_for_group = destination[0] >= 224 or _is_broadcast(destination)
         self._payload_at = 4 * (first_byte & 0x0F)
 
     def _field(self, offset: int, size: int) -> bytes:

@@ -36,6 +36,7 @@ from harness.backends.boxes.log_tap import LogTap
 from harness.backends.boxes.messages import Notice, Program, Request, RestartProcess, Role, Setup, Start
 from harness.backends.boxes.node import close_all_but, mount_processes, run_node
 from harness.backends.boxes.node_exec import run_in_node
+from harness.backends.boxes.socket_calls import redirect_to_relay
 from harness.backends.host_names import hosts_lines
 from harness.backends.isolation import namespaces, network
 from harness.backends.isolation.confinement import ClientFiles, confine
@@ -113,6 +114,8 @@ class _Server:
         """Network namespaces by address."""
         self._new_boxes: socket.socket | None = None
         """The connection over which the switch learns of each box, if localhost is shared."""
+        self._unix_arrivals: socket.socket | None = None
+        """The one over which it learns of each node and helper, if Unix sockets are shared."""
         self.own_pid_namespace = os.open("/proc/self/ns/pid", os.O_RDONLY)
         self.outputs: dict[int, _Output] = {}
         """The nodes' output streams, by descriptor."""
@@ -252,25 +255,42 @@ class _Server:
         return [CLIENTS_ADDRESS, *(node.address for node in self._setup.nodes)]
 
     def _start_switch(self, queue: int, detour: int) -> None:
-        cables = announcements = None
+        cables = announcements = arrivals = None
         with suppress(OSError):  # without packet sockets, the verdict says what was not carried
             cables = Cables(self._addresses())
         if cables is not None and self._setup.shared_localhost:
             self._new_boxes, announcements = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
-        sockets = [one for one in (cables, announcements) if one is not None]
+        if self._setup.shared_unix_sockets:
+            self._unix_arrivals, arrivals = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
+        sockets = [one for one in (cables, announcements, arrivals) if one is not None]
         keep = {queue, detour, *(one.fileno() for one in sockets)}
-        self._fork(_Child("switch"), keep, partial(self._run_switch, queue, detour, cables, announcements))
+        self._fork(_Child("switch"), keep, partial(self._run_switch, queue, detour, cables, announcements, arrivals))
         for one in sockets:
             one.close()
 
-    def _run_switch(self, queue: int, detour: int, cables: Cables | None, announcements: socket.socket | None) -> int:
+    def _run_switch(
+        self,
+        queue: int,
+        detour: int,
+        cables: Cables | None,
+        announcements: socket.socket | None,
+        arrivals: socket.socket | None,
+    ) -> int:
         from harness.backends.boxes.switch import Switch
 
         addresses = {node_setup.address: number for number, node_setup in enumerate(self._setup.nodes)}
         control = SeqQueue.from_fd(os.dup(queue))
         localhost = SharedLocalhost(announcements) if announcements else None
         Switch(
-            control, detour, self._setup.seed, addresses, network.take_detour, network.cut_cable, cables, localhost
+            control,
+            detour,
+            self._setup.seed,
+            addresses,
+            network.take_detour,
+            network.cut_cable,
+            cables,
+            localhost,
+            arrivals,
         ).run()
         return 0
 
@@ -301,8 +321,8 @@ class _Server:
         near.setblocking(False)
         namespaces.unshare(Space.PROCESSES)  # the next child becomes process 1 of a new pid namespace
         try:
-            keep = {box, *streams, far.fileno(), self.control.fileno()}
-            run = partial(run_node, self._setup, request, box, streams, self._notify, far)
+            keep = {box, *streams, far.fileno(), self.control.fileno(), *self._relay_fds()}
+            run = partial(run_node, self._setup, request, box, streams, self._notify, far, self._unix_arrivals)
             pid = self._fork(_Child("node", request.node, request.incarnation), keep, run)
             self.inits[near.fileno()] = _NodeInit(request, near, pidfd_open(pid))
             self.poll.register(near, select.POLLIN)
@@ -311,6 +331,9 @@ class _Server:
             far.close()
             for fd in streams:
                 os.close(fd)
+
+    def _relay_fds(self) -> list[int]:
+        return [self._unix_arrivals.fileno()] if self._unix_arrivals else []
 
     def _restart_process(self, request: RestartProcess) -> None:
         """Restart a named program. If the node has died, its exit notice serves as the answer."""
@@ -434,6 +457,8 @@ class _Server:
             sys.stdout = os.fdopen(1, "w", buffering=1, closefd=False)
             namespaces.enter(box, Space.NETWORK)
             socket.sethostname(CLIENTS)
+            if self._unix_arrivals is not None:
+                redirect_to_relay(self._unix_arrivals)
             self._notify(messages.Started("helper", request.number, incarnation=1))
             self.control.close()
             node_exec.connect(partial(send_request, self.exec_callers, b"exec"))
@@ -441,7 +466,14 @@ class _Server:
             function(SeqQueue.from_fd(os.dup(queue)), *arguments)
             return 0
 
-        keep = {box, queue, self.control.fileno(), self.exec_callers.fileno(), *self._client_files.fds}
+        keep = {
+            box,
+            queue,
+            self.control.fileno(),
+            self.exec_callers.fileno(),
+            *self._client_files.fds,
+            *self._relay_fds(),
+        }
         self._fork(child, keep, run)
 
     def _fork(self, child: _Child, keep: set[int], run: Callable[[], int]) -> int:

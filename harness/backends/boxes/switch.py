@@ -6,6 +6,7 @@ Rules
 * ``nemesis.links`` decides whether a packet is dropped, duplicated or delayed. All clients count as one endpoint.
 * A UDP multicast or broadcast always passes through it, and is copied to every other box over their link.
 * With a shared localhost, so does every packet that a box sends to itself (``localhost.py``).
+* It also relays Unix sockets, if they are shared (``unix_links.py``).
 * Only IPv4 is forwarded.
 """
 
@@ -22,6 +23,7 @@ from harness.backends.boxes.cables import Cables
 from harness.backends.boxes.localhost import GRACE_NS, SharedLocalhost
 from harness.backends.boxes.packets import Packet
 from harness.backends.boxes.resets import carries_tcp_data, resets_for
+from harness.backends.boxes.unix_links import UnixLinks
 from harness.backends.isolation.network import CLIENTS_ADDRESS, MTU_BYTES
 from harness.backends.link_proxy import LinkProxy, answer_frames
 from nemesis.faults.messages import CLIENTS, Link
@@ -50,6 +52,7 @@ class Switch:
         cut_cable: Callable[[str], None],
         cables: Cables | None = None,
         localhost: SharedLocalhost | None = None,
+        unix_arrivals: socket.socket | None = None,
     ) -> None:
         self.control = control
         self.detour = detour
@@ -61,6 +64,7 @@ class Switch:
         self.ids = {_number(address): id_ for address, id_ in self._boxes.items()}
         self._cables = cables
         self._localhost = localhost
+        self._unix_links = UnixLinks(unix_arrivals, self._proxy) if unix_arrivals else None
         self._to_groups = 0
         self.take_detour = take_detour
         self.cut_cable = cut_cable
@@ -77,6 +81,8 @@ class Switch:
             readers[self._cables.fileno()] = partial(self._forward_from_cables, self._cables)
         if self._localhost is not None:
             readers[self._localhost.announcements.fileno()] = self._localhost.read_announcements
+        if self._unix_links is not None:
+            readers[self._unix_links.fileno()] = self._unix_links.serve
         epoll = select.epoll()
         for fd in readers:
             epoll.register(fd, select.EPOLLIN)
@@ -130,8 +136,9 @@ class Switch:
             return
         self._to_groups += 1
         data = packet.without_udp_checksum().data
+        is_looped_back = not packet.destination.startswith("127.")  # by the sender's own kernel
         for receiver in self._boxes:
-            if receiver != sender:  # its own kernel loops the packet back
+            if receiver != sender or not is_looped_back:
                 self._carry(sender, receiver, data)
 
     def _forward_local(self, localhost: SharedLocalhost, sender: str, packet: Packet) -> None:

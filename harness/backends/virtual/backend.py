@@ -242,6 +242,7 @@ class VirtualBackend:
             roles={node.name: node.role for node in self.cluster.nodes},
             trust=trust_in(self.system, self.cluster),
             shared_localhost=self.plan.cluster.shared_localhost,
+            shared_unix_sockets=self.plan.cluster.shared_unix_sockets,
             has_faults=bool(self.plan.faults or self.plan.storm),
         )
 

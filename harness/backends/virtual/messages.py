@@ -82,6 +82,7 @@ class Setup(NamedTuple):
     lines_by_process: bool = False
     """Whether each process has lines of its own. Otherwise one can continue another's line, as shell scripts do."""
     has_faults: bool = True
+    shared_unix_sockets: bool = False
 
 
 class Request(NamedTuple):

@@ -33,7 +33,12 @@ def with_consensus_defaults(plan: Plan, system: Consensus, clients: int | None, 
     return replace(
         plan,
         system=replace(used, plugin=PLUGIN),
-        cluster=replace(plan.cluster, roles=tuple(roles_of(system).items()), shared_localhost=system.shared_localhost),
+        cluster=replace(
+            plan.cluster,
+            roles=tuple(roles_of(system).items()),
+            shared_localhost=system.shared_localhost,
+            shared_unix_sockets=system.shared_localhost,
+        ),
         workload=replace(load, clients=clients or 1, rate=usual_rate if rate is None else rate),
         virtual=replace(plan.virtual, typical_speeds=True, lazy_threads=True, lazy_leader=True),
         final_power_cut=False,

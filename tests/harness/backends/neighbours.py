@@ -113,6 +113,17 @@ def one_machine():
     assert [ask_udp(("localhost", int(port)))[0] for port in ephemeral] == ["1", "2"]
 
 
+def groups_of_one_machine():
+    """A TTL of 0 and the loopback's broadcast address both mean "this machine"."""
+    own, sender = member(), udp()
+    sender.setsockopt(IPPROTO_IP, socket.IP_MULTICAST_TTL, 0)
+    for ip in (GROUP[0], "127.255.255.255"):
+        sender.sendto(b"here", (ip, GROUP[1]))
+        assert answers(sender, 2) == [1, 2]
+        assert own.recv(9) == b"here"
+        assert answers(own, 0) == []
+
+
 def node_addresses():
     for ask in (ask_udp, ask_tcp):
         assert ask(("n2", EVERYONE))[:3] == ["2", "1", "10.77.0.3"]

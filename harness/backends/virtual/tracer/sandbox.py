@@ -16,6 +16,7 @@ from harness.backends.isolation.network import CLIENTS_ADDRESS, DEVICE, connect_
 from harness.backends.isolation.private_files import VOLATILE, make_private, mount_scratch
 from harness.backends.restored_files import Restoration
 from harness.backends.restoring_mounts import restore_files
+from harness.backends.unix_relay.places import Place
 from harness.backends.virtual.calls import host_facts
 from harness.backends.virtual.messages import CLOCK, FOLDERS, SCRATCH
 from harness.record import assertions
@@ -149,6 +150,10 @@ class Box:
         with _restoring_namespaces(("ipc",)):
             enter(self._namespaces["ipc"], Space.IPC)
             return any(table.read_bytes().count(b"\n") > 1 for table in Path("/proc/sysvipc").glob("*"))
+
+    @property
+    def place(self) -> Place:
+        return Place(self._namespaces["net"], self._namespaces["mnt"], bytes(FOLDERS / self.name))
 
     @property
     def root(self) -> Path:

@@ -55,7 +55,14 @@ class Running:
     """A cluster in boxes. ``ask(name, text)``: what the program of that node answers, or the error that the asker met."""
 
     def __init__(self, system: Echo, nodes: int, directory: Path, data: Path, shared_localhost: bool = False) -> None:
-        plan = Plan(cluster=PlannedCluster(deployment="system", nodes=nodes, shared_localhost=shared_localhost))
+        plan = Plan(
+            cluster=PlannedCluster(
+                deployment="system",
+                nodes=nodes,
+                shared_localhost=shared_localhost,
+                shared_unix_sockets=shared_localhost,
+            )
+        )
         self.notes: list[Any] = []
         self.world = BoxesBackend(plan, system, directory, data, lambda *note: self.notes.append(note))
         self.unused_nodes = list(self.world.cluster.nodes[1:])

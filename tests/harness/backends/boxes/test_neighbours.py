@@ -1,8 +1,10 @@
 """Multicast and a shared localhost through the switch."""
 
+import os
 import random
 import sys
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -11,13 +13,13 @@ from harness.backends.boxes.packets import Packet
 from harness.backends.boxes.resets import resets_for
 from harness.backends.probe.abilities import abilities
 from nemesis.port import LinkRule
-from tests.harness.backends import neighbours
+from tests.harness.backends import neighbours, unix_neighbours
 from tests.harness.backends.boxes.conftest import Echo, Running
 
 
-def execute(run, number, *words):
+def execute(run, number, *words, program=(neighbours.__file__,)):
     node = run.world.cluster.nodes[number]
-    run.replace_program(node, sys.executable, "-S", neighbours.__file__, *words)
+    run.replace_program(node, sys.executable, "-S", *program, *words)
     while run.world.last_lines(node.name) != ["ok"] and run.world.agents()[number].up:
         run.world.listen(0.02)
     assert "\n".join(run.world.last_lines(node.name)) == "ok"
@@ -45,7 +47,7 @@ def test_multicast_between_separate_machines(cluster):
 @pytest.mark.slow
 @pytest.mark.parametrize("shared_localhost", [True])
 def test_shared_localhost_with_faults(cluster):
-    execute(cluster, 2, "one_machine", "groups", "node_addresses")
+    execute(cluster, 2, "one_machine", "groups_of_one_machine", "groups", "node_addresses")
     cluster.world.add_links([LinkRule(0, "partition", 2, 0, {})])
     execute(cluster, 2, "n1_is_cut_off")
     assert "contradicted" not in cluster.world.remove_links(0)
@@ -59,6 +61,26 @@ def test_shared_localhost_with_faults(cluster):
     if Path("/proc/net/snmp6").exists():
         execute(cluster, 2, "sends_to_ipv6_loopback")
         assert cluster.world.network()["refused_calls"] == ["shared ::1"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("shared_localhost", [True])
+def test_unix_sockets_with_faults(cluster):
+    directory = f"/tmp/unix-neighbours-{os.getpid()}"
+    on_node = partial(execute, cluster, program=(unix_neighbours.__file__, directory))
+    on_node(0, "serve", "1")
+    on_node(1, "serve", "2")
+    on_node(2, "connections", "datagrams")
+    client = cluster.world.run_in_clients_box(unix_neighbours.ask_as_client, directory)
+    assert client.queue.get(timeout=180) == b"2 1, 1 7"
+    assert not Path(directory).exists()
+    cluster.world.add_links([LinkRule(0, "partition", 2, 0, {})])
+    on_node(2, "n1_is_cut_off")
+    assert "contradicted" not in cluster.world.remove_links(0)
+    cluster.world.power_cut([0], "lost", 1)
+    on_node(2, "n1_is_dead")
+    on_node(0, "serve", "1")
+    on_node(2, "connections")
 
 
 def test_replacing_an_address_keeps_the_checksums_right():

@@ -17,7 +17,7 @@ ECHO = HERE / "programs" / "echo.py"
 
 
 class Cluster:
-    def __init__(self, directory, seed, virtual, sees_reads=False, shared_localhost=False, nodes=2):
+    def __init__(self, directory, seed, virtual, sees_reads=False, shared_localhost=False, nodes=2, **more_setup):
         self.directory = directory
         for name in ("logs", "assertions"):
             (directory / name).mkdir(parents=True)
@@ -25,7 +25,7 @@ class Cluster:
         self.tracer, self.simulation = Tracer(()), remote_simulation(self._call)
         named = tuple((f"n{number}", f"10.77.0.{number}") for number in range(1, nodes + 1))
         setup = Setup(seed, str(directory), "/", named, {}, {}, (), virtual=virtual, sees_reads=sees_reads)
-        self.tracer.begin(setup._replace(shared_localhost=shared_localhost))
+        self.tracer.begin(setup._replace(shared_localhost=shared_localhost, **more_setup))
 
     def _call(self, request):
         self.tracer.call(request)
@@ -99,9 +99,21 @@ def virtual_time():
 def new_cluster(virtual_time, tmp_path):
     made = []
 
-    def make(seed=1, sees_reads=False, shared_localhost=False, nodes=2, multicast=True, **virtual):
+    def make(
+        seed=1, sees_reads=False, shared_localhost=False, nodes=2, multicast=True, shared_unix_sockets=False, **virtual
+    ):
         settings = Virtual(multicast=multicast, **virtual)
-        made.append(Cluster(tmp_path / str(len(made)), seed, settings, sees_reads, shared_localhost, nodes))
+        made.append(
+            Cluster(
+                tmp_path / str(len(made)),
+                seed,
+                settings,
+                sees_reads,
+                shared_localhost,
+                nodes,
+                shared_unix_sockets=shared_unix_sockets,
+            )
+        )
         return made[-1]
 
     yield make

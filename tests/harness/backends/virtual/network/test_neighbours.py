@@ -40,7 +40,7 @@ def test_multicast_between_separate_machines(started):
 
 @pytest.mark.slow
 def test_shared_localhost(started):
-    check(started(True), "one_machine", "groups", "node_addresses")
+    check(started(True), "one_machine", "groups_of_one_machine", "groups", "node_addresses")
 
 
 @pytest.mark.slow

@@ -1,0 +1,40 @@
+"""Runs the relay of Unix sockets (``backends/unix_relay``) in virtual time."""
+
+import select
+
+from harness.backends.unix_relay.lanes import Action
+from harness.backends.virtual.network.links import Network
+
+
+class UnixLinks:
+    """Implements ``lanes.Host``. Create it once the network has all its machines."""
+
+    def __init__(self, network: Network) -> None:
+        self._network = network
+        self._scheduler = network.scheduler
+        self._machines = {machine.number: machine for machine in network.machines.values()}
+
+    def now_ns(self) -> int:
+        return self._scheduler.now
+
+    def after(self, delay_ns: int, action: Action) -> None:
+        self._scheduler.at(self._scheduler.now + delay_ns, action)
+
+    def watch(self, fd: int, action: Action) -> None:
+        self._scheduler.watch_descriptor(fd, select.EPOLLIN, lambda _: action())
+
+    def unwatch(self, fd: int) -> None:
+        self._scheduler.unwatch_descriptor(fd)
+
+    def transmit(self, source: int, target: int, data: bytes, on_arrival: Action) -> bool:
+        sender = self._machines[source]
+        receiver = self._machines[target]
+        sender.has_sought_peer = True
+        delays_ns = self._network.delays(sender, receiver)
+        if not delays_ns:
+            return False
+        now_ns = self._scheduler.now
+        if data:
+            self._network.record_message(now_ns, now_ns + min(delays_ns), sender, receiver, data)
+        self.after(min(delays_ns), on_arrival)
+        return True

@@ -1,0 +1,70 @@
+"""Unix sockets between nodes in virtual time. The boxes run the same checks."""
+
+import subprocess
+import sys
+
+import pytest
+
+from nemesis.faults import Fault, fault_params
+from nemesis.port import LinkRule
+from tests.harness.backends import unix_neighbours
+
+PROGRAM = (sys.executable, "-S", unix_neighbours.__file__)
+COMMAND = (*PROGRAM, "/tmp/unix-neighbours")
+NOISE = {"reorder": {"probability": 0.5, "jitter_ns": 10**8}, "drop": {"probability": 0.3}, "duplicate": {}}
+
+
+def serve(cluster, node):
+    cluster.start_command(node, (*COMMAND, "serve", str(node + 1)))
+    cluster.advance(1)
+
+
+def check(cluster, *names):
+    cluster.start_command(2, (*COMMAND, *names))
+    assert cluster.finish(2) == ["ok"]
+
+
+def started(new_cluster):
+    cluster = new_cluster(nodes=3, shared_unix_sockets=True)
+    serve(cluster, 0)
+    serve(cluster, 1)
+    return cluster
+
+
+@pytest.mark.slow
+def test_checks_hold_on_one_machine(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("u")
+    command = (*PROGRAM, ".")
+    servers = [subprocess.Popen((*command, "serve", n), cwd=directory, stdout=subprocess.PIPE) for n in "12"]
+    try:
+        assert [server.stdout.readline() for server in servers] == [b"ok\n"] * 2
+        subprocess.run((*command, "connections", "datagrams"), cwd=directory, check=True, timeout=600)
+    finally:
+        for server in servers:
+            server.kill()
+            server.communicate()
+
+
+@pytest.mark.slow
+def test_noisy_links_lose_nothing_and_replay_exactly(new_cluster):
+    digests = set()
+    for _ in range(2):
+        cluster = started(new_cluster)
+        for fault, (kind, given) in enumerate(NOISE.items()):
+            params = fault_params(Fault(kind, "all", params=given))
+            cluster.simulation.network.links.add([LinkRule(fault, kind, *link, params) for link in ((2, 1), (1, 2))])
+        check(cluster, "connections", "datagrams")
+        assert cluster.simulation.network.links.remove(0)["reordered"] > 0
+        digests.add(cluster.simulation.finish("")["digest"])
+    assert len(digests) == 1
+
+
+def test_partition_crash_and_restart(new_cluster):
+    cluster = started(new_cluster)
+    cluster.simulation.network.links.add([LinkRule(0, "partition", 2, 0, {})])
+    check(cluster, "n1_is_cut_off")
+    cluster.simulation.network.links.remove(0)
+    cluster.simulation.cut_power(0, "lost", "1")
+    check(cluster, "n1_is_dead")
+    serve(cluster, 0)
+    check(cluster, "connections")
