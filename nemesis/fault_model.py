@@ -63,7 +63,7 @@ class FaultModel(msgspec.Struct, frozen=True):
         if len(self.restarting) == len(self.nodes):
             return "agents crash and restart"
         if self.is_one_program:
-            return "one forked agent may crash for good"
+            return "one forked agent, but no thread, may crash for good"
         restarting = [role for role, nodes in self.roles.items() if nodes[0] in self.restarting]
         if restarting:
             return f"{' and '.join(restarting)} nodes restart, the others crash for good"

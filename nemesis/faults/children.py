@@ -14,6 +14,7 @@ from nemesis.draws import below
 from nemesis.faults.steps import Active, Crash, Nodes, Steps
 from nemesis.port import Evidence, NotSupported
 
+NO_CHILDREN = "its children: none"
 _LISTED_CHILDREN = 12
 
 
@@ -38,7 +39,8 @@ def _count(title: str, children: Sequence[Child]) -> int:
 
 def _no_match(process: str, node: str, children: Sequence[Child]) -> str:
     titles = list(dict.fromkeys(child.title for child in children))
-    return f"no process of {node} matches {process!r}; its children: {', '.join(titles[:_LISTED_CHILDREN]) or 'none'}"
+    found = f"its children: {', '.join(titles[:_LISTED_CHILDREN])}" if titles else NO_CHILDREN
+    return f"no process of {node} matches {process!r}; {found}"
 
 
 class OnChild(Steps):

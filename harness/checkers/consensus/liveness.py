@@ -38,6 +38,7 @@ AFTER_LAST_MESSAGE_NS = 3 * SECOND
 """The agents get at least this time after the last message that a fault may have held up."""
 PROBES_FOR_EACH_NODE = 2
 """However low the rate, a stall needs this many values in vain for each node that takes them."""
+SKIPPED = ". It has learned later instances; if it may skip some, as after a snapshot, set skips_instances = True"
 QUEUE_LOCK = "a process that is killed while it holds the lock of a Queue blocks the others"
 
 
@@ -159,7 +160,15 @@ class Liveness:
             old = (instance for instance, first in values.first.items() if first.evidence.time_ns <= self._healed_ns)
             since_ns = max([self._healed_ns, *(learned_ns.get(instance, 0) for instance in old)])
             violation = arrears.lagging_learner(self._run, learner, missed, "catch-up/learner-behind")
+            if self._has_skipped(learner, missed):
+                violation = replace(violation, sentence=violation.sentence + SKIPPED)
             yield Debt(replace(violation, details={"instance": missed[0].instance}), since_ns)
+
+    def _has_skipped(self, learner: str, missed: list[Step]) -> bool:
+        """Whether it has learned something newer than all that it lacks."""
+        values = self.record.values
+        known_ns = (values.first[instance].evidence.time_ns for instance in values.known.get(learner, ()))
+        return max(known_ns, default=-1) >= max(step.time_ns for step in missed)
 
     def _last_progress_ns(self) -> int:
         return max([self._healed_ns, *(request.learned_ns or 0 for request in self.record.requests)])

@@ -31,6 +31,7 @@ from harness.record.rows import UNPLANNED
 from nemesis.aliases import uses_aliases
 from nemesis.calls import SKIPPED_CALLS
 from nemesis.faults import KINDS, Fault, ignores_target
+from nemesis.faults.children import NO_CHILDREN
 from nemesis.faults.messages import WITHIN
 from nemesis.triggers import SIMULATOR_ONLY, parse_trigger
 
@@ -58,6 +59,23 @@ def _client_links_hint(case: Case, fault: FaultResult) -> str:
     could_hit_clients = not ignores_target(planned) and not names_links
     if saw_nothing and could_hit_clients and not case.plan.client_links_faulty:
         return '; to affect the links to clients too, set "client_links_faulty": true in the plan'
+    return ""
+
+
+def _one_process_hint(case: Case, missing: list[FaultResult]) -> str:
+    """Advice for a program whose agents are not processes."""
+    if not plugin_for(case.plan).children_are_agents:
+        return ""
+    for fault in missing:
+        facts = facts_of(fault)
+        is_within = case.plan.faults[fault.index].params.get("way") == WITHIN
+        if is_within and not facts.not_injected and not facts.messages:
+            return (
+                ". No thread used a socket or a pipe, or waited at a queue. Faults cannot reach goroutines, coroutines "
+                "or direct calls, so let the agents talk over sockets on 127.0.0.1"
+            )
+        if facts.not_injected.endswith(NO_CHILDREN) and not case.deterministic:
+            return ". It forks no agents; if they are threads, `torture simulate` can make their messages late"
     return ""
 
 
@@ -148,8 +166,10 @@ def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
         first = missing[0]
         total = f"{len(missing)} of {len(faults)} planned faults had no effect"
         if case.notes(FINISHED_NOTE):
-            total += ", and the program ended by itself (let it run for longer, or use `torture simulate`)"
-        return f"{total}; fault {first.index} ({first.kind}): {_why_no_effect(first)}{_client_links_hint(case, first)}"
+            alternative = "" if case.deterministic else ", or use `torture simulate`"
+            total += f", and the program ended by itself (let it run for longer{alternative})"
+        hint = _client_links_hint(case, first) or _one_process_hint(case, missing)
+        return f"{total}; fault {first.index} ({first.kind}): {_why_no_effect(first)}{hint}"
     for fault in faults:
         weakened = facts_of(fault).weakened
         if weakened is not None and not planned[fault.index].scenario:

@@ -15,6 +15,7 @@ from harness.errors import UserError
 from harness.record.results import Results, Verdict
 from harness.record.rows import RecordedRun
 from harness.record.store import new_run_directory
+from harness.runs.consensus.failed_calls import failed_calls_hint
 from harness.runs.execute import execute
 from harness.systems.consensus import load_hook
 from harness.systems.resolve import named_system, system_of
@@ -38,6 +39,8 @@ def try_without_faults(plan: Plan, backend: str, store: Path) -> int | None:
     case = Case(RecordedRun(directory), calm)
     if mistake := _mistake(case, results):
         name = named_system(plan).name
+        if not record_of(case).values.compared:
+            mistake += failed_calls_hint(directory)
         raise UserError(f"{name}: in a run without faults, {mistake}\n  The agents' output is in {directory / 'logs'}")
     shutil.rmtree(directory)
     if not measures_lifetime or note(case, ALIVE_NOTE) or not case.notes(FINISHED_NOTE):

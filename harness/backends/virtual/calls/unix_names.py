@@ -1,4 +1,4 @@
-"""The calls of Unix sockets that name an address, as far as the relay between nodes needs them."""
+"""The calls of Unix sockets that name an address. They may lead to another node; see ``backends/unix_relay``."""
 
 import os
 import socket
@@ -6,7 +6,8 @@ import socket
 from harness.backends.unix_relay.places import ADDRESS_BYTES, name_in
 from harness.backends.unix_relay.redirection import redirect
 from harness.backends.virtual.kernel.streams import kernel_option
-from harness.backends.virtual.kernel.tracee import Spans, Thread
+from harness.backends.virtual.kernel.tracee import WOULD_BLOCK, Spans, Thread, Waiting
+from harness.backends.virtual.kernel.waiting import retry_in_kernel
 
 
 def read_name(thread: Thread, address: int, size: int) -> bytes:
@@ -23,10 +24,18 @@ def announce_bind(thread: Thread, fd: int, address: int, size: int) -> None:
     relay.before_bind(machine.number, name, kind, os.readlink(b"/proc/%d/cwd" % thread.tid))  # noqa: PTH115
 
 
-def redirect_client(thread: Thread, fd: int, address: int, size: int, datagram: Spans | None = None) -> int | None:
-    """The result of a client's connect or sendto, if a node has bound that name."""
+def call_with_name(thread: Thread, fd: int, address: int, size: int, datagram: Spans | None = None) -> Waiting:
+    """Handle connect, or the send of a ``datagram``, on a real socket."""
     machine = thread.machine
-    if machine.network.unix_relay is None or machine.is_node or not (name := read_name(thread, address, size)):
-        return None
-    with thread.process.borrowed(fd) as own_fd:
-        return redirect(own_fd, name, None if datagram is None else thread.gather(datagram))
+    name = read_name(thread, address, size)
+    result = None
+    if name and machine.network.unix_relay is not None and not machine.is_node:
+        with thread.process.borrowed(fd) as own_fd:
+            result = redirect(own_fd, name, None if datagram is None else thread.gather(datagram))
+    if result is None:
+        result = yield from retry_in_kernel(thread)
+    if name and result not in WOULD_BLOCK:
+        machine.network.failed_calls.note(
+            machine.name, "connect" if datagram is None else "send", name, max(0, -result)
+        )
+    return result

@@ -635,10 +635,12 @@ class TcpSocket(InetSocket):
             self._received.deliver()
         elif segment == RESET and self.state == CONNECTING:
             self.machine.usage.note_failed_connection()
+            self._note_connect(errno.ECONNREFUSED)
             self.fail(errno.ECONNREFUSED)
         elif segment == RESET:
             self.fail(errno.ECONNRESET)
         elif segment == SYN_ACK:
+            self._note_connect(error=0)
             self.traffic.has_opened = True
             self.state = OPEN
             self.option_changed()
@@ -652,6 +654,10 @@ class TcpSocket(InetSocket):
                 self._listener.put(self)
             else:
                 self.abort()
+
+    def _note_connect(self, error: int) -> None:
+        if self.remote is not None:
+            self.network.failed_calls.note(self.machine.name, "connect", self.remote, error)
 
     def _note_owner(self, thread: Thread) -> None:
         if not thread.process.from_hook:

@@ -196,6 +196,13 @@ def test_learner_may_skip_instances_only_if_declared(record):
     assert record.outcome("catch-up") is Verdict.PASS
 
 
+def test_only_learner_with_later_instances_gets_the_advice_to_skip(record):
+    lag(record)
+    assert "skips_instances" not in record.check("catch-up").violations[0].sentence
+    record.decide(11, 3, "w")
+    assert "skips_instances" in record.check("catch-up").violations[0].sentence
+
+
 def test_injected_delay_extends_the_time_to_catch_up(record):
     lag(record)
     record.fault("delay", "n3", 1.5, HEALED_S, delay_ns=8 * SECOND)

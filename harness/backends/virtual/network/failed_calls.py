@@ -1,0 +1,45 @@
+"""Remembers the addresses that a machine has tried and never reached, to explain why its program got nowhere."""
+
+import os
+from collections import Counter
+
+MAX_REMEMBERED = 1000
+MAX_REPORTED = 20
+Target = tuple[str, int] | bytes
+"""An Internet address, or the name of a Unix socket."""
+_Attempt = tuple[str, str, Target]
+
+
+class FailedCalls:
+    def __init__(self) -> None:
+        self._failures: Counter[_Attempt] = Counter()
+        self._errors: dict[_Attempt, int] = {}
+        self._successes: set[_Attempt] = set()
+
+    def note(self, machine: str, call: str, target: Target, error: int = 0) -> None:
+        """An ``error`` of 0 is a success."""
+        attempt = (machine, call, target)
+        if not error:
+            if len(self._successes) < MAX_REMEMBERED or attempt in self._failures:
+                self._successes.add(attempt)
+        elif len(self._failures) < MAX_REMEMBERED or attempt in self._failures:
+            self._failures[attempt] += 1
+            self._errors[attempt] = error
+
+    def sentences(self) -> list[str]:
+        """The most frequent first."""
+        never_succeeded = [attempt for attempt, _ in self._failures.most_common() if attempt not in self._successes]
+        return [self._sentence(attempt) for attempt in never_succeeded[:MAX_REPORTED]]
+
+    def _sentence(self, attempt: _Attempt) -> str:
+        machine, call, target = attempt
+        count = self._failures[attempt]
+        times = "once" if count == 1 else f"{count:,} times"
+        return f"{machine}: {call} to {_text(target)} failed {times} ({os.strerror(self._errors[attempt])})"
+
+
+def _text(target: Target) -> str:
+    if isinstance(target, bytes):
+        return "the Unix socket " + ascii(os.fsdecode(target))
+    ip, port = target
+    return f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
