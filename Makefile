@@ -8,6 +8,7 @@ UV_COMPILE = $(BIN)/pip install --quiet uv && $(BIN)/uv pip compile pyproject.to
 	--no-emit-index-url
 UV_EVERY_PYTHON := --universal --python-version 3.11 --upgrade
 USUAL := not slow and not nightly
+JOURNEYS := slow
 # With unpinned versions, deprecation warnings between third-party packages must not fail the tests.
 WARNED := -W default::DeprecationWarning
 # These tests depend on how the pinned msgspec writes a schema, and reports the signatures of its own methods.
@@ -85,7 +86,7 @@ test-slow: set-up ## run the slow tests (whole clusters, and thousands of simula
 	@$(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "slow and not nightly" --ignore tests/journeys
 
 journeys: set-up ## use an installed wheel as a user does: `make torture`, the gate and the tutorials (a few minutes)
-	@$(BIN)/pytest -q -n 2 --dist loadfile -m slow tests/journeys
+	@$(BIN)/pytest -q -n 2 --dist loadfile -m "$(JOURNEYS)" tests/journeys
 
 check: set-up ## check formatting, lint and types
 	@$(BIN)/ruff format --check .
@@ -189,6 +190,7 @@ nightly-search:
 	@$(BIN)/python -m benchmarks.search compare --before $(EARLIER_SEARCH) --at-least 0.25 --out store/nightly/search
 
 nightly-planted-bugs:
+	@$(BIN)/torture matrix --gate --jobs $(JOBS)
 	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS) --ids "$$($(BIN)/python -m harness.devtools.kill_matrix.turns)"
 
 nightly-mutation:

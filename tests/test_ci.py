@@ -11,6 +11,8 @@ import yaml
 from harness.record.own_commit import PACKAGE_ROOT
 
 PROGRAMS = ("bin/make", ".venv/bin/torture", ".ci/install-programs", ".ci/find-replay-shrink", ".ci/test-on")
+SAMPLED = (" --ids=A01,B02", " JOURNEYS=slow and not nightly")
+"""What only the whole run passes to its commands."""
 RECORDER = """#!/bin/sh
 echo "${0##*/} $*" >>calls
 case "$*" in *"${FAILING:-nothing}"*) exit 4 ;; esac
@@ -24,6 +26,8 @@ def shell(tmp_path):
     for program in PROGRAMS:
         (tmp_path / program).write_text(RECORDER)
         (tmp_path / program).chmod(0o755)
+    (tmp_path / ".venv/bin/python").write_text("#!/bin/sh\necho A01,B02\n")
+    (tmp_path / ".venv/bin/python").chmod(0o755)
     shutil.copy(PACKAGE_ROOT / ".ci/run", tmp_path / ".ci")
     (tmp_path / "store/gate/summary.md").write_text("the summary\n")
 
@@ -40,7 +44,10 @@ def test_hosted_jobs_together_run_every_check_once(shell):
     workflow = yaml.safe_load((PACKAGE_ROOT / ".github/workflows/ci.yml").read_text())
     jobs = [shell(f".ci/run {part}") for part in workflow["jobs"]["checks"]["strategy"]["matrix"]["part"]]
     set_up = set.intersection(*jobs)
-    assert sorted(call for job in jobs for call in job - set_up) == sorted(shell(".ci/run") - set_up)
+    whole = shell(".ci/run") - set_up
+    assert all(any(call.endswith(option) for call in whole) for option in SAMPLED)
+    unsampled = [re.sub("|".join(SAMPLED), "", call) for call in whole]
+    assert sorted(call for job in jobs for call in job - set_up) == sorted(unsampled)
 
 
 def test_unknown_part_runs_nothing(shell):
