@@ -4,6 +4,7 @@ from collections.abc import Collection
 
 import msgspec
 
+from nemesis.draws import sample, stream
 from nemesis.exclusions import ruled_out
 
 USUAL_KINDS = frozenset({"kill", "power", "pause", "stutter", "drop", "partition", "duplicate", "delay", "reorder"})
@@ -27,6 +28,8 @@ class FaultModel(msgspec.Struct, frozen=True):
     likely_learners: tuple[str, ...] = ()
     """Other nodes whose messages can be slow without slowing the protocol. This only steers the search."""
     has_declared_quorum: bool = False
+    max_down: dict[str, int] = {}
+    """Role -> how many of its nodes may be down or recovering at once. The other roles have no limit."""
 
     @property
     def nodes(self) -> list[str]:
@@ -43,8 +46,23 @@ class FaultModel(msgspec.Struct, frozen=True):
         needless = {"delay"} if self.restarting else {"delay", "power"}
         return tuple(sorted(self.kinds - needless))
 
+    def role_of(self, node: str) -> str:
+        return next(role for role, nodes in self.roles.items() if node in nodes)
+
     def spare(self, role: str) -> int:
         return max(0, len(self.roles[role]) - self.needed[role])
+
+    def may_lose(self, role: str) -> bool:
+        """Whether the others must go on without one of its nodes."""
+        return bool(self.spare(role)) and self.max_down.get(role) != 0
+
+    def crashable(self, seed: int) -> list[str]:
+        """The nodes that may crash in one run. Nothing shows when a node has recovered, so a limit holds for a whole run."""
+        draw = stream(f"{seed}/crashable")
+        chosen = set()
+        for role, nodes in self.roles.items():
+            chosen.update(sample(draw, nodes, self.max_down.get(role, len(nodes))))
+        return [node for node in self.nodes if node in chosen]
 
     def serving_quorums(self) -> list[tuple[list[str], int]]:
         """The nodes of each role, and how many a request needs. Two learners stay alive only to be compared."""
@@ -55,7 +73,13 @@ class FaultModel(msgspec.Struct, frozen=True):
         return quorums
 
     def in_words(self) -> str:
-        return f"{self._crashes()}; {self._messages()}"
+        return f"{self._crashes()}{self._limits()}; {self._messages()}"
+
+    def _limits(self) -> str:
+        limits = [f"{most} {role}".strip() for role, most in self.max_down.items() if most < len(self.roles[role])]
+        if not limits or "kill" not in self.kinds or not self.restarting:
+            return ""
+        return f" (at most {' and '.join(limits)} at a time)"
 
     def _crashes(self) -> str:
         if "kill" not in self.kinds:

@@ -32,6 +32,7 @@ _OMITTED_IF_UNUSED = (
     *("limits.checksum_every", "workload.bound", "workload.malformed", "workload.pinned", "workload.generation"),
     "leader_from_logs",
     "spares_parents",
+    "pace",
     "spares_helpers",
     "cluster.shared_localhost",
     "cluster.roles",

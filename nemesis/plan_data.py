@@ -440,6 +440,25 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     """
 
 
+class Pace(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """What the trial has measured of a ``Consensus``. A search derives its plans from it. 0 means not measured."""
+
+    start_ns: int = 0
+    """When the first value was learned."""
+    latency_ns: int = 0
+    """How soon a value is learned without faults."""
+    takeover_ns: int = 0
+    """How long the others took to go on without a paused agent, if they needed a timeout for that."""
+    retry_ns: int = 0
+    """How soon a value was learned after its proposer's messages had been lost."""
+    script_ns: int = 0
+    """How long a program that makes its own values takes for its first 20 instances."""
+    forked: int = 0
+    """How many agents a single node has forked."""
+    calls_per_s: int = 0
+    """How many system calls a second of virtual time has cost."""
+
+
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """What a run does. All fields have defaults."""
 
@@ -517,6 +536,8 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """With `system`: a node is not restarted because a `kill` has hit its child. It is set if `kill` is excluded."""
     spares_helpers: bool = False
     """The resource tracker and the fork server of `multiprocessing` are no children. It is set for a `Consensus`."""
+    pace: Pace | None = None
+    """With a ``Consensus``: the measurements from which this plan was generated. Changing them has no effect."""
 
     @property
     def built_in(self) -> bool:

@@ -98,6 +98,7 @@ class Campaign(msgspec.Struct, frozen=True):
     refused_calls: tuple[str, ...] = ()
     slots: int = 0
     fault_model: str = ""
+    situation_counts: dict[str, int] = {}
     digest: str = ""
 
     @property

@@ -1,10 +1,11 @@
 """What qualifies a verdict: refused calls, excuses and untried faults. Terminal, summary and page share this text."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol
 
 from harness.record.excuses import KNOWN, MAX_INCIDENTS, Excuse, Incident
-from harness.record.results import CHECK_PREFIX
+from harness.record.results import CHECK_PREFIX, Results
+from harness.record.situations import never_happened, survived
 from nemesis.narrative import noun
 from nemesis.steps import TIMED_RUNS
 from reports.wording import count, joined
@@ -43,6 +44,8 @@ class Outcome(Protocol):
     def excused(self) -> Sequence[Excuse]: ...
     @property
     def not_tried(self) -> Sequence[str]: ...
+    @property
+    def situation_counts(self) -> Mapping[str, int]: ...
 
 
 class ExcuseRow(NamedTuple):
@@ -69,6 +72,10 @@ class Caveats(NamedTuple):
     """``routine`` in plain words."""
     not_checked: str = ""
     """The checks that a PASS says nothing about."""
+    survived: str = ""
+    """For the PASS of a user's Paxos: how often the situations that matter occurred."""
+    never_happened: str = ""
+    """Why that PASS is worth little, and what to change. It belongs directly below the verdict, and is never cut."""
 
 
 def caveats_of(outcome: Outcome) -> Caveats:
@@ -78,6 +85,12 @@ def caveats_of(outcome: Outcome) -> Caveats:
     elif outcome.verdict == "PASS":
         checks = [name.removeprefix(CHECK_PREFIX) for name in outcome.not_tried if name.startswith(CHECK_PREFIX)]
         caveats = caveats._replace(not_tried=_untried_faults(faults_not_tried(outcome)), not_checked=joined(checks))
+    if outcome.verdict == "PASS":
+        counts = outcome.situation_counts
+        is_search = not isinstance(outcome, Results)
+        caveats = caveats._replace(
+            survived=survived(counts), never_happened=never_happened(counts, is_search=is_search)
+        )
     usual = []
     for excuse in outcome.excused:
         rule = KNOWN.get(excuse.rule)  # a later release may have written the results

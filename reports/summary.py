@@ -108,6 +108,10 @@ def _blocks(model: RunModel) -> Iterator[str]:
 
 
 def caveat_blocks(caveats: Caveats) -> Iterator[str]:
+    if caveats.never_happened:
+        yield f"**Warning:** {prose(caveats.never_happened, 2000)}"
+    if caveats.survived:
+        yield f"**Survived:** {caveats.survived}"
     for row in caveats.warnings:
         yield f"**Warning:** {_excuse(row)}"
     if caveats.refused:

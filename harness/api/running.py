@@ -3,6 +3,7 @@
 import itertools
 import os
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Unpack, overload
 
@@ -26,6 +27,7 @@ from harness.failures.reproducing.reruns import find_causes
 from harness.failures.reproducing.runner import HANG_S, Runner, runner_for
 from harness.findings.finding import Finding
 from harness.findings.known import Known, broad_entry_warnings, read_known
+from harness.plugins.contract import Trial
 from harness.plugins.registry import plugin_for
 from harness.runs.checking import index_store, render
 from harness.runs.execute import execute
@@ -37,7 +39,9 @@ from harness.systems.likely_dependencies import missing_trust
 from harness.systems.resolve import is_bundled, named_system, system_of, system_used
 from harness.systems.trusted import trust_in
 from harness.workers.dask_cluster import DaskExecutor, cluster_threads
+from harness.workers.deadline import OutOfTime, deadline
 from harness.workers.interrupt import interruptible
+from harness.workers.pool import call_within_deadline
 from harness.workloads.catalogue import likely_workload
 from harness.workloads.specified.workload import SpecifiedWorkload
 from nemesis.plan import Plan, scaled
@@ -116,9 +120,12 @@ def run(
     make_task = task_maker(start.system, given, listener, backend=backend, campaign=not single)
     if single:
         task = make_task(given.get("seed"))
-        lifetime_ns = _trial(task.make_plan(), given, backend, Path(store), listener)
-        if lifetime_ns and given.keys().isdisjoint(("duration_ns", "faults")):  # later faults would hit nothing
-            task = task_maker(start.system, given | {"duration_ns": lifetime_ns}, listener, backend=backend)(task.seed)
+        trial = _trial(task.make_plan(), given, backend, Path(store), listener, clock)
+        fitted = dict(trial.options)
+        if trial.lifetime_ns and given.keys().isdisjoint(("duration_ns", "faults")):  # later faults would hit nothing
+            fitted["duration_ns"] = trial.lifetime_ns
+        if fitted:
+            task = task_maker(start.system, given | fitted, listener, backend=backend)(task.seed)
         notes = _preflight(task.make_plan(), given, backend, Path(store), listener)
         return _single(task, backend, Path(store), listener, notes)
     seed = given["seed"] if "seed" in given else make_task(None).seed
@@ -212,14 +219,18 @@ def _shrink_s(shrink_for: Duration | None) -> float | None:
     return nanoseconds("shrink_for", shrink_for) / 1e9
 
 
-def _trial(plan: Plan, given: dict[str, Any], backend: str | None, store: Path, listener: Listener) -> int | None:
-    """See ``Plugin.trial``. A stored plan runs as it is."""
+def _trial(
+    plan: Plan, given: dict[str, Any], backend: str | None, store: Path, listener: Listener, clock: CampaignClock
+) -> Trial:
+    """See ``Plugin.trial``. A stored plan runs as it is. A trial that outlasts the time limit yields nothing."""
     trial = plugin_for(plan).trial
     if trial is None or "plan" in given:
-        return None
-    listener.busy("trying the system without faults")
-    lifetime_ns: int | None = trial(plan, named_backend(plan, backend), store)
-    return lifetime_ns
+        return Trial()
+    listener.busy("trying the system, and measuring its pace")
+    with suppress(OutOfTime), deadline(clock.work_left_s):
+        result: Trial = call_within_deadline(trial, plan, named_backend(plan, backend), store, clock.search_left_s())
+        return result
+    return Trial()
 
 
 def _preflight(plan: Plan, given: dict[str, Any], backend: str | None, store: Path, listener: Listener) -> list[str]:
@@ -306,7 +317,10 @@ def _campaign(
     first = make_task(seed).make_plan()
     system = named_system(first)
     _bind_memory_to_system(start, Path(system.name).name)
-    _trial(first, start.given, backend, store, listener)
+    trial = _trial(first, start.given, backend, store, listener, clock)
+    if trial.options:
+        fitted = start.given | trial.options | {"yields": start.memory.search.yields}
+        make_task = task_maker(start.system, fitted, listener, backend=backend, campaign=True)
     preflight_notes = _preflight(first, start.given, backend, store, listener)
     warn_of_limits(first, backend, listener)
     jobs = jobs or default_jobs(runner, cluster)
@@ -316,6 +330,8 @@ def _campaign(
         listener.campaign_progress(state)
 
     def next_task(own_seed: int) -> Task:
+        if trial.failed and own_seed == seed:
+            return Task(first.strategy, seed, plan=trial.failed)
         return replace(make_task(own_seed), starts_short=runs is None or runs >= MANY_RUNS)
 
     with interruptible():

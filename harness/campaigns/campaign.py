@@ -38,6 +38,7 @@ from harness.findings.finding import Finding
 from harness.findings.known import Known
 from harness.findings.signature import Signature
 from harness.ipc import processor_time
+from harness.plugins.registry import plugin_for
 from harness.record.results import Results
 from harness.temporary import temporary_directories_below
 from harness.workers.deadline import OutOfTime, deadline
@@ -111,7 +112,8 @@ def run_campaign(
         temporary_directories_below(kept.scratch),
         on_one_build(runner, today, kept.scratch) as pins,
     ):
-        triage = Triage(known, runner, kept, memory, ShrinkBudget(jobs, clock.limit_s, shrink_s))
+        budget = ShrinkBudget(jobs, clock.limit_s, shrink_s)
+        triage = Triage(known, runner, kept, memory, budget, plugin_for(today).minor_rules)
         state = CampaignState(runner.coverage_points, clock)
         ledger = _open_ledger(system, runner, state, kept, memory, triage, today, earlier)
         ledger.pins = pins

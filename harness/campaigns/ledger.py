@@ -27,6 +27,7 @@ from harness.record.campaign_database import RESULT
 from harness.record.campaign_verdict import FINISHED, RUNNING
 from harness.record.excuses import MAX_INCIDENTS, ROLE_WITHOUT_STEPS, UNCONFIRMED_IMAGE, Excuse, Incident
 from harness.record.search_files import EPISODES
+from harness.record.situations import steering_situations
 from harness.workers.interrupt import deferred_interrupts
 from nemesis.storm.table.cells import State
 from nemesis.storm.table.request_rows import roles_without_steps
@@ -79,6 +80,8 @@ class Ledger:
                     self.crash_tests.add_run(pickle.loads(row.images), awaits_first_pass=task.starts_short)
                 self.state.table = summarize(self.memory.sites.table)
                 self.store.append(EPISODES, self.memory.take_episodes())
+            if row.situation_counts and row.plan and row.plan.faults:
+                self.memory.add_yield(row.plan.faults[0].scenario, row.calls, steering_situations(row.situation_counts))
             self.skip_seed(task)
             return bool(row.rule) and self.triage.add(task, row)
 
@@ -184,6 +187,7 @@ class Ledger:
             commands=state.commands,
             slots=state.slots,
             fault_model=state.fault_model,
+            situation_counts=dict(state.situation_counts),
             failures=state.failures,
             reruns=state.reruns,
             wall_s=state.wall_s,

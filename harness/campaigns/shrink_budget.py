@@ -23,6 +23,9 @@ SHARE = 0.5
 VERDICT_SHARE = 0.8
 DUPLICATE_SHARE = 0.25
 """For a likely duplicate of a new finding. This share is of the time so far, and not of the time limit."""
+MINOR_SHARE = 0.25
+SEARCH_FIRST_S = 60.0
+"""For minor findings: their share, and how long they wait."""
 
 # The end of a campaign that is kept free for shrinks that decide the verdict
 RESERVE_SHARE = 0.04
@@ -60,6 +63,17 @@ class ShrinkBudget:
             return 0  # the budget still grows, so wait for a full allowance
         shortest_s = SHORTEST_VERDICT_S if decides_verdict else SHORTEST_SHRINK_S
         return left_s if left_s >= shortest_s else 0
+
+    def for_minor_finding_s(self, allowance_s: float, elapsed_s: float, *, is_over: bool) -> float:
+        """A crash or a stall must leave time to find a disagreement, and to shrink that."""
+        if is_over:
+            return allowance_s
+        if elapsed_s < SEARCH_FIRST_S:
+            return 0
+        if self.limit_s is None:
+            return allowance_s
+        left_s = min(allowance_s, MINOR_SHARE * self._workers_time_s(elapsed_s) - self.spent_s)
+        return left_s if left_s >= min(allowance_s, SHORTEST_SHRINK_S) else 0
 
     def has_ended(self, elapsed_s: float) -> bool:
         """Whether shrinking is turned off, or it is too late for a shrink that does not decide the verdict."""

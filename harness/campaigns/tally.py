@@ -117,6 +117,8 @@ class CampaignResult(msgspec.Struct):
     """The processor time of the shrinks and explanations that came to an end. It is not part of ``processor_s``."""
     fault_model: str = ""
     """For your own Paxos: the faults that it is assumed to tolerate."""
+    situation_counts: dict[str, int] = {}
+    """For your own Paxos: a situation, such as `instances with a second ballot` -> how often it occurred."""
 
     @property
     def verdict(self) -> Verdict:
@@ -169,6 +171,7 @@ class CampaignState:
         self.commands = 0
         self.slots = 0
         self.fault_model = ""
+        self.situation_counts: Counter[str] = Counter()
         self.failures = 0
         self.reruns = 0
         self.repeating = 0
@@ -233,6 +236,7 @@ class CampaignState:
         self.commands += row.commands
         self.slots += row.slots
         self.fault_model = self.fault_model or row.fault_model
+        self.situation_counts.update(row.situation_counts)
         self.by_strategy[row.strategy] += 1
         self.strategy_totals.setdefault(row.strategy, StrategyTotals(row.strategy)).add(row)
         self.cells.update(row.cells)

@@ -31,6 +31,7 @@ from harness.ipc import processor_time
 from harness.record.excuses import Excuse, from_seed
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import Verdict
+from harness.record.situations import paxos_situations
 from harness.temporary import TemporaryDirectory
 from harness.workers.own_process import call_in_own_process
 from harness.workers.pool import WorkerDied, call_in_new_worker, local_executor
@@ -114,6 +115,9 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     crash_test: int = 0
     """If the run is the plan of a crash test: the number of that test."""
     fault_model: str = ""
+    situation_counts: dict[str, int] = {}
+    """How often it reached each situation of a user's Paxos."""
+    calls: int = 0
 
     def stored(self) -> RunRow:
         return replace(
@@ -135,6 +139,8 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
             refused_calls=(),
             slots=0,
             fault_model="",
+            situation_counts={},
+            calls=0,
             images=b"",
         )
 
@@ -212,6 +218,8 @@ def row_of(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
         refused_calls=attempt.refused_calls,
         slots=attempt.slots,
         fault_model=attempt.fault_model,
+        situation_counts=paxos_situations(attempt.reached),
+        calls=attempt.calls,
     )
 
 

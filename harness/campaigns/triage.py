@@ -19,7 +19,7 @@ from harness.campaigns.store import CampaignStore
 from harness.campaigns.tasks import RunRow, Task, undecided_row
 from harness.failures.reproducing.causes import SHORT_PLAN, signature_of, suspected_cause
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
-from harness.findings.finding import BEST_PLAN, NEW, Finding
+from harness.findings.finding import BEST_PLAN, KNOWN, NEW, Finding
 from harness.findings.grouping import Group, Grouping, Member
 from harness.findings.known import Known
 from harness.findings.signature import Signature
@@ -44,8 +44,16 @@ class FailedTask(NamedTuple):
 
 class Triage:
     def __init__(
-        self, known: Sequence[Known], runner: Runner, store: CampaignStore, memory: CampaignMemory, budget: ShrinkBudget
+        self,
+        known: Sequence[Known],
+        runner: Runner,
+        store: CampaignStore,
+        memory: CampaignMemory,
+        budget: ShrinkBudget,
+        minor_rules: tuple[str, ...] = (),
     ) -> None:
+        """``minor_rules``: see ``Plugin``."""
+        self._minor_rules = minor_rules
         self.grouping: Grouping[FailedTask] = Grouping(known, budget.jobs)
         self.processor_s = 0.0
         """The cost of the shrinks that have ended."""
@@ -75,7 +83,10 @@ class Triage:
             best = Path(group.finding.directory, BEST_PLAN)
             has_best = group.is_open and group.finding.directory and best.is_file()
             group.finding.best_plan = str(best) if has_best else ""
-        return self.grouping.findings()
+        return sorted(self.grouping.findings(), key=lambda one: (one.status == KNOWN, self._is_minor(one)))
+
+    def _is_minor(self, finding: Finding) -> bool:
+        return finding.rule.startswith(self._minor_rules)
 
     def inherit(self, finding: Finding, on_this_build: Callable[[Plan], Plan]) -> None:
         """Take over a finding that still fails. If its cause is not known yet, shrinking continues."""
@@ -144,7 +155,7 @@ class Triage:
         if not self._runner.deterministic:
             return None
         waiting = [group for group in self.grouping.groups if group.is_open and group not in self.shrinking]
-        for group in sorted(waiting, key=self._is_repeat):
+        for group in sorted(waiting, key=lambda group: (self._is_repeat(group), self._is_minor(group.finding))):
             is_repeat = self._is_repeat(group)
             decides_verdict = bool(group.finding.resembles) and not is_repeat
             if group.finding.rule.startswith("harness/") or (only_for_verdict and not decides_verdict):
@@ -155,6 +166,8 @@ class Triage:
             seconds = self._budget.allowance_s(
                 elapsed_s, is_over=is_over, is_repeat=is_repeat, decides_verdict=decides_verdict, run_s=run_s
             )
+            if self._is_minor(group.finding) and not decides_verdict:
+                seconds = self._budget.for_minor_finding_s(seconds, elapsed_s, is_over=is_over)
             if seconds:
                 self._budget.spent_s += seconds
                 self.shrinking[group] = seconds

@@ -10,7 +10,14 @@ from pathlib import Path
 
 from harness.campaigns.tally import CampaignResult
 from harness.commands.one_screen import Paragraph, print_ranked, rows_at
-from harness.commands.pass_screen import MAX_FINDINGS, abbreviated, fault_names, print_pass
+from harness.commands.pass_screen import (
+    MAX_FINDINGS,
+    abbreviated,
+    fault_names,
+    print_never_happened,
+    print_pass,
+    survived,
+)
 from harness.findings.finding import Finding
 from harness.record.excuses import RULES
 from harness.record.results import Verdict
@@ -40,6 +47,7 @@ def print_passed_campaign(result: CampaignResult, warnings: Sequence[str], colum
     """Leaves room for ``LAST_ROWS`` and ``more_rows``."""
     verdict_rows = print_pass(result.sentence, columns, rows_at(columns, MAX_VERDICT_ROWS))
     rows = rows_at(columns, PASS_ROWS - LAST_ROWS - more_rows) - verdict_rows
+    rows -= print_never_happened(result, columns)
     undecided = [f"{count(group.count, 'run')} without a verdict: {group.first.sentence}" for group in result.undecided]
     paragraphs = [*_warnings(result, [*warnings, *undecided]), *_old_findings(result), *_summary(result)]
     print_ranked(paragraphs, rows, columns)
@@ -80,6 +88,7 @@ def _summary(result: CampaignResult) -> Iterator[Paragraph]:
     """Paragraphs without a text are not printed."""
     has_passed = result.verdict is Verdict.PASS
     yield Paragraph("tested", _tested(result), is_essential=True)
+    yield from survived(result)
     yield Paragraph("assumed", result.fault_model, is_essential=True)
     if result.table:
         yield Paragraph("table", _table(result.table), is_filler=True)
@@ -90,7 +99,7 @@ def _summary(result: CampaignResult) -> Iterator[Paragraph]:
     if has_passed:
         yield Paragraph("left out", _largest_gap(result), is_essential=True)
         action, _, _measurement = result.advice.partition("; ")
-        yield Paragraph("to find more", action)
+        yield Paragraph("to find more", "" if caveats_of(result).never_happened else action)
     else:
         yield Paragraph("not tested", "; ".join(result.untested))
     yield Paragraph("time", _time(result), is_filler=True)

@@ -26,6 +26,8 @@ class Paragraph(NamedTuple):
     """If so, it is printed even if the screen then overflows."""
     is_filler: bool = False
     """If so, ``print_ranked`` gives it only the rows that no other paragraph needs."""
+    is_whole: bool = False
+    """If so, ``print_ranked`` never shortens it."""
 
 
 def rows_at(columns: int, rows: int) -> int:
@@ -59,6 +61,7 @@ def print_ranked(paragraphs: Sequence[Paragraph], rows: int, columns: int) -> No
     margin = max(len(_label(paragraph, 0)) for paragraph in paragraphs) + 1
     heights = {paragraph: int(paragraph.is_essential) for paragraph in paragraphs}
     needed = {paragraph: _height(paragraph, columns, margin) for paragraph in paragraphs}
+    heights |= {paragraph: needed[paragraph] for paragraph in paragraphs if paragraph.is_whole}
 
     def add_row_to_each(chosen: Sequence[Paragraph]) -> None:
         for paragraph in chosen:

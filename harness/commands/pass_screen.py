@@ -9,7 +9,8 @@ from pathlib import Path
 from harness.checkers import not_tested
 from harness.checkers.recorded import availability
 from harness.commands.one_screen import ROWS, Paragraph, first_lines, print_fitted, rows_at
-from harness.commands.output import MARKS, print_styled
+from harness.commands.output import MARKS, MAX_SENTENCE, print_styled
+from harness.commands.wrapping import wrapped_to
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, Results, Verdict
 from nemesis.faults import KINDS
@@ -18,7 +19,7 @@ from reports import log_warnings
 from reports.caveats import VARIANT_WORDS, Outcome, caveats_of, faults_not_tried
 from reports.line_coverage import summary_line
 from reports.sites import reached
-from reports.wording import count, share, span
+from reports.wording import count, printed, share, span
 
 BOOKKEEPING_CHECKS = ("record", "set-up", "evidence")
 MAIN_CHECKS = ("agreement", "durability", "linearizability", "crashes", "recovery", "liveness", "availability")
@@ -36,6 +37,7 @@ def print_passed_run(results: Results, directory: Path, warnings: Sequence[str],
     sentence = sentence.removesuffix(availability.mention(results.checks))
     paragraphs = [
         *_warnings(results, warnings),
+        *survived(results),
         *_log_warnings(results.warnings),
         *_checks(results),
         *_faults(results),
@@ -43,6 +45,7 @@ def print_passed_run(results: Results, directory: Path, warnings: Sequence[str],
         *_coverage(directory),
     ]
     rows = rows_at(columns, ROWS - 3) - print_pass(sentence, columns)
+    rows -= print_never_happened(results, columns)
     print_fitted(paragraphs, rows, columns)
 
 
@@ -51,6 +54,21 @@ def print_pass(sentence: str, columns: int, most_rows: int = ROWS) -> int:
     lines = first_lines(f"{PASS_MARK} PASS  ", sentence, most_rows, columns)
     print_styled("\n".join(lines), fg=PASS_COLOUR, bold=True)
     return len(lines)
+
+
+def print_never_happened(outcome: Outcome, columns: int) -> int:
+    """Print it in full, and return how many rows it took."""
+    text = caveats_of(outcome).never_happened
+    if not text:
+        return 0
+    lines = wrapped_to(columns, "  ", printed(text, MAX_SENTENCE))
+    print_styled(lines, fg="yellow")
+    return len(lines.splitlines())
+
+
+def survived(outcome: Outcome) -> Iterator[Paragraph]:
+    if text := caveats_of(outcome).survived:
+        yield Paragraph("survived", text, is_essential=True, is_whole=True)
 
 
 def abbreviated(names: Sequence[str], limit: int = MAX_NAMES) -> str:

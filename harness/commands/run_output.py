@@ -41,6 +41,8 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
         "checks": {check.name: check.verdict for check in results.checks},
         "not_tested": results.not_tested,
         "not_tried": results.not_tried,
+        "situation_counts": results.situation_counts,
+        "never_happened": caveats_of(results).never_happened,
         "excused": results.excused,
         "refused_calls": results.refused_calls,
         "violations": [
@@ -131,6 +133,10 @@ def print_note(text: str) -> None:
 
 def print_limits(caveats: Caveats) -> None:
     """The warnings, and what the harness did not do. They belong directly below the verdict."""
+    if caveats.never_happened:
+        print_styled(wrapped("  ", printed(caveats.never_happened, MAX_SENTENCE)), fg="yellow")
+    if caveats.survived:
+        print_note(f"survived: {caveats.survived}")
     for row in caveats.warnings:
         text = printed(f"{row.example} ({row.frequency} {row.rule})", MAX_SENTENCE)
         print_styled(wrapped("  WARNING  ", text), fg="yellow", bold=True)

@@ -55,6 +55,9 @@ class Outcome:
     leader_costs: dict[str, Cost | Miss] = field(default_factory=dict)
     fault_model: str = ""
     """What the search of a user's Paxos has assumed."""
+    survived: str = ""
+    never_happened: str = ""
+    """See ``Caveats`` for both."""
 
 
 def worst_exit_code(codes: Sequence[int]) -> int:
@@ -103,6 +106,7 @@ def outcome_of_run(title: str, run: RunResult) -> Outcome:
 def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
     from harness.checkers.anomalies.causes import without_faults
     from harness.findings.finding import NEW
+    from reports.caveats import caveats_of
 
     outcome = Outcome(
         title,
@@ -113,8 +117,11 @@ def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
         report=_report_in(Path(campaign.directory)),
         warnings=[*_excuse_warnings(campaign), *(f"not deterministic: {text}" for text in campaign.mismatches)],
     )
+    caveats = caveats_of(campaign)
+    outcome.survived = caveats.survived
+    outcome.never_happened = caveats.never_happened
     outcome.warnings += [f"not tested: {gap}" for gap in campaign.untested]
-    if checks := _not_checked(campaign):
+    if checks := caveats.not_checked:
         outcome.warnings.append(f"no run checked {checks}")
     if campaign.failures:
         rules = _broken_rules(cluster.rule for cluster in campaign.clusters)
@@ -157,12 +164,6 @@ def _excuse_warnings(result: Results | CampaignResult) -> list[str]:
     from reports.caveats import caveats_of
 
     return [f"{row.example} ({row.frequency} {row.rule})" for row in caveats_of(result).warnings]
-
-
-def _not_checked(campaign: CampaignResult) -> str:
-    from reports.caveats import caveats_of
-
-    return caveats_of(campaign).not_checked
 
 
 def _report_in(directory: Path) -> Path | None:

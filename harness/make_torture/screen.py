@@ -1,7 +1,7 @@
 """The result of `make torture`, laid out for one screen.
 
-The verdict, the table of the parts, the page and the next commands always appear. The other sections are added in the
-order of their importance, as far as they fit; the reports have them all.
+The verdict, what a search has survived, the table of the parts, the page and the next commands always appear. The other
+sections are added in the order of their importance, as far as they fit; the reports have them all.
 """
 
 import math
@@ -67,9 +67,11 @@ def result_screen(
     # In the order of the screen. The empty ones are filled in below, the most important first, if they fit.
     sections: dict[str, list[Line]] = {
         "verdict": _verdict(leading, outcomes, columns),
+        "never happened": _never_happened(outcomes[0], columns) if leading.exit_code == PASSED else [],
         "cause": [],
         "warnings": [],
         "table": [Line(""), *_table(outcomes, columns), Line("")],
+        "survived": _paragraph("survived", outcomes[0].survived, columns, ROWS),
         "leader": [],
         "outages": [],
         "faults": [],
@@ -129,6 +131,10 @@ def _verdict(leading: Outcome, outcomes: Sequence[Outcome], columns: int) -> lis
     status = STATUSES[leading.exit_code]
     rows = _wrapped(f"{status.mark} {status.word}  ", headline(outcomes), columns, HEADLINE_ROWS)
     return [Line(row, status.colour, bold=True) for row in rows]
+
+
+def _never_happened(search: Outcome, columns: int) -> list[Line]:
+    return [Line(row, "yellow") for row in _wrapped("  ", search.never_happened, columns, ROWS) if row.strip()]
 
 
 def _table(outcomes: Sequence[Outcome], columns: int) -> list[Line]:

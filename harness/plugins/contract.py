@@ -42,6 +42,17 @@ class PluginBackend(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     plays_steps: bool = False
 
 
+class Trial(msgspec.Struct, frozen=True):
+    """What a plug-in has learned about a system before its first run."""
+
+    lifetime_ns: int | None = None
+    """In real time: when its program has ended by itself."""
+    options: dict[str, Any] = {}
+    """Further options for generating its plans."""
+    failed: Any = None
+    """A plan that has broken a rule of safety. A campaign begins with it."""
+
+
 class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     name: str
     deployments: tuple[str, ...]
@@ -64,6 +75,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """Whether the verdict rests on the clients' answers, so that a run needs some from the time of its faults."""
     children_are_agents: bool = False
     """Whether a fault on a forked process takes away one agent among many, and so leaves a majority."""
+    minor_rules: tuple[str, ...] = ()
+    """Prefixes of the rules that small programs often break by design. Such findings wait, and are listed last."""
     has_planted_bugs: bool = False
     sends_malformed_requests: bool = False
     inapplicable_faults: tuple[str, ...] = ()
@@ -84,10 +97,7 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     warnings: EntryPoint | None = None
     """``(plan) -> Iterable[str]``: likely mistakes in the system's definition."""
     trial: EntryPoint | None = None
-    """``(plan, backend, store) -> int | None``: tries the system without faults, and raises UserError for a mistake.
-
-    If its program has ended by itself, it returns after how many nanoseconds.
-    """
+    """``(plan, backend, store, limit_s) -> Trial``: tries the system before the faults. Raises UserError for a mistake."""
     tolerates: EntryPoint | None = None
     """``(plan, kind) -> bool``: whether shrinking may bring a fault of this kind into the plan. None means never."""
     strategies: dict[str, PluginStrategy] = {}

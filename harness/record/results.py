@@ -17,6 +17,7 @@ from harness.files import write_atomically
 from harness.record.excuses import Excuse
 from harness.record.log_warnings import LogWarnings
 from harness.record.outage_causes import METRICS_SCHEMA
+from harness.record.situations import paxos_situations
 
 SCHEMA_VERSION = 1
 
@@ -199,6 +200,11 @@ class Results(msgspec.Struct, frozen=True):
     """The kinds of fault, and variants such as ``power/torn``, that were available but did not take effect."""
     refused_calls: tuple[str, ...] = ()
     """The programs' calls that the harness refused or ignored."""
+
+    @property
+    def situation_counts(self) -> dict[str, int]:
+        """For your own Paxos: a situation, such as `instances with a second ballot` -> how often it occurred."""
+        return paxos_situations(self.counts.get("reached", {}))
 
     @property
     def violations(self) -> list[Violation]:

@@ -31,7 +31,8 @@ from nemesis import storage
 from nemesis.dates import fixed_date
 from nemesis.draws import choice, stream
 from nemesis.exclusions import ruled_out
-from nemesis.plan import SECOND, Cluster, Plan, Storm, SystemUsed, Virtual, Workload, validate
+from nemesis.plan import SECOND, Cluster, Pace, Plan, Storm, SystemUsed, Virtual, Workload, validate
+from nemesis.steering import Yield
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.storm import varied_load
@@ -85,6 +86,11 @@ class PlanOptions(msgspec.Struct, frozen=True):
     mix: str | None = None
     """The operations' shares, as F=SHARE,…"""
     virtual: bool = False
+    settle_ns: int | None = None
+    pace: Pace | None = None
+    """What the plug-in's trial has measured."""
+    yields: dict[str, Yield] = {}
+    """What the campaign's runs have reached so far. The campaign keeps it up to date."""
 
 
 def system_used(asked: PlanOptions) -> SystemUsed:
@@ -272,9 +278,8 @@ def _consensus_plan(base: Plan, asked: PlanOptions) -> Plan:
     used = resolve.system_used(base)
     system = load(used)
     plan = replace(base, system=replace(used, settings=drawn_settings(system.settings, base.seed) | used.settings))
-    plan = consensus_plans.with_faults(plan, virtual=asked.virtual, duration_ns=asked.duration_ns, kinds=asked.kinds)
-    if asked.virtual and plan.faults:
-        plan = consensus_plans.with_competing_load(plan, asked.clients, asked.rate)
+    fields = consensus_plans.Asked._fields
+    plan = consensus_plans.with_faults(plan, consensus_plans.Asked(*(getattr(asked, name) for name in fields)))
     validate(plan)
     return plan
 

@@ -60,6 +60,9 @@ class Consensus(System):
     """Files in ``node.folder`` whose lines count as printed, such as ``("learner*.log",)``."""
     restarts: ClassVar[bool | tuple[str, ...]] = ()
     """The roles that recover from a kill or a power cut, or True for all. The others stay down when they are killed."""
+    max_down: ClassVar[int | dict[str, int] | None] = None
+    """How many nodes of a role may be down or recovering at once, such as ``1`` or ``{"replica": 1}``. Set it if they
+    recover from their peers. By default, all that restart, except for those that ``quorum_sizes`` keeps up."""
     lossy_links: ClassVar[bool] = True
     """Whether packets may be lost or duplicated. TCP turns a loss into a delay, and Queues never lose a message."""
     shared_localhost: ClassVar[bool] = True
@@ -118,6 +121,7 @@ class Declaration(msgspec.Struct, frozen=True, omit_defaults=True):
     """In words."""
     kinds: tuple[str, ...] = ()
     """The kinds of fault that it includes."""
+    restarts: bool | tuple[str, ...] = ()
 
 
 def defines(system: System, name: str) -> bool:

@@ -36,6 +36,7 @@ def consensus_mistakes(system: Consensus) -> Iterator[str]:
     yield from _types(system)
     yield from _patterns(system)
     yield from _names(system)
+    yield from _max_down(system)
     yield from _load(system)
 
 
@@ -121,6 +122,18 @@ def _names(system: Consensus) -> Iterator[str]:
                 yield f"{attribute} names {name!r}{did_you_mean(name, known)}, but {allowed}"
     if len(roles) > 1 and "all" in system.quorum_sizes:
         yield f'quorum_sizes must name roles, as in {{"{roles[0]}": 2}}'
+
+
+def _max_down(system: Consensus) -> Iterator[str]:
+    roles = list(roles_of(system))
+    declared: object = system.max_down
+    limits = declared.values() if isinstance(declared, dict) else [declared]
+    if declared is not None and not all(type(limit) is int and limit >= 0 for limit in limits):
+        yield f'max_down must be a number of nodes, such as 1, or one for each role, as in {{"acceptor": 1}}, not {declared!r}'
+    for role in declared if isinstance(declared, dict) else ():
+        if role not in roles:
+            allowed = f"it can name {', '.join(roles)}" if roles else "the class has no roles; write a plain number"
+            yield f"max_down names {role!r}{did_you_mean(str(role), roles)}, but {allowed}"
 
 
 def _load(system: Consensus) -> Iterator[str]:

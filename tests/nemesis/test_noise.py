@@ -1,10 +1,18 @@
 """The faults for a consensus program stay within its fault model."""
 
 import random
+from collections import Counter
+
+import pytest
 
 from nemesis.fault_model import USUAL_KINDS, FaultModel, allowed_kinds
-from nemesis.noise import one_by_one, search_faults
-from nemesis.plan import SECOND, Cluster, Plan, SystemUsed, validate
+from nemesis.noise import choose_arm, one_by_one, search_faults
+from nemesis.plan import MILLISECOND, SECOND, Cluster, Pace, Plan, SystemUsed, validate
+from nemesis.steering import Yield
+from nemesis.time_scale import TimeScale
+
+REPLICAS = ("n1", "n2", "n3")
+THREE_REPLICAS = FaultModel({"": REPLICAS}, {"": 2}, REPLICAS, USUAL_KINDS, REPLICAS)
 
 
 def generated_model(rng):
@@ -18,20 +26,38 @@ def generated_model(rng):
         takers=roles["proposer"],
         likely_learners=roles.get("learner", ()),
         has_declared_quorum=rng.random() < 0.5,
+        max_down={role: rng.randint(0, count) for role, count in counts.items() if rng.random() < 0.4},
     )
 
 
-def check_within(model, faults):
+def generated_scale(rng):
+    time_ns = int(10 ** rng.uniform(6, 11))
+    measured = rng.choice(("takeover_ns", "retry_ns", "latency_ns", "script_ns"))
+    return TimeScale(Pace(**{measured: time_ns}, start_ns=rng.choice((0, time_ns)), forked=rng.randint(0, 4)))
+
+
+def faults_of(model, scale, seed, yields=None):
+    arm = choose_arm(model, scale, seed, yields or {})
+    return search_faults(model, scale, arm, seed, scale.duration_ns, scale.recovery_ns)
+
+
+def possible_victims(model, fault):
+    if fault.target != "it":
+        return fault.target.removeprefix("agent:").split(",")
+    selector, name, *_ = fault.trigger.split()
+    return {"agent": [name], "role": model.roles.get(name)}.get(selector, model.nodes)
+
+
+def check_within(model, faults, duration_ns=20 * SECOND):
     counts = tuple((role, len(nodes)) for role, nodes in model.roles.items())
     cluster = Cluster("system", len(model.nodes), roles=counts)
-    validate(Plan(cluster=cluster, system=SystemUsed("mine.py"), faults=faults, duration_ns=20 * SECOND))
+    validate(Plan(cluster=cluster, system=SystemUsed("mine.py"), faults=faults, duration_ns=duration_ns))
     assert {fault.kind for fault in faults} <= model.kinds
     crashes = [fault for fault in faults if fault.kind in ("kill", "power")]
-    crashed = {
-        node for fault in crashes if not fault.process for node in fault.target.removeprefix("agent:").split(",")
-    }
+    crashed = {node for fault in crashes if not fault.process for node in possible_victims(model, fault)}
     for role, nodes in model.roles.items():
         assert len(set(nodes) & crashed - set(model.restarting)) <= model.spare(role)
+        assert len(set(nodes) & crashed) <= model.max_down.get(role, len(nodes))
     assert model.restarting or sum(bool(fault.process) for fault in crashes) <= 1
 
 
@@ -39,8 +65,38 @@ def test_generated_faults_respect_generated_models():
     used = set()
     for seed in range(300):
         model = generated_model(random.Random(seed))
-        faults = search_faults(model, seed, 20 * SECOND, 5 * SECOND)
-        check_within(model, faults)
+        scale = generated_scale(random.Random(seed))
+        faults = faults_of(model, scale, seed)
+        check_within(model, faults, scale.duration_ns)
         check_within(model, one_by_one(model, sorted(model.kinds), seed, 20 * SECOND))
         used |= {fault.kind for fault in faults}
-    assert used == USUAL_KINDS - {"delay"}
+    assert used == USUAL_KINDS
+
+
+def test_without_a_limit_all_nodes_restart_together():
+    faults = [fault for seed in range(7) for fault in faults_of(THREE_REPLICAS, TimeScale(Pace()), seed)]
+    assert any(fault.kind == "power" and fault.target == "agent:n1,n2,n3" for fault in faults)
+
+
+@pytest.mark.parametrize("takeover_ms", [70, 700, 14_000])
+def test_first_run_outlasts_the_takeover_time_of_whichever_node_leads(takeover_ms):
+    scale = TimeScale(Pace(takeover_ns=takeover_ms * MILLISECOND))
+    arm = choose_arm(THREE_REPLICAS, scale, 0, {})
+    faults = search_faults(THREE_REPLICAS, scale, arm, 0, scale.first_run_ns, scale.recovery_ns)
+    absences = [fault for fault in faults if fault.kind in ("partition", "pause")]
+    absent = {fault.target for fault in absences if fault.duration_ns > takeover_ms * MILLISECOND}
+    assert absent == {f"agent:{node}" for node in REPLICAS}
+
+
+def test_steering_prefers_the_arm_that_reaches_a_rare_situation_and_starves_none():
+    scale = TimeScale(Pace(takeover_ns=SECOND))
+
+    def chosen(yields):
+        return Counter(choose_arm(THREE_REPLICAS, scale, seed, yields).name for seed in range(400))
+
+    unsteered = chosen({})
+    yields = {name: Yield(1, 1000, {"common": 100}) for name in unsteered}
+    yields["late requests ×4"] = Yield(1, 1000, {"common": 0, "rare": 1})
+    steered = chosen(yields)
+    assert steered["late requests ×4"] > 150 > 10 * unsteered["late requests ×4"]
+    assert steered.keys() == unsteered.keys()

@@ -115,6 +115,17 @@ class Liveness:
             return "no learner is known to be alive"
         return ""
 
+    def quorum_restarted(self) -> list[str]:
+        """The restarted nodes of a role, if they are so many that the others are no quorum."""
+        declared = self.record.declared
+        crashes = (fault for fault in self._run.faults if has_trait(fault.kind, Trait.RESTARTS))
+        restarted = {node for fault in crashes for node in fault.nodes if node in self._alive}
+        for role, needed in declared.needed.items():
+            nodes = {node for node, own_role in declared.roles.items() if own_role == role}
+            if len(nodes & restarted) > 1 and len(nodes - restarted) < needed:
+                return sorted(nodes & restarted)
+        return []
+
     def _may_lack_essential_child(self, node: str) -> bool:
         """A forked process is known to be dispensable only if it was one of the spare acceptors, and nothing else."""
         killed = set(killed_children(self._case, node))
@@ -256,6 +267,11 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
         return CheckResult(name, Verdict.PASS, why, about=about, coverage=Coverage(0, 0, coverage.unit, why=why))
     debts = liveness.debts(name)
     advice = f". If the program retries less often than every {case.plan.settle_ns / 1e9:g} s, raise recovery_s"
+    if restarted := liveness.quorum_restarted():
+        advice = (
+            f". {listed(restarted)} have all restarted; if they recover from their peers, set max_down to how many may "
+            f"be down or recovering at once{advice}"
+        )
     overdue = (debt.violation for debt in debts if liveness.is_overdue(debt))
     violations = [replace(violation, sentence=violation.sentence + advice) for violation in overdue]
     if debts and not violations:

@@ -29,7 +29,21 @@ def fault_model(system: Consensus, cluster: Cluster) -> FaultModel:
         takers=tuple(node.name for node in client_nodes(system, cluster)),
         likely_learners=tuple(node.name for node in cluster.nodes if _is_likely_learner(system, node.role)),
         has_declared_quorum=bool(system.quorum_sizes),
+        max_down=_max_down(system, roles),
     )
+
+
+def _max_down(system: Consensus, roles: dict[str, tuple[str, ...]]) -> dict[str, int]:
+    """Without `max_down`, a declared quorum stays up."""
+    limits = {}
+    for role, nodes in roles.items():
+        limit = system.max_down.get(role) if isinstance(system.max_down, dict) else system.max_down
+        quorum = system.quorum_sizes.get(role) or system.quorum_sizes.get(ALL_NODES)
+        if limit is not None:
+            limits[role] = limit
+        elif quorum and len(nodes) > 1:
+            limits[role] = max(0, len(nodes) - quorum)
+    return limits
 
 
 def _is_likely_learner(system: Consensus, role: str) -> bool:

@@ -1,27 +1,41 @@
 """Generates the plans of a ``Consensus`` system."""
 
-from typing import Any
+from collections.abc import Mapping
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.runs.consensus.fault_model import planned_fault_model
 from harness.systems.consensus import PLUGIN, Consensus
-from harness.systems.hooks import client_roles, roles_of
+from harness.systems.hooks import client_roles, own_members, roles_of
 from harness.systems.resolve import named_system, system_of
 from nemesis import noise
 from nemesis.draws import choice, stream
+from nemesis.fault_model import FaultModel
 from nemesis.faults import KINDS
-from nemesis.plan import SECOND, Plan
+from nemesis.plan import SECOND, Pace, Plan
+from nemesis.steering import Yield
+from nemesis.time_scale import TimeScale
 
 STRATEGY = "noise"
 RATE = 20.0
 """Values a second in real time, and in plans that you write."""
-SEARCH_RATES = (2.0, 2.0, 3.0)
 REAL_TIME_NS = 30 * SECOND
-SEARCH_NS = 20 * SECOND
-FIRST_RUN_NS = 8 * SECOND
 CALM_NS = 5 * SECOND
+
+
+class Asked(NamedTuple):
+    """The fields of ``PlanOptions`` on which the faults and the load depend."""
+
+    virtual: bool
+    duration_ns: int | None
+    settle_ns: int | None
+    kinds: tuple[str, ...] | None
+    clients: int | None
+    rate: float | None
+    pace: Pace | None
+    yields: Mapping[str, Yield]
 
 
 def with_consensus_defaults(plan: Plan, system: Consensus, clients: int | None, rate: float | None) -> Plan:
@@ -46,32 +60,59 @@ def with_consensus_defaults(plan: Plan, system: Consensus, clients: int | None, 
     )
 
 
-def with_faults(plan: Plan, *, virtual: bool, duration_ns: int | None, kinds: tuple[str, ...] | None) -> Plan:
-    """``kinds`` replace those of the fault model. Raises UserError if none of them can be injected."""
+def with_faults(plan: Plan, asked: Asked) -> Plan:
+    """``asked.kinds`` replace those of the fault model. Raises UserError if none of them can be injected."""
+    kinds = asked.kinds
     if kinds == ():
-        return replace(plan, duration_ns=duration_ns or CALM_NS)
+        return replace(plan, duration_ns=asked.duration_ns or CALM_NS)
     model = planned_fault_model(plan)
     if kinds:
         model = replace(model, kinds=frozenset(kinds))
-    if virtual:
-        duration_ns = duration_ns or (SEARCH_NS if plan.seed else FIRST_RUN_NS)
-        faults = noise.search_faults(model, plan.seed, duration_ns, plan.settle_ns)
-    else:
-        duration_ns = duration_ns or REAL_TIME_NS
-        wanted = kinds or sorted(kind for kind in model.kinds if KINDS[kind].device == "process")
-        faults = noise.one_by_one(model, wanted, plan.seed, duration_ns)
-    if kinds and not faults:
+    plan = _search_plan(plan, model, asked) if asked.virtual else _real_time_plan(plan, model, asked)
+    if kinds and not plan.faults:
         raise UserError(f"--faults {','.join(kinds)}: this system has no agent that may get them ({model.in_words()})")
-    end_ns = max((fault.at_ns or 0) + fault.duration_ns for fault in faults) if faults else 0
-    return replace(plan, strategy=STRATEGY, faults=faults, duration_ns=max(duration_ns, end_ns))
+    ends_ns = [(fault.at_ns or 0) + fault.duration_ns for fault in plan.faults]
+    return replace(plan, strategy=STRATEGY, duration_ns=max([plan.duration_ns, *ends_ns]))
 
 
-def with_competing_load(plan: Plan, clients: int | None, rate: float | None) -> Plan:
+def _real_time_plan(plan: Plan, model: FaultModel, asked: Asked) -> Plan:
+    duration_ns = asked.duration_ns or REAL_TIME_NS
+    wanted = asked.kinds or sorted(kind for kind in model.kinds if KINDS[kind].device == "process")
+    return replace(plan, duration_ns=duration_ns, faults=noise.one_by_one(model, wanted, plan.seed, duration_ns))
+
+
+def _search_plan(plan: Plan, model: FaultModel, asked: Asked) -> Plan:
+    """All times come from the measured pace, unless the user has set them."""
+    scale = TimeScale(asked.pace or Pace())
+    plan = _with_patience(replace(plan, pace=asked.pace), scale)
+    plan = replace(plan, settle_ns=asked.settle_ns or plan.settle_ns)
+    arm = noise.choose_arm(model, scale, plan.seed, asked.yields)
+    duration_ns = asked.duration_ns or (scale.duration_ns if plan.seed else scale.first_run_ns)
+    faults = noise.search_faults(model, scale, arm, plan.seed, duration_ns, plan.settle_ns)
+    plan = replace(plan, duration_ns=duration_ns, faults=faults)
+    if not faults:
+        return plan
+    rate = scale.rate(choice(stream(f"{plan.seed}/rate"), arm.scenario.loads))
+    return _with_competing_load(plan, asked.clients, asked.rate or min(rate, system_of(plan).max_rate))
+
+
+def _with_patience(plan: Plan, scale: TimeScale) -> Plan:
+    """A slow program gets more than the default times, but a fast one does not get less."""
+    system = system_of(plan)
+    declared = own_members(type(system)).keys() | vars(system).keys()
+    if "recovery_s" not in declared:
+        plan = replace(plan, settle_ns=max(plan.settle_ns, scale.recovery_ns))
+    if "operation_timeout_s" not in declared:
+        timeout_ns = max(plan.timing.operation_timeout_ns, scale.timeout_ns)
+        plan = replace(plan, timing=replace(plan.timing, operation_timeout_ns=timeout_ns))
+    return plan
+
+
+def _with_competing_load(plan: Plan, clients: int | None, rate: float) -> Plan:
     """Every node that takes values gets one at the same moment, from the first election on."""
     system = system_of(plan)
     takers = sum(roles_of(system)[role] for role in client_roles(system)) or plan.cluster.nodes
-    usual_rate = min(choice(stream(f"{plan.seed}/rate"), SEARCH_RATES), system.max_rate)
-    load = replace(plan.workload, clients=clients or max(2, takers), rate=usual_rate if rate is None else rate)
+    load = replace(plan.workload, clients=clients or max(2, takers), rate=rate)
     # Every node gets a value anyway, and `validity` can check a refusal only if the value goes nowhere else.
     load = replace(load, warms_up=False, offers_again=False)
     return replace(plan, workload=load, virtual=replace(plan.virtual, limits_bursts=True))

@@ -1,51 +1,153 @@
-"""Runs a ``Consensus`` system briefly without faults, to show the mistakes in its file before a search begins."""
+"""Tries a ``Consensus`` system before a search begins: to show the mistakes in its file, and to measure its pace."""
 
+import math
 import shutil
+import time
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from harness.backends.registry import BACKENDS
-from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
 from harness.checkers.consensus import agreement, validity, votes
-from harness.checkers.consensus.lives import ALIVE_NOTE, FINISHED_NOTE
+from harness.checkers.consensus.lives import FINISHED_NOTE
 from harness.checkers.consensus.record import quoted, record_of
 from harness.errors import UserError
+from harness.plugins.contract import Trial
 from harness.record.results import Results, Verdict
 from harness.record.rows import RecordedRun
 from harness.record.store import new_run_directory
 from harness.runs.consensus.failed_calls import failed_calls_hint
+from harness.runs.consensus.fault_model import planned_fault_model
+from harness.runs.consensus.pace import GROWTH, SCRIPT_INSTANCES, Observed, measure_pace
+from harness.runs.consensus.plans import STRATEGY
 from harness.runs.execute import execute
 from harness.systems.consensus import load_hook
 from harness.systems.resolve import named_system, system_of
 from nemesis.plan import SECOND, Plan
 
 DURATION_NS = SECOND
+SCRIPT_NS = 3 * SECOND
+"""The first try of a program that makes its own values, in virtual time."""
+LONGEST_SCRIPT_NS = 600 * SECOND
 LONGEST_LIFETIME_NS = 10 * SECOND
-RATE = 4.0
+RATE = 2.0
+MEASURING_SHARE = 0.3
+"""After this share of the time limit, no measurement begins."""
+_SAFETY_CHECKS = (agreement.NAME, validity.NAME, votes.NAME)
 
 
-def try_without_faults(plan: Plan, backend: str, store: Path) -> int | None:
-    """Raises UserError if the checks would have nothing to look at. A violation is left for the search to report."""
-    load = replace(plan.workload, clients=1, rate=min(plan.workload.rate, RATE), warms_up=False)
-    measures_lifetime = not BACKENDS[backend].deterministic and not load_hook(system_of(plan))
-    duration_ns = LONGEST_LIFETIME_NS if measures_lifetime else DURATION_NS
-    calm = replace(plan, faults=(), strategy="", duration_ns=duration_ns, workload=load)
-    directory = new_run_directory(store, plan.name, plan.seed)
-    results = execute(calm, store, backend=backend, directory=directory, report=False).results
-    if results.interrupted:
-        raise KeyboardInterrupt
-    case = Case(RecordedRun(directory), calm)
-    if mistake := _mistake(case, results):
-        name = named_system(plan).name
-        if not record_of(case).values.compared:
-            mistake += failed_calls_hint(directory)
-        raise UserError(f"{name}: in a run without faults, {mistake}\n  The agents' output is in {directory / 'logs'}")
-    shutil.rmtree(directory)
-    if not measures_lifetime or note(case, ALIVE_NOTE) or not case.notes(FINISHED_NOTE):
-        return None
-    return case.notes(FINISHED_NOTE)[-1].time_ns - case.started_ns
+def try_out(plan: Plan, backend: str, store: Path, limit_s: float = math.inf) -> Trial:
+    """Raises UserError if the checks would have nothing to look at."""
+    trial = _Trial(plan, backend, store, time.monotonic() + MEASURING_SHARE * limit_s)
+    try:
+        result = trial.in_virtual_time() if BACKENDS[backend].deterministic else trial.in_real_time()
+    finally:
+        trial.remove_runs()
+    return result
+
+
+class _Trial:
+    def __init__(self, plan: Plan, backend: str, store: Path, measures_until_s: float) -> None:
+        self._plan = plan
+        self._system = system_of(plan)
+        self._backend = backend
+        self._store = store
+        self._measures_until_s = measures_until_s
+        self._results: dict[Path, Results] = {}
+        self._failed: Plan | None = None
+
+    def in_real_time(self) -> Trial:
+        makes_values = not load_hook(self._system)
+        calm = self._run(self._calm_plan(LONGEST_LIFETIME_NS if makes_values else DURATION_NS))
+        self._must_be_checkable(calm)
+        if not makes_values or not calm.has_ended:
+            return Trial()
+        return Trial(lifetime_ns=calm.case.notes(FINISHED_NOTE)[-1].time_ns - calm.case.started_ns)
+
+    def in_virtual_time(self) -> Trial:
+        is_search = self._plan.strategy == STRATEGY
+        makes_values = not load_hook(self._system)
+        plan = self._calm_plan(SCRIPT_NS if makes_values and is_search else DURATION_NS)
+        # One seed serves for all, so that a seed gives the same plan alone as in a campaign.
+        calm = self._run(replace(plan, seed=0, virtual=replace(plan.virtual, limits_bursts=True)))
+        if is_search:
+            calm = self._wait_for_first_value(calm)
+        self._must_be_checkable(calm)
+        if not is_search:
+            return Trial()
+        if makes_values:
+            calm = self._wait_for_script(calm)
+        pace = measure_pace(calm, planned_fault_model(self._plan), self._system.max_rate, self._measure)
+        return Trial(options={"pace": pace}, failed=self._failed)
+
+    def _calm_plan(self, duration_ns: int) -> Plan:
+        plan = self._plan
+        load = replace(plan.workload, clients=1, rate=min(plan.workload.rate, RATE), warms_up=False)
+        return replace(plan, faults=(), strategy="", duration_ns=duration_ns, workload=load)
+
+    def _wait_for_first_value(self, calm: Observed) -> Observed:
+        """A slow program may need longer than the usual recovery time for its first election."""
+        plan = calm.case.plan
+        settle_ns = GROWTH * plan.settle_ns
+        if calm.record.values.compared or calm.has_ended or self._is_broken(calm):
+            return calm
+        if not calm.can_afford(settle_ns) or self._has_crashed(calm):
+            return calm
+        slower = replace(plan, settle_ns=settle_ns, workload=replace(plan.workload, rate=plan.workload.rate / GROWTH))
+        return self._measure(slower) or calm
+
+    def _wait_for_script(self, calm: Observed) -> Observed:
+        """A program that makes its own values gets more time while it goes on deciding."""
+        while 0 < len(calm.decided_ns) < SCRIPT_INSTANCES and not calm.has_ended:
+            duration_ns = GROWTH * calm.length_ns
+            is_first = calm.case.plan.duration_ns == SCRIPT_NS
+            goes_on = is_first or calm.decided_ns[-1] > calm.length_ns / GROWTH
+            if calm.record.declared.single_decree or not goes_on or duration_ns > LONGEST_SCRIPT_NS:
+                break
+            longer = replace(calm.case.plan, duration_ns=duration_ns)
+            if not calm.can_afford(duration_ns) or (observed := self._measure(longer)) is None:
+                break
+            calm = observed
+        return calm
+
+    def _measure(self, plan: Plan) -> Observed | None:
+        if time.monotonic() > self._measures_until_s:
+            return None
+        observed = self._run(plan)
+        return None if self._is_broken(observed) else observed
+
+    def _is_broken(self, observed: Observed) -> bool:
+        verdict = self._results[observed.case.run.directory].verdict
+        return verdict is Verdict.ERROR or bool(observed.case.notes("aborted"))
+
+    def _has_crashed(self, observed: Observed) -> bool:
+        violations = self._results[observed.case.run.directory].violations
+        return any(violation.rule.startswith("crash/") for violation in violations)
+
+    def _run(self, plan: Plan) -> Observed:
+        directory = new_run_directory(self._store, plan.name, plan.seed)
+        results = execute(plan, self._store, backend=self._backend, directory=directory, report=False).results
+        self._results[directory] = results
+        if results.interrupted:
+            raise KeyboardInterrupt
+        if any(check.violations for check in results.checks if check.name in _SAFETY_CHECKS):
+            self._failed = self._failed or plan
+        return Observed(Case(RecordedRun(directory), plan), results.environment.get("calls", 0))
+
+    def _must_be_checkable(self, calm: Observed) -> None:
+        directory = calm.case.run.directory
+        if mistake := _mistake(calm.case, self._results[directory]):
+            del self._results[directory]  # it is kept
+            name = named_system(self._plan).name
+            if not calm.record.values.compared:
+                mistake += failed_calls_hint(directory)
+            output = directory / "logs"
+            raise UserError(f"{name}: in a run without faults, {mistake}\n  The agents' output is in {output}")
+
+    def remove_runs(self) -> None:
+        for directory in self._results:
+            shutil.rmtree(directory, ignore_errors=True)
 
 
 def _mistake(case: Case, results: Results) -> str:
@@ -59,7 +161,7 @@ def _mistake(case: Case, results: Results) -> str:
         crash = crashes[0].sentence.removeprefix(f"{crashes[0].anomaly}: ")
         return f"{crash}\n  Each agent starts in an empty directory, so its files need their full paths."
     for check in results.checks:
-        is_on_patterns = check.name in (agreement.NAME, validity.NAME, votes.NAME)
+        is_on_patterns = check.name in _SAFETY_CHECKS
         if is_on_patterns and check.verdict is Verdict.INCONCLUSIVE and not check.not_tested:
             return check.summary
     if record.requests and all(request.learned_ns is None for request in record.requests):

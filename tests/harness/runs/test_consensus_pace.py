@@ -1,0 +1,114 @@
+"""The search fits itself to a program with a leader, and a PASS says what never happened."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+import harness
+from harness.backends.probe.abilities import why_no_virtual_time
+from harness.commands.campaign_output import campaign_summary, print_campaign
+from harness.record import situations
+from nemesis.plan import SECOND
+
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
+
+# A follower takes over after PATIENCE seconds for each step of its rank. It asks for no votes, so it reuses instances.
+AGENT = """
+import socket, sys, time
+me, patience = int(sys.argv[1]), float(sys.argv[2])
+sock = socket.socket(type=socket.SOCK_DGRAM)
+sock.bind(("127.0.0.1", 7000 + me))
+sock.settimeout(min(patience, 20) / 4)
+ballot, slot, heard, voters = 1, 0, time.monotonic(), {}
+
+def send(text, nodes=(1, 2, 3)):
+    for node in nodes:
+        sock.sendto(text.encode(), ("127.0.0.1", 7000 + node))
+
+while True:
+    try:
+        kind, *words = sock.recv(999).decode().split()
+    except TimeoutError:
+        kind = ""
+    leader = (ballot - 1) % 3 + 1
+    if kind == "value" and leader == me:
+        send(f"accept {ballot} {slot} {words[0]}")
+        slot += 1
+    elif kind == "value" and len(words) == 1:
+        send(f"value {words[0]} forwarded", [leader])
+    elif kind in ("accept", "beat") and int(words[0]) >= ballot:
+        ballot, heard = int(words[0]), time.monotonic()
+        if kind == "accept":
+            print("accepted", words[1], ballot, words[2], flush=True)
+            send(f"voted {me} {ballot} {words[1]} {words[2]}")
+    elif kind == "voted":
+        voters.setdefault(tuple(words[1:]), set()).add(words[0])
+        if len(voters[tuple(words[1:])]) == 2:
+            print("learned", words[2], words[3], flush=True)
+    silence = time.monotonic() - heard
+    if leader == me and silence > min(patience, 20) / 5:
+        send(f"beat {ballot}")
+    elif leader != me and silence > patience * ((me - leader) % 3):
+        ballot += (me - leader) % 3
+"""
+SYSTEM = """
+import socket, sys
+from pathlib import Path
+from harness import Consensus
+
+class Patient(Consensus):
+    nodes = 3
+    waived = ("catch-up", "progress")
+    learned = r"learned (?P<instance>\\d+) (?P<value>.*)"
+    {more}
+
+    def command(self, node, cluster):
+        return [sys.executable, "-S", Path(__file__).with_name("agent.py"), node.ordinal, "{patience}"]
+
+    def submit(self, value, node, cluster):
+        with socket.socket(type=socket.SOCK_DGRAM) as sock:
+            sock.sendto(f"value {{value}}".encode(), ("127.0.0.1", 7000 + node.ordinal))
+"""
+VOTES = r'accepted = r"accepted (?P<instance>\d+) (?P<ballot>\d+) (?P<value>.*)"'
+
+
+@pytest.fixture(autouse=True)
+def directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def search(patience, more="", agent=AGENT, **options):
+    Path("agent.py").write_text(agent)
+    Path("patient.py").write_text(SYSTEM.format(patience=patience, more=more))
+    return harness.simulate("patient.py", runs=1, jobs=1, fail_fast=True, explain=False, **options)
+
+
+def test_first_run_deposes_a_leader_whose_followers_wait_for_long():
+    result = search(patience=10)
+    assert [violation.rule for violation in result.violations] == ["agreement/two-values"]
+    assert harness.replay(result.failed_runs[0].directory).exact
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("patience", [0.3, 3, 30])
+def test_plan_stores_the_pace_and_keeps_to_what_is_declared(patience):
+    agent = AGENT.replace("        ballot += (me", "        slot = 10**6 * (ballot + me)\n        ballot += (me")
+    search(patience, "recovery_s = 7", agent.replace("slot += 1", "slot += 1; words = []"), rate=1.5, duration="3s")
+    run = harness.run("patient.py", backend="virtual", seed=1, rate=1.5, duration="3s")
+    plan = json.loads((run.directory / "plan.json").read_text())
+    assert patience / 2 < plan["pace"]["takeover_ns"] / SECOND < 2 * patience
+    assert (plan["settle_ns"], plan["duration_ns"], plan["workload"]["rate"]) == (7 * SECOND, 3 * SECOND, 1.5)
+
+
+def test_pass_without_a_rival_says_so_directly_below_the_verdict(capsys):
+    result = search(patience=10**6, more=VOTES)
+    assert result.verdict == "PASS", result.sentence
+    assert result.situation_counts[situations.SECOND_BALLOT] == 0
+    line = campaign_summary(result)["never_happened"]
+    assert line.startswith("No ballot ever had a rival")
+    assert "without n1" in line
+    print_campaign(result, [])
+    _verdict, *below = capsys.readouterr().out.splitlines()
+    assert " ".join(" ".join(below).split()).startswith(line)
+    assert "No ballot ever had a rival" in result.report.read_text()
