@@ -1,0 +1,1 @@
+"""How soon the default search finds planted mistakes in small Paxos programs."""

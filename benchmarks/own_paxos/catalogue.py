@@ -1,0 +1,47 @@
+"""The programs and their planted mistakes. ``programs/leader/proofs.py`` shows that each of the leader's does harm."""
+
+from pathlib import Path
+from typing import NamedTuple
+
+PROGRAMS = Path(__file__).with_name("programs")
+
+
+class Subject(NamedTuple):
+    """One program with one mistake, or without any."""
+
+    system: str
+    bug: str
+    nodes: int | None = None
+
+    @property
+    def options(self) -> list[str]:
+        size = [f"--nodes={self.nodes}"] if self.nodes else []
+        return [f"--system={PROGRAMS / self.system}", f"--set=bug={self.bug}", *size]
+
+
+_LEADER = "leader/system.py:MultiPaxos"
+_UDP = "udp/system.py"
+_QUEUES = "queues/system.py"
+_OF_LEADER = (
+    *("commit_blind", "omit_decided", "omit_truncated", "gap_noop", "lowest_vote", "stale_acks", "stale_promise"),
+    *("double_ack", "own_vote_unsynced", "promise_volatile", "ballot_reuse", "no_node_id", "even_majority"),
+    *("catchup_off_by_one", "truncate_off_by_one", "keeps_window"),
+)
+_SIZES = {"stale_acks": 5, "double_ack": 5, "even_majority": 4}
+"""These mistakes are harmless with three nodes."""
+_IN_MEMORY = (
+    *("ignore_accepted", "pick_lowest", "pick_last", "accept_always", "dup_promise", "stale_promise", "cross_ballot"),
+    *("same_ballot", "minority"),
+)
+_ON_UDP = (*_IN_MEMORY, "accept_no_raise", "promise_not_saved", "vote_not_saved", "ballot_reused", "no_fsync")
+
+GROUPS = {
+    "leader": [Subject(_LEADER, bug, _SIZES.get(bug)) for bug in _OF_LEADER],
+    "leaderless": [*(Subject(_UDP, bug) for bug in _ON_UDP), *(Subject(_QUEUES, bug) for bug in _IN_MEMORY)],
+    "correct": [
+        *(Subject(system, "none") for system in (_LEADER, _UDP, _QUEUES)),
+        Subject("leader/system.py:Eager", "eager"),
+        Subject("leader/system.py:Replay", "replay"),
+        Subject("leader/system.py:OneLine", "one_line"),
+    ],
+}
