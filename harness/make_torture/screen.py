@@ -134,7 +134,9 @@ def _verdict(leading: Outcome, outcomes: Sequence[Outcome], columns: int) -> lis
 
 
 def _never_happened(search: Outcome, columns: int) -> list[Line]:
-    return [Line(row, "yellow") for row in _wrapped("  ", search.never_happened, columns, ROWS) if row.strip()]
+    if not search.never_happened:
+        return []
+    return [Line(row, "yellow") for row in _wrapped("  ", search.never_happened, columns, ROWS)]
 
 
 def _table(outcomes: Sequence[Outcome], columns: int) -> list[Line]:
