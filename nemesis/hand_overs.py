@@ -19,9 +19,9 @@ from nemesis.time_scale import TimeScale
 ABSENCE = (1.5, 3.0)
 WRITE_WINDOW = (1.0, 2.0)
 """In takeover times: how long an absence lasts; when a crash begins to wait for a write."""
-RETURN_CRASH_SHARE = 0.35
-WITNESS_CRASH_SHARE = 0.25
-CALM_SHARE = 0.25
+RETURN_CRASH_SHARE = 0.2
+WITNESS_CRASH_SHARE = 0.65
+CALM_SHARE = 0.1
 PAUSE_SHARE = 0.15
 MUTE_SHARE = 0.15
 _CRASH_POINTS = {"kill": "before file:write *", "power": "before file:sync *"}

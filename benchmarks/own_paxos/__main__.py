@@ -57,12 +57,15 @@ def search(options: Sequence[str], store: Path, budget_s: float) -> Searched:
     searched = Searched([], 0)
     with Children() as children:
         campaign = children.start(command, store / "campaign.err", stdout=subprocess.DEVNULL)
+        meter = _Meter(campaign.pid, store)
         while campaign.poll() is None and not searched.is_unsafe:
             time.sleep(POLL_S)
-            used_s = max(searched.processor_s, _processor_s(campaign.pid))
-            searched = Searched(_finished_runs(store), used_s)
-            if used_s >= budget_s:
+            rows = _finished_runs(store)
+            used_s = meter.used_s(rows)
+            if used_s > budget_s:  # a run that has ended too late does not count
+                searched = searched._replace(processor_s=budget_s)
                 break
+            searched = Searched(rows, used_s)
         campaign.terminate()
         campaign.wait()
     if not searched.rows:
@@ -76,15 +79,25 @@ def _finished_runs(store: Path) -> list[dict[str, Any]]:
     return list(map(json.loads, complete_lines))
 
 
-def _processor_s(pid: int) -> float:
-    """The times of the living processes, and of the children that they have reaped."""
-    total_s = 0.0
-    with suppress(psutil.Error):
-        root = psutil.Process(pid)
-        for process in (root, *root.children(recursive=True)):
-            with suppress(psutil.Error):
-                total_s += sum(process.cpu_times()[:4])
-    return total_s
+class _Meter:
+    """Polling misses the end of each short-lived process, so the runs count with the times that they report."""
+
+    def __init__(self, pid: int, store: Path) -> None:
+        self._root = psutil.Process(pid)
+        self._store = store
+        self._polled_s: dict[psutil.Process, float] = {}
+        self._trial_s = 0.0
+
+    def used_s(self, rows: list[dict[str, Any]]) -> float:
+        with suppress(psutil.Error):
+            for process in (self._root, *self._root.children(recursive=True)):
+                with suppress(psutil.Error):
+                    self._polled_s[process] = sum(process.cpu_times()[:2])
+        own_s = self._polled_s.get(self._root, 0)
+        if not (self._store / "campaign").exists():
+            self._trial_s = sum(self._polled_s.values()) - own_s
+        reported_s: float = own_s + self._trial_s + sum(row.get("processor_s", 0) for row in rows)
+        return max(reported_s, sum(self._polled_s.values()))
 
 
 @click.command(help=__doc__)
