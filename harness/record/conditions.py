@@ -24,6 +24,8 @@ class Conditions:
     learners: frozenset[str]
     obstacles: frozenset[Obstacle]
     _can_serve_without: dict[frozenset[str], bool] = field(default_factory=dict)
+    _is_slowed: dict[str, bool] = field(default_factory=dict)
+    _neighbours_of: dict[str, list[str]] = field(default_factory=dict)
 
     def having(self, effect: Effect) -> frozenset[str]:
         return frozenset(obstacle.node for obstacle in self.obstacles if obstacle.effect == effect)
@@ -65,9 +67,14 @@ class Conditions:
 
     def is_slowed(self, node: str) -> bool:
         """Whether faults slow the node down, or leave it no quorum of fast nodes on fast links."""
+        if node not in self._is_slowed:
+            self._is_slowed[node] = self.runs_slowly(node) or self._lacks_fast_quorum(node)
+        return self._is_slowed[node]
+
+    def _lacks_fast_quorum(self, node: str) -> bool:
         neighbours = self._neighbours(node)
         fast = [other for other in neighbours if not self.runs_slowly(other) and not self.is_link_slowed(node, other)]
-        return self.runs_slowly(node) or (self._has_quorums(neighbours) and not self._has_quorums(fast))
+        return self._has_quorums(neighbours) and not self._has_quorums(fast)
 
     def runs_slowly(self, node: str) -> bool:
         effects: tuple[Effect, ...] = ("slow disk", "throttled", "hogged")
@@ -78,9 +85,10 @@ class Conditions:
 
     def _neighbours(self, node: str) -> list[str]:
         """The working nodes that have links in both directions to this node, including the node itself."""
-        return [
-            other for other in self._working_reach if not self._is_cut(node, other) and not self._is_cut(other, node)
-        ]
+        if node not in self._neighbours_of:
+            reached = (other for other in self._working_reach if not self._is_cut(node, other))
+            self._neighbours_of[node] = [other for other in reached if not self._is_cut(other, node)]
+        return self._neighbours_of[node]
 
     def _is_cut(self, source: str, target: str) -> bool:
         return Obstacle("cut", source, target) in self.obstacles

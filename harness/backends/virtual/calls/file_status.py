@@ -28,7 +28,7 @@ from harness.backends.virtual.kernel.devices import CHANGING, stable_device
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.seccomp import libc
 from harness.backends.virtual.kernel.tracee import Thread, signed
-from harness.backends.virtual.kernel.visible_ids import visible_id
+from harness.backends.virtual.kernel.visible_ids import shares_ids, visible_id
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
 from harness.backends.virtual.messages import BOOT_NS
 
@@ -49,10 +49,12 @@ _FILE_IDENTITY = slice(16)
 _TIME_BYTES = 16
 """The size of a timestamp with its padding."""
 _TIME = struct.Struct("qi")
+_STAT_TIMES = struct.Struct("6q")
+"""Seconds and nanoseconds of the last access, modification and change."""
+_STATUS_AT = NUMBERS["newfstatat"]
+_StatusBuffer = ctypes.c_char * x86_64.STAT_SIZE
 
 # Offsets in `struct stat` and `struct statx`.
-_STAT_MODIFIED = x86_64.STAT_TIMES + _TIME_BYTES
-_STAT_CHANGED = x86_64.STAT_TIMES + 2 * _TIME_BYTES
 _STAT_OWNER = 28
 _STATX_OWNER = 20
 _STAT_BLOCKS = 64
@@ -169,12 +171,14 @@ def _status_from_tracer(thread: Thread, directory: int, path: bytes, flags: int)
 
 
 def _own_status(directory: int, path: bytes, flags: int) -> bytearray | None:
-    status = ctypes.create_string_buffer(x86_64.STAT_SIZE)
-    has_failed = libc.syscall(NUMBERS["newfstatat"], directory, path, status, signed(flags))
-    return None if has_failed else bytearray(status.raw)
+    status = _StatusBuffer()
+    has_failed = libc.syscall(_STATUS_AT, directory, path, status, signed(flags))
+    return None if has_failed else bytearray(status)
 
 
 def _translate_owner(thread: Thread, data: bytearray) -> None:
+    if shares_ids(thread):
+        return
     user, group = struct.unpack_from("II", data, _STAT_OWNER)
     struct.pack_into("II", data, _STAT_OWNER, visible_id(thread, "uid", user), visible_id(thread, "gid", group))
 
@@ -183,12 +187,13 @@ def _show_status(thread: Thread, directory: int, address: int, buffer: int, data
     """Write the real status ``data`` to the program's buffer, without what would differ between runs."""
     device, number, links, mode = x86_64.STAT_HEAD.unpack_from(data)
     _show_owner(thread, data, _STAT_OWNER, device, number)
-    real = _Status(device, number, links, _read_time(data, _STAT_MODIFIED), _read_time(data, _STAT_CHANGED))
+    _, _, modified_s, modified_ns, changed_s, changed_ns = _STAT_TIMES.unpack_from(data, x86_64.STAT_TIMES)
+    real = _Status(device, number, links, modified_s * 10**9 + modified_ns, changed_s * 10**9 + changed_ns)
     shown = _deterministic_status(thread, directory, address, mode, real)
     x86_64.STAT_HEAD.pack_into(data, 0, shown.device, shown.number, shown.links, mode)
     _add_reserved_blocks(thread.machine, data, _STAT_BLOCKS, shown.device, shown.number)
-    # Access, modification, change
-    _write_times(data, x86_64.STAT_TIMES, (shown.modified_ns, shown.modified_ns, shown.changed_ns))
+    modified = divmod(shown.modified_ns, 10**9)
+    _STAT_TIMES.pack_into(data, x86_64.STAT_TIMES, *modified, *modified, *divmod(shown.changed_ns, 10**9))
     thread.write(buffer, bytes(data))
 
 

@@ -4,6 +4,7 @@ The kernel reports each id in the user namespace of whoever asks. A program that
 namespace than the tracer (see ``become_user``), so every id that the tracer passes on must be translated.
 """
 
+import os
 import re
 from functools import cache
 from pathlib import Path
@@ -14,6 +15,14 @@ from harness.backends.virtual.kernel.tracee import Process, Thread
 
 Kind = Literal["uid", "gid"]
 _STATUS_IDS = re.compile(r"^(?P<label>Uid|Gid|Groups):\t.*", re.MULTILINE)
+
+
+def shares_ids(viewer: Thread) -> bool:
+    """Whether the viewer is known to be in the tracer's user namespace. That is quicker to find out than its maps."""
+    try:
+        return os.readlink(b"/proc/%d/ns/user" % viewer.tid) == _tracer_namespace()  # noqa: PTH115
+    except OSError:
+        return False
 
 
 def visible_id(viewer: Thread, kind: Kind, tracer_id: int) -> int:
@@ -61,6 +70,11 @@ def _status_ids(identity: Identity, label: str) -> str:
     ids = identity.users if label == "Uid" else identity.groups
     file_system_id = ids.effective
     return "\t".join(map(str, (*ids, file_system_id)))
+
+
+@cache
+def _tracer_namespace() -> bytes:
+    return os.readlink(b"/proc/self/ns/user")  # noqa: PTH115
 
 
 @cache
