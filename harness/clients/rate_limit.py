@@ -16,6 +16,8 @@ class RateLimit:
 
     def admits(self, values: int) -> bool:
         """Whether these values may pass now. If so, they are counted."""
+        if self._rate == math.inf:  # reading the clock takes virtual time, which would change older plans' runs
+            return True
         with self._lock:
             now_s = time.monotonic()
             if now_s < self.free_s:
