@@ -17,8 +17,9 @@ from nemesis.plan import MILLISECOND
 from nemesis.time_scale import TimeScale
 
 ABSENCE = (1.5, 3.0)
-WRITE_WINDOW = (1.0, 2.0)
-"""In takeover times: how long an absence lasts; when a crash begins to wait for a write."""
+WRITE_WINDOW = (1.2, 2.2)
+RENAME_WAIT = 3.5
+"""In takeover times: how long an absence lasts; when a crash begins to wait for a write; how long a cut waits for a rename."""
 RETURN_CRASH_SHARE = 0.2
 WITNESS_CRASH_SHARE = 0.65
 CALM_SHARE = 0.1
@@ -70,8 +71,7 @@ class HandOvers:
                 return
             yield self._absence(minority, at_ns, length_ns)
             if returning and self._draw() < crashes * WITNESS_CRASH_SHARE:
-                present = (node for nodes in self._roles.values() for node in nodes if node not in minority)
-                yield from self._crash([node for node in present if node not in returning], at_ns)
+                yield from self._crash(self._others(minority + returning), at_ns)
             at_ns += length_ns
             if self._draw() < crashes * RETURN_CRASH_SHARE:
                 yield from self._crash(minority, at_ns - self._takeovers(0.1))
@@ -97,6 +97,28 @@ class HandOvers:
             crash = Fault(kind, "it", trigger=self._who_crashes() + _CRASH_POINTS[kind], duration_ns=MILLISECOND)
             yield replace(crash, name=name, from_ns=at_ns + wait_ns, within_ns=self._takeovers(1))
             at_ns += length_ns
+
+    def at_renames(self) -> Iterator[Fault]:
+        """One minority misses some values. The next is cut off just when a witness has replaced a file, such as its log."""
+        if self._model.is_one_program:
+            return
+        at_ns = self._first_ns
+        minorities = self._minorities()
+        for number in count(1):
+            first, second = next(minorities), next(minorities)
+            wait_ns, length_ns = self._takeovers(RENAME_WAIT), self._between(ABSENCE)
+            witnesses = self._others(first + second)
+            if at_ns + wait_ns > self._duration_ns or not witnesses:
+                return
+            name = f"cut{number}"
+            yield replace(self._cut(first, at_ns, wait_ns), until=f"fault:{name}")
+            trigger = f"agent {choice(self._draw, witnesses)} file:rename *"
+            cut = replace(self._cut(second, at_ns, length_ns), at_ns=None, trigger=trigger, name=name)
+            yield replace(cut, from_ns=at_ns + self._takeovers(0.5), within_ns=wait_ns)
+            at_ns += wait_ns + length_ns // 2
+
+    def _others(self, nodes: Sequence[str]) -> list[str]:
+        return [node for peers in self._roles.values() for node in peers if node not in nodes]
 
     def _who_crashes(self) -> str:
         """The beginning of a trigger that only nodes which may restart can fire."""

@@ -457,6 +457,8 @@ class Pace(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     """How many agents a single node has forked."""
     calls_per_s: int = 0
     """How many system calls a second of virtual time has cost."""
+    renames: bool = False
+    """Whether the program has renamed a file under load, as it may when it compacts its log."""
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

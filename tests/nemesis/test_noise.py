@@ -33,7 +33,9 @@ def generated_model(rng):
 def generated_scale(rng):
     time_ns = int(10 ** rng.uniform(6, 11))
     measured = rng.choice(("takeover_ns", "retry_ns", "latency_ns", "script_ns"))
-    return TimeScale(Pace(**{measured: time_ns}, start_ns=rng.choice((0, time_ns)), forked=rng.randint(0, 4)))
+    return TimeScale(
+        Pace(**{measured: time_ns}, start_ns=rng.choice((0, time_ns)), forked=rng.randint(0, 4), renames=True)
+    )
 
 
 def faults_of(model, scale, seed, yields=None):

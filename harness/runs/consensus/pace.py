@@ -18,6 +18,7 @@ from harness.checkers.consensus.lives import ALIVE_NOTE, FINISHED_NOTE
 from harness.checkers.consensus.record import ConsensusRecord, record_of
 from harness.checkers.consensus.situations import FreshDecisions, absences
 from harness.checkers.recording import InjectedFault
+from harness.record.file_operations import read_file_operations
 from nemesis.children import CHILD
 from nemesis.fault_model import FaultModel
 from nemesis.faults import Fault
@@ -100,6 +101,7 @@ def measure_pace(calm: Observed, model: FaultModel, max_rate: float, run: Run) -
         takeover_ns, pending = _takeover(probe, pending, gap_ns)
         pace = replace(pace, takeover_ns=max(pace.takeover_ns, _rounded(takeover_ns)))
         pace = replace(pace, calls_per_s=_rounded(probe.calls * SECOND // probe.length_ns))
+        pace = replace(pace, renames=pace.renames or _has_renamed(probe))
         if tests_retry:
             pace = replace(pace, retry_ns=_rounded(_retry_ns(probe)))
         tests_retry = False
@@ -119,6 +121,11 @@ def _least_latency_ns(record: ConsensusRecord) -> int:
     """The other values may have waited for the first election."""
     waits_ns = (request.learned_ns - request.time_ns for request in record.requests if request.learned_ns is not None)
     return min(waits_ns, default=0)
+
+
+def _has_renamed(probe: Observed) -> bool:
+    operations = read_file_operations(probe.case.run.directory)
+    return any(one.operation == "rename" and one.time_ns > probe.case.started_ns for one in operations)
 
 
 def _forked(calm: Observed, model: FaultModel) -> int:
