@@ -1,0 +1,70 @@
+"""Generates scripts of steps for a model test, and plays them.
+
+A model is a class that holds a real part and a plain description of what the part must do. Each ``@step`` applies one
+event to both, and asserts that they agree. This is Hypothesis's ``RuleBasedStateMachine`` for alphabets that are small
+enough to list, so that a step costs a single draw.
+"""
+
+import os
+from itertools import cycle, islice, product
+from typing import NamedTuple
+
+import hypothesis
+from hypothesis import Phase, settings
+from hypothesis import strategies as st
+
+SEED = int(os.environ.get("MODEL_SEED", "0"))
+FACTOR = int(os.environ.get("MODEL_FACTOR", "1"))
+"""Multiplies the number of examples. The gate sets both variables."""
+
+
+def examples(count):
+    """Goes above ``@given``. Choose the count so that the test takes about half a processor second."""
+
+    def configured(test):
+        phases = (Phase.explicit, Phase.generate, Phase.shrink)
+        limits = settings(max_examples=count * FACTOR, phases=phases, report_multiple_bugs=False)
+        return hypothesis.seed(SEED)(limits(test))
+
+    return configured
+
+
+class Step(NamedTuple):
+    name: str
+    arguments: dict
+
+    def __repr__(self):
+        arguments = ", ".join(f"{name}={value!r}" for name, value in self.arguments.items())
+        return f"{self.name}({arguments})"
+
+    def _repr_pretty_(self, printer, cycle):
+        printer.text(repr(self))
+
+
+def step(weight=1, **alphabets):
+    """Marks a method as a step. Each keyword lists the values of one argument, the simplest first."""
+
+    def marked(method):
+        choices = [dict(zip(alphabets, values, strict=True)) for values in product(*alphabets.values())]
+        method.steps = [Step(method.__name__, arguments) for arguments in choices]
+        method.weight = weight
+        return method
+
+    return marked
+
+
+def scripts(model, length=30):
+    """Lists of up to ``length`` steps. A method's share follows its weight, however many arguments it has."""
+    methods = [method for method in vars(model).values() if hasattr(method, "steps")]
+    most = max(len(method.steps) for method in methods)
+    alphabet = [one for method in methods for one in islice(cycle(method.steps), most * method.weight)]
+    step_or_none = st.sampled_from([None, *alphabet])  # a step shrinks to None
+    return st.tuples(*[step_or_none] * length).map(lambda steps: [one for one in steps if one])
+
+
+def play(model, script):
+    """The model's ``check`` runs after each step, if it has one."""
+    check = getattr(model, "check", lambda: None)
+    for name, arguments in script:
+        getattr(model, name)(**arguments)
+        check()
