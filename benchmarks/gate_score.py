@@ -5,14 +5,18 @@ harmless, and must pass. Any other one must fail.
 """
 
 import json
+import math
 import resource
+import signal
 import subprocess
 import sys
 import time
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
 import click
+import psutil
 
 from harness.commands.options import Duration
 from harness.paxos.gate.revision import borrow_compiled, environment_for
@@ -49,7 +53,34 @@ class Score(NamedTuple):
         return self.exit_code == 0 if self.harmless else self.exit_code in FAILING
 
 
-def judge_patch(clone: Repository, patch: Path, budget_s: float, jobs: int, results: Path | None) -> Score:
+def used_by_tree_s(pid: int) -> float:
+    """The processor time of a process and its descendants, including those that they have waited for."""
+    total_s = 0.0
+    with suppress(psutil.NoSuchProcess):
+        top = psutil.Process(pid)
+        for process in (top, *top.children(recursive=True)):
+            with suppress(psutil.NoSuchProcess):
+                times = process.cpu_times()
+                total_s += times.user + times.system + times.children_user + times.children_system
+    return total_s
+
+
+def run_gate(command: list[str], tree: Path, limit_s: float) -> subprocess.CompletedProcess[str]:
+    """Interrupts the gate once it has used that much processor time."""
+    pipe = subprocess.PIPE
+    with subprocess.Popen(command, cwd=tree, env=environment_for(tree), stdout=pipe, stderr=pipe, text=True) as gate:
+        while True:
+            with suppress(subprocess.TimeoutExpired):
+                output, errors = gate.communicate(timeout=1)
+                return subprocess.CompletedProcess(command, gate.returncode, output, errors)
+            if used_by_tree_s(gate.pid) > limit_s:
+                gate.send_signal(signal.SIGINT)
+                limit_s = math.inf
+
+
+def judge_patch(
+    clone: Repository, patch: Path, budget_s: float, jobs: int, results: Path | None, limit_s: float = math.inf
+) -> Score:
     harmless = patch.name.startswith("h")
     clone.git("reset", "--hard", "--quiet")
     clone.git("clean", "-d", "--force", "--quiet")
@@ -64,7 +95,7 @@ def judge_patch(clone: Repository, patch: Path, budget_s: float, jobs: int, resu
         command += ["--store", str(results.absolute() / patch.stem)]
         if budget_s:
             command += ["--budget", f"{budget_s}s"]
-    done = subprocess.run(command, cwd=clone.top, env=environment_for(clone.top), capture_output=True, text=True)
+    done = run_gate(command, clone.top, limit_s)
     try:
         printed = json.loads(done.stdout)
     except ValueError:
@@ -82,7 +113,9 @@ def processor_s() -> float:
 @click.option("--budget", type=Duration(), help="The budget of each gate.  [default: none]")
 @click.option("--jobs", default=2, show_default=True)
 @click.option("--results", type=click.Path(path_type=Path), help="Write the reports of each gate into this folder.")
-def main(paths: tuple[Path, ...], budget: int | None, jobs: int, results: Path | None) -> None:
+@click.option("--stop-after", type=Duration(), help="Interrupt each gate after so much processor time. That is a miss.")
+def main(paths: tuple[Path, ...], budget: int | None, jobs: int, results: Path | None, stop_after: int | None) -> None:
+    limit_s = stop_after / 1e9 if stop_after else math.inf
     patches = [patch for path in paths for patch in (sorted(path.glob("*.patch")) if path.is_dir() else [path])]
     scores = []
     with TemporaryDirectory() as scratch:
@@ -92,7 +125,7 @@ def main(paths: tuple[Path, ...], budget: int | None, jobs: int, results: Path |
         for patch in patches:
             began_s = time.monotonic()
             used_s = processor_s()
-            score = judge_patch(Repository(scratch / "clone"), patch, (budget or 0) / 1e9, jobs, results)
+            score = judge_patch(Repository(scratch / "clone"), patch, (budget or 0) / 1e9, jobs, results, limit_s)
             scores.append(score)
             times = f"{time.monotonic() - began_s:.0f} s, {processor_s() - used_s:.0f} processor s"
             mark = "right" if score.is_right else "WRONG"

@@ -22,6 +22,8 @@ class Work(NamedTuple):
     noun: str = "runs"
     detail: str = ""
     limit_s: float | None = None
+    is_even: bool = True
+    """Whether the units take about equally long. Otherwise no remaining time is shown."""
 
 
 class Listener:

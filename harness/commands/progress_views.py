@@ -63,6 +63,8 @@ class WorkView:
         work = self.work
         elapsed_s = time.monotonic() - self.began_s
         share, left_s = _estimate(work.done, work.total, elapsed_s, work.limit_s)
+        if not work.is_even:
+            left_s = None
         rows = [_bar(work.title, share, f"{self._count()}  {_times(elapsed_s, left_s)}", width)]
         if work.detail:
             rows.append(_row("", _text(work.detail)))

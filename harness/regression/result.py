@@ -114,6 +114,10 @@ class Broken(msgspec.Struct, frozen=True):
     rule: str
     sentence: str
     run_directory: str = ""
+    example: str = ""
+    """The shrunk example of a failed Hypothesis test, in several lines."""
+    command: str = ""
+    """The shell command that repeats a failed test."""
 
 
 class ArmUse(msgspec.Struct, frozen=True):

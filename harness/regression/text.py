@@ -8,7 +8,7 @@ from itertools import groupby
 
 from harness.regression.acceptance import SYNTAX, TRAILER, parse
 from harness.regression.proposals import proposed_lines
-from harness.regression.result import DECISION_WORDS, Comparison, Finding, GateResult
+from harness.regression.result import DECISION_WORDS, Broken, Comparison, Finding, GateResult
 from harness.regression.units import written
 from reports.junit_document import Case, CaseOutcome, junit_document
 from reports.palette import VERDICT_SIGNS
@@ -17,6 +17,7 @@ from reports.wording import count, shown
 
 DECISION_SIGNS = {"same": "✓", "better": "✓", "worse": "✕", "unknown": "?"}
 MAX_VIOLATIONS = 20
+MAX_EXAMPLE_LINES = 50
 MAX_MISSED = 12
 MAX_CHANGED = 10
 MAX_FUNCTIONS = 3
@@ -36,6 +37,7 @@ def lines(result: GateResult) -> Iterator[str]:
         if broken.run_directory:
             yield f"      torture replay {shlex.quote(broken.run_directory)}"
             yield f"      torture explain {shlex.quote(broken.run_directory)}"
+        yield from (f"      {line}" for line in example_lines(broken))
     if sentence := reach_sentence(result):
         yield from _wrapped(sentence)
         for place in missed_places(result, MAX_MISSED):
@@ -50,6 +52,14 @@ def lines(result: GateResult) -> Iterator[str]:
     for note in result.notes:
         yield from _wrapped(f"note: {note}")
     yield from _advice_lines(result)
+
+
+def example_lines(broken: Broken) -> list[str]:
+    """The shrunk example of a failed test, and the command that repeats it."""
+    example = broken.example.splitlines()
+    if len(example) > MAX_EXAMPLE_LINES:
+        example[MAX_EXAMPLE_LINES:] = [f"… and {count(len(example) - MAX_EXAMPLE_LINES, 'more line')}"]
+    return [shown(line, 300) for line in (*example, broken.command) if line]
 
 
 def _advice_lines(result: GateResult) -> Iterator[str]:
@@ -265,9 +275,7 @@ def _blocks(result: GateResult) -> Iterator[str]:
     if result.unaffected:
         return
     yield f"{runs_sentence(result)}."
-    for broken in result.broken[:MAX_VIOLATIONS]:
-        again = f", again: {code(f'torture replay {broken.run_directory}', 300)}" if broken.run_directory else ""
-        yield f"- {code(broken.rule, 80)} {text(broken.what, 160)}: {text(broken.sentence, 400)}{again}"
+    yield from _violation_blocks(result)
     if sentence := reach_sentence(result):
         yield "\n".join(
             [text(sentence, 600), *(f"- {code(place, 200)}" for place in missed_places(result, MAX_MISSED))]
@@ -287,6 +295,14 @@ def _blocks(result: GateResult) -> Iterator[str]:
         yield "".join(code(part, 400) if index % 2 else text(part, 600) for index, part in enumerate(parts))
     if trailers := lines_to_paste(result):
         yield "\n".join(["```", *trailers, "```"])
+
+
+def _violation_blocks(result: GateResult) -> Iterator[str]:
+    for broken in result.broken[:MAX_VIOLATIONS]:
+        again = f", again: {code(f'torture replay {broken.run_directory}', 300)}" if broken.run_directory else ""
+        yield f"- {code(broken.rule, 80)} {text(broken.what, 160)}: {text(broken.sentence, 400)}{again}"
+        if example := example_lines(broken):
+            yield "\n".join(f"      {line}" for line in example)  # a code block within the item
 
 
 def _comparison_blocks(comparison: Comparison, accepted: Sequence[str]) -> Iterator[str]:

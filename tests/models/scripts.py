@@ -37,8 +37,14 @@ class Step(NamedTuple):
         arguments = ", ".join(f"{name}={value!r}" for name, value in self.arguments.items())
         return f"{self.name}({arguments})"
 
-    def _repr_pretty_(self, printer, cycle):
-        printer.text(repr(self))
+
+class Script(list):
+    def _repr_pretty_(self, printer, _is_cycle):
+        """Hypothesis prints one step on each line."""
+        with printer.group(4, "[", "]"):
+            for one in self:
+                printer.break_()
+                printer.text(f"{one!r},")
 
 
 def step(weight=1, **alphabets):
@@ -59,7 +65,7 @@ def scripts(model, length=30):
     most = max(len(method.steps) for method in methods)
     alphabet = [one for method in methods for one in islice(cycle(method.steps), most * method.weight)]
     step_or_none = st.sampled_from([None, *alphabet])  # a step shrinks to None
-    return st.tuples(*[step_or_none] * length).map(lambda steps: [one for one in steps if one])
+    return st.tuples(*[step_or_none] * length).map(lambda steps: Script(filter(None, steps)))
 
 
 def play(model, script):

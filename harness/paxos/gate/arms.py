@@ -175,3 +175,6 @@ ARMS = (ORDERS, SIMULATOR, PROCESSES, TOURS, CLUSTER, FILES, TCP, SERVER)
 """The arms that make a new run from each seed."""
 TESTS = Arm("unit tests", 0.0, {}, _tests, lambda _: True, 10.0, is_real_time=True)
 """Its runs come from ``unit_tests``."""
+MODELS = Arm("models", 0.0, {}, _tests, lambda _: True, 10.0)
+"""Its runs come from ``model_tests``. Hypothesis repeats a failing example itself, so the gate does not."""
+TEST_ARMS = (MODELS, TESTS)

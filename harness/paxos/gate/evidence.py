@@ -1,5 +1,6 @@
 """Stores the run that broke a rule, with its report and explanation."""
 
+import shlex
 import shutil
 from pathlib import Path
 
@@ -30,6 +31,10 @@ def keep(violated: Violated, session: Session, code: Path, store: Path) -> Broke
     outcome = violated.outcome
     what = violated.what
     request = violated.request
+    if isinstance(request, CheckTests) and isinstance(outcome, Checked) and outcome.failed_test:
+        assignments = [f"{name}={value}" for name, value in request.variables]
+        command = " ".join([*assignments, ".venv/bin/pytest", shlex.quote(outcome.failed_test)])
+        return Broken(what, outcome.rule, outcome.sentence, example=outcome.example, command=command)
     if isinstance(request, CheckTests | FindBug):
         return Broken(what, outcome.rule, outcome.sentence)
     if isinstance(request, CheckLibrary | CheckTour | CheckFiles):

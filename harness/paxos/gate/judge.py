@@ -1,11 +1,12 @@
 """Judges a change to the built-in Paxos: safety, liveness and cost, against a base that is measured in the same run.
 
-The cheap stages come first: message orders, the nearest tests, the simulator, the other quick tests, planted bugs, the
-slow tests, and all arms of the search. Only then is the base prepared, for the costs and the recovery from faults. The
-search gets the rest of the budget. A stage that the change cannot affect is left out. The first violation ends the gate at
-once, and a regression ends it after its stage.
+The stages that look for violations come first, the cheapest at the front: models, message orders, the nearest tests, the
+simulator, the other quick tests, planted bugs, the slow tests, and the whole search. Only then is the base prepared, for the
+costs and the recovery from faults. If these leave some of a budget, the search continues. A stage that the change cannot
+affect is left out. The first violation ends the gate at once, and a regression ends it after its stage.
 """
 
+import math
 import shutil
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -21,6 +22,8 @@ from harness.errors import UserError
 from harness.paxos.gate import arms, sources
 from harness.paxos.gate.cost_schedule import CostSchedule
 from harness.paxos.gate.evidence import keep
+from harness.paxos.gate.model_tests import ModelStage
+from harness.paxos.gate.nearest_tests import NearestTests
 from harness.paxos.gate.planted_bugs import PlantedBugStage
 from harness.paxos.gate.recovery import RecoveryStage
 from harness.paxos.gate.revision import (
@@ -46,7 +49,7 @@ from harness.regression.base import NO_HISTORY
 from harness.regression.change import Change, find_change
 from harness.regression.checkout import check_out
 from harness.regression.drift import Drift, Meters, not_compared, without_release
-from harness.regression.driver import cost_comparisons, run_stages
+from harness.regression.driver import Stage, cost_comparisons, run_stages
 from harness.regression.gate import BASELINE, read_baseline
 from harness.regression.preconditions import without_base
 from harness.regression.repository import Commit, Repository
@@ -74,6 +77,8 @@ QUICK_TESTS_SHARE = 0.25
 """This comes on top of the budget."""
 MIN_QUICK_TESTS_S = 30.0
 """For all jobs together."""
+MODELS_PART = 0.6
+"""With a budget, the models may take this part of the quick tests' time."""
 MIN_COSTS_S = 45.0
 """Ranking the scenarios must leave this much real time for measuring them."""
 MIN_DRIFT_S = 25.0
@@ -95,7 +100,7 @@ class Options(msgspec.Struct, frozen=True):
     keeps_evidence: bool = True
     """Whether a run that breaks a rule is stored and explained."""
     is_complete: bool = False
-    """Measure every cost scenario that executes the change. The budget then sizes only the other stages."""
+    """Skip nothing that is known to reach the change. The budget then sizes only the search."""
 
 
 def judge(options: Options, listener: Listener, root: Path = PACKAGE_ROOT) -> GateResult:
@@ -243,7 +248,9 @@ class _Gate:
         self._code = code
         self._changed = changed
         self._search = Search(session, scope)
-        self._tests = UnitTestStage(session, scope, self._search, code)
+        nearest = NearestTests(code)
+        self._models = ModelStage(session, scope, self._search, nearest, code)
+        self._tests = UnitTestStage(session, scope, self._search, nearest, code)
         self._costs = CostSchedule(session, scope, self._search)
         self._recovery: RecoveryStage | None = None
         self._unmeasured: list[str] = []
@@ -251,17 +258,21 @@ class _Gate:
 
     def run(self, options: Options) -> GateResult:
         stages = (
+            self._run_models,
             self._run_quick_checks,
             self._find_planted_bugs,
             self._run_slow_checks,
             self._enter_all_functions,
+            self._run_search,
             self._measure_costs,
             self._measure_recovery,
             self._measure_real_costs,
             self._measure_drift,
         )
+        counted = [partial(self._run_stage, stage) for stage in stages]
+        self._session.stages = len(stages) + 1
         try:
-            return run_stages(stages, self._search_to_the_end, lambda: self.result, self._search.finish)
+            return run_stages(counted, self._conclude, lambda: self.result, self._search.finish)
         except Violated as violated:
             self._session.probed.close()
             broken = Broken(violated.what, violated.outcome.rule, violated.outcome.sentence)
@@ -276,8 +287,23 @@ class _Gate:
             return replace(self.result, unknown=(f"{limit}; {advice}", *self.result.unknown))
         return replace(self.result, broken=(broken,))
 
+    def _run_stage(self, stage: Stage) -> None:
+        stage()
+        self._session.finished_stages += 1
+
     def _after(self, share: float) -> float:
         return self._session.spent() + share
+
+    def _share_used_by(self, *some: arms.Arm) -> float:
+        return self._search.charged_s(some) / (self._session.jobs * self._session.budget_s)
+
+    @property
+    def _quick_tests_share(self) -> float:
+        return max(QUICK_TESTS_SHARE, MIN_QUICK_TESTS_S / (self._session.jobs * self._session.budget_s))
+
+    def _run_models(self) -> None:
+        session = self._session
+        self._models.run(math.inf if session.is_complete else MODELS_PART * self._quick_tests_share * session.budget_s)
 
     def _run_quick_checks(self) -> None:
         session = self._session
@@ -285,13 +311,13 @@ class _Gate:
         search.run(self._after(ORDERS_SHARE), only=[arms.ORDERS])
         self._tests.run_nearest()
         search.run(self._after(SIMULATOR_SHARE), only=[arms.SIMULATOR])
-        share = max(QUICK_TESTS_SHARE, MIN_QUICK_TESTS_S / (session.jobs * session.budget_s))
+        share = self._quick_tests_share - self._share_used_by(arms.MODELS)
         until = self._after(share if self._affects_runs else max(share, 1.0))
         if session.is_complete:
-            self._tests.run_reaching()
+            self._tests.run_reaching(QUICK)
         self._tests.run(QUICK, until)
         search.finish()
-        session.uncharged_s = search.charged_s([arms.TESTS])
+        session.uncharged_s = search.charged_s(arms.TEST_ARMS)
 
     def _find_planted_bugs(self) -> None:
         scope = self._scope
@@ -302,7 +328,10 @@ class _Gate:
     def _run_slow_checks(self) -> None:
         is_in_protocol = any(arms.SIMULATOR.can_run(line.path) for line in self._scope.lines)
         share = SLOW_TESTS_SHARE * (1 if is_in_protocol else FOCUS)
-        self._tests.run(SLOW, self._after(share if self._affects_runs else 1.0))
+        until = self._after(share if self._affects_runs else 1.0)
+        if self._session.is_complete:
+            self._tests.run_reaching(SLOW)
+        self._tests.run(SLOW, until)
         self._search.run(self._after(ALL_ARMS_SHARE))
 
     def _enter_all_functions(self) -> None:
@@ -312,19 +341,27 @@ class _Gate:
             self._search.run_for_unentered()
             self._search.finish()
 
-    def _search_to_the_end(self) -> None:
+    def _run_search(self) -> None:
         session = self._session
-        search = self._search
-        # Deciding a suspect cost may have taken more than its part, which the search does not pay for.
-        searched = (search.charged_s() - session.uncharged_s) / (session.jobs * session.budget_s)
-        until = max(1.0, self._after(SEARCH_SHARE - searched))
+        if session.is_complete:
+            self._search_until(self._after(SEARCH_SHARE - self._share_used_by(*arms.ARMS)))
+        else:
+            searched = (self._search.charged_s() - session.uncharged_s) / (session.jobs * session.budget_s)
+            self._search_until(self._after(SEARCH_SHARE - searched))
+
+    def _search_until(self, until: float) -> None:
         self._tests.run(QUICK, until)
         if not self._scope.is_in_system:
             self._tests.run(SLOW, until)
-        search.run(until)
+        self._search.run(until)
+        self._search.finish()
+
+    def _conclude(self) -> None:
+        session = self._session
+        if not session.is_complete:
+            self._search_until(1.0)
         if session.is_late:
-            session.notes.append(f"the search was cut short, to end within {session.limit_s:.0f} s")
-        search.finish()
+            session.notes.append(f"the gate was cut short, to end within {session.limit_s:.0f} s")
         session.notes += self._tests.notes
         session.skipped += self._tests.skipped
         self._costs.conclude()
@@ -414,7 +451,7 @@ class _Gate:
     def result(self) -> GateResult:
         comparisons: list[Comparison] = []
         unknown = [*self._costs.unknown, *self._search.unknown]
-        skipped = self._costs.skipped + ([] if self._session.is_complete else self._session.skipped)
+        skipped = self._costs.skipped + self._session.skipped
         notes = [*self._search.notes, *self._session.notes]
         if self._unmeasured:
             notes.append(f"not measured, because their runs use no changed file: {joined(self._unmeasured)}")

@@ -9,6 +9,7 @@ from pathlib import Path, PurePosixPath
 from harness.paxos.gate.sources import LIBRARY, SYSTEM
 
 SYSTEM_TESTS = f"tests/{SYSTEM}"
+_MODELS = "tests/models/"
 _AGREEMENT_TESTS = f"{SYSTEM_TESTS}agreement/"
 _RULE_TESTS = f"{SYSTEM_TESTS}rules/"
 _TESTS_OF_FAULTS = "tests/harness/backends/observers/"
@@ -24,6 +25,18 @@ class NearestTests:
             for path in paths
             if not path.startswith(_LEFT_OUT)
         }
+        self._models = [test for test in self._texts if test.startswith(_MODELS)]
+        self._unit_tests = [test for test in self._texts if test not in self._models]
+
+    def models(self, files: Collection[str], functions: Iterable[str]) -> list[str]:
+        """All files with model tests. ``functions`` has qualified names."""
+        importing = self.importing(self._models, files)
+        words = {PurePosixPath(file).stem for file in files} | {word for name in functions for word in name.split(".")}
+        mentions = self._mentions(self._models, words)
+        return sorted(self._models, key=lambda test: (test in importing, mentions[test]), reverse=True)
+
+    def importing(self, tests: Iterable[str], files: Collection[str]) -> list[str]:
+        return [test for test in tests if any(self._imports(test, PurePosixPath(file)) for file in files)]
 
     def has_slow_tests(self, test: str) -> bool:
         return bool(re.search(r"mark\.(slow|sampled)", self._texts[test]))
@@ -39,10 +52,10 @@ class NearestTests:
         source = PurePosixPath(file)
         folder = self._mirrored_folder(source)
         if file.startswith(SYSTEM):
-            tests = [test for test in self._texts if test.startswith(SYSTEM_TESTS)]
+            tests = [test for test in self._unit_tests if test.startswith(SYSTEM_TESTS)]
         else:
-            tests = [test for test in self._texts if _folder_of(test) == folder or self._imports(test, source)]
-            tests += [test for test in self._texts if _guards(test, file) and test not in tests]
+            tests = [test for test in self._unit_tests if _folder_of(test) == folder or self._imports(test, source)]
+            tests += [test for test in self._unit_tests if _guards(test, file) and test not in tests]
         words = {source.stem, *(word for name in functions for word in name.split("."))}
         mentions = self._mentions(tests, words)
 

@@ -78,7 +78,7 @@ class PlantedBugStage:
     def run(self, until: float) -> None:
         """Raises Violated."""
         session = self._session
-        begun = session.until(until, self._requests, self._at_least)
+        begun = session.until(math.inf if session.is_complete else until, self._requests, self._at_least)
         found = 0
         unusable = []
         for request, is_found in session.each(self._find, begun, "looking for planted bugs"):
@@ -88,7 +88,7 @@ class PlantedBugStage:
                 unusable.append(f"{request.bug} ({request.rule or joined(request.checks)})")
         note = f"the changed harness still finds {count(found, 'planted bug')}"
         if skipped := len(self._requests) - found - len(unusable):
-            note += f"; the budget left no time for {skipped} more"
+            note += f"; no time was left for {skipped} more"
             session.skipped.append(count(skipped, "planted bug"))
         session.notes.append(note)
         if unusable:

@@ -83,9 +83,11 @@ class Search:
         self._session = session
         self._scope = scope
         self._changed = {index for index, line in enumerate(scope.lines) if line.changed}
-        self._accounts = {arm.name: self._new_account(arm) for arm in (*ARMS, arms.TESTS)}
+        self._accounts = {arm.name: self._new_account(arm) for arm in (*ARMS, *arms.TEST_ARMS)}
         self._running: dict[Future[tuple[Answer, float]], _Run] = {}
         self.finished_tests: list[CheckTests] = []
+        self.passed_models: dict[str, bool] = {}
+        """As in ``Checked.passed_tests``."""
 
     def _new_account(self, arm: Arm) -> _Account:
         scope = self._scope
@@ -93,7 +95,7 @@ class Search:
         corpus = Corpus(self._changed, self._session.seed)
         # The TCP server in virtual time is slow, and the simulator checks the protocol better.
         is_open = scope.is_in_library if arm is arms.SERVER else scope.can_affect(arm.can_run)
-        account = _Account(arm, aim, Tally(arm.weight, arm.can_run), corpus, is_open or arm is arms.TESTS)
+        account = _Account(arm, aim, Tally(arm.weight, arm.can_run), corpus, is_open or arm in arms.TEST_ARMS)
         if account.is_open and (why := _why_unavailable(arm)):
             self._close(account, why)
         return account
@@ -112,9 +114,9 @@ class Search:
                 return
             self._collect(timeout_s=1.0)
 
-    def run_tests(self, batches: Iterable[CheckTests]) -> None:
+    def run_tests(self, batches: Iterable[CheckTests], arm: Arm = arms.TESTS) -> None:
         """A batch is taken only when there is room, so it can depend on results. Raises Violated."""
-        account = self._accounts[arms.TESTS.name]
+        account = self._accounts[arm.name]
         self._wait_for_room()
         for batch in batches if account.is_open else ():
             self._submit(_Run(account, Choice("", FIRST_SEED), batch))
@@ -215,7 +217,8 @@ class Search:
         if isinstance(answer.value, Failed) and run.request.store:
             answer = answer._replace(value=blame(answer.value, run.request, session.base))
         has_probed_tests = isinstance(run.request, CheckTests) and not run.request.tree and not self._scope.harness
-        if has_probed_tests and answer.value.rule and self._scope.is_confined and not answer.executed:
+        is_unit_test = has_probed_tests and run.account.arm is arms.TESTS
+        if is_unit_test and answer.value.rule and self._scope.is_confined and not answer.executed:
             sentence = f"no changed function was entered, but {answer.value.sentence}"
             answer = answer._replace(value=Checked(sentence=sentence, undecided=True))
         if is_real_time:
@@ -223,7 +226,8 @@ class Search:
         return answer, answer.processor_s + (0.0 if isinstance(answer.value, Failed) else answer.value.tracer_s)
 
     def _collect(self, timeout_s: float) -> None:
-        self._session.show("searching")
+        running = dict.fromkeys(run.account.arm.name for run in self._running.values())
+        self._session.show(f"searching ({', '.join(running)})" if running else "searching")
         done, _ = wait(self._running, timeout_s, return_when=FIRST_COMPLETED)
         for future in done:
             self._record(self._running.pop(future), *future.result())
@@ -234,13 +238,15 @@ class Search:
         account.charged_s += charged_s
         self._session.extra_s += charged_s - answer.processor_s
         runs = 1 if isinstance(outcome, Failed) else outcome.runs
-        if not runs and account.arm is not arms.TESTS:
+        if not runs and account.arm not in arms.TEST_ARMS:
             self._close(account, "this revision lacks that")
             return
         what = _describe(run)
         account.learn(run.choice, answer)
         if isinstance(run.request, CheckTests) and isinstance(outcome, Checked) and not outcome.is_cut_short:
             self.finished_tests.append(run.request)
+        if account.arm is arms.MODELS and isinstance(outcome, Checked):
+            self.passed_models |= outcome.passed_tests
         if not isinstance(outcome, Failed) and outcome.undecided:
             account.undecided.append(f"a run had no verdict ({what}): {outcome.sentence}")
             return
@@ -263,7 +269,7 @@ class Search:
         """About what the runs in progress will take from each job."""
         return sum(run.account.mean_s for run in self._running.values()) / self._session.jobs
 
-    def charged_s(self, only: Collection[Arm] = (*ARMS, arms.TESTS)) -> float:
+    def charged_s(self, only: Collection[Arm] = (*ARMS, *arms.TEST_ARMS)) -> float:
         return sum(self._accounts[arm.name].charged_s for arm in only)
 
     @property

@@ -88,9 +88,11 @@ class Session:
     uncharged_s: float = 0.0
     """The time that comes on top of the budget."""
     is_complete: bool = False
-    """Whether every cost scenario that executes the change is measured, however long that takes."""
+    """Whether the models, tests, planted bugs and cost scenarios that reach the change all run, however long that takes."""
     skipped: list[str] = field(default_factory=list)
     """What the budget had no time for, apart from costs and tests. See ``GateResult.skipped``."""
+    stages: int = 1
+    finished_stages: int = 0
 
     def _used_s(self) -> float:
         revisions = (self.head, self.probed, self.base, self.reference)
@@ -124,12 +126,12 @@ class Session:
         """The time that each job has until that share of the budget is spent, or it is late."""
         return min((until - self.spent()) * self.budget_s, self.until_late_s)
 
-    def show(self, stage: str) -> None:
+    def show(self, activity: str) -> None:
         """Every wait calls this each second. Raises OutOfTime."""
         if self.until_late_s < -LAST_RUNS_S:
-            raise OutOfTime(stage)
-        done = min(100, int(100 * self.spent()))
-        self.listener.work_progress(Work("gate", done, 100, "% of the budget", f"{count(self.runs, 'run')}, {stage}"))
+            raise OutOfTime(activity)
+        detail = f"{count(self.runs, 'run')}, {activity}"
+        self.listener.work_progress(Work("gate", self.finished_stages, self.stages, "stages", detail, is_even=False))
 
     def each(self, work: Callable[[Item], Result], items: Iterable[Item], stage: str) -> Iterator[tuple[Item, Result]]:
         """Work on ``jobs`` items at a time. An item is taken only when a worker is free, so it can depend on results."""

@@ -24,16 +24,18 @@ FILES_AT_ONCE = {QUICK: 10, SLOW: 3}
 NEAREST_FILES = 8
 MIN_BATCH_S = 8.0
 MAX_BATCH_S = 40.0
+LIMIT_SHARE_AFTER_TESTS = 0.7
+"""The tests of a huge change leave this much of the gate's limit to the search and the costs."""
 
 
 class UnitTestStage:
     """Each method that runs tests raises Violated."""
 
-    def __init__(self, session: Session, scope: Scope, search: Search, code: Path) -> None:
+    def __init__(self, session: Session, scope: Scope, search: Search, nearest: NearestTests, code: Path) -> None:
         self._session = session
         self._search = search
         self._code = code
-        self._nearest = NearestTests(code)
+        self._nearest = nearest
         changed = [*(path for path in scope.files if path.startswith(SYSTEM)), *scope.harness]
         files = self._nearest.of_change(changed, _functions(scope.lines))
         beside = EnteredFunctions(code).beside(_functions(scope.lines))
@@ -43,7 +45,7 @@ class UnitTestStage:
         """Their quick tests run only to look for a function that nothing else has entered."""
         self._waiting = {marks: self._wanted(marks) for marks in self._files}
         self._probed = {file for file in files if scope.is_in_system and file.startswith(SYSTEM_TESTS)}
-        self._reaching = self._probed - beside
+        self._reaching = set(files) - beside
         if changed and not files:
             session.notes.append("no unit test was run, because tests/ has none for the changed files")
 
@@ -54,11 +56,14 @@ class UnitTestStage:
             self._search.run_tests([self._batch(QUICK, files, MAX_BATCH_S)])
         self._search.finish()
 
-    def run_reaching(self) -> None:
-        """All quick tests of the Paxos that may reach the change, whatever the budget."""
-        self._waiting[QUICK] = self._wanted(QUICK)  # a batch may have been cut short
-        while files := [file for file in self._waiting[QUICK] if file in self._reaching]:
-            self._search.run_tests([self._batch(QUICK, files, math.inf)])
+    def run_reaching(self, marks: str) -> None:
+        """The tests in all files that may reach the change, whatever the budget, unless they endanger the gate's limit."""
+        session = self._session
+        self._waiting[marks] = self._wanted(marks)  # a batch may have been cut short
+        while files := [file for file in self._waiting[marks] if file in self._reaching]:
+            if session.until_late_s < LIMIT_SHARE_AFTER_TESTS * session.limit_s:
+                return
+            self._search.run_tests([self._batch(marks, files, math.inf)])
 
     def run(self, marks: str, until: float) -> None:
         self._search.run_tests(self._batches(marks, until))
@@ -73,7 +78,7 @@ class UnitTestStage:
         for marks, kind in ((QUICK, "quick"), (SLOW, "slow")):
             if left := self._wanted(marks):
                 some = f"{len(left)} of {count(len(self._files[marks]), 'file')}"
-                yield f"the budget left no time for the {kind} tests in {some}, such as {left[0]}"
+                yield f"no time was left for the {kind} tests in {some}, such as {left[0]}"
         if spared := self._spared.intersection(self._unfinished(QUICK)):
             yield f"the quick tests in {count(len(spared), 'file')} were not run, as they entered no changed function before"
 

@@ -141,6 +141,10 @@ class CheckTests(msgspec.Struct, frozen=True):
     """A folder to run them in, without the probes."""
     first: str = ""
     """The id of a test to begin with."""
+    variables: tuple[tuple[str, str], ...] = ()
+    """Added to the environment."""
+    watched: tuple[str, ...] = ()
+    """Files without probes. A test that enters a function of one has reached the change too."""
 
 
 class FindBug(msgspec.Struct, frozen=True):
@@ -203,6 +207,10 @@ class Checked(msgspec.Struct, frozen=True):
     """Some tests did not fit into their time."""
     plans: tuple[bytes, ...] = ()
     """The plan of each run, if it was generated or varied in the simulator, and all have passed."""
+    passed_tests: dict[str, bool] = {}
+    """The id of each -> whether it has reached the change."""
+    example: str = ""
+    """The shrunk example, if the failed test is one of Hypothesis."""
 
 
 class Measure(msgspec.Struct, frozen=True):

@@ -27,6 +27,8 @@ class _Outcome(msgspec.Struct):
     test: str
     executed: frozenset[int]
     failure: str = ""
+    example: str = ""
+    entered_watched: bool = False
 
 
 def check(request: CheckTests) -> Checked:
@@ -40,11 +42,13 @@ def check(request: CheckTests) -> Checked:
         outcomes = msgspec.json.Decoder(_Outcome).decode_lines(record.read_bytes())
         is_cut_short = (folder / pytest_plugin.OUT_OF_TIME).exists()
     executed = tuple(outcome.executed for outcome in outcomes)
-    checked = Checked(runs=len(outcomes), executed=executed, is_cut_short=is_cut_short)
+    passed = {one.test: bool(one.executed) or one.entered_watched for one in outcomes if not one.failure}
+    checked = Checked(runs=len(outcomes), executed=executed, is_cut_short=is_cut_short, passed_tests=passed)
     for outcome in outcomes:
         if outcome.failure:
             sentence = f"the test {outcome.test} fails: {outcome.failure}"
-            return replace(checked, rule=TEST_FAILED, sentence=sentence, failed_test=outcome.test)
+            checked = replace(checked, failed_test=outcome.test, example=outcome.example)
+            return replace(checked, rule=TEST_FAILED, sentence=sentence)
     if trouble and not is_cut_short:
         return replace(checked, rule=TEST_FAILED, sentence=f"pytest {trouble}. It ran {' '.join(request.files)}")
     return checked
@@ -58,7 +62,7 @@ def _environment(request: CheckTests, folder: Path) -> dict[str, str]:
     else:
         # pytest would compile the packages of an installed plugin anew, and so without the probes.
         environment["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"
-    return environment
+    return environment | dict(request.variables)
 
 
 def _run_pytest(request: CheckTests, folder: Path) -> str:
@@ -66,7 +70,8 @@ def _run_pytest(request: CheckTests, folder: Path) -> str:
     environment = _environment(request, folder)
     marks_file = environment.get(HITS_VARIABLE, "")
     settings = {"marks_file": marks_file, "first": request.first, "allowed_s": request.allowed_s}
-    (folder / pytest_plugin.SETTINGS).write_text(json.dumps(settings))
+    watched = [str(Path(request.tree, path).resolve()) for path in request.watched]
+    (folder / pytest_plugin.SETTINGS).write_text(json.dumps({**settings, "watched": watched}))
     shutil.copyfile(pytest_plugin.__file__, folder / f"{_PLUGIN}.py")
     command = [sys.executable, "-m", "pytest", "--exitfirst", "--tb=short", "-p", _PLUGIN, "-p", "no:cacheprovider"]
     command += [f"--basetemp={folder / 't'}", "-m", request.marks, *request.files]

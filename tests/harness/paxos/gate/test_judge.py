@@ -16,6 +16,7 @@ from harness.paxos.gate.revision import Revision
 from harness.paxos.meters import files_contract, requests
 from harness.paxos.meters.requests import CheckLibrary, CheckTour
 from harness.record.own_commit import PACKAGE_ROOT
+from harness.regression import text as gate_text
 from harness.regression.aim import Choice
 from harness.regression.build_server import TARGET_VARIABLES
 from nemesis.plan import decode_plan
@@ -104,6 +105,23 @@ def test_numbers():
 @pytest.mark.slow
 def test_something_else():
     assert double is not halve
+"""
+BESIDE_THE_CHANGE = """
+from tests.models.scripts import FACTOR
+
+def test_numbers_halve():
+    assert FACTOR == 1
+"""
+MODEL = """
+from hypothesis import given, strategies as st
+from {package}.numbers import halve
+from tests.models.scripts import FACTOR, SEED, examples
+
+@examples(5)
+@given(st.integers(0, 1000))
+def test_halve(number):
+    assert FACTOR == 1 or SEED != 7 or 2 * halve(number) == number
+    halve(number)
 """
 
 
@@ -271,6 +289,23 @@ def test_change_to_the_reports_gets_their_tests_and_no_base(head, width, exit_co
     commit(project, {"reports/margins.py": f"WIDTH = {width}", "tests/other/test_pages.py": test})
     result = judged(project, 600, base="HEAD~", head=head)
     assert (result.exit_code, result.schedules, result.comparisons) == (exit_code, 1, ())
+
+
+@pytest.mark.slow
+@pytest.mark.sampled
+@pytest.mark.parametrize("package", ["paxos_impl", "nemesis"])
+def test_model_that_reaches_the_change_gets_more_examples_and_shows_the_shrunk_one(package, project):
+    scripts = (PACKAGE_ROOT / "tests/models/scripts.py").read_text()
+    model = MODEL.format(package=package)
+    commit(project, {"tests/models/scripts.py": scripts, "tests/models/test_numbers.py": model})
+    commit(project, {"tests/models/test_beside.py": BESIDE_THE_CHANGE, f"{package}/numbers.py": NEW_MODULE})
+    replace_text(project, f"{package}/numbers.py", "number // 2", "number >> 1")
+    result = judged(project, 600, base="HEAD", seed=7)
+    (broken,) = result.broken
+    assert (broken.what, result.comparisons) == (arms.MODELS.name, ())
+    assert "number=1," in broken.example
+    assert broken.command == "MODEL_SEED=7 MODEL_FACTOR=40 .venv/bin/pytest tests/models/test_numbers.py::test_halve"
+    assert any("number=1," in line for line in gate_text.lines(result))
 
 
 @pytest.mark.slow

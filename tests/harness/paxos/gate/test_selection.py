@@ -10,7 +10,7 @@ from harness.paxos.gate.entered_functions import RECORD, EnteredFunctions
 from harness.paxos.gate.nearest_tests import NearestTests
 from harness.paxos.gate.search import Search
 from harness.paxos.gate.sources import Scope
-from harness.paxos.gate.unit_tests import UnitTestStage
+from harness.paxos.gate.unit_tests import QUICK, UnitTestStage
 from harness.paxos.meters.planted_bugs import missing
 from harness.paxos.meters.requests import FindBug
 from harness.record.own_commit import PACKAGE_ROOT
@@ -66,11 +66,12 @@ def test_tests_that_entered_the_change_or_were_edited_come_first(scope, names, t
     (tmp_path / "tests/paxos_impl/test_d.py").write_text("edited = True")
     batches = []
     search = SimpleNamespace(run_tests=batches.extend, finish=lambda: None, finished_tests=batches)
-    UnitTestStage(SimpleNamespace(until_late_s=100, scratch=tmp_path), scope, search, tmp_path).run_nearest()
+    session = SimpleNamespace(until_late_s=100, limit_s=100, scratch=tmp_path)
+    UnitTestStage(session, scope, search, NearestTests(tmp_path), tmp_path).run_nearest()
     assert [file for batch in batches for file in batch.files] == [f"tests/paxos_impl/test_{name}.py" for name in names]
 
     batches.clear()
-    UnitTestStage(SimpleNamespace(until_late_s=100, scratch=tmp_path), scope, search, tmp_path).run_reaching()
+    UnitTestStage(session, scope, search, NearestTests(tmp_path), tmp_path).run_reaching(QUICK)
     assert sum(len(batch.files) for batch in batches) == (len(names) if scope.is_confined else 2)
 
 
