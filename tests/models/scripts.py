@@ -41,10 +41,12 @@ class Step(NamedTuple):
 class Script(list):
     def _repr_pretty_(self, printer, _is_cycle):
         """Hypothesis prints one step on each line."""
-        with printer.group(4, "[", "]"):
+        with printer.group(4, "["):
             for one in self:
                 printer.break_()
                 printer.text(f"{one!r},")
+        printer.break_()
+        printer.text("]")
 
 
 def step(weight=1, **alphabets):

@@ -144,7 +144,7 @@ class Acceptor:
         self.grant_lease(leader=None)
 
 
-@examples(90)
+@examples(130)
 @given(
     st.sampled_from([("acceptor", "log"), ("replica", "log"), ("replica", "lease")]),
     st.sampled_from([1000, 100, 1]),

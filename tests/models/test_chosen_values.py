@@ -76,6 +76,12 @@ class Follower:
                 return slot - 1
         return wanted
 
+    def note_floor(self, floor, was_installing):
+        """A floor may rest on a peer's snapshot that is not durable yet. The log then still has the votes below it."""
+        assert floor <= self.applied
+        if not was_installing:
+            self.durable = max(self.durable, floor)
+
     def note_commit(self, ballot, commit):
         self.known |= {slot for slot, (voted, _) in self.acceptor.votes.items() if voted == ballot and slot <= commit}
 
@@ -87,13 +93,14 @@ class Follower:
         proposal = self.proposed.setdefault((ballot, slot), proposal)
         commit = self.commit_of(ballot, slot - 1) if commits else 0
         is_new = self.acceptor.votes.get(slot) != (ballot, proposal)
+        was_installing = self.unsynced_install
         sent = self.ask(Accept(ballot, slot, tuple(list(proposal)), commit))  # noqa: C414 (a new object)
         if truncated := of_type(Truncated, sent):
             assert slot <= truncated[0].floor
-            self.durable = max(self.durable, truncated[0].floor)
+            self.note_floor(truncated[0].floor, was_installing)
         elif self.acceptor.accept(ballot, slot, proposal):
             assert of_type(Accepted, sent) == [Accepted(ballot, slot)]
-            if is_new and not self.unsynced_install:
+            if is_new and not was_installing:
                 self.durable = max(self.durable, self.applied)
         else:
             assert not of_type(Accepted, sent)
@@ -150,8 +157,9 @@ class Follower:
     def prepare(self, rounds_ahead):
         ballot = self.ballot(rounds_ahead)
         self.acceptor.prepare(ballot)
+        was_installing = self.unsynced_install
         (promise,) = of_type(Promise, self.ask(Prepare(ballot, 1)))
-        self.durable = max(self.durable, promise.floor)
+        self.note_floor(promise.floor, was_installing)
         reported = {vote.slot: vote for vote in promise.votes}
         for slot in range(promise.floor + 1, LAST_SLOT + 1):
             vote = reported.get(slot)

@@ -219,7 +219,7 @@ class Leader:
         assert self.answered.issuperset(latest)
 
 
-@examples(90)
+@examples(130)
 @given(st.sampled_from([3, 4]), st.sampled_from(["index", "lease", "log"]), scripts(Leader))
 def test_leader_answers_only_what_is_chosen_and_current(voters, reads, script):
     leader = Leader(voters, reads)

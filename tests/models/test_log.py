@@ -61,6 +61,7 @@ class Storage:
         self.covered = None
         self.gate = Gate(NODE, self.log)
         self.unsent = []
+        self.is_marker_current = False  # a power cut may have lost its last lines
 
     @step(weight=5, flush=(True, True, False))
     def append(self, flush):
@@ -98,6 +99,7 @@ class Storage:
         self.durable = self.covered
         self.covered = None
         self.marker.note(self.log.durable)
+        self.is_marker_current = True
         self.gate.release_durable()
         survivor = Log(self.disk.after_power_cut())
         assert read_log(survivor)[: self.durable] == self.appended[: self.durable]
@@ -127,7 +129,7 @@ class Storage:
         """Recovery returns every durable record, or the log or the marker reports the loss."""
         copy = self.disk.after_power_cut()
         names = [name for name in copy.names() if name != self.marker.name and copy.read(name)]
-        if not names or self.marker.durable < self.log.durable or not self.marker.durable:
+        if not names or not self.is_marker_current:
             return
         data = copy.files[names[segment]].data
         data[len(data) * percent // 100] ^= 1
@@ -155,7 +157,7 @@ class Storage:
             assert self.durable == self.written
 
 
-@examples(120)
+@examples(200)
 @given(scripts(Storage))
 def test_log_keeps_what_was_durable_or_sent(script):
     play(Storage(), script)

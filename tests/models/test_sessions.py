@@ -91,7 +91,7 @@ class Sessions:
             assert cached is None
 
 
-@examples(120)
+@examples(150)
 @given(scripts(Sessions))
 def test_sessions_execute_each_command_once(script):
     play(Sessions(), script)

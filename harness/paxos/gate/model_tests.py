@@ -22,7 +22,7 @@ MIN_FACTOR = 10
 MAX_FACTOR = 40
 SHARED_FACTOR = 80
 """The models that reach the change divide this among themselves, within those limits."""
-TYPICAL_S = 0.8
+TYPICAL_S = 0.6
 """About how long a model's usual examples take."""
 
 
