@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from harness.backends.contract import BackendError
 from harness.clients.context import Context
-from harness.systems.consensus import load_hook
+from harness.plugins.registry import plugin_of
 from harness.systems.find import folder_of
 from harness.systems.hooks import has_hook
 from harness.systems.incarnation import PROXIES
@@ -77,7 +77,8 @@ class ClientProcesses:
 
     def context(self, inherited: Mapping[str, str]) -> Context:
         """Return what a new client process needs. ``inherited`` is the environment for client programs."""
-        if not has_hook(self._system, "client_command") and load_hook(self._system) != "submit_command":
+        starts_programs = plugin_of(self._system).starts_client_programs
+        if not has_hook(self._system, "client_command") and not (starts_programs and starts_programs(self._system)):
             return Context(state=self.state)
         environment = {name: value for name, value in inherited.items() if name.lower() not in PROXIES}
         return Context(str(folder_of(self._system)), environment | {"PATH": search_path()}, self.state)

@@ -24,8 +24,15 @@ from harness.checkers.blackbox.runtime_errors import reason
 from harness.errors import UserError
 from harness.record import assertions
 from harness.record.log_lines import last_lines
-from harness.systems.consensus import log_files_of
-from harness.systems.hooks import CLIENT_IS_WRONG, SETUP, SETUP_IS_WRONG, default_nodes, images_of, other_sizes
+from harness.systems.hooks import (
+    CLIENT_IS_WRONG,
+    SETUP,
+    SETUP_IS_WRONG,
+    default_nodes,
+    images_of,
+    log_files_of,
+    other_sizes,
+)
 from harness.systems.member_checks import misspelt_hooks
 from harness.systems.system import System
 from harness.systems.trusted import trust_in, trusted_programs

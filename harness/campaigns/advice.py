@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from harness.errors import UserError
-from harness.systems.consensus import Consensus
+from harness.plugins.registry import plugin_for
 from harness.systems.hooks import cluster_sizes, other_sizes, roles_of, trusted_names
 from harness.systems.resolve import is_bundled, named_system, system_of
 from harness.systems.settings import Between
@@ -46,8 +46,8 @@ def gaps_of(plan: Plan) -> Gaps:
         system = system_of(plan)
     except UserError:  # the runs report it
         return Gaps()
-    if isinstance(system, Consensus):  # it can have none of the other hooks
-        return Gaps(votes=not system.accepted)
+    if own_gaps := plugin_for(plan).gaps:
+        return Gaps(**own_gaps(system))
     if trusted_names(system) and not defines_leader(system):  # an application has no replicas or snapshots of its own
         return Gaps()
     is_replicated = plan.cluster.nodes > 1 or bool(other_sizes(system))

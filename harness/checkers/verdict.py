@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from harness.checkers import not_tested, refused_calls
 from harness.checkers.blackbox import data_elsewhere, dependencies, failovers
-from harness.checkers.blackbox.facts import final_fault, note
+from harness.checkers.blackbox.facts import final_fault
 from harness.checkers.blackbox.logged_errors import warnings_of
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
@@ -27,7 +27,6 @@ from harness.record.availability import Availability
 from harness.record.excuses import in_one_run, voiding
 from harness.record.latency import is_in_percentiles, unstarted_due_ns
 from harness.record.results import (
-    CHECK_PREFIX,
     EXIT_CODES,
     EXIT_INTERRUPTED,
     SCHEMA_VERSION,
@@ -39,7 +38,6 @@ from harness.record.results import (
     worst,
 )
 from harness.record.rows import RecordedRun
-from harness.systems import consensus
 from harness.systems.resolve import system_title
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
@@ -116,7 +114,7 @@ def assemble(
         environment=dict(environment),
         warnings=warnings_of(case),
         excused=in_one_run(excuse for check in checks for excuse in check.excused),
-        not_tried=_not_tried(case, faults, missing) + _skipped_checks(case, checks),
+        not_tried=_not_tried(case, faults, missing, checks),
         refused_calls=refused,
         files=files_in(directory),
     )
@@ -127,18 +125,12 @@ def files_in(directory: Path) -> dict[str, str]:
     return {name: about for name, about in FILES.items() if (directory / name).exists()}
 
 
-def _not_tried(case: Case, faults: Sequence[FaultResult], missing: Mapping[str, str]) -> tuple[str, ...]:
-    """If the system has declared a fault model, the kinds outside it are no gap."""
+def _not_tried(
+    case: Case, faults: Sequence[FaultResult], missing: Mapping[str, str], checks: Sequence[CheckResult]
+) -> tuple[str, ...]:
     untried = not_tried(case.plan, _effective_faults(case, faults), [*missing, *dependencies.pointless_faults(case)])
-    in_model = note(case, consensus.NOTE).get("kinds", untried)
-    return tuple(name for name in untried if name in in_model)
-
-
-def _skipped_checks(case: Case, checks: Sequence[CheckResult]) -> tuple[str, ...]:
-    """A campaign keeps the entries that all its runs have. It has advice of its own for ``votes``."""
-    if not case.notes(consensus.NOTE):
-        return ()
-    return tuple(CHECK_PREFIX + check.name for check in checks if check.not_tested and check.name != "votes")
+    own_list = plugin_for(case.plan).not_tried
+    return own_list(case, untried, checks) if own_list else untried
 
 
 def _effective_faults(case: Case, faults: Sequence[FaultResult]) -> list[Fault]:

@@ -28,13 +28,12 @@ from harness.clients.script import Script
 from harness.clients.side_loads import start_side_loads
 from harness.clients.size_trials import SizeTrials
 from harness.clients.streams import start_streams
-from harness.clients.submissions import run_submissions
 from harness.clients.survey import start_survey
 from harness.clients.verifier import Verifier
+from harness.plugins.registry import PLUGINS
 from harness.record import rewrites
 from harness.record.rows import Operation, RowWriter, read_rows
 from harness.record.unstarted import NOTE as UNSTARTED
-from harness.systems import consensus
 from harness.systems.awaiting import awaited
 from harness.systems.hooks import CLIENT_IS_WRONG, client_nodes, has_hook
 from harness.systems.state import StateWatcher
@@ -52,9 +51,10 @@ _encode = msgspec.msgpack.Encoder().encode
 
 def run_load(line: SeqQueue, plan_text: bytes, cluster: Cluster, workload: str, directory: str) -> None:
     """The main function of the load process. It runs until the command ``finish``, or until the harness is gone."""
-    if workload == consensus.PLUGIN:
-        run_submissions(line, plan_text, cluster, directory)
-        return
+    for plugin in PLUGINS:
+        if plugin.load and workload == plugin.name:
+            plugin.load(line, plan_text, cluster, directory)
+            return
     load = _Load(plan_text, cluster, workload, directory)
     command_number = 0
     reported: dict[str, Any] = {}

@@ -30,8 +30,9 @@ from harness.clients.typist import Typist
 from harness.record.rows import SUBMISSIONS, Operation, OperationType, RowWriter
 from harness.systems.awaiting import awaited
 from harness.systems.consensus import Consensus, load_hook, probe_interval_s
+from harness.systems.find import as_system_mistake
 from harness.systems.hooks import client_nodes
-from harness.systems.incarnation import submit_command
+from harness.systems.incarnation import command_words
 from harness.systems.system import Cluster, Node, Refused
 from nemesis.draws import stream
 from nemesis.plan import SECOND, Plan, Workload
@@ -69,7 +70,8 @@ class Submitter:
 
     def _start_program(self, node: Node) -> subprocess.Popen[bytes]:
         context = current_context()
-        command = submit_command(self._system, node, self._cluster)
+        with as_system_mistake(self._system):
+            command = command_words(self._system, "submit_command()", self._system.submit_command(node, self._cluster))
         program = subprocess.Popen(command, stdin=subprocess.PIPE, cwd=context.folder, env=context.environment)
         assert program.stdin is not None
         os.set_blocking(program.stdin.fileno(), False)

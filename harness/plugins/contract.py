@@ -77,6 +77,10 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """Whether a fault on a forked process takes away one agent among many, and so leaves a majority."""
     minor_rules: tuple[str, ...] = ()
     """Prefixes of the rules that small programs often break by design. Such findings wait, and are listed last."""
+    checks_printed_lines: bool = False
+    """Whether verdicts and latencies come from the logs, which then need exact times and the process of each line."""
+    starts_own_nodes: bool = False
+    """Whether its procedure starts every node, so that the backend starts none."""
     has_planted_bugs: bool = False
     sends_malformed_requests: bool = False
     inapplicable_faults: tuple[str, ...] = ()
@@ -86,6 +90,19 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     history_model: str | None = None
     """The model that an exported history names. None means the workload's model."""
 
+    # System files.
+
+    base_class: EntryPoint | None = None
+    """The class from which its system files derive theirs."""
+    mistakes: EntryPoint | None = None
+    """``(system) -> Iterable[str]``: what is wrong with the members that its base class adds to ``System``."""
+    log_files: EntryPoint | None = None
+    """``(system) -> tuple[str, ...]``: patterns for the files whose lines count as printed."""
+    starts_client_programs: EntryPoint | None = None
+    """``(system) -> bool``: whether its own ``load`` starts programs of the user."""
+    gaps: EntryPoint | None = None
+    """``(system) -> Mapping``: the fields of ``advice.Gaps``, if the usual hooks do not apply."""
+
     # Planning. ``given`` holds the normalized options of the public API.
 
     tasks: EntryPoint
@@ -94,6 +111,10 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """``(plan, given, note) -> Plan``: applies options to a user's plan. Raises UserError for those that do not fit."""
     steady_plan: EntryPoint
     """``(named, given) -> Plan``: the system as it is deployed, without faults and without variation by the seed."""
+    with_defaults: EntryPoint | None = None
+    """``(plan, system, clients, rate) -> Plan``: changes the plan without faults that any ``System`` gets."""
+    with_faults: EntryPoint | None = None
+    """``(plan, asked) -> Plan``: generates its faults instead of a strategy. ``asked`` is a ``PlanOptions``."""
     warnings: EntryPoint | None = None
     """``(plan) -> Iterable[str]``: likely mistakes in the system's definition."""
     trial: EntryPoint | None = None
@@ -111,6 +132,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """The backends that this plug-in adds to the generic ones, the default first."""
     procedure: EntryPoint
     """Its ``Procedure`` class."""
+    load: EntryPoint | None = None
+    """``(queue, plan text, cluster, directory)``: the load process, if its procedure asks for the plug-in's name."""
     runner: EntryPoint
     """``(backend) -> Runner``."""
     measure: EntryPoint
@@ -119,6 +142,13 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """``(base plan, number, duration_ns) -> fields``: a plan of the gate, if the usual ones do not fit its systems."""
     cost_scenarios: dict[str, dict[str, Any]] = {}
     """Likewise, the fields of the gate's plans without faults."""
+
+    # Shrinking.
+
+    reduce: EntryPoint | None = None
+    """``(best)``: shrinks a plan, if the usual steps do not fit. Such plans are not packed either."""
+    adjust_variation: EntryPoint | None = None
+    """``(plan) -> Plan``: lets a variation of a shrunk plan fail as that did."""
 
     # Checking.
 
@@ -130,7 +160,20 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """``(case) -> Witness``, which finds the causes of outages. By default it has only the harness's own evidence."""
     counts: EntryPoint | None = None
     """``(case) -> Mapping``: additional counts for results.json."""
+    not_tried: EntryPoint | None = None
+    """``(case, untried faults, checks) -> tuple[str, ...]``: what a pass lists as not tried, if not those faults."""
+    why_faults_missed: EntryPoint | None = None
+    """``(case) -> str``: a clause that may explain faults without effect, or ""."""
+    disputed_instance: EntryPoint | None = None
+    """``(violation) -> str``: the instance whose ballots explain the violation, or ""."""
+    slots: EntryPoint | None = None
+    """``(run model) -> Slots | None``: the report's grid of learned values, if the nodes trace no protocol."""
     excused_calls: EntryPoint | None = None
     """``(case) -> frozenset[int]``: the indexes of the calls whose wrong results an injected fault explains."""
     coverage_points: EntryPoint | None = None
     """A dictionary with the name and description of each coverage point that is known before any run."""
+
+    @property
+    def client_code(self) -> list[EntryPoint]:
+        """What a client process may call. Virtual time imports it in advance, since an import would change the run."""
+        return [entry for entry in (self.base_class, self.mistakes, self.load) if entry]

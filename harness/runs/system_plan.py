@@ -7,6 +7,7 @@ during the run, one *episode* (fault scenario) at a time.
 
 import math
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
@@ -14,9 +15,8 @@ from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.own_files import is_own_file
-from harness.runs.consensus import plans as consensus_plans
+from harness.plugins.registry import plugin_for, plugin_of
 from harness.systems import resolve
-from harness.systems.consensus import Consensus
 from harness.systems.container import image_digests
 from harness.systems.find import load, must_have_packages, named, parse_settings
 from harness.systems.hooks import default_nodes, default_workload, node_roles, other_sizes, trusted_names
@@ -141,9 +141,8 @@ def base_plan(asked: PlanOptions) -> Plan:
             cached_failed_pages=storage.DROPS_FAILED_PAGES not in system.storage_promises,
         ),
     )
-    if isinstance(system, Consensus):
-        return consensus_plans.with_consensus_defaults(plan, system, asked.clients, asked.rate)
-    return plan
+    with_defaults = plugin_of(system).with_defaults
+    return with_defaults(plan, system, asked.clients, asked.rate) if with_defaults else plan
 
 
 def _workload_spec(asked: PlanOptions, used: SystemUsed, system: System) -> str:
@@ -240,8 +239,8 @@ def plan_for(asked: PlanOptions) -> Plan:
     """Generate the complete plan. Raises UserError if the system cannot be used, or no such plan can be made."""
     base = base_plan(asked)
     seed = asked.seed if asked.seed is not None else int(time.time()) % 1_000_000
-    if isinstance(resolve.system_of(base), Consensus):
-        return _consensus_plan(replace(base, seed=seed), asked)
+    if with_faults := plugin_for(base).with_faults:
+        return _plan_without_strategy(replace(base, seed=seed), asked, with_faults)
     # Other strategies and the faults that the user names may need the usual size, as a partition does.
     if asked.nodes is None and asked.kinds is None and asked.strategy == DEFAULT_STRATEGY:
         base = _with_varied_size(base, seed)
@@ -272,14 +271,15 @@ def plan_for(asked: PlanOptions) -> Plan:
     return plan
 
 
-def _consensus_plan(base: Plan, asked: PlanOptions) -> Plan:
+def _plan_without_strategy(base: Plan, asked: PlanOptions, with_faults: Callable[[Plan, PlanOptions], Plan]) -> Plan:
     if asked.strategy != DEFAULT_STRATEGY:
-        raise UserError("--strategy: a Consensus has a search of its own; choose faults with --faults or --plan")
+        raise UserError(
+            "--strategy: this kind of system has a search of its own; choose faults with --faults or --plan"
+        )
     used = resolve.system_used(base)
     system = load(used)
     plan = replace(base, system=replace(used, settings=drawn_settings(system.settings, base.seed) | used.settings))
-    fields = consensus_plans.Asked._fields
-    plan = consensus_plans.with_faults(plan, consensus_plans.Asked(*(getattr(asked, name) for name in fields)))
+    plan = with_faults(plan, asked)
     validate(plan)
     return plan
 

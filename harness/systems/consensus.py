@@ -140,8 +140,17 @@ def probe_interval_s(workload: "Workload") -> float:
     return max(PROBE_S, 1 / workload.rate) if workload.keeps_rate else PROBE_S
 
 
-def log_files_of(system: System) -> tuple[str, ...]:
-    return tuple(system.log_files) if isinstance(system, Consensus) else ()
+def log_files(system: Consensus) -> tuple[str, ...]:
+    return tuple(system.log_files)
+
+
+def starts_client_programs(system: Consensus) -> bool:
+    return load_hook(system) == "submit_command"
+
+
+def gaps(system: Consensus) -> dict[str, bool]:
+    """It can have none of the other optional hooks."""
+    return {"votes": not system.accepted}
 
 
 def may_restart(system: Consensus, node: Node) -> bool:

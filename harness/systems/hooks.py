@@ -14,7 +14,7 @@ from types import CodeType
 from typing import Any
 
 from harness.errors import UserError
-from harness.systems.consensus import Consensus
+from harness.plugins.registry import base_class_of, plugin_of
 from harness.systems.image import Image
 from harness.systems.references import all_names, own_attributes
 from harness.systems.service import Service
@@ -191,9 +191,16 @@ def _are_some_parts(system: System, names: set[str]) -> bool:
         return True
 
 
+def log_files_of(system: System) -> tuple[str, ...]:
+    """Patterns for the files whose lines count as printed."""
+    declared = plugin_of(system).log_files
+    return declared(system) if declared else ()
+
+
 def own_members(class_: type[System]) -> dict[str, Any]:
     """What the user's classes define, as opposed to what they inherit from ``System``."""
-    bases = [base for base in reversed(class_.__mro__) if base not in Consensus.__mro__]
+    inherited = base_class_of(class_).__mro__
+    bases = [base for base in reversed(class_.__mro__) if base not in inherited]
     return {name: value for base in bases for name, value in vars(base).items()}
 
 

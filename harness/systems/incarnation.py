@@ -10,7 +10,6 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from harness.systems.consensus import Consensus
 from harness.systems.container import Container
 from harness.systems.containers.images.root import Root
 from harness.systems.find import SystemMistake, as_system_mistake
@@ -121,7 +120,7 @@ def _base_environment(system: System, inherited: Mapping[str, str], container: C
 
 def _preparation(system: System, steps: Sequence[object]) -> tuple[str, ...]:
     """A shell that runs the steps, and then its arguments: ``{ A && B && :; } && exec COMMAND``."""
-    script = "".join(f"{shlex.join(_words(system, 'each command of prepare()', step))} && " for step in steps)
+    script = "".join(f"{shlex.join(command_words(system, 'each command of prepare()', step))} && " for step in steps)
     return ("sh", "-c", f'{{ {script}:; }} </dev/null >&2 && exec "$@"', "prepare")
 
 
@@ -164,13 +163,7 @@ def process_names(system: System, cluster: Cluster) -> dict[str, tuple[str, ...]
 def client_command(system: System, node: Node, cluster: Cluster) -> tuple[str, ...]:
     """The command line of the system's client program for this node. Raises SystemMistake."""
     with as_system_mistake(system):
-        return _words(system, "client_command()", system.client_command(node, cluster))
-
-
-def submit_command(system: Consensus, node: Node, cluster: Cluster) -> tuple[str, ...]:
-    """Raises SystemMistake."""
-    with as_system_mistake(system):
-        return _words(system, "submit_command()", system.submit_command(node, cluster))
+        return command_words(system, "client_command()", system.client_command(node, cluster))
 
 
 def source_name(node: str, process: str) -> str:
@@ -184,21 +177,21 @@ def commands_of(system: System, node: Node, cluster: Cluster) -> dict[str, tuple
         words = [] if type(system).command is System.command else system.command(node, cluster)
         if words == [] and node.role in images_of(system):
             return {"": ()}
-        return {"": _words(system, "command()", words)}
+        return {"": command_words(system, "command()", words)}
     named = system.processes(node, cluster)
     if not isinstance(named, Mapping) or not named or not all(_is_process_name(name) for name in named):
         raise SystemMistake(
             f"{_name(system)}: processes() must return names (letters, digits, - and _) with their commands, such as "
             f'{{"store": ["my-store", "--port=7000"]}}, not {named!r:.200}'
         )
-    return {name: _words(system, f"the command of process {name!r}", command) for name, command in named.items()}
+    return {name: command_words(system, f"the command of process {name!r}", command) for name, command in named.items()}
 
 
 def _is_process_name(name: object) -> bool:
     return isinstance(name, str) and is_name(name) and "." not in name and not name.isdigit()
 
 
-def _words(system: System, what: str, command: Any) -> tuple[str, ...]:
+def command_words(system: System, what: str, command: Any) -> tuple[str, ...]:
     """Validate a command and convert its words to strings. Numbers and paths are accepted as words."""
     words = () if isinstance(command, str | bytes) or not hasattr(command, "__iter__") else tuple(command)
     if not words or not all(isinstance(word, str | int | float | os.PathLike) for word in words):

@@ -11,8 +11,7 @@ from pathlib import Path
 import msgspec
 
 from harness.consistency_levels import ISOLATION, LEVELS
-from harness.systems.consensus import Consensus
-from harness.systems.consensus_mistakes import consensus_mistakes
+from harness.plugins.registry import base_class_of, plugin_of
 from harness.systems.hooks import (
     MAX_NODES,
     PARAMETERS,
@@ -48,9 +47,7 @@ SIMILARITY_TO_WARN = 0.75
 def invalid_class(class_: type[System], file: Path, similarity: float) -> Iterator[str]:
     """Yield a message for each name that is this similar to a known one, and for each missing method."""
     known = (*REQUIRED_MEMBERS, *OPTIONAL_MEMBERS)
-    own = {
-        name: value for base in class_.__mro__ if base not in Consensus.__mro__ for name, value in vars(base).items()
-    }
+    own = own_members(class_)
     for name, value in own.items():
         if name in vars(System) or name.startswith("_"):
             continue
@@ -63,7 +60,7 @@ def invalid_class(class_: type[System], file: Path, similarity: float) -> Iterat
     if not can_start:
         yield f"{subject} does not say how a node starts; add the method command(self, node, cluster)"
     can_connect = class_.connect is not System.connect or "connect_cluster" in own or has_hook(class_, "client_command")
-    if not can_connect and not issubclass(class_, Consensus):
+    if not can_connect and plugin_of(class_).checks_answers:
         yield (
             f"{subject} does not say how a client connects; add the method connect(self, node, cluster), or derive it "
             "from Consensus if its learners print what they decide"
@@ -92,8 +89,8 @@ def invalid_members(system: System) -> Iterator[str]:
     if "model" in unused and hasattr(own_members(class_)["model"], "step"):
         yield "model has no effect on a system; set it in your Workload class, and set workload to that class"
     yield from _invalid_images(system, unused)
-    if isinstance(system, Consensus):
-        yield from consensus_mistakes(system)
+    if find_mistakes := plugin_of(system).mistakes:
+        yield from find_mistakes(system)
 
 
 def _invalid_images(system: System, unused: set[str]) -> Iterator[str]:
@@ -114,7 +111,7 @@ def misspelt_hooks(system: System) -> Iterator[str]:
     """Yield a warning for each unused member whose name resembles, or is a synonym of, a member of ``System``."""
     class_ = type(system)
     own = own_members(class_)
-    known = [name for name in dir(Consensus if isinstance(system, Consensus) else System) if not name.startswith("_")]
+    known = [name for name in dir(base_class_of(system)) if not name.startswith("_")]
     for name in sorted(own.keys() - referenced_names(class_) - set(known)):
         near = [hook for hook, synonyms in SYNONYMS.items() if name in synonyms]
         near += difflib.get_close_matches(name.lower(), known, n=1, cutoff=SIMILARITY_TO_WARN)

@@ -7,7 +7,7 @@ It shows which slots a node knows, and where nodes differ. For other systems, th
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 import msgspec
 import numpy as np
@@ -15,10 +15,9 @@ import numpy.typing as npt
 
 from harness.checkers.agreed_log import learned_slots
 from harness.checkers.blackbox.logged_values import claims, has_value, logged_values, with_role
-from harness.checkers.consensus.record import ConsensusRecord
 from harness.checkers.learned_values import LearnedValues
+from harness.plugins.registry import plugin_for_stored
 from harness.record.rows import Command
-from harness.systems import consensus
 from harness.systems.declared import ROLES_NOTE
 from reports.model import RunModel
 from reports.wording import joined, value_text
@@ -78,8 +77,8 @@ class Slots:
 
 def slots(model: RunModel) -> Slots | None:
     """None if no learner recorded a slot, or the slot numbers span more than ``MAX_SLOTS``."""
-    if notes := model.notes(consensus.NOTE):
-        return _instances(model, msgspec.convert(notes[-1].evidence, consensus.Declaration))
+    if own_slots := plugin_for_stored(model.plan).slots:
+        return cast(Slots | None, own_slots(model))
     learned = learned_slots(((item.agent, item.incarnation), item.event) for item in model.protocol)
     if not learned.first or max(learned.first) - min(learned.first) >= MAX_SLOTS:
         return None
@@ -93,13 +92,6 @@ def slots(model: RunModel) -> Slots | None:
     )
 
 
-def _instances(model: RunModel, declared: consensus.Declaration) -> Slots | None:
-    record = ConsensusRecord(declared, model.logs, model.directory, model.started_ns)
-    if not record.values.first:
-        return None
-    return grid(record.values, "instance", _ordered_instances(record.values), {name: name for name in record.learners})
-
-
 def log_grids(model: RunModel) -> list[Slots]:
     """A grid like that of ``slots`` for each ``agreement`` log pattern of the system file that matched a line."""
     roles = next((row.evidence for row in model.notes(ROLES_NOTE)), {})
@@ -108,12 +100,12 @@ def log_grids(model: RunModel) -> list[Slots]:
         learned = logged_values(claims(model.logs, pattern))
         if learned.first:
             labels = {learner: with_role(learner, roles) for learner in sorted(learned.known)}
-            found = grid(learned, name, _ordered_instances(learned), labels)
+            found = grid(learned, name, ordered_instances(learned), labels)
             grids.append(found if has_value(pattern) else replace(found, compared=None))
     return grids
 
 
-def _ordered_instances(learned: LearnedValues[str, Any]) -> list[str]:
+def ordered_instances(learned: LearnedValues[str, Any]) -> list[str]:
     are_numbers = all(instance.isdecimal() for instance in learned.first)
     return sorted(learned.first, key=int) if are_numbers else list(learned.first)
 

@@ -48,6 +48,16 @@ LAYER_OF = {package: layer for layer, packages in enumerate(LAYERS) for package 
 PAXOS = ("harness.paxos", "paxos_impl")
 SHARED_BY_PAXOS = ("paxos_impl.ipc", "paxos_impl.defaults")
 """Every backend uses these queues and timeouts."""
+OTHER_CONSENSUS_MODULES = (
+    "harness.clients.submissions",
+    "harness.clients.typist",
+    "harness.examples.own_paxos",
+    "harness.failures.explaining.disputes",
+    "harness.failures.reproducing.shrinking.noisy_plans",
+    "harness.systems.consensus_mistakes",
+    "reports.paxos.instances",
+)
+"""The parts of the plug-in for a ``Consensus`` whose names do not show it."""
 VIRTUAL = "harness.backends.virtual"
 OWN_MODULES = "the parts that are not listed"
 INNER_LAYERS = {
@@ -287,6 +297,30 @@ def test_generic_code_does_not_import_the_built_in_paxos() -> None:
     about_state_machines = ("harness.workloads.specified.machines", "harness.examples.job_queue")
     found = [edge for edge in found if edge[0] not in about_state_machines]
     assert found == [("harness.systems.paxos_server", "paxos_impl")], "only that system's client uses the public API"
+
+
+def is_consensus(module: str) -> bool:
+    return "consensus" in module.split(".") or module.startswith(OTHER_CONSENSUS_MODULES)
+
+
+def test_generic_code_does_not_import_the_code_of_consensus() -> None:
+    """Without those imports, it can name neither the class nor its notes."""
+    allowed = ("harness.documents", "harness._compat")
+    found = [edge for edge in edges() if is_consensus(edge[1]) and not is_consensus(edge[0])]
+    found = [edge for edge in found if package_of(edge[0]) not in allowed]
+    found.remove(
+        ("harness.failures.explaining.black_box", "harness.failures.explaining.disputes.account")
+    )  # see `disputed_instance`
+    assert found == [], "add a capability or an entry point to harness/plugins/contract.py"
+
+
+def test_generic_code_does_not_name_the_plugin_of_consensus() -> None:
+    question = re.compile(r"""["']consensus["']|\bCONSENSUS\b|(isinstance|issubclass)\(.*\bConsensus\b""")
+    exempt = ("harness.plugins.registry", "nemesis.plan_data", "harness.documents", "harness._compat")
+    generic = {module: path for module, path in sources().items() if not module.startswith(exempt)}
+    texts = {module: text_of(path) for module, path in generic.items() if not is_consensus(module)}
+    mentioning = (module for module, text in texts.items() if "onsensus" in text or "ONSENSUS" in text)
+    assert [module for module in mentioning if question.search(texts[module])] == []
 
 
 @pytest.mark.slow

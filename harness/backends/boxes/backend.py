@@ -56,13 +56,13 @@ from harness.backends.restored_files import RESTORATION
 from harness.clients.context import call_in_context
 from harness.clients.processes import replace_node, run_load, run_probe
 from harness.errors import HarnessFault, UserError
+from harness.plugins.registry import plugin_for
 from harness.record import assertions
 from harness.redaction.masking import PLACEHOLDER, Mask
-from harness.systems.consensus import Consensus, log_files_of
 from harness.systems.container import containers, hostnames
 from harness.systems.containers.images.signals import signal_name
 from harness.systems.find import folder_of
-from harness.systems.hooks import images_of
+from harness.systems.hooks import images_of, log_files_of
 from harness.systems.incarnation import make_cluster
 from harness.systems.placement import first_to_start, machines_of
 from harness.systems.resolve import system_of
@@ -186,7 +186,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             disks=abilities().has_disks,
             log_events=dict(self.system.log_events),
             log_files=log_files_of(self.system),
-            stamp_decimals=6 if isinstance(self.system, Consensus) else 3,  # its latency comes from the logs
+            stamp_decimals=6 if plugin_for(self.plan).checks_printed_lines else 3,
             secrets=secrets_of(self.plan),
             started_ns=self.started_ns,
             paths=tuple(path or os.getcwd() for path in sys.path),  # noqa: PTH109

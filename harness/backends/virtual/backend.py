@@ -46,10 +46,11 @@ from harness.backends.virtual.tracer_handle import Tracer, remote_simulation
 from harness.checkers.blackbox.crashes import LOOP_NOTE
 from harness.errors import UserError
 from harness.own_files import file_of
+from harness.plugins.registry import plugin_for
 from harness.record import assertions
-from harness.systems.consensus import Consensus, log_files_of
 from harness.systems.container import containers, hostnames
 from harness.systems.find import located
+from harness.systems.hooks import log_files_of
 from harness.systems.incarnation import make_cluster, source_name
 from harness.systems.placement import first_to_start, machines_of
 from harness.systems.resolve import system_of, system_used
@@ -229,7 +230,7 @@ class VirtualBackend:
             nodes=tuple((machine.name, machine.address) for machine in self.machines),
             log_events=dict(self.system.log_events),
             log_files=log_files_of(self.system),
-            lines_by_process=isinstance(self.system, Consensus),
+            lines_by_process=plugin_for(self.plan).checks_printed_lines,
             environment=dict(os.environ),
             trace=self._inspection.trace,
             trace_all=self._inspection.trace_all,

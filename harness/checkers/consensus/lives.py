@@ -15,6 +15,13 @@ ALIVE_NOTE = "alive"
 """After the final heal: each node that is up -> the ids of the processes that its program has forked."""
 
 
+def why_faults_missed(case: Case) -> str:
+    if not case.notes(FINISHED_NOTE):
+        return ""
+    alternative = "" if case.deterministic else ", or use `torture simulate`"
+    return f", and the program ended by itself (let it run for longer{alternative})"
+
+
 def killed_children(case: Case, node: str) -> list[int]:
     """Their process ids."""
     return [row.evidence[HIT][node]["pid"] for row in _ends(case, node) if node in row.evidence.get(HIT, ())]

@@ -1,16 +1,19 @@
 """The checks of a ``Consensus`` system. The first one that fails gives the headline."""
 
+from collections.abc import Sequence
+
 from msgspec.structs import replace
 
 from harness.checkers.blackbox import assertions, complete_record, crashes, log_agreement, recovery, user_checkers
+from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case, conclude
 from harness.checkers.consensus import agreement, liveness, validity, votes
 from harness.checkers.consensus.record import record_of
 from harness.checkers.coverage import all_of
 from harness.checkers.recorded import availability
 from harness.checkers.registry import entries, guarded, run_all
-from harness.record.results import CheckResult, Verdict
-from harness.systems.consensus import CATCH_UP, PROGRESS
+from harness.record.results import CHECK_PREFIX, CheckResult, Verdict, Violation
+from harness.systems.consensus import CATCH_UP, NOTE, PROGRESS
 
 LOG_INVARIANTS = "invariants"
 """The name of the check of ``agreement`` and ``never_decreases``, whose usual name is taken."""
@@ -30,6 +33,20 @@ def check_consensus(case: Case) -> list[CheckResult]:
     if invariants := guarded(LOG_INVARIANTS, log_agreement.ABOUT, log_agreement.check, case):
         results.append(replace(invariants, name=LOG_INVARIANTS))
     return [*results, *user_checkers.check_all(case, taken=[result.name for result in results])]
+
+
+def not_tried(case: Case, untried: Sequence[str], checks: Sequence[CheckResult]) -> tuple[str, ...]:
+    """The kinds outside the fault model are no gap, but a skipped check is. A campaign has its own advice for ``votes``."""
+    in_model = note(case, NOTE).get("kinds", untried)
+    skipped = (CHECK_PREFIX + check.name for check in checks if check.not_tested and check.name != votes.NAME)
+    return (*(name for name in untried if name in in_model), *skipped)
+
+
+def disputed_instance(violation: Violation) -> str:
+    """Empty for a rule of liveness."""
+    if violation.rule.startswith((CATCH_UP, PROGRESS)):
+        return ""
+    return str(violation.details.get("instance", ""))
 
 
 def _check_crashes(case: Case) -> CheckResult:

@@ -20,7 +20,6 @@ from typing import Any
 from harness.checkers.blackbox import data_elsewhere
 from harness.checkers.blackbox.facts import trusted
 from harness.checkers.case import Case
-from harness.checkers.consensus.lives import FINISHED_NOTE
 from harness.checkers.recorded.fault_results import Facts, facts_of
 from harness.checkers.recorded.missed_targets import MissedTargets, is_generated
 from harness.checkers.recording import Recording
@@ -165,9 +164,8 @@ def _why_inconclusive(case: Case, faults: tuple[FaultResult, ...]) -> str:
     if missing:
         first = missing[0]
         total = f"{len(missing)} of {len(faults)} planned faults had no effect"
-        if case.notes(FINISHED_NOTE):
-            alternative = "" if case.deterministic else ", or use `torture simulate`"
-            total += f", and the program ended by itself (let it run for longer{alternative})"
+        if explain := plugin_for(case.plan).why_faults_missed:
+            total += explain(case)
         hint = _client_links_hint(case, first) or _one_process_hint(case, missing)
         return f"{total}; fault {first.index} ({first.kind}): {_why_no_effect(first)}{hint}"
     for fault in faults:

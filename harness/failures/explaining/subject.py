@@ -19,7 +19,6 @@ from harness.plugins.registry import plugin_for
 from harness.record.observations import Moment, Watch
 from harness.record.results import Results, Violation, leading_violation, read_results
 from harness.record.rows import RecordedRun
-from harness.systems import consensus
 from harness.workloads.specified.calls import is_call
 from nemesis.plan import MILLISECOND, SECOND, Plan, load_plan
 from nemesis.reproducer import Symptom
@@ -64,10 +63,9 @@ class Subject:
 
     @property
     def disputed_instance(self) -> str:
-        """The instance in which a ``Consensus`` system has broken a rule of safety, or ""."""
-        is_consensus = plugin_for(self.plan).name == consensus.PLUGIN
-        is_safety_rule = not self.violation.rule.startswith((consensus.CATCH_UP, consensus.PROGRESS))
-        return str(self.violation.details.get("instance", "")) if is_consensus and is_safety_rule else ""
+        """The instance in which the system has broken a rule of safety, or ""."""
+        find_instance = plugin_for(self.plan).disputed_instance
+        return str(find_instance(self.violation)) if find_instance else ""
 
     @cached_property
     def proof(self) -> list[dict[str, Any]]:

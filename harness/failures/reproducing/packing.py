@@ -14,9 +14,9 @@ from msgspec.structs import replace
 from harness.failures.reproducing.odds import WELL_MEASURED, Runs, is_enough
 from harness.failures.reproducing.runner import Attempt, Tactics, discard_record
 from harness.failures.reproducing.shrinking.excerpt import is_throughout, moved, start_ns
-from harness.failures.reproducing.shrinking.noisy_plans import is_consensus
 from harness.failures.reproducing.trials import missed_faults
 from harness.findings.symptoms import CRASH, DISAGREEMENT, WRONG_DATA
+from harness.plugins.registry import plugin_for
 from harness.systems.resolve import system_of
 from nemesis.faults import Fault, Trait, kinds_with
 from nemesis.faults.verify import VERIFY
@@ -65,7 +65,7 @@ def can_pack(plan: Plan, backend: str) -> bool:
     """Only plans in virtual time are packed, and none that lists its calls or changes a node for good."""
     if backend != BACKEND or plan.storm is not None or plan.calls:
         return False
-    if is_consensus(plan):  # it has no verifications
+    if plugin_for(plan).reduce:
         return False
     system = system_of(plan)
     kinds = {fault.kind for fault in plan.faults}

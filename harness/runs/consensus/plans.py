@@ -1,12 +1,12 @@
 """Generates the plans of a ``Consensus`` system."""
 
-from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any
 
 from msgspec.structs import replace
 
 from harness.errors import UserError
 from harness.runs.consensus.fault_model import planned_fault_model
+from harness.runs.system_plan import PlanOptions
 from harness.systems.consensus import PLUGIN, Consensus
 from harness.systems.hooks import client_roles, own_members, roles_of
 from harness.systems.resolve import named_system, system_of
@@ -15,7 +15,6 @@ from nemesis.draws import choice, stream
 from nemesis.fault_model import FaultModel
 from nemesis.faults import KINDS
 from nemesis.plan import SECOND, Pace, Plan
-from nemesis.steering import Yield
 from nemesis.time_scale import TimeScale
 
 STRATEGY = "noise"
@@ -23,19 +22,6 @@ RATE = 20.0
 """Values a second in real time, and in plans that you write."""
 REAL_TIME_NS = 30 * SECOND
 CALM_NS = 5 * SECOND
-
-
-class Asked(NamedTuple):
-    """The fields of ``PlanOptions`` on which the faults and the load depend."""
-
-    virtual: bool
-    duration_ns: int | None
-    settle_ns: int | None
-    kinds: tuple[str, ...] | None
-    clients: int | None
-    rate: float | None
-    pace: Pace | None
-    yields: Mapping[str, Yield]
 
 
 def with_consensus_defaults(plan: Plan, system: Consensus, clients: int | None, rate: float | None) -> Plan:
@@ -60,7 +46,7 @@ def with_consensus_defaults(plan: Plan, system: Consensus, clients: int | None, 
     )
 
 
-def with_faults(plan: Plan, asked: Asked) -> Plan:
+def with_faults(plan: Plan, asked: PlanOptions) -> Plan:
     """``asked.kinds`` replace those of the fault model. Raises UserError if none of them can be injected."""
     kinds = asked.kinds
     if kinds == ():
@@ -75,13 +61,13 @@ def with_faults(plan: Plan, asked: Asked) -> Plan:
     return replace(plan, strategy=STRATEGY, duration_ns=max([plan.duration_ns, *ends_ns]))
 
 
-def _real_time_plan(plan: Plan, model: FaultModel, asked: Asked) -> Plan:
+def _real_time_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:
     duration_ns = asked.duration_ns or REAL_TIME_NS
     wanted = asked.kinds or sorted(kind for kind in model.kinds if KINDS[kind].device == "process")
     return replace(plan, duration_ns=duration_ns, faults=noise.one_by_one(model, wanted, plan.seed, duration_ns))
 
 
-def _search_plan(plan: Plan, model: FaultModel, asked: Asked) -> Plan:
+def _search_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:
     """All times come from the measured pace, unless the user has set them."""
     scale = TimeScale(asked.pace or Pace())
     plan = _with_patience(replace(plan, pace=asked.pace), scale)

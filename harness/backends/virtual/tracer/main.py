@@ -39,6 +39,7 @@ from harness.backends.virtual.tracer.client_starter import ClientStarter
 from harness.backends.virtual.tracer.simulation import Simulation
 from harness.errors import Disturbed
 from harness.ipc.syscalls import pidfd_open
+from harness.plugins.registry import PLUGINS
 
 PRELOADED = (
     "harness.backends.virtual.remote",
@@ -71,6 +72,9 @@ def launch_tracers(requests: socket.socket, packages: list[str], began_s: float)
     A request is three descriptors: for remote calls, for heartbeats, and for the output of ``--trace``.
     """
     set_process_name("torture-launch")
+    for plugin in PLUGINS:
+        for entry_point in plugin.client_code:
+            entry_point.load()
     for name in (*PRELOADED, *packages):
         with suppress(Exception):  # the client process will report the import error
             importlib.import_module(name)

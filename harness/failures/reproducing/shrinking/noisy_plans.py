@@ -11,8 +11,6 @@ from msgspec.structs import replace
 from harness.failures.reproducing.runner import Best, Move
 from harness.failures.reproducing.shrinking.excerpt import FailedRun
 from harness.failures.reproducing.shrinking.moves import sweep
-from harness.plugins.registry import plugin_for
-from harness.systems.consensus import PLUGIN
 from nemesis.faults import KINDS, Fault
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import SECOND, Plan
@@ -21,10 +19,6 @@ SHORT_NS = 2 * SECOND
 SEEDS = 3
 """Under so many seeds, a longer plan is tried at half its length."""
 SHORTEST_VARIATION_NS = 6 * SECOND
-
-
-def is_consensus(plan: Plan) -> bool:
-    return plugin_for(plan).name == PLUGIN
 
 
 def reduce_noisy_plan(best: Best) -> None:

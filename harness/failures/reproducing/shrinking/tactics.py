@@ -29,12 +29,12 @@ from harness.failures.reproducing.shrinking.cells import cells_alone
 from harness.failures.reproducing.shrinking.excerpt import WARM_UP_NS
 from harness.failures.reproducing.shrinking.halving import halve
 from harness.failures.reproducing.shrinking.narrowing import narrow_interleavings
-from harness.failures.reproducing.shrinking.noisy_plans import is_consensus, reduce_noisy_plan, with_time_to_fail
 from harness.failures.reproducing.shrinking.refiner import GOOD_RATE, WORKABLE_RATE, Refiner
 from harness.failures.reproducing.shrinking.remover import Remover
 from harness.failures.reproducing.shrinking.rewrites import FEW_FAULTS
 from harness.failures.reproducing.shrinking.scripting.reducer import CallReducer
 from harness.failures.reproducing.shrinking.state import ShrinkState
+from harness.plugins.registry import plugin_for
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan, Workload
 from nemesis.variations import variation
@@ -66,11 +66,12 @@ class BlackBoxTactics:
 
     def variation(self, plan: Plan, number: int) -> Plan:
         varied = variation(plan, number, MILD)
-        return with_time_to_fail(varied) if is_consensus(plan) else varied
+        adjust = plugin_for(plan).adjust_variation
+        return adjust(varied) if adjust else varied
 
     def reduce(self, best: Best) -> None:
-        if is_consensus(best.plan):
-            reduce_noisy_plan(best)
+        if own_steps := plugin_for(best.plan).reduce:
+            own_steps(best)
             return
         state = ShrinkState(best, deterministic=self.deterministic)
         calls = CallReducer(state)
