@@ -241,6 +241,9 @@ class BlackBoxBackend(Backend, Protocol):
     def processes(self, name: str) -> list[int]:
         """The process ids of a node's program; empty if they cannot be inspected."""
 
+    def redirected_output(self, name: str) -> list[str]:
+        """The names of a node's processes whose standard output is a pipe or a file, where programs buffer it."""
+
     def listening(self, name: str) -> list[tuple[str, int]]:
         """The addresses and ports on which a node accepts TCP connections."""
 

@@ -3,7 +3,9 @@
 import glob
 import os
 import socket
+import stat
 import struct
+from contextlib import suppress
 from pathlib import Path
 
 TCP_LISTEN = "0A"
@@ -58,6 +60,17 @@ def written_elsewhere(pids: list[int], folder: Path) -> list[str]:
             if is_file and flags & (os.O_WRONLY | os.O_RDWR) and not any(map(target.is_relative_to, ignored)):
                 paths.add(str(target))
     return sorted(paths)
+
+
+def with_redirected_output(pids: list[int]) -> list[str]:
+    """Return the names of the processes whose standard output is a pipe or a regular file."""
+    names = set()
+    for pid in pids:
+        with suppress(OSError):  # it has exited, or closed its output
+            mode = Path(f"/proc/{pid}/fd/1").stat().st_mode
+            if stat.S_ISFIFO(mode) or stat.S_ISREG(mode):
+                names.add(Path(f"/proc/{pid}/comm").read_text(errors="replace").strip())
+    return sorted(names)
 
 
 def _open_flags(pid: int, fd: str) -> int:

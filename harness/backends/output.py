@@ -14,11 +14,14 @@ import select
 import time
 import tty
 from collections.abc import Callable, Hashable, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 
+from harness.backends.wide_lines import WideLines, may_be_wide
 from harness.record.line_authors import UNKNOWN, note_author
-from harness.record.log_lines import ABRIDGED, COLOUR, LOAD_BEGINS, LONGEST_LINE, LONGEST_WHOLE_LINE, STAMP
+from harness.record.log_lines import ABRIDGED, COLOUR, LOAD_BEGINS, LONGEST_LINE, LONGEST_WHOLE_LINE, NO_NEWLINE, STAMP
 from harness.record.log_lines import LEFT_OUT as LEFT_OUT_TEXT
+from harness.record.unmasked_logs import start_copy
 from harness.redaction.masking import Mask
 
 FIRST_BYTES = 8 << 20
@@ -26,6 +29,8 @@ FIRST_BYTES = 8 << 20
 LAST_BYTES = 8 << 20
 """How much of the end of a log is kept, at most."""
 CHUNK_BYTES = 1 << 20
+LATE_NEWLINE_NS = 10_000_000
+"""If a line's newline comes this much later than its text, the line has the time of its text."""
 LEFT_OUT = f"{LEFT_OUT_TEXT}\n".encode()
 _COLOUR = re.compile(COLOUR.pattern.encode())
 
@@ -47,6 +52,83 @@ def open_streams(terminal: bool) -> tuple[list[int], list[int]]:
     return [output, errors], [silent, output_end, error_end]
 
 
+class _StampedFile:
+    """A file of lines with timestamps. If it grows too large, it loses its middle."""
+
+    def __init__(self, path: Path, decimals: int) -> None:
+        self.path = path
+        self.decimals = decimals
+        self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
+        self._size = os.fstat(self._file).st_size
+        self._lines = self._count_lines()
+        self._last_pid = UNKNOWN
+
+    def shift(self, shift_s: float) -> None:
+        """Subtract this from every timestamp."""
+        text = STAMP.sub(lambda stamp: self._stamp(float(stamp[1]) - shift_s), self.path.read_bytes().decode("latin-1"))
+        os.ftruncate(self._file, 0)
+        self._size = os.write(self._file, text.encode("latin-1"))
+
+    def append(self, lines: bytes, seconds: float, pid: int) -> None:
+        stamp = self._stamp(seconds).encode()
+        # Each newline begins another line, unless it is the last byte.
+        stamped = stamp + lines[:-1].replace(b"\n", b"\n" + stamp) + lines[-1:]
+        truncates = self._size > FIRST_BYTES + LAST_BYTES
+        if truncates:
+            os.ftruncate(self._file, FIRST_BYTES)
+            self._size = FIRST_BYTES
+            self._lines = self._count_lines()
+            stamped = b"\n" + LEFT_OUT + stamped
+        if pid != self._last_pid or (truncates and pid != UNKNOWN):
+            note_author(self.path, self._lines, pid)
+            self._last_pid = pid
+        self._lines += lines.count(b"\n")
+        self._size += os.write(self._file, stamped)
+
+    def close(self) -> None:
+        os.close(self._file)
+
+    def _stamp(self, seconds: float) -> str:
+        width = len("99999.") + self.decimals
+        return f"{seconds:z{width}.{self.decimals}f} "
+
+    def _count_lines(self) -> int:
+        return len(STAMP.findall(self.path.read_bytes().decode("latin-1"))) if self._size else 0
+
+
+@dataclass
+class _Stream:
+    """Standard output, standard error or a log file."""
+
+    unfinished: bytearray = field(default_factory=bytearray)
+    """Its last line, if that has not ended."""
+    written_ns: int = 0
+    """When that line last grew."""
+    pid: int = UNKNOWN
+    wide: WideLines | None = None
+    """Set once the stream has bytes that could be UTF-16."""
+
+    def add(self, data: bytes) -> bytes:
+        """Returns the lines that are now complete."""
+        has_newline = b"\n" in data or b"\n" in self.unfinished[-3:]  # in UTF-16, a newline may come in parts
+        self.unfinished += data
+        if not has_newline:
+            return b""
+        buffered = bytes(self.unfinished)
+        if self.wide is None and may_be_wide(buffered):
+            self.wide = WideLines()
+        if self.wide:
+            lines, rest = self.wide.split(buffered)
+        else:
+            end = buffered.rfind(b"\n") + 1
+            lines, rest = buffered[:end], buffered[end:]
+        self.unfinished[:] = rest
+        return lines
+
+    def unfinished_text(self) -> bytes:
+        return (self.wide or WideLines()).converted(bytes(self.unfinished))
+
+
 class OutputLog:
     """The log of one process. ``log_events``: name -> regular expression.
 
@@ -59,18 +141,14 @@ class OutputLog:
         self._events = {name: re.compile(pattern.encode(), re.MULTILINE) for name, pattern in log_events.items()}
         self._started_ns = started_ns
         self._now_ns = now_ns
-        self._decimals = decimals
-        self._path = path
         self.on_lines: Callable[[bytes], None] = lambda _: None
-        """Called with all complete lines, without colour codes."""
+        """Called with all complete lines, masked and without colour codes."""
         self.mask = Mask({})
-        """Applied before anything else sees a line, so that no secret gets into a site, and from there into a plan."""
-        self._unfinished: dict[Hashable, bytearray] = {}
-        """The last line of each stream, if it has not ended."""
-        self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
-        self._size = os.fstat(self._file).st_size
-        self._lines = self._count_lines()
-        self._last_pid = UNKNOWN
+        """Applied to the stored log and for ``on_lines``, so that no secret gets into a site, and from there into a plan."""
+        self._streams: dict[Hashable, _Stream] = {}
+        self._stored = _StampedFile(path, decimals)
+        self._unmasked: _StampedFile | None = None
+        """The copy for the checks, once masking has changed a line."""
 
     @property
     def started_ns(self) -> int:
@@ -79,87 +157,92 @@ class OutputLog:
     @started_ns.setter
     def started_ns(self, value: int) -> None:
         """Move time 0, and rewrite the timestamps of the existing lines."""
-        shift_s = (value - self._started_ns) / 1e9
+        for file in self._files():
+            file.shift((value - self._started_ns) / 1e9)
         self._started_ns = value
-        text = STAMP.sub(
-            lambda stamp: self._stamp(float(stamp[1]) - shift_s), self._path.read_bytes().decode("latin-1")
-        )
-        os.ftruncate(self._file, 0)
-        self._size = os.write(self._file, text.encode("latin-1"))
-        self._append(LOAD_BEGINS.encode() + b"\n", at_ns=value)
+        self._append(LOAD_BEGINS.encode() + b"\n", value)
 
     def take(self, data: bytes, stream: Hashable = 0, pid: int = UNKNOWN) -> list[str]:
         """Append output of the program. Returns the events that its complete lines match, in order.
 
         The parts of a line are joined only if they have the same ``stream``.
         """
-        whole, newline, rest = data.rpartition(b"\n")
-        if newline:
-            whole = bytes(self._unfinished.pop(stream, b"")) + whole
-        if rest:
-            unfinished = self._unfinished.setdefault(stream, bytearray())
-            unfinished += rest
-            if len(unfinished) > LONGEST_WHOLE_LINE:
-                unfinished[:] = self._abridged(bytes(unfinished))
-        return self._take_lines(whole, pid) if newline else []
+        now_ns = self._now_ns()
+        source = self._streams.get(stream) or _Stream()
+        text_ns = source.written_ns
+        may_end_late = source.unfinished and now_ns - text_ns > LATE_NEWLINE_NS and b"\n" in data[:4]
+        old_text = source.unfinished_text().strip() if may_end_late else b""
+        lines = source.add(data)
+        if data:
+            source.written_ns, source.pid = now_ns, pid
+        if len(source.unfinished) > LONGEST_WHOLE_LINE:
+            source.unfinished[:] = self._abridged(source.unfinished_text())
+            source.wide = None
+        if source.unfinished or source.wide:
+            self._streams[stream] = source
+        else:
+            self._streams.pop(stream, None)
+        if old_text:
+            first, newline, others = lines.partition(b"\n")
+            if first.strip() == old_text:
+                return self._take_lines(first + newline, text_ns, pid) + self._take_lines(others, now_ns, pid)
+        return self._take_lines(lines, now_ns, pid)
 
     def _abridged(self, line: bytes) -> bytes:
-        if len(line) <= LONGEST_WHOLE_LINE:
-            return line
         masked = self.mask.whole_secrets(line)  # a cut may go through a secret
         end_bytes = max(LONGEST_LINE, self.mask.longest_bytes)
         return masked[:LONGEST_LINE] + ABRIDGED.encode() + masked[-end_bytes:]
 
-    def _take_lines(self, without_last_newline: bytes, pid: int) -> list[str]:
-        if len(without_last_newline) > LONGEST_WHOLE_LINE:
-            without_last_newline = b"\n".join(map(self._abridged, without_last_newline.split(b"\n")))
-        lines = self.mask.data(without_last_newline) + b"\n"
-        self._append(lines, pid=pid)
-        lines = _COLOUR.sub(b"", lines) if b"\x1b" in lines else lines
-        self.on_lines(lines)
-        return self._matching_events(lines)
+    def _take_lines(self, lines: bytes, at_ns: int, pid: int) -> list[str]:
+        if not lines:
+            return []
+        if len(lines) > LONGEST_WHOLE_LINE:
+            parts = lines.split(b"\n")
+            lines = b"\n".join(self._abridged(line) if len(line) > LONGEST_WHOLE_LINE else line for line in parts)
+        masked = self.mask.data(lines[:-1]) + b"\n"
+        self._append(lines, at_ns, pid, masked)
+        self.on_lines(_without_colours(masked))
+        return self._matching_events(_without_colours(lines))
 
     def end(self) -> None:
-        """Append the unfinished lines as one line without a newline, which marks it as cut off."""
-        if self._unfinished:
-            self._append(self.mask.data(b" ".join(self._unfinished.values())))
-            self._unfinished.clear()
+        """Append the unfinished lines. The last has no newline, which marks it as cut off; the others say so."""
+        streams = [stream for stream in self._streams.values() if stream.unfinished]
+        self._streams.clear()
+        for stream in streams:
+            now_ns = self._now_ns()
+            line = stream.unfinished_text()
+            ending = b"" if stream is streams[-1] else f"{NO_NEWLINE}\n".encode()
+            at_ns = stream.written_ns if now_ns - stream.written_ns > LATE_NEWLINE_NS else now_ns
+            self._append(line + ending, at_ns, stream.pid, self.mask.data(line) + ending)
 
     def note(self, line: str) -> None:
-        self._append(line.encode() + b"\n")
+        self._append(line.encode() + b"\n", self._now_ns())
 
     def close(self) -> None:
-        os.close(self._file)
+        for file in self._files():
+            file.close()
 
-    def _stamp(self, seconds: float) -> str:
-        width = len("99999.") + self._decimals
-        return f"{seconds:z{width}.{self._decimals}f} "
+    def _files(self) -> list[_StampedFile]:
+        return [self._stored, self._unmasked] if self._unmasked else [self._stored]
 
-    def _append(self, lines: bytes, at_ns: int | None = None, pid: int = UNKNOWN) -> None:
-        if at_ns is None:
-            at_ns = self._now_ns()
-        stamp = self._stamp(max(0, at_ns - self._started_ns) / 1e9).encode()
-        # Each newline begins another line, unless it is the last byte.
-        stamped = stamp + lines[:-1].replace(b"\n", b"\n" + stamp) + lines[-1:]
-        truncates = self._size > FIRST_BYTES + LAST_BYTES
-        if truncates:
-            os.ftruncate(self._file, FIRST_BYTES)
-            self._size = FIRST_BYTES
-            self._lines = self._count_lines()
-            stamped = b"\n" + LEFT_OUT + stamped
-        if pid != self._last_pid or (truncates and pid != UNKNOWN):
-            note_author(self._path, self._lines, pid)
-            self._last_pid = pid
-        self._lines += lines.count(b"\n")
-        self._size += os.write(self._file, stamped)
-
-    def _count_lines(self) -> int:
-        return len(STAMP.findall(self._path.read_bytes().decode("latin-1"))) if self._size else 0
+    def _append(self, lines: bytes, at_ns: int, pid: int = UNKNOWN, masked: bytes | None = None) -> None:
+        if masked is None:
+            masked = lines
+        if masked != lines and self._unmasked is None and (copy := start_copy(self._stored.path)):
+            self._unmasked = _StampedFile(copy, self._stored.decimals)
+        seconds = max(0, at_ns - self._started_ns) / 1e9
+        if self._unmasked:
+            self._unmasked.append(lines, seconds, pid)
+        self._stored.append(masked, seconds, pid)
 
     def _matching_events(self, lines: bytes) -> list[str]:
         if not any(pattern.search(lines) for pattern in self._events.values()):
             return []
         return [name for line in lines.splitlines() for name, pattern in self._events.items() if pattern.search(line)]
+
+
+def _without_colours(lines: bytes) -> bytes:
+    return _COLOUR.sub(b"", lines) if b"\x1b" in lines else lines
 
 
 class NodeOutput(OutputLog):

@@ -20,6 +20,7 @@ from harness.backends.link_proxy import ProxyConnection
 from harness.backends.mapped_files import files_in_use
 from harness.backends.observers.processes import process_check
 from harness.backends.observers.watch import Check, Counted, Watch
+from harness.backends.open_files import with_redirected_output
 from harness.errors import HarnessFault
 from nemesis.faults import KINDS, Parameter, steps_as
 from nemesis.faults.disks import AFFECTED_CALLS, DiskCondition
@@ -304,6 +305,9 @@ class RealTimeBackend(Generic[AnyMember]):
     def processes(self, name: str) -> list[int]:
         victim = self._named(name).victim
         return [] if victim is None else [process.pid for process in victim.members()]
+
+    def redirected_output(self, name: str) -> list[str]:
+        return with_redirected_output(self.processes(name))
 
     def _named(self, name: str) -> AnyMember:
         return next(node for node in self._nodes if node.name == name)

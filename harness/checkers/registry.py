@@ -33,6 +33,7 @@ from harness.checkers.recorded import availability
 from harness.plugins.registry import plugin_for
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun
+from harness.record.unmasked_checks import with_unmasked_checks
 from nemesis.plan import Plan
 
 Check = Callable[[Case], CheckResult]
@@ -75,7 +76,7 @@ def judge(run: RecordedRun, plan: Plan) -> tuple[CheckResult, ...]:
 
 
 def check_case(case: Case) -> tuple[CheckResult, ...]:
-    return tuple(plugin_for(case.plan).check(case))
+    return with_unmasked_checks(case.run.directory, tuple(plugin_for(case.plan).check(case)))
 
 
 def check_black_box(case: Case) -> tuple[CheckResult, ...]:

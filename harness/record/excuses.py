@@ -213,10 +213,9 @@ RULES = {
         "the specification or another invariant has checked the results",
         is_warning=True,
     ),
-    "unchecked/log-lines": Rule(
-        "the middle of a log of over 16 MB, which no pattern has read",
-        "each pattern has checked lines that were kept",
-        is_warning=True,
+    "unchecked/cut-line": Rule(
+        "a step in a last line without a newline",
+        "its program has not exited with code 0, and the line may be the beginning of one that breaks no rule",
     ),
     "unknown/operation": Rule(
         "an operation that may or may not have taken effect",
@@ -248,6 +247,11 @@ RETIRED = {
     "outage/damaged-key": Rule(
         "an old key that takes no more changes",
         "some node still has a disk that a fault has damaged",
+        is_warning=True,
+    ),
+    "unchecked/log-lines": Rule(
+        "the middle of a log of over 16 MB, which no pattern has read",
+        "each pattern has checked lines that were kept",
         is_warning=True,
     ),
 }

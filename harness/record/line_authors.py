@@ -5,6 +5,7 @@ from that line on, counted from 0. If the log was truncated, a later row may go 
 """
 
 import re
+import shutil
 from pathlib import Path
 
 UNKNOWN = 0
@@ -20,6 +21,12 @@ def note_author(log: Path, position: int, pid: int) -> None:
     path.parent.mkdir(exist_ok=True)
     with path.open("ab", buffering=0) as file:
         file.write(b"%d %d\n" % (position, pid))
+
+
+def copy_authors(log: Path, copy: Path) -> None:
+    if _file_for(log).is_file():
+        _file_for(copy).parent.mkdir(exist_ok=True)
+        shutil.copyfile(_file_for(log), _file_for(copy))
 
 
 def read_authors(log: Path, lines: int) -> list[int]:

@@ -8,6 +8,16 @@ _NAMED_GROUP = re.compile(r"\(\?P<\w+>(?:[^()]|\([^()]*\))*\)")
 _SYNTAX_WITH_LETTERS = re.compile(r"\(\?(?:P[<=]\w+|[a-zA-Z-]+)")
 _LETTER = re.compile(r"[^\W\d_]")
 _WORD_CHARACTER = re.compile(r"\w")
+_NO_QUANTIFIER = r"(?![*+?{])"
+_PLACE_FOR_PADDING = re.compile(
+    rf"""(?P<separator> (?:\\s|\\?[ ])++ {_NO_QUANTIFIER})
+    | (?P<end> \\n | \$)
+    | {_ESCAPE_OR_CLASS.pattern}
+    | (?P<group> (?<=[^^]) \(\?P< | (?<=\^) \(\?P< (?=\w+>(?:\\d|\[0-9)))
+    | (?P<after_group> (?<=\)) [:=,;])""",
+    re.VERBOSE,
+)
+"""Places in a pattern's source. An indented word is no padding, because ``^`` may be meant to skip it."""
 
 
 def matches_from(first: re.Match[str]) -> list[re.Match[str]]:
@@ -20,7 +30,7 @@ def matches_from(first: re.Match[str]) -> list[re.Match[str]]:
     if not later:
         return [first]
     matches = [first, *later]
-    return matches if has_keyword(first.re.pattern) or is_list(matches) else [first]
+    return matches if has_keyword(first.re.pattern) or _is_list(matches) else [first]
 
 
 @lru_cache(maxsize=64)
@@ -32,8 +42,47 @@ def has_keyword(pattern: str) -> bool:
     return bool(_LETTER.search(literal))
 
 
-def is_list(matches: list[re.Match[str]]) -> bool:
+def _is_list(matches: list[re.Match[str]]) -> bool:
     """Whether only spaces and punctuation are between these matches of one line, and after the last."""
     line = matches[0].string
     gap_ends = [*(match.start() for match in matches[1:]), len(line)]
     return not any(_WORD_CHARACTER.search(line, match.end(), end) for match, end in zip(matches, gap_ends, strict=True))
+
+
+def count_matches(pattern: re.Pattern[str], line: str) -> int:
+    first = pattern.search(line)
+    return len(matches_from(first)) if first else 0
+
+
+@lru_cache(maxsize=64)
+def allowing_padding(pattern: re.Pattern[str]) -> re.Pattern[str]:
+    """A variant of the pattern that allows more spaces around its fields, as ``%3d`` prints them."""
+
+    def widened(place: re.Match[str]) -> str:
+        if place["separator"]:
+            return r"[ \t]++"
+        return r"[ \t]*+" + place[0] if place.lastgroup else place[0]
+
+    if pattern.flags & re.VERBOSE:
+        return pattern
+    try:
+        return re.compile(_PLACE_FOR_PADDING.sub(widened, pattern.pattern), pattern.flags)
+    except re.error:  # a look-behind must have a fixed width
+        return pattern
+
+
+def swallows_another(match: re.Match[str]) -> bool:
+    """Whether a greedy part of the pattern has covered another match: in its last group, or before its first."""
+    pattern, line = match.re, match.string
+    starts = _group_starts(match)
+    if not starts or not has_keyword(pattern.pattern):
+        return False
+    in_last_group = pattern.search(line, max(starts), match.end())
+    if in_last_group and min(_group_starts(in_last_group), default=0) > max(starts):
+        return True
+    before_first_group = pattern.search(line, match.start(), min(starts))
+    return bool(before_first_group and _group_starts(before_first_group))
+
+
+def _group_starts(match: re.Match[str]) -> list[int]:
+    return [match.start(name) for name, text in match.groupdict().items() if text]

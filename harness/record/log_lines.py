@@ -2,7 +2,8 @@
 
 Each line starts with the time in seconds on the run's clock, which is 0 when the load begins:
 ``   12.345 became leader``. Lines printed during start-up have negative times and are followed by ``LOAD_BEGINS``. If a
-process dies in the middle of a line, the file ends without a newline.
+process ends in the middle of a line, the file ends without a newline. If several of its streams do, ``NO_NEWLINE`` ends
+the others.
 """
 
 import os
@@ -16,7 +17,9 @@ from typing import NamedTuple
 import msgspec
 
 from harness.record.line_authors import UNKNOWN, read_authors
-from harness.record.line_matches import matches_from
+from harness.record.line_matches import allowing_padding, count_matches, matches_from
+from harness.record.printed_text import CONTROL_SEQUENCE, decoded, searchable, shown, without_unfinished_end
+from harness.record.unmasked_logs import unmasked
 
 LOAD_BEGINS = "-- here the load begins --"
 LEFT_OUT = "... lines left out here: the program printed more than can be kept ..."
@@ -26,6 +29,9 @@ LONGEST_WHOLE_LINE = 5 << 20
 LONGEST_LINE = 1 << 16
 """How much is kept of each end of a longer line. ``ABRIDGED`` replaces its middle."""
 ABRIDGED = " ... text left out here: the line is longer than can be kept ... "
+NO_NEWLINE = " ... the line ends here without a newline ..."
+_INVISIBLE = "\r\0\ufeff"
+"""At the ends of a line, these are no part of its text."""
 _LINE = re.compile(STAMP.pattern + r"(.*\n?)", re.MULTILINE)
 _FILE_NAME = re.compile(r"(?P<source>.+)\.(?P<incarnation>\d+)\.log")
 COLOUR = re.compile(r"\x1b\[[0-9;]*m")
@@ -39,7 +45,7 @@ class LogLine(msgspec.Struct, frozen=True, gc=False):
     node: str
     """The node that printed it."""
     text: str
-    """The line, without its timestamp."""
+    r"""The line, without its timestamp and colours. A byte that is not UTF-8 appears as ``\x{fc}``."""
     incarnation: int = 1
     """Counts the starts of the process that printed the line."""
     process: str = ""
@@ -54,7 +60,7 @@ class LogLine(msgspec.Struct, frozen=True, gc=False):
 
 
 _Row = tuple[str, str, int]
-"""(stamp, text with its newline, pid). A line that was cut off has no newline."""
+"""(stamp, decoded text with its newline, pid). A line that was cut off has no newline."""
 
 
 class LogFile:
@@ -67,14 +73,18 @@ class LogFile:
         self._path = path
         self._offset_ns = offset_ns
         self._hits: dict[re.Pattern[str], list[tuple[LogLine, re.Match[str]]]] = {}
-        text = path.read_bytes().decode("utf-8", "replace").replace("\r\n", "\n")
-        self.text = COLOUR.sub("", text) if "\x1b" in text else text
+        self._near_misses: dict[re.Pattern[str], LogLine | None] = {}
+        text = decoded(path.read_bytes()).replace("\r\n", "\n")
+        self._decoded = CONTROL_SEQUENCE.sub("", text) if "\x1b" in text else text
+        self.text = shown(self._decoded)
 
     @cached_property
     def _rows(self) -> list[_Row]:
         stamped: list[tuple[str, str]] = []
-        for part in self.text.split(f"\n{LEFT_OUT}\n"):
+        for part in self._decoded.split(f"\n{LEFT_OUT}\n"):
             stamped += _LINE.findall(part)
+        if any(mark in self._decoded for mark in (*_INVISIBLE, NO_NEWLINE)):
+            stamped = [(stamp, _trimmed(text)) for stamp, text in stamped]
         pids = read_authors(self._path, len(stamped))
         rows = [(stamp, text, pid) for (stamp, text), pid in zip(stamped, pids, strict=True)]
         marker = f"{LOAD_BEGINS}\n"
@@ -86,7 +96,7 @@ class LogFile:
 
     def _line(self, stamp: str, text: str, pid: int) -> LogLine:
         time_ns = round(float(stamp) * 1e9) + self._offset_ns
-        return LogLine(time_ns, self.node, text.removesuffix("\n"), self.incarnation, self.process, pid)
+        return LogLine(time_ns, self.node, shown(text.removesuffix("\n")), self.incarnation, self.process, pid)
 
     @cached_property
     def lines(self) -> list[LogLine]:
@@ -111,10 +121,41 @@ class LogFile:
         return iter(self._hits[pattern])
 
     def _search(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
+        has_stray_bytes = self.text is not self._decoded
         for stamp, text, pid in self._rows:
-            match = pattern.search(text)
+            match = pattern.search(searchable(text) if has_stray_bytes else text)
             if match and text[-1:] == "\n" and ABRIDGED not in text:
                 yield self._line(stamp, text, pid), match
+
+    @cached_property
+    def _cut_rows(self) -> list[_Row]:
+        return [(stamp, text, pid) for stamp, text, pid in self._rows if text[-1:] != "\n" and ABRIDGED not in text]
+
+    def search_cut(self, pattern: re.Pattern[str]) -> Iterator[tuple[LogLine, re.Match[str]]]:
+        """Like ``search``, for the lines without a newline. They are searched as if they had one."""
+        for stamp, text, pid in self._cut_rows:
+            if match := pattern.search(searchable(without_unfinished_end(text) + "\n")):
+                yield self._line(stamp, text, pid), match
+
+    def near_miss(self, pattern: re.Pattern[str]) -> LogLine | None:
+        """The first line in which spaces or NUL bytes keep the pattern from a match."""
+        if pattern not in self._near_misses:
+            self._near_misses[pattern] = next(self._find_near_misses(pattern), None)
+        return self._near_misses[pattern]
+
+    def _find_near_misses(self, pattern: re.Pattern[str]) -> Iterator[LogLine]:
+        tolerant = allowing_padding(pattern)
+        for stamp, text, pid in self._rows:
+            line = searchable(text)
+            would_match = count_matches(tolerant, line.replace("\0", "")) if text[-1:] == "\n" else 0
+            if would_match and would_match > count_matches(pattern, line):
+                yield self._line(stamp, text, pid)
+
+
+def _trimmed(text: str) -> str:
+    is_whole = text.endswith("\n") and not text.endswith(f"{NO_NEWLINE}\n")
+    line = text.removesuffix("\n").removesuffix(NO_NEWLINE).strip(_INVISIBLE)
+    return f"{line}\n" if is_whole else line
 
 
 def _ending_by_zero(start_up: list[_Row]) -> list[_Row]:
@@ -143,7 +184,7 @@ class Logs:
 
     def __init__(self, directory: Path, offset_ns: int = 0, earlier: "Logs | None" = None) -> None:
         named = ((path, _FILE_NAME.fullmatch(path.name)) for path in (directory / "logs").glob("*.log"))
-        files = sorted((name["source"], int(name["incarnation"]), path) for path, name in named if name)
+        files = sorted((name["source"], int(name["incarnation"]), unmasked(path)) for path, name in named if name)
         known = earlier._by_version if earlier else {}
         self._by_version: dict[_Version, LogFile] = {}
         for source, incarnation, path in files:
@@ -166,6 +207,11 @@ class Logs:
         """Like ``search``, but a line appears once for each of its matches."""
         return [(line, match) for line, first in self.search(pattern) for match in matches_from(first)]
 
+    def search_cut(self, pattern: re.Pattern[str]) -> list[tuple[LogLine, re.Match[str]]]:
+        """Like ``search_all``, for the lines without a newline, which may have been cut short."""
+        hits = (hit for file in self.files for hit in file.search_cut(pattern))
+        return [(line, match) for line, first in hits for match in matches_from(first)]
+
     def unreadable(self, pattern: str | re.Pattern[str]) -> int:
         """In how many places ``search`` may have missed a match: overlong lines, and the middles of truncated logs."""
         return self.overlong_lines(pattern) + sum(file.is_truncated for file in self.files)
@@ -181,6 +227,6 @@ def last_lines(path: Path, count: int) -> list[str]:
     with path.open("rb") as file:
         size = file.seek(0, os.SEEK_END)
         file.seek(max(0, size - count * 1024))  # allow a kilobyte for each line
-        text = file.read().decode("utf-8", "replace")
+        text = shown(decoded(file.read())).replace(NO_NEWLINE, "")
     lines = [STAMP.sub("", line, count=1) for line in text.splitlines()]
     return [line for line in lines if line != LOAD_BEGINS][-count:]

@@ -1,4 +1,4 @@
-"""Removes secrets from a finished run's directory, before it is checked and reported.
+"""Removes secrets from a finished run's directory, before it is reported.
 
 The nodes' output is already masked while it is captured, as far as its secrets are known by then. This pass covers the
 others, what clients and hooks wrote, and the text files and secret files on the nodes' disks. Other binary files there
@@ -19,6 +19,7 @@ from harness.record.file_operations import FILE, read_file_operations, write_fil
 from harness.record.observations import DISK_AT_START
 from harness.record.rows import FaultEvent, Operation, Row, RowWriter, read_rows
 from harness.record.search_files import SITES
+from harness.record.unmasked_logs import has_unmasked_logs
 from harness.redaction.credentials import PRIVATE_KEY, private_keys_in
 from harness.redaction.masking import Mask
 from harness.redaction.secret_files import has_secret_name, likely_secret_files, secrets_in_files
@@ -27,6 +28,7 @@ from nemesis.file_names import NUMBER
 TEXT_BYTES_MAX = 64 << 20
 SNIFF_BYTES = 8192
 WIRE = Path("trace", "wire.jsonl")
+_TEXT_FOLDERS = ("logs", assertions.FOLDER)
 _DISKS = (Path("data"), DISK_AT_START)
 
 
@@ -40,11 +42,26 @@ def secrets_in_record(directory: Path) -> dict[str, str]:
     return secrets
 
 
+def may_change_checks(directory: Path, mask: Mask) -> bool:
+    """Whether masking has changed something that the checks read, or ``scrub_run`` may."""
+    if has_unmasked_logs(directory):
+        return True
+    if not mask:
+        return False
+    texts = (file.read_bytes() for folder in _TEXT_FOLDERS for file in _regular_files(directory / folder))
+    encoded = [
+        *_regular_files(directory / "history"),
+        *_regular_files(directory / "faults"),
+        *directory.glob(str(WIRE)),
+    ]
+    return any(mask.data(text) != text for text in texts) or any(mask.may_occur_in(one.read_bytes()) for one in encoded)
+
+
 def scrub_run(directory: Path, mask: Mask) -> None:
     """Call this when no process of the run is left. Raises OSError."""
     if not mask:
         return
-    for folder in ("logs", assertions.FOLDER):
+    for folder in _TEXT_FOLDERS:
         for file in _regular_files(directory / folder):
             _scrub_file(file, mask)
     for disks in _DISKS:

@@ -38,6 +38,10 @@ _DISTINCT_BYTES_MIN = 5
 _PLACEHOLDERS = re.compile(PLACEHOLDER.pattern.encode())
 _WORD_GOES_ON = re.compile(rb"[\w-]")
 _UNLIKE_TEXT = re.compile(rb"[a-z][A-Z]|[A-Z]{2}[a-z]|[A-Za-z]\d|\d[A-Za-z]|[^\s -~]")
+_QUOTED_PART_MIN = 4
+"""A shorter quotation is a part of some secret by chance."""
+_QUOTATION = re.compile(r"(?<=`)[^`]+(?=`)")
+_BESIDE_ELLIPSIS = re.compile(r"[^\s`…]{1,100}(?=…)|(?<=…)[^\s`…]{1,100}")
 _LAST_WORD = re.compile(r"""(?<=[\s"',])[^\s"',]{1,100}\Z""")
 
 
@@ -174,6 +178,39 @@ class Mask:
 
     def text(self, text: str) -> str:
         return self.data(text.encode(errors="surrogatepass")).decode(errors="surrogatepass")
+
+    def message(self, text: str) -> str:
+        """Like ``text``, for a message that quotes unmasked lines. It may have cut a secret, or quote a part of one."""
+        masked = self.text(text)
+        masked = _QUOTATION.sub(lambda quote: self._unless_part(quote[0]), masked)
+        return _BESIDE_ELLIPSIS.sub(lambda word: self._without_cut_secret(word[0]), masked)
+
+    def quotation(self, text: str) -> str:
+        return self._unless_part(self.message(text))
+
+    def _literals(self) -> Iterator[tuple[bytes, bytes]]:
+        """Each secret as it is, with its placeholder. Of a URL or a command, only the secret parts count."""
+        for value in sorted(self._values):
+            for spelling in spellings_of(value):
+                if spelling.is_literal and spelling.is_all_secret and spelling.data in self._placeholders:
+                    yield spelling.data, self._placeholders[spelling.data]
+
+    def _unless_part(self, text: str) -> str:
+        part = text.encode(errors="surrogatepass")
+        if len(part) < _QUOTED_PART_MIN:
+            return text
+        placeholders = (placeholder for spelling, placeholder in self._literals() if part in spelling)
+        return os.fsdecode(next(placeholders, b"")) or text
+
+    def _without_cut_secret(self, word: str) -> str:
+        """Mask the word if it ends as a secret begins, or begins as one ends."""
+        data = word.encode(errors="surrogatepass")
+        sizes = range(_QUOTED_PART_MIN, min(len(data), LONG_FRAGMENT_BYTES + FRAGMENT_BYTES) + 1)
+        starts, ends = tuple(data[:size] for size in sizes), tuple(data[-size:] for size in sizes)
+        for spelling, placeholder in self._literals():
+            if spelling.startswith(ends) or spelling.endswith(starts):
+                return os.fsdecode(placeholder)
+        return word
 
     def file_name(self, name: str) -> str:
         """Like ``text``, but it leaves fragments and plain words: the password ``postgres`` does not hide that program."""

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 from urllib.parse import unquote
 
-from harness.redaction.credentials import can_be_secret
+from harness.redaction.credentials import can_be_secret, is_secret_name
 
 DISTINCTIVE_CHARACTERS = 8
 """A shorter value, such as ``error`` or ``utf8mb4``, occurs by chance. It is masked only beside its name or its ``@``."""
@@ -42,7 +42,7 @@ def url_secrets(value: str) -> UrlSecrets:
                 in_place.append(f"{credentials}@")
             for query in filter(None, queries):
                 fields = [*query.split("&"), *re.split("[&;#?]", query)]
-                in_place += [rest.removeprefix(place), *(field for field in fields if field.partition("=")[2])]
+                in_place += [rest.removeprefix(place), *filter(_may_be_secret, fields)]
                 own += [field.partition("=")[2].strip("=") or field for field in fields]
             pieces = [
                 piece for one in own for piece in (one, *re.split(r"[^\w%.~-]", one), *_WORD.findall(unquote(one)))
@@ -50,6 +50,12 @@ def url_secrets(value: str) -> UrlSecrets:
             values += [piece for piece in pieces if piece not in scheme + place]
     alone = [one for one in values if len(one) >= DISTINCTIVE_CHARACTERS and can_be_secret(one)]
     return UrlSecrets(list(dict.fromkeys(in_place)), list(dict.fromkeys(alone)))
+
+
+def _may_be_secret(field: str) -> bool:
+    """Outside its URL, ``slot=1`` is ordinary text."""
+    name, _, value = field.partition("=")
+    return bool(value) and (can_be_secret(value) or is_secret_name(name))
 
 
 def _urls(value: str) -> Iterator[tuple[str, str]]:

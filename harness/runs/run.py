@@ -33,15 +33,15 @@ from harness.errors import Disturbed, HarnessFault, UserError, writing_to
 from harness.plugins.registry import plugin_for
 from harness.record.outage_causes import HOST_STALLS
 from harness.record.rows import FaultEvent, RowWriter
-from harness.record.scrubbing import scrub_run
 from harness.record.store import environment, link_latest, new_run_directory, write_environment, write_plan
+from harness.record.unmasked_logs import keeping_unmasked_logs
 from harness.redaction.masking import Mask
 from harness.runs import early_end
 from harness.runs.disturbances import NO_SPACE, Disturbances, blames_full_disk
 from harness.runs.fault_phase import FaultPhase
 from harness.runs.opened_files import with_opened_files
 from harness.runs.progress import Progress, ServedDuringFaults, Status
-from harness.runs.run_secrets import scrub_opened_files, secrets_of_run
+from harness.runs.run_secrets import scrub_keeping_verdict, scrub_opened_files, secrets_of_run
 from harness.runs.scheduling import check_supported, scheduler_for
 from harness.runs.stall_detector import StallDetector
 from harness.runs.supervisor import Supervisor
@@ -179,31 +179,36 @@ def record_run(
         return RunOutcome(directory, interrupted=False, errors=())
     with writing_to(directory):
         faults = RowWriter(directory / "faults" / "nemesis.rows")
-    try:
-        with _disks_directory(plan, directory) as data:
-            if prepare is not None:
-                prepare(data)
-            run = Run(plan, entry, procedure, directory, data, faults, progress, adaptive)
-            run.watchdog.on_tick = lambda: run.disturbances.look_around(run.backend)
-            run.execute()
-            if plan.disk.kind == "memory":
-                run.save_disks(data)
-        backend_facts = with_opened_files(run.backend.facts(), plan, directory, is_complete=entry.deterministic)
-        if backend_facts:
-            write_environment(directory, with_variables(facts | backend_facts, plan))
-    finally:
-        faults.close()
-        scrub(plan, directory, mask)
+    is_complete = False
+    with keeping_unmasked_logs(directory) if plugin_for(plan).has_system_file else nullcontext():
+        try:
+            with _disks_directory(plan, directory) as data:
+                if prepare is not None:
+                    prepare(data)
+                run = Run(plan, entry, procedure, directory, data, faults, progress, adaptive)
+                run.watchdog.on_tick = lambda: run.disturbances.look_around(run.backend)
+                run.execute()
+                if plan.disk.kind == "memory":
+                    run.save_disks(data)
+            backend_facts = with_opened_files(run.backend.facts(), plan, directory, is_complete=entry.deterministic)
+            if backend_facts:
+                write_environment(directory, with_variables(facts | backend_facts, plan))
+            is_complete = not run.interrupted and run.refusal is None
+        finally:
+            faults.close()
+            scrub(plan, directory, mask, may_check=is_complete)
     return _outcome(run, mask)
 
 
-def scrub(plan: Plan, directory: Path, mask: Mask) -> None:
+def scrub(plan: Plan, directory: Path, mask: Mask, *, may_check: bool = True) -> None:
     """Add the secrets that only the run has shown to the mask, and remove all of them from its record."""
     if plugin_for(plan).has_system_file:
         mask.add(secrets_of_run(plan, directory))
-    scrub_run(directory, mask)
-    if mask:
-        scrub_opened_files(directory, mask)
+    try:
+        scrub_keeping_verdict(plan, directory, mask, may_check=may_check)
+    finally:
+        if mask:
+            scrub_opened_files(directory, mask)
 
 
 def _outcome(run: Run, mask: Mask) -> RunOutcome:

@@ -3,13 +3,19 @@
 from collections.abc import Iterable
 from pathlib import Path
 
+from harness.checkers.case import Case
 from harness.errors import UserError
-from harness.record.scrubbing import secrets_in_record
+from harness.plugins.registry import plugin_for
+from harness.record.results import CheckResult
+from harness.record.rows import RecordedRun
+from harness.record.scrubbing import may_change_checks, scrub_run, secrets_in_record
 from harness.record.store import read_environment, write_environment
+from harness.record.unmasked_checks import keep_differences, note_unchecked
+from harness.record.unmasked_logs import forget_unmasked_logs
 from harness.redaction.masking import Mask, shell_secrets
 from harness.runs.opened_files import OPENED, opened_in
 from harness.systems.secret_values import secrets_of
-from nemesis.plan import Plan
+from nemesis.plan import Plan, load_plan
 
 
 def secrets_of_run(plan: Plan, directory: Path, files: Iterable[Path] = ()) -> dict[str, str]:
@@ -20,6 +26,26 @@ def secrets_of_run(plan: Plan, directory: Path, files: Iterable[Path] = ()) -> d
     except UserError:  # the system can no longer be loaded
         secrets = shell_secrets()
     return secrets | {value: name for value, name in secrets_in_record(directory).items() if value not in secrets}
+
+
+def scrub_keeping_verdict(plan: Plan, directory: Path, mask: Mask, *, may_check: bool) -> None:
+    """Mask the record, and store the results that this changes. Without ``may_check``, such a run cannot pass."""
+    unmasked = None
+    try:
+        if plugin_for(plan).has_system_file and may_change_checks(directory, mask):
+            note_unchecked(directory)
+            unmasked = _checks(directory) if may_check else None
+    finally:
+        forget_unmasked_logs(directory)
+        scrub_run(directory, mask)
+    if unmasked is not None:
+        keep_differences(directory, unmasked, _checks(directory), mask)
+
+
+def _checks(directory: Path) -> list[CheckResult]:
+    """The stored plan has the faults that the run has added."""
+    plan = load_plan(directory / "plan.json")
+    return list(plugin_for(plan).check(Case(RecordedRun(directory), plan)))
 
 
 def scrub_opened_files(directory: Path, mask: Mask) -> None:

@@ -3,7 +3,7 @@
 import inspect
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
@@ -92,6 +92,17 @@ def invalid_declarations(system: System) -> Iterator[str]:
     yield from _invalid_quorums(system)
     if type(system.max_value_bytes) is not int or not 0 <= system.max_value_bytes <= MAX_VALUE_BYTES:
         yield f"max_value_bytes must be a number from 0 to {MAX_VALUE_BYTES}, not {system.max_value_bytes!r}"
+
+
+def invalid_settings(system: System) -> Iterator[str]:
+    if not isinstance(system.settings, dict):
+        yield 'settings must be a dict from names to their values, such as {"sync": ("yes", "no")}'
+        return
+    for name, values in system.settings.items():
+        if isinstance(values, str):
+            yield f"settings[{name!r}] must list its values, the default first, such as ({values!r}, 'other')"
+        elif not isinstance(values, Sequence) or not values:
+            yield f"settings[{name!r}] must list its values, the default first, such as ('yes', 'no'), not {values!r}"
 
 
 def _invalid_quorums(system: System) -> Iterator[str]:

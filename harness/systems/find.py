@@ -26,7 +26,7 @@ import msgspec
 
 from harness.errors import UserError
 from harness.redaction.masking import concealed_arguments, reveal
-from harness.systems.declared import invalid_declarations
+from harness.systems.declared import invalid_declarations, invalid_settings
 from harness.systems.member_checks import invalid_class, invalid_members
 from harness.systems.pickling import unpickled
 from harness.systems.settings import Between, allows
@@ -140,6 +140,8 @@ def located(file: Path, used: SystemUsed) -> Path:
 
 
 def _with_settings(system: System, used: SystemUsed) -> System:
+    if mistake := next(invalid_settings(system), ""):
+        raise SystemMistake(f"{used.name}: {type(system).__name__}.{mistake}")
     for name, value in used.settings.items():
         _must_be_setting(used.name, system.settings, name, value)
     system.chosen = dict(used.settings)

@@ -22,6 +22,7 @@ from harness.backends.real_time import Member
 from harness.errors import UserError
 from harness.record import assertions
 from harness.record.log_lines import last_lines
+from harness.record.unmasked_logs import unmasked
 from harness.systems.container import Container
 from harness.systems.incarnation import Incarnation, Process, incarnation, source_name
 from harness.systems.system import Cluster, Node, System
@@ -136,7 +137,7 @@ class BoxedNode(Member):
 
     def last_lines(self, count: int = EXIT_OUTPUT_LINES, process: str = "") -> list[str]:
         """Return the last output of the named process, or else of the first one."""
-        return last_lines(self.log(self._name_or_first(process)), count)
+        return last_lines(unmasked(self.log(self._name_or_first(process))), count)
 
     def start_evidence(self, began_s: float) -> Evidence:
         seen: Evidence = {"incarnation": self.incarnation, "ms": round((time.monotonic() - began_s) * 1000, 1)}

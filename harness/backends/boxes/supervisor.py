@@ -52,6 +52,7 @@ from harness.errors import HarnessFault
 from harness.ipc.children import Children, print_to
 from harness.ipc.syscalls import pidfd_open
 from harness.record import assertions
+from harness.record.unmasked_logs import private_directories
 from harness.redaction.masking import Mask, secrets_of_program
 from harness.redaction.secret_files import secrets_in_texts
 from harness.systems import node_exec
@@ -195,7 +196,7 @@ class _Server:
         sys.path[:] = setup.paths
         mount_processes()
         disks = [Path(path).parent for node in setup.nodes for path in (node.folder, node.backing)]
-        writable = [Path(setup.directory), Path(setup.scratch), *disks]
+        writable = [Path(setup.directory), Path(setup.scratch), *disks, *private_directories(Path(setup.directory))]
         restore_files(setup.restoration, kept=[*writable, *map(Path, setup.shared)])
         self._write_hosts(setup)
         mount_scratch(Path(setup.scratch))

@@ -514,6 +514,9 @@ class VirtualBackend:
     def files_outside_disk(self, name: str) -> dict[str, Path]:
         return written_files(self._tracer.pid if self._tracer else None, SCRATCH / name)
 
+    def redirected_output(self, name: str) -> list[str]:
+        return self._simulation.redirected_output([machine.name for machine in self.machines].index(name))
+
     def listening(self, name: str) -> list[tuple[str, int]]:
         return self._simulation.listening([machine.name for machine in self.machines].index(name))
 

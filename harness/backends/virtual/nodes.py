@@ -28,6 +28,8 @@ from harness.checkers.blackbox.runtime_errors import reason
 from harness.record import assertions
 from harness.record.contacts import CONTACTS
 from harness.record.log_lines import last_lines
+from harness.record.unmasked_logs import unmasked
+from harness.redaction.masking import cut
 from harness.systems.container import Container
 from harness.systems.containers.images.signals import signal_name
 from harness.systems.incarnation import Incarnation, Process, incarnation, source_name
@@ -290,7 +292,7 @@ class MachineControl:
 
     def _last_lines(self, program: str, count: int) -> list[str]:
         log = f"{source_name(self.name, program)}.{self.programs[program].starts}.log"
-        return last_lines(self._directory / "logs" / log, count)
+        return last_lines(unmasked(self._directory / "logs" / log), count)
 
     def on_process_end(self, ended: Ended, note: Note) -> None:
         """Raises LimitReached if the exit's likely cause is an unsupported system call or too small a disk."""
@@ -311,7 +313,7 @@ class MachineControl:
         lines = self._last_lines(ended.program, REASON_LINES)
         has_failed = ended.code or not ended.processes_left  # otherwise it has only become a daemon
         if ended.refused and has_failed:
-            printed = f" It printed: {reason(lines)!r:.300}." if lines else ""
+            printed = f" It printed: {cut(reason(lines), 300)!r}." if lines else ""
             raise LimitReached(
                 f"this program cannot run in virtual time: {source} exited with code {program.exit_code} right "
                 f"after it called {' and '.join(ended.refused)}, which is not simulated.{printed} {USE_BOXES}"

@@ -118,6 +118,7 @@ class RemoteSimulation(Remote[Simulation]):
     disk_counts = forwarded(Simulation.disk_counts)
     exhausted_disk_size = forwarded(Simulation.exhausted_disk_size)
     listening = forwarded(Simulation.listening)
+    redirected_output = forwarded(Simulation.redirected_output)
     sites_seen = forwarded(Simulation.sites_seen)
     steps_seen = forwarded(Simulation.steps_seen)
     services_used_by = forwarded(Simulation.services_used_by)

@@ -139,7 +139,9 @@ class _Reader:
             if KEY not in file.text:
                 continue
             for line in file.lines:
-                if assertion := _parse_logged(line.text.encode()):
+                text = line.text.encode()
+                # JSON has no escape such as the ``\x{fc}`` that stands for a byte that is not UTF-8.
+                if assertion := _parse_logged(text) or _parse_logged(text.replace(rb"\x{", rb"\\x{")):
                     yield _Event(assertion, line.source, line.incarnation, line)
 
     def _in_client_logs(self) -> Iterator[_Event]:

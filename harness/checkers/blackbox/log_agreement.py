@@ -11,9 +11,9 @@ Rules
 * agreement/states-differ: after the faults are healed, `digest` returns the same value for all nodes.
 """
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from itertools import islice
 from os.path import commonprefix
 from typing import Any, NamedTuple
 
@@ -25,18 +25,31 @@ from harness.checkers.blackbox.lagging_learners import lags
 from harness.checkers.blackbox.logged_values import (
     Claim,
     LoggedValues,
-    claims,
+    claims_of,
     has_agent,
     has_value,
     logged_values,
     with_role,
+    without_uncertain,
 )
 from harness.checkers.blackbox.state_digests import MAX_VALUE_LENGTH, compare_digests
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
+from harness.checkers.printed_steps import (
+    Printed,
+    cut_line_excuse,
+    printed_steps,
+    stops_short,
+    whole_at_clean_exit,
+    why_ambiguous,
+    why_empty,
+    why_misread,
+)
 from harness.checkers.recording import Recording, listed, seconds, shortened
 from harness.record.excuses import Excuse
+from harness.record.line_matches import swallows_another
 from harness.record.log_lines import LONGEST_WHOLE_LINE, LogLine
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.systems.declared import groups
 
 NAME = "agreement"
 ABOUT = "Values that nodes log agree or never decrease, and their state digests are equal after healing."
@@ -86,6 +99,8 @@ class _Check:
         """The same for each that had nothing to check by design."""
         self._gaps: list[str] = []
         """The reasons why the check cannot pass."""
+        self._steps: dict[str, list[Printed]] = {}
+        """By pattern."""
 
     def result(self) -> CheckResult | None:
         settings = self._settings
@@ -98,7 +113,7 @@ class _Check:
             self._compare_numbers(name, pattern, across_restarts=False)
         self._violations.sort(key=lambda violation: violation.time_ns)
         if self._matched:
-            self._excused += _truncations(self._case)
+            self._gaps += _truncations(self._case)
         if settings.digest:
             self._compare_digests()
         return self._conclude() if self._matched or settings.digest else None
@@ -122,9 +137,16 @@ class _Check:
         else:
             self._gaps.append(why)
 
-    def _read(self, name: str, pattern: str, *, may_be_absent: bool) -> list[Claim]:
+    def _read(self, name: str, pattern: str, *, may_be_absent: bool, must_agree: bool = False) -> list[Claim]:
         logs = self._case.logs
-        matches = claims(logs, pattern)
+        compiled = re.compile(pattern)
+        steps = self._steps[pattern] = printed_steps(logs, compiled, whole_at_clean_exit(self._case))
+        matches, uncertain = without_uncertain(steps, claims_of(steps, compiled), must_agree=must_agree)
+        self._excused += (cut_line_excuse(claim.line) for claim in uncertain)
+        label = f"the pattern {name!r}"
+        mistakes = [why_misread(logs, label, steps, compiled, lambda _: True)]
+        mistakes += (why_empty(label, steps, groups(compiled, field), may_be_empty=True) for field in ("key", "value"))
+        self._gaps += filter(None, mistakes)
         self._matched[name] += len(matches)
         if logs.overlong_lines(pattern):
             self._gaps.append(
@@ -133,13 +155,15 @@ class _Check:
             )
         if not matches:
             why = f"no log line matched {name!r}; compare the pattern with logs/"
+            if uncertain:
+                why = f"only lines without a newline matched {name!r}; end each line with one"
             self._nothing_checked(why, by_design=may_be_absent)
         return matches
 
     def _compare_values(self, name: str, pattern: str) -> None:
         is_smallest_size = self._is_one_node and 1 in self._settings.cluster_sizes
-        learned = logged_values(self._read(name, pattern, may_be_absent=is_smallest_size))
-        self._violations += (self._two_values(name, key, learned) for key in _disputed(learned))
+        learned = logged_values(self._read(name, pattern, may_be_absent=is_smallest_size, must_agree=True))
+        self._violations += (self._two_values(name, key, learned) for key in self._disputed(name, pattern, learned))
         self._instances += len(learned.first)
         self._compared += len(learned.compared)
         if learned.compared:
@@ -153,6 +177,21 @@ class _Check:
             if not is_smallest_size:
                 why += "; print it in every learner, and tell those of one node apart with a group `agent`"
             self._nothing_checked(why, by_design=is_smallest_size or (self._is_one_node and not has_agent(pattern)))
+
+    def _disputed(self, name: str, pattern: str, learned: LoggedValues) -> list[str]:
+        """The keys with a conflict, unless the pattern may have misread one of its two lines."""
+        if not learned.conflicts:
+            return []
+        steps = self._steps[pattern]
+        keys, values = (groups(re.compile(pattern), field) for field in ("key", "value"))
+        if keys and not any(learned.first):  # no key was captured
+            return []
+        doubtful = {line for line, match, _ in steps if swallows_another(match) or stops_short(match, values)}
+        sides = {key: (learned.first[key].evidence, other.evidence) for key, other in learned.conflicts.items()}
+        certain = [key for key, lines in sides.items() if doubtful.isdisjoint(lines)]
+        if not certain and (ambiguity := why_ambiguous(f"the pattern {name!r}", steps)):
+            self._gaps.append(ambiguity)
+        return certain[: MAX_VIOLATIONS + 1]
 
     def _lags(self, name: str, learned: LoggedValues) -> list[str]:
         """Describe the learners that lack values, and warn of those that have stopped."""
@@ -170,7 +209,7 @@ class _Check:
     def _compare_claims(self, name: str, pattern: str) -> None:
         has_no_rival = self._is_one_node and not has_agent(pattern)  # it may then hold no elections
         learned = logged_values(self._read(name, pattern, may_be_absent=has_no_rival))
-        self._violations += (self._two_claims(name, key, learned) for key in _disputed(learned))
+        self._violations += (self._two_claims(name, key, learned) for key in self._disputed(name, pattern, learned))
         if has_no_rival and len(learned.known) == 1:
             self._untested.append(f"only one node could claim {name!r}")
         elif learned.known:
@@ -223,10 +262,6 @@ class _Check:
         return replace(violation, values=(old, new), details={"pattern": name, "key": key})
 
 
-def _disputed(learned: LoggedValues) -> Iterator[str]:
-    return islice(learned.conflicts, MAX_VIOLATIONS + 1)
-
-
 def contrasted(one: str, other: str, limit: int) -> tuple[str, str]:
     """Shorten two values so that their first difference stays visible."""
     shared = len(commonprefix([one, other]))  # noqa: RUF071 (they are no paths)
@@ -237,11 +272,10 @@ def contrasted(one: str, other: str, limit: int) -> tuple[str, str]:
     return shortened(one, limit), shortened(other, limit)
 
 
-def _truncations(case: Case) -> Iterator[Excuse]:
+def _truncations(case: Case) -> Iterator[str]:
     for file in tested_logs(case):
         if file.is_truncated:
-            text = f"the middle of {file.source}'s log was not kept or compared; print less, or shorten the run"
-            yield Excuse("unchecked/log-lines", text)
+            yield f"the middle of {file.source}'s log was not kept or compared; print less, or shorten the run"
 
 
 def _decreases(

@@ -5,7 +5,9 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from harness.checkers.learned_values import LearnedValues
+from harness.checkers.printed_steps import Printed, is_confirmed, must_differ
 from harness.record.log_lines import LogLine, Logs
+from harness.record.printed_text import captured, captured_numbers
 from harness.systems.declared import groups
 
 AGENT = "agent"
@@ -28,19 +30,38 @@ class Claim(NamedTuple):
 
 
 def claims(logs: Logs, pattern: str) -> list[Claim]:
-    """Every match of one pattern in the nodes' logs, ordered by time."""
+    """Every match of one pattern in the nodes' complete lines, ordered by time."""
     compiled = re.compile(pattern)
-    keys = groups(compiled, "key")
-    values = groups(compiled, "value")
-    agents = [AGENT] if has_agent(pattern) else []
+    return claims_of([Printed(line, match) for line, match in logs.search_all(compiled)], compiled)
+
+
+def claims_of(steps: list[Printed], pattern: re.Pattern[str]) -> list[Claim]:
+    keys = groups(pattern, "key")
+    values = groups(pattern, "value")
+    agents = [AGENT] if AGENT in pattern.groupindex else []
     return [
-        Claim(line, _joined(match, keys), _joined(match, values) if values else None, _joined(match, agents))
-        for line, match in logs.search_all(compiled)
+        Claim(line, captured_numbers(match, keys), captured(match, values) if values else None, captured(match, agents))
+        for line, match, _ in steps
     ]
 
 
-def _joined(match: re.Match[str], names: list[str]) -> str:
-    return " ".join([match[name] or "" for name in names]).strip()
+def without_uncertain(steps: list[Printed], found: list[Claim], *, must_agree: bool) -> tuple[list[Claim], list[Claim]]:
+    """The claims that can be checked, and those of cut lines that cannot. ``found`` has one for each step."""
+    kept: list[Claim] = []
+    uncertain: list[Claim] = []
+    for step, claim in zip(steps, found, strict=True):
+        is_certain = not step.open_group
+        if must_agree and step.open_group.startswith("value"):
+            rivals = [
+                (one.open_group, str(other.value))
+                for one, other in zip(steps, found, strict=True)
+                if other.key == claim.key
+            ]
+            whole = {value for open_group, value in rivals if not open_group}
+            cut = {value for open_group, value in rivals if open_group == step.open_group}
+            is_certain = is_confirmed(str(claim.value), whole) or must_differ(str(claim.value), whole, cut)
+        (kept if is_certain else uncertain).append(claim)
+    return kept, uncertain
 
 
 def has_value(pattern: str) -> bool:

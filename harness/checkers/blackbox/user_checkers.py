@@ -14,6 +14,7 @@ from harness.checkers.checker import Checker, Inconclusive
 from harness.checkers.recording import Recording
 from harness.errors import UserError
 from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.unmasked_checks import masked_result
 from harness.redaction.masking import Mask
 from harness.systems.declared import checker_name
 from harness.systems.resolve import system_of
@@ -40,7 +41,7 @@ def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:
         for result in _run(checker, name, case):
             result = replace(result, name=_unused(result.name, used))
             used.add(result.name)
-            yield _masked(result, Mask(secrets_of(case.plan)))
+            yield masked_result(result, Mask(secrets_of(case.plan)))
     for name in sorted(set(names) - set(map(checker_name, checkers))):
         yield CheckResult(name, Verdict.INCONCLUSIVE, f"the checker did not run because {why}")
 
@@ -49,14 +50,6 @@ def _unused(name: str, used: set[str]) -> str:
     while name in used:
         name = f"{name}-2"
     return name
-
-
-def _masked(result: CheckResult, mask: Mask) -> CheckResult:
-    violations = tuple(
-        replace(violation, sentence=mask.text(violation.sentence), details=mask.nested(violation.details))
-        for violation in result.violations
-    )
-    return replace(result, summary=mask.text(result.summary), violations=violations, stats=mask.nested(result.stats))
 
 
 def _run(checker: Any, name: str, case: Case) -> list[CheckResult]:

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from harness.checkers.blackbox.log_agreement import contrasted
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.consensus.record import MAX_SHOWN_CHARACTERS, ConsensusRecord, Step, quoted, record_of
+from harness.checkers.printed_steps import cut_line_excuse
 from harness.checkers.recording import Recording, listed, seconds, shortened
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 
@@ -41,8 +42,9 @@ def check(case: Case) -> CheckResult:
         if case.plan.strategy:  # a generated plan comes after a trial of the patterns
             why = _STOPPED_BY_FAULTS
         return CheckResult(NAME, Verdict.INCONCLUSIVE, why, (), stats, ABOUT)
+    excused = (cut_line_excuse(step.line) for step in record.uncertain_steps)
     coverage = Coverage(compared, len(values.first), "instances", why="only one learner learned the others")
-    return conclude(NAME, ABOUT, case, (), violations, _summary(record), stats, coverage)
+    return conclude(NAME, ABOUT, case, (), violations, _summary(record), stats, coverage, excused)
 
 
 def _disagreement(run: Recording, first: Step, second: Step) -> Violation:
@@ -84,16 +86,39 @@ def _why_not_compared(record: ConsensusRecord) -> str:
     text = f"only {learners[0]} printed what it learned, so nothing was compared"
     if len(record.learners) == 1:
         text += "; run two learners, and if they share a node, tell them apart with a group (?P<agent>...) in `learned`"
-    return text
+    return text + _buffering_hint(record)
 
 
 def no_match(record: ConsensusRecord, pattern_name: str) -> str:
     """Says that a pattern has matched no line, with a hint."""
+    return _no_match(record, pattern_name) + _buffering_hint(record)
+
+
+def _buffering_hint(record: ConsensusRecord) -> str:
+    printers = record.values.known
+    silent = [(node, names) for node, names in record.redirected_output.items() if node not in printers]
+    if not silent:
+        return ""
+    node, names = silent[0]
+    return (
+        f". On {node}, the standard output of {quoted(names[0])} goes to a pipe or a file, so its lines may wait in a "
+        "buffer: flush after each, or do not redirect it"
+    )
+
+
+def _no_match(record: ConsensusRecord, pattern_name: str) -> str:
     pattern = getattr(record.declared, pattern_name)
     text = f"no line matched `{pattern_name}`"
+    if cut := record.printed(pattern_name):
+        line = cut[0].line
+        return f"{line.source} printed {quoted(line.text)} without a newline, so it may be incomplete; print one"
     lines = [line for line in record.logs.lines if line.text.strip()]
     if not lines:
-        advice = "; check that the submitted values reach them" if record.declared.has_load else ""
+        advice = "; check that they flush each line"
+        if record.declared.has_load:
+            advice = "; check that the submitted values reach them, and that they flush each line"
+        if record.redirected_output:
+            advice = ""
         return f"{text}: the agents printed nothing, and wrote to no file that log_files names{advice}"
     if pattern_name == "learned" and (learners := _likely_learners(record)):
         if of_learners := [line for line in lines if line.node in learners]:

@@ -8,6 +8,7 @@ from harness.checkers.blackbox import assertions, complete_record, crashes, log_
 from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case, conclude
 from harness.checkers.consensus import agreement, liveness, validity, votes
+from harness.checkers.consensus.misreadings import without_misreadings
 from harness.checkers.consensus.record import record_of
 from harness.checkers.coverage import all_of
 from harness.checkers.recorded import availability
@@ -29,7 +30,7 @@ def check_consensus(case: Case) -> list[CheckResult]:
     ]
     if case.calls:
         checkers += entries((availability,))
-    results = run_all(checkers, case)
+    results = without_misreadings(case, run_all(checkers, case))
     if invariants := guarded(LOG_INVARIANTS, log_agreement.ABOUT, log_agreement.check, case):
         results.append(replace(invariants, name=LOG_INVARIANTS))
     return [*results, *user_checkers.check_all(case, taken=[result.name for result in results])]
@@ -63,9 +64,7 @@ def _check_record(case: Case) -> CheckResult:
     """The history may be empty, because the evidence is in the logs."""
     record = record_of(case)
     lines = len(record.logs.lines)
-    declared = record.declared
-    patterns = (declared.learned, declared.promised, declared.accepted, declared.submitted, declared.received)
-    gaps = max(record.logs.unreadable(pattern) for pattern in patterns if pattern)
+    gaps = record.logs.unreadable("")
     summary = f"{lines:,} printed lines, {len(case.calls):,} requests"
     name, about = complete_record.NAME, complete_record.ABOUT
     if gaps:

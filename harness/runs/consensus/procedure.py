@@ -16,7 +16,7 @@ from harness.backends.contract import BlackBoxBackend
 from harness.checkers.case import Case
 from harness.checkers.consensus.liveness import TCP_NOTE, Liveness, probing_ns
 from harness.checkers.consensus.lives import ALIVE_NOTE, FINISHED_NOTE
-from harness.checkers.consensus.record import record_of
+from harness.checkers.consensus.record import REDIRECTED_NOTE, record_of
 from harness.clients.submissions import READY
 from harness.errors import UserError
 from harness.record.log_lines import Logs
@@ -257,6 +257,9 @@ class ConsensusProcedure:
         with self._run.watchdog.paused():
             writer.write(self._history())
         writer.close()
+        redirected = {name: self._backend.redirected_output(name) for name in self._run.names if self._run.on_track}
+        if any(redirected.values()):
+            self._run.note(REDIRECTED_NOTE, (), {name: names for name, names in redirected.items() if names})
         self._lifecycle.stop()
 
 

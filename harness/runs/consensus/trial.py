@@ -14,9 +14,10 @@ from harness.checkers.consensus.lives import FINISHED_NOTE
 from harness.checkers.consensus.record import quoted, record_of
 from harness.errors import UserError
 from harness.plugins.contract import Trial
-from harness.record.results import Results, Verdict
+from harness.record.results import Results, Verdict, is_disagreement
 from harness.record.rows import RecordedRun
 from harness.record.store import new_run_directory
+from harness.record.unmasked_checks import has_unmasked_checks
 from harness.runs.consensus.failed_calls import failed_calls_hint
 from harness.runs.consensus.fault_model import planned_fault_model
 from harness.runs.consensus.pace import GROWTH, SCRIPT_INSTANCES, Observed, measure_pace
@@ -152,7 +153,7 @@ class _Trial:
 
 def _mistake(case: Case, results: Results) -> str:
     record = record_of(case)
-    if results.verdict is Verdict.ERROR or record.values.conflicts:
+    if results.verdict is Verdict.ERROR or any(map(is_disagreement, results.violations)):
         return ""
     if case.notes("aborted"):
         return str(case.notes("aborted")[0].evidence["why"])
@@ -164,6 +165,8 @@ def _mistake(case: Case, results: Results) -> str:
         is_on_patterns = check.name in _SAFETY_CHECKS
         if is_on_patterns and check.verdict is Verdict.INCONCLUSIVE and not check.not_tested:
             return check.summary
+    if has_unmasked_checks(case.run.directory):  # the stored lines are not what the learners printed
+        return ""
     if record.requests and all(request.learned_ns is None for request in record.requests):
         return (
             f"no submitted value was learned as it is: the first was {quoted(record.requests[0].value)}, and the "

@@ -12,7 +12,9 @@ from harness.backends.virtual.crash_images import Situation
 from harness.clients.resuming import EARLIER_HISTORY
 from harness.record.availability import READS
 from harness.record.log_lines import STAMP
+from harness.record.printed_text import CONTROL_SEQUENCE, decoded, searchable
 from harness.record.rows import NO_NODE, FaultEvent, Operation, RecordedRun, RowWriter
+from harness.redaction.masking import PLACEHOLDER
 from harness.runs.crash_images.plans import RECENT_CHANGES, Moment
 from harness.systems import declared
 from harness.workloads.catalogue import find_workload
@@ -34,7 +36,7 @@ class Record(msgspec.Struct, frozen=True):
     started_ns: int
     history: list[Operation]
     faults: list[FaultEvent]
-    logs: dict[str, list[tuple[int, str]]]
+    logs: dict[str, list[tuple[int, bytes]]]
     """For each file: the lines that the system's invariants read, each with its time since the start of the load."""
     setup_state: bytes
     serial: int
@@ -66,12 +68,17 @@ def _without_side_loads(workload: str) -> str:
     return f"{name}@{','.join(kept)}" if kept else name
 
 
-def _matching_lines(log: Path, patterns: list[str]) -> Iterator[tuple[int, str]]:
+def _matching_lines(log: Path, patterns: list[str]) -> Iterator[tuple[int, bytes]]:
+    """A masked line is left out, because it would differ from the same line when a test prints it."""
     compiled = [re.compile(pattern) for pattern in patterns]
-    for line in log.read_text("utf-8", "replace").splitlines(keepends=True):
-        stamp = STAMP.match(line)
-        if stamp and any(pattern.search(line[stamp.end() :]) for pattern in compiled):
-            yield round(float(stamp[1]) * SECOND), line
+    with log.open("rb") as file:
+        for data in file:
+            line = CONTROL_SEQUENCE.sub("", decoded(data))
+            stamp = STAMP.match(line)
+            if stamp is None or PLACEHOLDER.search(line):
+                continue
+            if any(pattern.search(searchable(line[stamp.end() :])) for pattern in compiled):
+                yield round(float(stamp[1]) * SECOND), data
 
 
 def write_past(record: Record, situation: Situation, moment: Moment, directory: Path) -> None:
@@ -85,8 +92,8 @@ def write_past(record: Record, situation: Situation, moment: Moment, directory: 
         writer.close()
     (directory / "logs").mkdir()
     for name, lines in record.logs.items():
-        if text := "".join(line for time_ns, line in lines if time_ns < moment.time_ns):
-            (directory / "logs" / name).write_text(text, "utf-8")
+        if text := b"".join(line for time_ns, line in lines if time_ns < moment.time_ns):
+            (directory / "logs" / name).write_bytes(text)
 
 
 def history_until(history: list[Operation], situation: Situation, nodes: list[str]) -> list[Operation]:

@@ -18,6 +18,8 @@ from harness.checkers.verdict import check_since
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun, RowWriter
 from harness.record.store import environment, write_environment, write_plan
+from harness.record.unmasked_checks import masked_result
+from harness.record.unmasked_logs import has_unmasked_logs, keeping_unmasked_logs
 from harness.redaction.masking import Mask
 from harness.runs.black_box import BlackBoxProcedure
 from harness.runs.crash_images.earlier_record import Record, write_past
@@ -26,7 +28,7 @@ from harness.runs.crash_images.taking import Found, Image
 from harness.runs.lifecycle import CLIENTS_START_NS
 from harness.runs.opened_files import with_opened_files
 from harness.runs.run import Run, scrub
-from harness.systems.secret_values import collecting_given_secrets
+from harness.systems.secret_values import collecting_given_secrets, secrets_of
 from nemesis.chained_scheduler import ChainedScheduler
 from nemesis.damage import minority_of
 from nemesis.plan import MILLISECOND, Plan
@@ -114,6 +116,11 @@ class _BriefProcedure(_Procedure):
 @collecting_given_secrets()
 def run_from_image(found: Found, variant: Variant, record: Record, directory: Path) -> tuple[list[CheckResult], int]:
     """Returns the results of the checks, and the run's system calls. A failure's record is masked, and has its plan."""
+    with keeping_unmasked_logs(directory):
+        return _run_and_check(found, variant, record, directory)
+
+
+def _run_and_check(found: Found, variant: Variant, record: Record, directory: Path) -> tuple[list[CheckResult], int]:
     plan = replace(reseeded_plan(found.moment, variant), duration_ns=found.moment.time_ns + LEAST_NS)
     plan = replace(plan, virtual=replace(plan.virtual, split_share=0.0, socket_buffer_bytes=0, lazy_threads=True))
     write_past(record, found.situation, found.moment, directory)
@@ -130,6 +137,9 @@ def run_from_image(found: Found, variant: Variant, record: Record, directory: Pa
     if not run.on_track:
         return [CheckResult("harness", Verdict.ERROR, "; ".join(run.errors) or "the run was ended")], 0
     results = run_all(CHECKS, Case(RecordedRun(directory), plan))
+    if has_unmasked_logs(directory):
+        mask = Mask(secrets_of(plan))
+        results = [masked_result(result, mask) for result in results]
     if any(result.verdict is Verdict.FAIL for result in results):
         _complete_record(run, reseeded_plan(found.moment, variant))
     if _has_failed(run) and all(result.verdict is not Verdict.FAIL for result in results):

@@ -2,7 +2,7 @@ import re
 
 import pytest
 
-from harness.record.line_matches import matches_from
+from harness.record.line_matches import allowing_padding, matches_from
 
 
 @pytest.mark.parametrize(
@@ -23,3 +23,20 @@ from harness.record.line_matches import matches_from
 def test_every_step_of_a_line_is_read_but_no_remark(pattern, line, values):
     first = re.search(pattern, f"{line}\n")
     assert [match["value"] for match in matches_from(first)] == values
+
+
+@pytest.mark.parametrize(
+    ("pattern", "line", "is_padded"),
+    [
+        (r"slot=(?P<key>\d+): (?P<value>\w+)$", "slot= 3  :\tx ", True),
+        (r"slot\ (?P<key>\d+)\s(?P<value>[^ ]+)\n", "slot  3  x ", True),
+        (r"^(?P<key>\d+) x", "  3 x", True),
+        (r"^(?P<agent>\w+) learned", "  n1 learned", False),
+        (r"^learned (?P<key>\d+)", "  learned 3", False),
+        (r"(?<=learned )(?P<key>\d+)", "learned x 3", False),
+        (r"learned (?P<key>\d+)", "learned3", False),
+    ],
+)
+def test_padding_is_recognized_around_fields(pattern, line, is_padded):
+    assert not re.search(pattern, f"{line}\n")
+    assert bool(allowing_padding(re.compile(pattern)).search(f"{line}\n")) == is_padded

@@ -127,11 +127,12 @@ def test_credentials_and_query_of_a_generated_url_are_masked(plan, monkeypatch, 
 
 
 def test_short_setting_in_a_url_hides_no_log_line(plan, monkeypatch):
-    monkeypatch.setenv("ALERTS_URL", "postgres://postgres@store.example/shop?level=panic&id=marmalade")
+    monkeypatch.setenv("ALERTS_URL", "postgres://postgres@store.example/shop?level=panic&id=marmalade&slot=1&pin=42")
     mask = Mask(secrets_of(plan))
-    line = "panic: postgres at store.example/shop"
+    line = "panic: postgres at store.example/shop, slot=1"
     assert mask.text(line) == line
     assert "marmalade" not in mask.text("unknown id marmalade")
+    assert "42" not in mask.text("pin=42")
 
 
 @pytest.mark.slow

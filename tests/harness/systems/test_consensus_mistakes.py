@@ -26,6 +26,8 @@ def plan_with(line, **options):
         ("learned = '(?P<key>.) (?P<value>.)'", "unknown group 'key'"),
         ("learned = '(.*)'", "(?P<value>"),
         ("learned = '('", "not a regular expression"),
+        ("settings = {'bug': 'none'}", "such as ('none', 'other')"),
+        ("settings = {'bug': ()}", "must list its values"),
         ("roles = {}", "nodes = 1"),
         ("restart = True", "did you mean restarts"),
         ("restarts = 'acceptor'", "('acceptor',)"),

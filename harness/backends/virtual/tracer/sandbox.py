@@ -20,6 +20,7 @@ from harness.backends.unix_relay.places import Place
 from harness.backends.virtual.calls import host_facts
 from harness.backends.virtual.messages import CLOCK, FOLDERS, SCRATCH
 from harness.record import assertions
+from harness.record.unmasked_logs import private_directories
 from harness.systems.containers.images.layers import resolve_in
 from harness.systems.containers.images.root import Root
 
@@ -37,7 +38,7 @@ def prepare(directory: Path, processors: int, restoration: Restoration | None = 
     Raises OSError.
     """
     mount("proc", Path("/proc"), "proc", Mount.NO_SUID | Mount.NO_DEVICES | Mount.NO_EXEC)
-    restore_files(restoration, kept=[directory])
+    restore_files(restoration, kept=[directory, *private_directories(directory)])
     socket.sethostname("clients")
     _replace_run(directory)
     if not directory.is_relative_to("/dev/shm"):

@@ -192,13 +192,66 @@ def test_learner_that_falls_behind_is_named(tmp_path, role, keys, named, warns):
     assert [excuse.rule for excuse in check.excused] == ["state/learner-behind"] * warns
 
 
-@guilty_twin("unchecked/log-lines")
-def test_truncated_log_passes_only_with_a_warning(tmp_path):
+def test_truncated_log_does_not_pass(tmp_path):
     run = Run(tmp_path, ENTRY)
     for node in NODES:
         run.log(1, node, "applied 1: a")
     run.log(2, "n1", "applied 1: ", end=f"\n{LEFT_OUT}\n")
-    assert [excuse.rule for excuse in run.check("agreement").excused] == ["unchecked/log-lines"]
+    assert run.check("agreement").verdict is Verdict.INCONCLUSIVE
+
+
+@guilty_twin("unchecked/cut-line")
+@pytest.mark.parametrize(
+    ("text", "end", "rules", "is_excused"),
+    [
+        ("applied 7: ab", "kill", [], True),
+        ("applied 7: ", "kill", [], True),
+        ("applied 8: x", "kill", [], True),
+        ("applied 7: abc", "kill", [], False),
+        ("applied 7: ax", "kill", ["agreement/two-values"], False),
+        ("applied 7: abcd", "kill", ["agreement/two-values"], False),
+        ("applied 7: ab", "exit", ["agreement/two-values"], False),
+        ("applied 7: ab", "crash", [], True),
+    ],
+)
+def test_line_without_a_newline_counts_as_far_as_it_is_certain(tmp_path, text, end, rules, is_excused):
+    run = Run(tmp_path, ENTRY)
+    for node in ("n1", "n3"):
+        run.log(1, node, "applied 7: abc")
+    run.log(2, "n2", text, end="")
+    if end == "kill":
+        run.fault("kill", 2, 3, "n2")
+    run.note(2.5, "exit", "n2", code=int(end == "crash"))
+    check = run.check("agreement")
+    assert [violation.rule for violation in check.violations] == rules
+    assert any(excuse.rule == "unchecked/cut-line" for excuse in check.excused) == is_excused
+
+
+@pytest.mark.parametrize(
+    ("pattern", "advice"),
+    [
+        (r"applied (?P<key>\d+): (?P<value>.*?)", "lazy group"),
+        (r"applied (?P<key>\d+): (?P<value>.+?)", "lazy group"),
+        (r"applied (?P<key>\d+): (?P<value>[A-Z]*)", "`value` of the pattern 'entry' captures nothing"),
+        (r"applied (?P<key>\d+): (?P<value>\d*)", "captures nothing where n1 printed `applied 2: xn1`"),
+        (r"applied (?P<key>[a-z]*)\d+: (?P<value>.*)", "`key` of the pattern 'entry' captures nothing"),
+    ],
+)
+def test_pattern_that_captures_too_little_is_named(tmp_path, pattern, advice):
+    run = Run(tmp_path, f"agreement = {{'entry': r'{pattern}'}}")
+    for node in NODES:
+        run.log(1, node, f"applied 1: 5\napplied 2: x{node}")
+    check = run.check("agreement")
+    assert check.verdict is Verdict.INCONCLUSIVE
+    assert advice in check.summary
+
+
+@pytest.mark.parametrize("value", ["", "applied 1: b", "a  b"])
+def test_greedy_pattern_takes_any_value(tmp_path, value):
+    run = Run(tmp_path, ENTRY)
+    for node in NODES:
+        run.log(1, node, f"applied 1: a\napplied 2: {value}")
+    assert run.check("agreement").verdict is Verdict.PASS
 
 
 def test_difference_at_the_end_of_long_values_is_shown(tmp_path):

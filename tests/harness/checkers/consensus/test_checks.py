@@ -108,6 +108,12 @@ def test_hint_for_an_unmatched_pattern_quotes_a_learner(record):
     assert record.check("agreement").summary.endswith("`learned`; the most similar line is `#0: x`")
 
 
+def test_hint_names_a_process_whose_output_may_be_buffered(record):
+    assert "pipe" not in record.check("agreement").summary
+    record.rows.append(FaultEvent(ns(15), "note", -1, "redirected_output", (), {"n2": ["python"]}))
+    assert "On n2, the standard output of `python` goes to a pipe" in record.check("agreement").summary
+
+
 def test_silent_agents_may_not_have_got_the_values(record):
     assert "reach them" not in record.check("agreement").summary
     record.declared["has_load"] = True
