@@ -1,10 +1,11 @@
 """The lanes of the timeline: each node with its terms as leader and its faults, then the events of the whole run."""
 
 from collections.abc import Iterable, Sequence
+from itertools import groupby
 
 import msgspec
 
-from harness.record.periods import merged
+from harness.record.periods import Period, merged
 from harness.record.results import FaultResult
 from nemesis.plan import members
 from reports.model import RunModel, device, takes_down
@@ -16,6 +17,8 @@ MAX_FAULT_ROWS = 40
 """If the faults and their names need more rows, they share ``MAX_LANES`` rows. Each node has at least one."""
 MAX_MARKS = 500
 """The most log lines to draw in one lane. If there are more, they are sampled evenly."""
+MAX_TERMS = 2000
+"""Likewise for the terms of a program whose proposers take turns."""
 LETTER_SHARE = 0.0062
 """The share of the time axis that a letter of a bar's label takes."""
 NO_FAULT = -1
@@ -63,7 +66,8 @@ def node_lanes(model: RunModel) -> list[Lane]:
     max_rows = MAX_FAULT_ROWS
     if sum(len(_rows(own, max_rows, model.duration_ns)) for own in bars.values()) >= MAX_FAULT_ROWS:
         max_rows = max(1, MAX_LANES // len(bars))
-    lanes = []
+    nameless = tuple(bar for bar in leaderships if not bar.targets and model.inferred_terms)
+    lanes = [Lane("unknown node", "leader", nameless)] if nameless else []
     for node in list(bars)[:MAX_NODES]:
         led = tuple(bar for bar in leaderships if node in bar.targets)
         if led:
@@ -95,12 +99,37 @@ def _fault_bar(fault: FaultResult, duration_ns: int) -> Bar:
 
 
 def _leaderships(model: RunModel) -> list[Bar]:
-    """The built-in Paxos traces when a node takes itself for the leader. Other systems are asked."""
+    """The built-in Paxos traces when a node takes itself for the leader. Others vote, or are asked."""
     traced = [
         Bar(NO_FAULT, "leader", "leader", (term.agent,), term.begin_ns, term.end_ns, landed=True)
         for term in traced_terms(model)
     ]
-    return traced or list(leader_lane(model).bars)
+    return traced or _inferred_leaderships(model) or list(leader_lane(model).bars)
+
+
+def _inferred_leaderships(model: RunModel) -> list[Bar]:
+    """One lasts until the next begins, or its node is taken down. Consecutive terms of a node are one bar."""
+    terms = model.inferred_terms
+    firsts = [next(group) for _, group in groupby(terms, key=lambda term: term.leader or (term.ballot,))]
+    ends_ns = [*(term.begin_ns for term in firsts[1:]), model.duration_ns]
+    bars = []
+    for term, end_ns in zip(firsts, ends_ns, strict=False):
+        if end_ns > 0:
+            nodes = (term.leader,) if term.leader else ()
+            label = "leader" if term.leader else f"ballot {term.ballot}"
+            begin_ns = max(0, term.begin_ns)
+            until_ns = _taken_down_ns(model, nodes, (begin_ns, end_ns)) if nodes else end_ns
+            bars.append(Bar(NO_FAULT, label, "leader", nodes, begin_ns, until_ns, landed=True))
+    return bars[:: 1 + len(bars) // MAX_TERMS]
+
+
+def _taken_down_ns(model: RunModel, nodes: Sequence[str], term: Period) -> int:
+    """When a fault took the nodes down during their term, or else its end."""
+    begin_ns, end_ns = term
+    for fault, start_ns, _ in model.fault_spans(begin_ns, end_ns):
+        if start_ns > begin_ns and set(nodes) <= set(fault.targets) and takes_down(fault.kind):
+            return start_ns
+    return end_ns
 
 
 def leader_lane(model: RunModel) -> Lane:
@@ -114,11 +143,7 @@ def leader_lane(model: RunModel) -> Lane:
     for row, begin, following in zip(notes, starts, [*starts[1:], model.duration_ns], strict=False):
         if following <= 0:
             continue  # this leadership ended before the run began
-        end = following
-        for fault, start, _ in model.fault_spans(begin, following):
-            hits_leader = set(row.targets) <= set(fault.targets)
-            if start > begin and hits_leader and takes_down(fault.kind):
-                end = min(end, start)
+        end = _taken_down_ns(model, row.targets, (begin, following))
         bars.append(Bar(NO_FAULT, "leader", "leader", row.targets, max(0, begin), end, landed=True))
     return Lane("leader", "leader", tuple(bars))
 

@@ -118,7 +118,10 @@ def _with_recovery_times(model: RunModel) -> RunModel:
     if not model.all_faults or model.operations.empty:
         return model
     starts_ns = fault_starts_ns(model.fault_rows, model.started_ns)
-    recovery = service_level(model.attempts, model.duration_ns, model.healed_ns, starts_ns=starts_ns).recovery
+    level = service_level(
+        model.attempts, model.duration_ns, model.healed_ns, starts_ns=starts_ns, measured=model.plugin_outages
+    )
+    recovery = level.recovery
 
     def measured(fault: FaultResult) -> FaultResult:
         return msgspec.structs.replace(

@@ -22,6 +22,7 @@ import numpy.typing as npt
 
 from harness.checkers.case import Case
 from harness.checkers.recorded.availability import UNMEASURED, service_level_of
+from harness.plugins.registry import plugin_for
 from harness.record.availability import Attempt, Availability, weak_reads_in, window_width_ns
 from harness.record.fault_reach import NodeEvent
 from harness.record.latency import is_in_percentiles, unstarted_due_ns
@@ -51,6 +52,10 @@ from reports.wording import joined
 if TYPE_CHECKING:
     import pandas as pd  # slow to import, and the report of a campaign does not need it
 
+    from harness.checkers.consensus.leaders import Term
+
+DAMAGE_ERRORS = (OSError, ValueError, LookupError, msgspec.MsgspecError)
+"""A damaged file must not stop a report."""
 OUTCOMES = ("ok", "fail", "info")
 OUTCOME_WORDS = {"ok": "succeeded", "fail": "failed", "info": "unknown"}
 UNSTARTED = "unstarted"
@@ -270,7 +275,29 @@ class RunModel:
         due_ns = np.minimum(table["intended_ns"], table["invoke_ns"])
         is_weak = table["kind"].isin(weak_reads_in(self.typed_plan, self.fault_rows))
         columns = (due_ns, table["invoke_ns"], table["end_ns"], table["outcome"] == "ok", table["reads"], is_weak)
-        return list(map(Attempt, *(column.tolist() for column in columns)))
+        has_nodes = self.typed_plan is not None and plugin_for(self.typed_plan).asks_one_node
+        nodes = table["node"].tolist() if has_nodes else repeat(NO_NODE)
+        return list(map(Attempt, *(column.tolist() for column in columns), nodes))
+
+    @cached_property
+    def _case(self) -> Case | None:
+        """The record as the checkers see it. Its parts are read on first use."""
+        return Case(RecordedRun(self.directory), self.typed_plan) if self.typed_plan else None
+
+    @cached_property
+    def plugin_outages(self) -> Availability | None:
+        """None if the outages follow from the history."""
+        with suppress(*DAMAGE_ERRORS):
+            return self._case.plugin_outages if self._case else None
+        return None
+
+    @cached_property
+    def inferred_terms(self) -> list[Term]:
+        """Who led when, if the plug-in can tell from what the nodes printed."""
+        terms_of = plugin_for(self._case.plan).terms if self._case else None
+        with suppress(*DAMAGE_ERRORS):
+            return list(terms_of(self._case)) if terms_of else []
+        return []
 
     @property
     def healed_ns(self) -> int | None:
@@ -286,18 +313,19 @@ class RunModel:
             unstarted=count_unstarted(self.fault_rows, None if healed_ns is None else self.started_ns + healed_ns),
             without_majority=self._without_majority(),
             starts_ns=fault_starts_ns(self.fault_rows, self.started_ns),
+            measured=self.plugin_outages,
         )
         return msgspec.structs.replace(level, causes=self._outage_causes(level)) if level.all_outages() else level
 
     def _outage_causes(self, level: ServiceLevel) -> dict[Cause, list[Period]]:
         """They are in results.json, unless an earlier release found other outages. Without that file, they are unknown."""
-        if self.results is None or self.typed_plan is None:
+        if self.results is None or self._case is None:
             return {}
-        with suppress(OSError, ValueError, LookupError, msgspec.MsgspecError):  # a damaged file must not stop a report
+        with suppress(*DAMAGE_ERRORS):
             metrics = self.results.metrics
             if "outage_causes_ns" in metrics and metrics["outage_ns"] == level.overall.outage_ns:
                 return stored_causes(metrics)
-            return service_level_of(Case(RecordedRun(self.directory), self.typed_plan)).causes
+            return service_level_of(self._case).causes
         return {}
 
     def _without_majority(self) -> list[Period]:

@@ -70,6 +70,12 @@ def leading_outcome(outcomes: Sequence[Outcome]) -> Outcome:
     return next(outcome for outcome in outcomes if outcome.exit_code == exit_code)
 
 
+def _measured_ns(results: Results) -> int:
+    """The time until the final heal, or until the end of an outage that lasted beyond it."""
+    ends_ns = [outage["begin_ns"] + outage["length_ns"] for outage in results.metrics.get("outages", ())]
+    return int(max([results.healed_ns or results.duration_ns, *ends_ns]))
+
+
 def outcome_of_run(title: str, run: RunResult) -> Outcome:
     from reports import failure
 
@@ -80,7 +86,7 @@ def outcome_of_run(title: str, run: RunResult) -> Outcome:
         sentence=failure.verdict_sentence(results),
         runs=1,
         metrics=results.metrics,
-        load_ns=results.healed_ns or results.duration_ns,
+        load_ns=_measured_ns(results),
         faults=[fault.kind for fault in results.faults if fault.landed],
         report=_report_in(run.directory),
         warnings=_excuse_warnings(results),

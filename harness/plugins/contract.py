@@ -81,6 +81,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """Whether verdicts and latencies come from the logs, which then need exact times and the process of each line."""
     starts_own_nodes: bool = False
     """Whether its procedure starts every node, so that the backend starts none."""
+    asks_one_node: bool = False
+    """Whether each operation goes to a single node, so that its failure may say nothing about the others."""
     has_planted_bugs: bool = False
     sends_malformed_requests: bool = False
     inapplicable_faults: tuple[str, ...] = ()
@@ -158,6 +160,10 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """``(plan, run, symptom, scratch, progress) -> Explanation``, for `torture explain`."""
     outage_witness: EntryPoint = EntryPoint("harness.checkers.outages.black_box:BlackBoxWitness")
     """``(case) -> Witness``, which finds the causes of outages. By default it has only the harness's own evidence."""
+    outages: EntryPoint | None = None
+    """``(case) -> Availability``, for a run whose history is not empty. By default, outages follow from the history."""
+    terms: EntryPoint | None = None
+    """``(case) -> list[Term]``: who led when, for the plots, if the nodes neither trace it nor can be asked."""
     counts: EntryPoint | None = None
     """``(case) -> Mapping``: additional counts for results.json."""
     not_tried: EntryPoint | None = None

@@ -7,7 +7,8 @@ idle time before a request is not part of it, but the pauses between failed requ
 Every request waits a little, so a stop is an *outage* only if it exceeds a *threshold*, alone or in a series of frequent
 stops. Outages that begin after the final heal do not count, and one that began earlier counts in full.
 
-*Weak reads*, which a node may answer without a quorum, neither begin nor end an outage.
+*Weak reads*, which a node may answer without a quorum, neither begin nor end an outage. Nor is a stop an outage if a
+node kept serving (``serving_nodes.py``). A plug-in with better evidence than the history finds its outages itself.
 """
 
 from bisect import bisect_left, bisect_right
@@ -19,7 +20,8 @@ import msgspec
 
 from harness.plugins.registry import plugin_for
 from harness.record.periods import Period, total_ns
-from harness.record.rows import FaultEvent
+from harness.record.rows import NO_NODE, FaultEvent
+from harness.record.serving_nodes import ServingNodes, Visit
 from nemesis.plan import Plan
 
 MIN_THRESHOLD_NS = 100_000_000
@@ -49,6 +51,8 @@ class Attempt(NamedTuple):
     ok: bool
     is_read: bool = False
     is_weak: bool = False
+    node: int = NO_NODE
+    """The node that it went to, if its client tries no other."""
 
 
 def kind_of(function: str, value: Any) -> str:
@@ -128,6 +132,7 @@ def availability(
     width_ns: int,
     until_ns: int | None = None,
     shortest_stop_ns: int = 0,
+    nodes: ServingNodes | None = None,
 ) -> Availability:
     """``operations``: (when it was due, when it ended, whether it succeeded). ``until_ns``: the final heal.
 
@@ -138,22 +143,39 @@ def availability(
     load = [operation for operation in ordered if until_ns is None or operation[0] < until_ns]
     shortest_stop_ns = min(shortest_stop_ns or _shortest_stop_ns(load), threshold_ns)
     stops = _stops(ordered, threshold_ns, shortest_stop_ns)
+    if nodes:
+        stops = (stop for stop in stops if not nodes.kept_serving(stop, shortest_stop_ns))
     under_load = [(begin, end) for begin, end in stops if until_ns is None or begin < until_ns]
     outages = [stop for series in _series(under_load) if total_ns(series) > threshold_ns for stop in series]
     begin_ns = ordered[0][0] if ordered else 0
     end_ns = max((ended_ns for _, ended_ns, _ in ordered), default=0)
     if until_ns is not None:
         end_ns = max([begin_ns, min(end_ns, until_ns), *(end for _, end in outages)])
+    successes_ns = (ended_ns for _, ended_ns, ok in ordered if ok)
+    limits_ns = (threshold_ns, shortest_stop_ns)
+    return summarized(outages, (begin_ns, end_ns), successes_ns, duration_ns, width_ns, limits_ns)
 
+
+def summarized(
+    outages: Sequence[Period],
+    period: Period,
+    successes_ns: Iterable[int],
+    duration_ns: int,
+    width_ns: int,
+    limits_ns: tuple[int, int],
+) -> Availability:
+    """``limits_ns``: the length that a stop had to exceed, alone and in a series."""
+    begin_ns, end_ns = period
+    threshold_ns, shortest_stop_ns = limits_ns
     windows = range(max(1, (duration_ns + width_ns - 1) // width_ns))
-    with_success = {min(ended_ns // width_ns, windows[-1]) for _, ended_ns, ok in ordered if ok}
+    with_success = {min(ended_ns // width_ns, windows[-1]) for ended_ns in successes_ns}
     return Availability(
         width_ns=width_ns,
         tried=tuple(begin_ns < (window + 1) * width_ns and window * width_ns < end_ns for window in windows),
         succeeded=tuple(window in with_success for window in windows),
         share=1 - total_ns(outages) / (end_ns - begin_ns) if end_ns > begin_ns else None,
         outages=tuple(outages),
-        period=(begin_ns, end_ns),
+        period=period,
         threshold_ns=threshold_ns,
         shortest_stop_ns=shortest_stop_ns,
     )
@@ -217,8 +239,12 @@ def _series(stops: Iterable[Period]) -> list[list[Period]]:
 def quorum_availability(
     attempts: Sequence[Attempt], duration_ns: int, until_ns: int | None, shortest_stop_ns: int = 0
 ) -> Availability:
-    operations = ((one.due_ns, one.ended_ns, one.ok) for one in without_weak_reads(attempts, until_ns))
-    return availability(operations, duration_ns, window_width_ns(duration_ns), until_ns, shortest_stop_ns)
+    counted = without_weak_reads(attempts, until_ns)
+    operations = ((one.due_ns, one.ended_ns, one.ok) for one in counted)
+    nodes = None
+    if any(one.node != NO_NODE for one in counted):
+        nodes = ServingNodes(Visit(one.due_ns, one.node, one.ended_ns, one.ok) for one in counted)
+    return availability(operations, duration_ns, window_width_ns(duration_ns), until_ns, shortest_stop_ns, nodes)
 
 
 def by_kind(

@@ -18,7 +18,7 @@ from harness.record.availability import (
 from harness.record.outage_causes import LABELS, Cause, Phase
 from harness.record.periods import Period, merged, split, total_ns
 from harness.record.recovery import Recovery
-from harness.record.rows import FaultEvent, Operation
+from harness.record.rows import NO_NODE, FaultEvent, Operation
 
 
 class ServiceLevel(msgspec.Struct, frozen=True):
@@ -129,17 +129,19 @@ def service_level(
     unstarted: int = 0,
     without_majority: Iterable[Period] = (),
     starts_ns: Iterable[int] = (),
+    measured: Availability | None = None,
 ) -> ServiceLevel:
-    """``starts_ns``: when the faults began."""
+    """``starts_ns``: when the faults began. ``measured``: the outages of a load of writes, if its plug-in finds them."""
     outcomes = Counter(attempt.ok for attempt in attempts if healed_ns is None or attempt.due_ns <= healed_ns)
-    overall = quorum_availability(attempts, duration_ns, healed_ns)
+    overall = measured or quorum_availability(attempts, duration_ns, healed_ns)
+    kinds = {"writes": measured} if measured else by_kind(attempts, duration_ns, healed_ns, overall.shortest_stop_ns)
     return ServiceLevel(
         started=outcomes.total(),
         unstarted=unstarted,
         served=outcomes[True],
         overall=overall,
         recovery=Recovery(without_weak_reads(attempts, healed_ns), overall, starts_ns),
-        by_kind=by_kind(attempts, duration_ns, healed_ns, overall.shortest_stop_ns),
+        by_kind=kinds,
         without_majority=tuple(without_majority),
     )
 
@@ -159,6 +161,7 @@ def attempts_in(
     end_ns: int,
     reads: Container[str] = READS,
     weak_reads: Container[str] = (),
+    with_nodes: bool = False,
 ) -> list[Attempt]:
     """The operations of a history, with times since ``zero_ns``. One without a completion waits until ``end_ns``."""
     invocations = {}
@@ -176,5 +179,6 @@ def attempts_in(
         ok = completion is not None and completion.type == "ok"
         kind = kind_of(invocation.f, invocation.value)
         times_ns = (due_ns - zero_ns, invocation.time_ns - zero_ns, ended_ns - zero_ns)
-        attempts.append(Attempt(*times_ns, ok, is_read=kind in reads, is_weak=kind in weak_reads))
+        node = completion.node if with_nodes and completion else NO_NODE
+        attempts.append(Attempt(*times_ns, ok, is_read=kind in reads, is_weak=kind in weak_reads, node=node))
     return attempts

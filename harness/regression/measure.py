@@ -13,10 +13,11 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from harness.checkers.case import Case
 from harness.errors import HarnessFault
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.plugins.registry import plugin_for
-from harness.record.availability import weak_reads_in
+from harness.record.availability import Availability, weak_reads_in
 from harness.record.figures import DEFINITION, Figures
 from harness.record.periods import Period
 from harness.record.recovery import Recovery, fault_starts_ns
@@ -58,11 +59,12 @@ def measure_recorded(plan: Plan) -> Measured:
         healed_ns = results.healed_ns or plan.duration_ns
         unstarted = count_unstarted(record.faults(), zero_ns + healed_ns)
         faults = [replace(row, time_ns=row.time_ns - zero_ns) for row in record.faults()]
+        measured = Case(record, plan).plugin_outages
     if results.interrupted:
         raise KeyboardInterrupt
     if results.verdict is Verdict.ERROR:
         raise HarnessFault(f"seed {plan.seed}: {results.sentence}")
-    figures = figures_of(plan, history, faults, healed_ns, unstarted)
+    figures = figures_of(plan, history, faults, healed_ns, unstarted, measured)
     if not results.violations:
         return Measured(figures)
     first = results.violations[0]
@@ -70,15 +72,22 @@ def measure_recorded(plan: Plan) -> Measured:
 
 
 def figures_of(
-    plan: Plan, history: Sequence[Operation], faults: Sequence[FaultEvent], healed_ns: int, unstarted: int = 0
+    plan: Plan,
+    history: Sequence[Operation],
+    faults: Sequence[FaultEvent],
+    healed_ns: int,
+    unstarted: int = 0,
+    measured: Availability | None = None,
 ) -> Figures:
     """The times in ``history`` and ``faults`` must be relative to the start of the load."""
     wanted, latencies = _latencies(history, plan.duration_ns)
     end_ns = history[-1].time_ns if history else healed_ns
     side_loads = side_loads_in(faults)
     main_load = [row for row in history if row.key not in side_loads] if side_loads else history
-    attempts = attempts_in(main_load, 0, end_ns, weak_reads=weak_reads_in(plan, faults))
-    level = service_level(attempts, end_ns, healed_ns, unstarted, starts_ns=fault_starts_ns(faults, 0))
+    with_nodes = plugin_for(plan).asks_one_node
+    attempts = attempts_in(main_load, 0, end_ns, weak_reads=weak_reads_in(plan, faults), with_nodes=with_nodes)
+    starts_ns = fault_starts_ns(faults, 0)
+    level = service_level(attempts, end_ns, healed_ns, unstarted, starts_ns=starts_ns, measured=measured)
     until_ns = healed_ns + plan.settle_ns
     times_ns = [_recovery_ns(level.recovery, episode, until_ns) for episode in episodes(faults, healed_ns)]
     recovery = [time_ns for time_ns in times_ns if time_ns is not None]
