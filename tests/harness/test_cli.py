@@ -294,6 +294,7 @@ def test_shrink_checks_its_output_directory_first(call: Call, bad: Path) -> None
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize(("number", "code"), [(errno.ENOSPC, 2), (errno.EACCES, 2), (errno.EBADF, 70)])
 def test_disk_error_is_reported_in_one_line(
     call: Call, monkeypatch: pytest.MonkeyPatch, number: int, code: int
@@ -337,6 +338,7 @@ def test_harness_error_exits_with_70(call: Call, good: Path, monkeypatch: pytest
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_simulate_prints_a_campaign_summary(call: Call) -> None:
     ended = call("simulate", *SHORT, "--runs", 3, "--jobs", 1, "--strategy", "calm", "--nodes", 3, "--json")
     told = ended.json
@@ -345,6 +347,7 @@ def test_simulate_prints_a_campaign_summary(call: Call) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_failure_found_by_simulate_can_be_replayed_shrunk_and_checked(call: Call) -> None:
     ended = call("simulate", *SHORT, "--runs", 1, "--jobs", 1, "--shrink-for", 0, "--mutant", "P01", "--json")
     assert ended.code == 1
@@ -366,6 +369,7 @@ def test_failure_found_by_simulate_can_be_replayed_shrunk_and_checked(call: Call
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_planted_bug_from_a_users_file_works_in_every_command(
     call: Call, tmp_path: Path, good: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -440,6 +444,7 @@ def test_violation_is_reported_even_if_a_full_disk_truncates_the_record(
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_nondeterministic_planted_bug_is_a_user_error(call: Call, tmp_path: Path, good: Path) -> None:
     chance = BUGS.replace("return True", "import random; return random.random() < 0.7 and super().is_quorum(*args)")
     (tmp_path / "bugs.py").write_text(chance)
@@ -461,6 +466,7 @@ def test_replay_runs_a_plan_file(call: Call, good: Path, bad: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_replay_in_lockstep_gives_the_same_digest(call: Call, bad: Path) -> None:
     here, there = (call("replay", bad, "--world", world, "--json").json for world in ("simulated", "lockstep"))
     assert here["digest"] == there["digest"]
@@ -477,6 +483,7 @@ def test_replay_reports_whether_it_matches_the_recording(call: Call, failed_run:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_shrink_prints_the_remaining_faults(call: Call, bad: Path, tmp_path: Path) -> None:
     ended = call("shrink", bad, "--out", "small", "--no-explain")
     assert ended.code == 0
@@ -581,6 +588,7 @@ def test_list_command_says_that_an_empty_store_has_no_runs(call: Call) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_interrupted_campaign_keeps_its_results_and_exits_with_130(tmp_path: Path) -> None:
     command = [*TORTURE, "simulate", *SHORT, "--runs", "100000", "--jobs", "2", "--strategy", "calm", "--json"]
     campaign = _started(command, tmp_path)
@@ -602,6 +610,7 @@ def test_interrupted_campaign_keeps_its_results_and_exits_with_130(tmp_path: Pat
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_interrupted_gate_does_not_wait_for_running_plans(tmp_path: Path) -> None:
     with _started([*TORTURE, "gate", "--jobs", "2", "--baseline", str(BASELINE)], tmp_path) as gate:
         workers = psutil.Process(gate.pid).children(recursive=True)
@@ -611,6 +620,7 @@ def test_interrupted_gate_does_not_wait_for_running_plans(tmp_path: Path) -> Non
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_sigterm_ends_a_campaign_like_ctrl_c(tmp_path: Path) -> None:
     with _started(
         [*TORTURE, "simulate", *SHORT, "--runs", "100000", "--jobs", "2", "--strategy", "calm", "--json"], tmp_path
@@ -622,6 +632,7 @@ def test_sigterm_ends_a_campaign_like_ctrl_c(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_repeated_ctrl_c_ends_a_campaign_immediately(tmp_path: Path) -> None:
     """Whoever presses Ctrl-C twice is not left with a program that waits for its workers."""
     with _started(
@@ -650,6 +661,7 @@ def test_matrix_warns_if_its_state_file_is_from_another_version(call: Call, tmp_
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_interrupted_matrix_does_not_wait_for_running_trials(tmp_path: Path) -> None:
     with _started([*TORTURE, "matrix", "--ids", "EQ2", "--budget", "100000", "--jobs", "2"], tmp_path) as matrix:
         matrix.send_signal(signal.SIGINT)
@@ -657,6 +669,7 @@ def test_interrupted_matrix_does_not_wait_for_running_trials(tmp_path: Path) -> 
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_interrupted_matrix_of_a_users_bugs_resumes(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -757,6 +770,7 @@ class Later(Proposer):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_matrix_warns_about_a_typo_in_a_planted_bug(call: Call, tmp_path: Path) -> None:
     (tmp_path / "bugs.py").write_text(TWO + LATER)
     ended = call("matrix", "--mutants", "bugs.py", "--strategy", "calm", "--budget", 20, "--ids", "SLIPS, SLIPS+LATER")
@@ -775,6 +789,7 @@ def test_matrix_warns_about_a_typo_in_a_planted_bug(call: Call, tmp_path: Path) 
     ],
 )
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_command_printed_by_matrix_reproduces_the_failure(call: Call, given: list[str], options_: str) -> None:
     measured = call("matrix", *given, "--budget", 50, "--trials", 1, "--jobs", 1)
     told = measured.out.splitlines()
@@ -785,6 +800,7 @@ def test_command_printed_by_matrix_reproduces_the_failure(call: Call, given: lis
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_matrix_prints_each_round_and_the_bugs_found_in_it(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -808,6 +824,7 @@ def test_matrix_prints_each_round_and_the_bugs_found_in_it(
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("how", ["--power", "--confirm", "--write"])
 def test_interrupted_matrix_compares_confirms_and_writes_nothing(
     call: Call, monkeypatch: pytest.MonkeyPatch, how: str
@@ -880,6 +897,7 @@ def test_closed_output_pipe_is_neither_an_error_nor_a_violation(arguments: list[
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_output_of_tested_code_does_not_mix_with_json(tmp_path: Path) -> None:
     talks = "print('talk'); __import__('os').system('echo shell'); return True"
     (tmp_path / "bugs.py").write_text("print('loaded')\n" + BUGS.replace("return True", talks))
@@ -923,6 +941,7 @@ def write_then_read(answer: int) -> str:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize(("value", "coloured"), [("1", False), ("", True)])
 def test_no_color_variable_disables_colours(value: str, coloured: bool, tmp_path: Path) -> None:
     """https://no-color.org: any value but none."""
@@ -990,6 +1009,7 @@ def test_error_for_a_piped_history_does_not_name_the_temporary_file(call: Call) 
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("answer", [3, 4])
 def test_history_can_be_read_from_a_pipe(call: Call, answer: int) -> None:
     ended = check_piped(call, write_then_read(answer))

@@ -380,6 +380,7 @@ class Receiving(Installing):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @favouring("state transfer")
 def test_each_step_of_a_transfer_fails():
     memory, _ = fill(Receiving, kinds=("io_error", "kill", "surge"))

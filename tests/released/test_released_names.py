@@ -175,6 +175,7 @@ def test_old_and_new_name_import_the_same_module() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_old_names_work_in_a_fresh_interpreter() -> None:
     for command in (
         ["-m", "harness.time_limit"],

@@ -47,6 +47,7 @@ def test_the_same_run_gives_the_same_bytes_and_no_metadata(make_run: MakeRun, na
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_png_palette_reduction_preserves_every_outcome_colour(make_run: MakeRun) -> None:
     picture = PICTURES["timeline.png"](load(make_run("pass", operations=2_000)))
     assert picture is not None
@@ -58,6 +59,7 @@ def test_png_palette_reduction_preserves_every_outcome_colour(make_run: MakeRun)
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("story", ["hostile", pytest.param("interrupted", marks=pytest.mark.slow)])
 def test_plots_render_for_every_sample_run(make_run: MakeRun, story: str) -> None:
     written, warnings = draw_all(load(make_run(story, operations=120)))
@@ -120,6 +122,7 @@ def test_a_picture_that_cannot_be_drawn_is_a_warning(make_run: MakeRun, monkeypa
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_no_window_system_and_no_global_figure_are_used() -> None:
     code = "import sys, reports.plots, reports.spacetime_plot; print('matplotlib.pyplot' in sys.modules)"
     answer = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)

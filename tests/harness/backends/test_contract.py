@@ -99,6 +99,7 @@ def test_backend_has_every_member_of_the_contract(entry: BackendEntry, tmp_path:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @each(BACKENDS.values())
 def test_correct_system_passes_and_history_and_faults_share_one_clock(entry: BackendEntry, tmp_path: Path) -> None:
     # The victim may be the leader. The fault must outlast a failover, or nothing succeeds during it: INCONCLUSIVE.

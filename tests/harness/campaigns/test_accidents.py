@@ -26,6 +26,7 @@ def survive(subject, accidents, seed, directory):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_campaign_survives_a_few_accidents(tmp_path):
     survive("program", 8, 1, tmp_path)
 

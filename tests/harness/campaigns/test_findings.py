@@ -224,6 +224,7 @@ def test_chance_of_a_lucky_pass_is_the_average_over_plausible_failure_rates():
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_paxos_bug_is_shrunk_known_and_retested(tmp_path, torture):
     plan = Plan(
         duration_ns=500 * MILLISECOND,

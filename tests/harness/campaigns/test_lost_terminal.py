@@ -84,6 +84,7 @@ def test_campaign_under_nohup_goes_on(hangup_handler, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize(("open_output", "exit_code"), [(pty.openpty, 130), (os.pipe, 141)], ids=["terminal", "pipe"])
 def test_closed_output_interrupts_the_command_without_a_signal(open_output, exit_code, tmp_path):
     campaign = tmp_path / "store/campaign/latest"
@@ -126,6 +127,7 @@ class ImpatientUser(Listener):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_interrupted_shrink_resumes_and_interrupted_retest_is_no_pass(tmp_path):
     found = harness.simulate(mutant="P01", runs=50, fail_fast=True, explain=False, jobs=1, store=tmp_path, **SHORT)
     run = Path(found.findings[0].directory)

@@ -50,6 +50,7 @@ def test_bank_that_skips_transfers_silently_is_inconclusive(tmp_path, monkeypatc
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_bank_whose_timeouts_take_effect_very_late_does_not_fail(tmp_path, monkeypatch):
     results = run(Row("bank"), stores.AppliesTimeoutsLate, tmp_path, monkeypatch, power_cut=True)
     assert results.verdict in ("PASS", "INCONCLUSIVE"), results.sentence

@@ -16,6 +16,7 @@ BOXES = pytest.mark.skipif(bool(abilities().boxes), reason="boxes")
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("backend", "workload", "store", "rule"),
     [

@@ -22,6 +22,7 @@ def runs(noise: float, count: int = 60) -> list[WallFigures]:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_virtual_time_calibration_detects_slowdowns_with_few_false_alarms() -> None:
     found = calibrate_virtual([kills(seed) for seed in range(6)], comparisons=20, pool_salts=2 * SALTS)
     assert found.false_alarms.of == 20

@@ -59,6 +59,7 @@ def test_echo_node_passes(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_partition_has_no_effect_on_nodes_that_exchange_no_messages(tmp_path: Path) -> None:
     said = maelstrom(tmp_path, "unique-ids", "--nemesis", "partition", "--time-limit", "1.5")
     assert (said["verdict"], said["available"], said["maelstrom"]["verdict"]) == ("PASS", True, "valid"), said
@@ -83,6 +84,7 @@ def test_like_maelstrom_option_uses_maelstrom_exit_codes(words: list[str], code:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("words", "told"),
     [((), "flush standard output after each message"), (("--one-line",), "does not end with a newline")],

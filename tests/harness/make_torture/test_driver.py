@@ -85,6 +85,7 @@ def test_page_that_cannot_be_written_leaves_the_verdict_and_the_reports(tmp_path
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_interrupt_skips_the_other_parts_and_leaves_only_the_result(tmp_path):
     with on_screen(tmp_path, orders="--for 10m --jobs 1") as screen:
         screen.wait_for("> message orders", "searching")
@@ -98,6 +99,7 @@ def test_interrupt_skips_the_other_parts_and_leaves_only_the_result(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_failure_shows_at_once_and_outlasts_an_interrupt(tmp_path):
     orders = "--mutant P01 --runs 2000 --jobs 1 --fail-fast --no-explain"
     with on_screen(tmp_path, orders=orders, run="--backend simulator --for 10m") as screen:

@@ -124,6 +124,7 @@ def test_an_operator_replaces_a_member() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("detours", [False, True])
 def test_relayed_messages_arrive_only_in_steps_with_detours(detours: bool) -> None:
     unanswered = Step("elect", "r0")
@@ -179,6 +180,7 @@ def test_the_search_finds_a_planted_bug(bug: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_a_failure_shrinks_to_its_steps_and_the_report_tells_them(tmp_path: Path) -> None:
     noise = (Step("crash", "r2", how="kill"), Step("give_up"), Step("repeat", "r2", ("r1",)))
     plan = plan_of(*noise, *CONFLICT, *noise, mutant=plant_of("P11"))

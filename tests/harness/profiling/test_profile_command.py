@@ -108,6 +108,7 @@ def test_paused_leader_is_replaced_and_paused_follower_goes_unnoticed(paused):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_plan_of_a_cell_replays_to_the_same_figures(paused, tmp_path):
     directory, profile = paused
     run = profile["runs"][1]
@@ -122,6 +123,7 @@ def test_plan_of_a_cell_replays_to_the_same_figures(paused, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_stored_profiles_share_a_page_that_names_their_differences(paused, tmp_path):
     directory, profile = paused
     other = profile | {"name": "<b>other</b>", "setup": profile["setup"] | {"nodes": 5}, "runs": profile["runs"][:2]}
@@ -137,6 +139,7 @@ def test_stored_profiles_share_a_page_that_names_their_differences(paused, tmp_p
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_output_says_how_long_the_fault_lasts(paused, tmp_path):
     directory, profile = paused
     (fault,) = json.loads((directory / profile["runs"][1]["plan"]).read_text())["faults"]
@@ -149,6 +152,7 @@ def test_fault_outlasts_the_queue_of_the_clients():
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_one_node_is_measured_once_and_again_with_the_same_options(tmp_path):
     cells = "--faults slow_sync --on node,leader,all --strengths slow_sync=5ms"
     load = "--nodes 1 --clients 3 --rate 10 --mix read=1,write=3 --seed 7"
@@ -173,6 +177,7 @@ def test_options_replace_only_their_own_part_of_the_earlier_cells():
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_failed_run_is_kept_and_gets_no_figures(tmp_path):
     done = torture(f"profile --mutant P01 --faults isolate --on leader {SHORT}", tmp_path)
     directory, profile = stored(tmp_path)
@@ -183,6 +188,7 @@ def test_failed_run_is_kept_and_gets_no_figures(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_interrupt_keeps_what_was_measured(tmp_path, monkeypatch):
     record = Profiler._record
 
@@ -200,6 +206,7 @@ def test_interrupt_keeps_what_was_measured(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @needs_virtual_time
 def test_slow_system_without_leader_or_syncs(tmp_path):
     system = tmp_path / "memory_store.py"
@@ -216,6 +223,7 @@ def test_slow_system_without_leader_or_syncs(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_load_that_the_healthy_system_cannot_serve_is_refused(tmp_path):
     done = torture("profile --faults kill --rate 400 --clients 1 --jobs 1 --hold 1s --timeout 100ms", tmp_path)
     assert done.exit_code == 2

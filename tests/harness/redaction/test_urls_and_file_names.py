@@ -136,6 +136,7 @@ def test_short_setting_in_a_url_hides_no_log_line(plan, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "command",
     [

@@ -113,6 +113,7 @@ def test_submodule_that_became_a_folder_is_checked_out_in_both_directions(projec
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_nested_submodule_is_checked_out_from_a_linked_worktree(project, versions, tree, tmp_path):
     outer = new_repository(tmp_path / "outer")
     git(outer, "submodule", "add", project.top.as_uri(), "project")

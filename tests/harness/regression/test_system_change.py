@@ -73,6 +73,7 @@ def gate(tmp_path, monkeypatch, capsys):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @needs_programs
 def test_second_sync_fails_the_gate_and_names_the_file(gate):
     result = gate(["second sync"])

@@ -31,6 +31,7 @@ def logs(directory: Path) -> dict[str, str]:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("backend", ["boxes", "virtual"])
 def test_each_process_and_role_is_a_target_with_its_own_log(tmp_path: Path, backend: str) -> None:
     if backend == "virtual" and why_no_virtual_time():
@@ -54,6 +55,7 @@ def test_each_process_and_role_is_a_target_with_its_own_log(tmp_path: Path, back
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_a_rolling_upgrade_reaches_every_node_once(tmp_path: Path) -> None:
     asked = PlanOptions(str(FILE), strategy="rolling_upgrade", seed=1, kinds=("upgrade",), rate=40, duration_ns=SECOND)
     done = execute(plan_for(asked), tmp_path, report=False)
@@ -71,6 +73,7 @@ def test_an_unknown_process_or_role_is_refused(tmp_path: Path, fault: Fault, mea
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("old", "new", "named"),
     [
@@ -93,6 +96,7 @@ def test_a_failed_start_shows_its_error_without_waiting_for_the_timeout(
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_all_reports_mention_when_power_loss_was_not_tested(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(world, "abilities", lambda: Abilities(disks="no FUSE for you"))
     done = execute(replace(plan_with(duration_ns=SECOND // 2), final_power_cut=True), tmp_path)

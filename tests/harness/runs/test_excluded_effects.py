@@ -40,6 +40,7 @@ def searched(excluded, offered, seeds):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("effect", EFFECTS)
 def test_search_avoids_the_effect(tmp_path, effect):
     def faults(excluded):

@@ -44,6 +44,7 @@ def on_leader(kind, **fields):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("backend", [VIRTUAL, BOXES])
 def test_faults_follow_the_logged_leader_through_a_failover(tmp_path, backend):
     kill = on_leader("kill", at="200ms", until="failover", duration="forever")

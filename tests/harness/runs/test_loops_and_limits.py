@@ -35,6 +35,7 @@ def attempt(tmp_path, server, system=""):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.skipif(not shutil.which("gcc"), reason="needs gcc")
 def test_endless_loop_is_a_finding_at_the_function_that_loops(tmp_path):
     (tmp_path / "loop.c").write_text(LOOP)
@@ -129,12 +130,14 @@ def test_processor_limit_must_be_a_number_of_seconds(tmp_path, value):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_limit_during_the_start_refuses_the_program(tmp_path):
     with pytest.raises(CannotRun, match="memory_mb"):
         results_of(tmp_path, "virtual", "kept = b'x' * (100 << 20)\ntime.sleep(99)", "memory_mb = 48")
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_run_that_meets_a_limit_is_charged_for_its_work(tmp_path):
     server = "after_first_write()\nwhile True: print(sum(range(10**5)))"
     plan = plan_with(tmp_path, server, "processor_s = 3", duration_ns=60 * SECOND)
@@ -162,6 +165,7 @@ time.sleep(99)
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_poll_goes_on_if_another_thread_replaces_its_descriptor(tmp_path):
     ended = attempt(tmp_path, REPLACED_DESCRIPTOR, "excluded_faults = ('power',)")
     assert ended.verdict == "PASS", ended.sentence

@@ -94,6 +94,7 @@ def test_a_leader_is_killed_and_every_acknowledged_write_survives_a_final_power_
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_the_classic_deployment_runs_every_role_in_a_process_of_its_own(tmp_path: Path) -> None:
     cluster = Cluster(deployment="classic", proposers=2, acceptors=3, learners=2)
     plan = plan_of(
@@ -140,6 +141,7 @@ def test_processes_links_disks_and_clocks_are_faulted_at_once_and_healed(tmp_pat
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_a_full_disk_and_a_failing_sync_stop_an_agent_until_they_are_healed(tmp_path: Path) -> None:
     plan = plan_of(
         # They end together: on a busy machine, a restart between them can outlast the second fault.
@@ -156,6 +158,7 @@ def test_a_full_disk_and_a_failing_sync_stop_an_agent_until_they_are_healed(tmp_
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_run_does_not_wait_for_an_agent_that_refuses_its_corrupt_log(tmp_path: Path) -> None:
     damage = Fault("corrupt", target="agent:r1", at_ns=800 * MS, duration_ns=PAST_A_FAILOVER_NS)
     plan = plan_of(damage, seconds=2.5, disk=Disk(kind="disk"))
@@ -196,6 +199,7 @@ def assert_minority_was_healed_last(outcome: RunOutcome, results: Results) -> No
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_one_link_stays_cut_while_all_others_are_healed(tmp_path: Path) -> None:
     """r1 cannot lead at first: its link to whoever does stays cut until every client has made progress."""
     plan = plan_of(
@@ -217,6 +221,7 @@ def test_one_link_stays_cut_while_all_others_are_healed(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_triggered_fault_begins_exactly_at_the_agents_event(tmp_path: Path) -> None:
     plan = plan_of(
         Fault("kill", target="it", trigger="first leader", duration_ns=100 * MS),
@@ -245,6 +250,7 @@ def test_triggered_fault_begins_exactly_at_the_agents_event(tmp_path: Path) -> N
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_generated_fault_without_effect_is_retried_and_stored_in_the_plan(tmp_path: Path) -> None:
     harmless = Fault("drop", target="all", at_ns=500 * MS, duration_ns=300 * MS, params={"probability": 0.0})
     late = Fault("kill", target="it", trigger="99th leader", duration_ns=PAST_A_FAILOVER_NS)
@@ -279,6 +285,7 @@ def test_success_is_attributed_to_a_fault_only_while_the_fault_is_active() -> No
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_client_processes_share_the_load_and_shed_the_excess(tmp_path: Path) -> None:
     plan = plan_of(workload=Workload(clients=100, rate=0.0), seconds=0.5, final_power_cut=False)
     statuses: list[Status] = []
@@ -362,6 +369,7 @@ LONG = plan_of(
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_interrupted_run_heals_stops_and_can_be_checked(tmp_path: Path) -> None:
     harness = HarnessProcess(LONG, tmp_path / "run", before=ORDERLY)
     directory = harness.wait_for_fault("hog")
@@ -379,6 +387,7 @@ def test_interrupted_run_heals_stops_and_can_be_checked(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_killed_harness_leaves_no_running_or_paused_process(tmp_path: Path) -> None:
     harness = HarnessProcess(LONG, tmp_path / "run")
     directory = harness.wait_for_fault("hog")
@@ -392,6 +401,7 @@ def test_killed_harness_leaves_no_running_or_paused_process(tmp_path: Path) -> N
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_full_store_ends_the_run_with_an_error_and_keeps_the_partial_record(tmp_path: Path) -> None:
     limit = "import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (200_000, 200_000))"
     plan = plan_of(seconds=60, workload=Workload(clients=6, rate=1000.0))
@@ -414,6 +424,7 @@ def test_real_processes_have_time_to_settle_whatever_the_plan_says() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("power_cut", [False, True])
 def test_plan_without_settle_time_raises_no_false_alarm(tmp_path: Path, power_cut: bool) -> None:
     """A shrunk plan leaves no time after the heal, which is right in virtual time. Real processes get some all the
@@ -424,6 +435,7 @@ def test_plan_without_settle_time_raises_no_false_alarm(tmp_path: Path, power_cu
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_suspending_the_harness_is_recorded_and_does_not_fail_the_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

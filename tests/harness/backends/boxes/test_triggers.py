@@ -60,6 +60,7 @@ def test_log_line_fires_a_trigger_event(run: Running, node: Node) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_endless_output_keeps_the_log_bounded(run: Running, node: Node) -> None:
     much = "yes a line of the usual length, as programs print them when they tell what they do | head -c 60000000"
     run.world.watch(["said:marked"])

@@ -69,6 +69,7 @@ def test_forbidden_call_rules_out_only_virtual_time(call):
 
 @needs_every_feature
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("backend", ["boxes", "virtual"])
 def test_backend_refuses_with_the_advice_of_doctor(backend, tmp_path):
     doctor = in_container("", "-m", "harness", "doctor", "--backend", backend, "--json")

@@ -74,6 +74,7 @@ Client.__init__, Client.ask = connect, ask
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_deferred_writes_of_a_client_arrive_in_order_and_do_not_depend_on_its_allocator(tmp_path):
     file, digests = tmp_path / "store.py", set()
     for calls in (0, 1):
@@ -87,6 +88,7 @@ def test_deferred_writes_of_a_client_arrive_in_order_and_do_not_depend_on_its_al
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("strategy", ["storm", "outside"])
 def test_the_stored_plan_of_a_generated_run_replays_exactly_anywhere(strategy, tmp_path, monkeypatch):
     first = run(plan(seconds=2, strategy=strategy), tmp_path, adaptive=True)
@@ -107,6 +109,7 @@ def test_exit_after_an_unsupported_syscall_is_not_a_failure(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_a_run_can_be_traced_and_frozen_for_a_debugger(tmp_path, capfd):
     pids = []
 

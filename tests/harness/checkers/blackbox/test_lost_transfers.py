@@ -119,6 +119,7 @@ def test_request_may_arrive_as_long_after_a_partition_as_it_was_held_up():
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_loss_of_a_covered_transfer_never_passes():
     def check(lost=()):
         return Bank(lost=lost).work(10).outage(24).work(70).outage(6).work(15).check()

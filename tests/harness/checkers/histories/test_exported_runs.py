@@ -57,6 +57,7 @@ def test_export_of_each_workload_keeps_its_verdict(tmp_path, name):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     "mix", [DEFAULT_MIX, {f: 1.0 for mix in MIXES.values() for f in mix}], ids=["default", "multi-key"]
 )

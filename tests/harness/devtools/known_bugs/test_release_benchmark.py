@@ -120,6 +120,7 @@ def test_command_line(options, exit_code, scores, searches, tmp_path, capsys):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_release_is_installed_once_and_only_if_it_has_the_right_version(tmp_path, monkeypatch):
     wheel = tmp_path / "store-1.0-py3-none-any.whl"
 

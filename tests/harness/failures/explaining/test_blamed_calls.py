@@ -42,6 +42,7 @@ def test_lost_cancellation_is_followed_to_the_power_cut(tmp_path):
         assert "cancel() k" not in page
 
 
+@pytest.mark.sampled
 def test_retry_is_shown_on_the_wire(tmp_path):
     reset = {"kind": "client_reset", "target": "agent:n1", "at": "100ms", "duration": "800ms"}
     failed = record(

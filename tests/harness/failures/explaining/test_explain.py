@@ -88,6 +88,7 @@ def test_lost_write_is_followed_from_the_client_to_the_power_cut(lost_write):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_failed_restart_shows_the_unfinished_write_and_keeps_the_disk(failed_restart):
     explanation = harness.explain(failed_restart)
     assert in_order(
@@ -101,6 +102,7 @@ def test_failed_restart_shows_the_unfinished_write_and_keeps_the_disk(failed_res
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_pread_leads_to_the_failed_write_and_harmless_faults_are_left_out(tmp_path):
     error = {"kind": "io_error", "target": "agent:n1", "at": "300ms", "duration": "300ms", "params": {"operations": 1}}
     pause = {"kind": "pause", "target": "agent:n1", "at": "850ms", "duration": "40ms"}
@@ -114,6 +116,7 @@ def test_pread_leads_to_the_failed_write_and_harmless_faults_are_left_out(tmp_pa
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_outage_shows_the_failed_sync_and_who_waits_without_a_secret(tmp_path):
     explanation = harness.explain(recorded(tmp_path, "hang", SYNC_ERROR))
     assert explanation.exact
@@ -123,6 +126,7 @@ def test_outage_shows_the_failed_sync_and_who_waits_without_a_secret(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_replay_that_does_not_fail_is_not_presented_as_the_run(lost_write, tmp_path):
     failed = shutil.copytree(lost_write, tmp_path / "run")
     plan = failed / "plan.json"
@@ -134,6 +138,7 @@ def test_replay_that_does_not_fail_is_not_presented_as_the_run(lost_write, tmp_p
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_paxos_account_names_the_instance_and_the_step_that_broke_a_rule(tmp_path):
     campaign = harness.simulate(mutant="A08", runs=60, jobs=1, fail_fast=True, explain=False, store=tmp_path)
     explanation = harness.explain(campaign.findings[0].directory)
@@ -144,6 +149,7 @@ def test_paxos_account_names_the_instance_and_the_step_that_broke_a_rule(tmp_pat
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_run_that_passed_has_nothing_to_explain(tmp_path):
     passed = execute(Plan(duration_ns=200 * MILLISECOND), tmp_path, backend="simulator", report=False)
     with pytest.raises(UserError, match="broke no rule"):
@@ -151,6 +157,7 @@ def test_run_that_passed_has_nothing_to_explain(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_trace_shows_paths_peers_offsets_and_the_unfinished_call(failed_restart, capfd):
     capfd.readouterr()
     assert harness.replay(failed_restart, trace="n1").exact

@@ -158,6 +158,7 @@ def test_pack_leaves_time_to_recover_only_after_a_fault_that_lasts_to_the_end(un
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
 def test_pack_fails_as_its_first_variation_does_and_ends_there(tmp_path):
     (tmp_path / "store.py").write_text(PANICS_AT_RESTART)

@@ -134,6 +134,7 @@ def test_unknown_backend_and_zero_tries_are_user_errors() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_run_that_killed_a_worker_is_replayed_in_a_separate_process(tmp_path: Path) -> None:
     bugs = tmp_path / "bugs.py"
     bugs.write_text(
@@ -155,6 +156,7 @@ def test_run_that_killed_a_worker_is_replayed_in_a_separate_process(tmp_path: Pa
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_real_time_replay_is_compared_by_violated_rule_instead_of_digest(tmp_path: Path) -> None:
     timing = Timing(
         heartbeat_ns=30 * MILLISECOND,

@@ -238,6 +238,7 @@ def test_campaign_retests_a_finding_with_its_own_drawn_settings_unless_the_user_
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
 def test_real_run_records_what_its_retest_compares(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

@@ -102,6 +102,7 @@ def test_every_shrink_step_still_fails_with_the_planted_bug_and_passes_without_i
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_candidate_that_also_fails_without_the_planted_bug_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
     """An unmodified code that fails whenever a fault is missing: nothing may be left out."""
     plan = plan_of(*FORGETS[5:], mutant="A02", final_power_cut=False)
@@ -154,6 +155,7 @@ class Mute(Acceptor):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_shrinking_a_liveness_failure_keeps_its_time_bound(tmp_path: Path) -> None:
     (tmp_path / "mute.py").write_text(MUTE)
     plan = plan_of(*FORGETS, mutant=f"{tmp_path}/mute.py:MUTE", final_power_cut=False)
@@ -195,6 +197,7 @@ def test_shrinking_turns_a_fault_time_into_a_counted_event_trigger() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_generated_regression_test_fails_while_the_bug_exists(tmp_path: Path) -> None:
     result = shrink(plan_of(*FORGETS, mutant="A02"), budget=20)
     plan_path, test_path = write_shrunk(result, tmp_path)

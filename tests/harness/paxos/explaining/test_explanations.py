@@ -79,6 +79,7 @@ def test_missing_log_record_is_pointed_out(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_run_shows_the_line_of_a_crash_in_the_terminal_and_the_report(tmp_path):
     write_plan(tmp_path, plan_with("RAISES"))
     options = ["--backend", "simulator", "--plan", str(tmp_path / "plan.json"), "--store", str(tmp_path)]
@@ -88,6 +89,7 @@ def test_run_shows_the_line_of_a_crash_in_the_terminal_and_the_report(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("bug", "stop", "wait"),
     [
@@ -119,6 +121,7 @@ def test_stall_that_cannot_be_replayed_is_explained_from_its_trace(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_crash_of_a_real_process_names_its_line(tmp_path):
     plan = plan_with("RAISES")
     failed = harness.run(plan=replace(plan, duration_ns=1500 * MILLISECOND), backend="processes", store=tmp_path)

@@ -21,6 +21,7 @@ print(*(module.__file__ for module in list(sys.modules.values()) if getattr(modu
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("arm", "module"),
     [

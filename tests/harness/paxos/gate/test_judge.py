@@ -191,6 +191,7 @@ def test_project_is_the_worktree_that_the_user_is_in(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_missing_module_fails_the_gate_and_is_not_taken_from_the_installed_project(project):
     (project.top / "paxos_impl/acceptor.py").unlink()
     result = judged(project, 600)
@@ -220,6 +221,7 @@ def test_meters_import_only_released_modules():
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_waste_fails_the_gate_and_is_named(project, monkeypatch):
     shortest = scenarios.SIMULATED[0]
     monkeypatch.setattr(scenarios, "SIMULATED", [shortest._replace(plan=shortest.plan | {"duration_ns": 10**9})])
@@ -329,6 +331,7 @@ def test_bug_that_only_the_tcp_server_has_fails_the_gate(project):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_library_check_rejects_swapped_results_and_accepts_the_real_client(project, tmp_path):
     request = CheckLibrary(False, requests.RESTART, 1, str(tmp_path))
     outcomes = []
@@ -413,6 +416,7 @@ def replace_text(project, path, old, new):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_library_costs_show_leaked_connections_and_delayable_sends(project, tmp_path):
     (scenario,) = (one for one in scenarios.LIBRARY if one.name == "TCP, one call at a time")
     before = measured(project, scenario, tmp_path)
@@ -448,6 +452,7 @@ def test_scenario_shows_the_slow_recovery_that_it_is_about(name, cost, path, old
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("claim", "exit_code", "named"),
     [

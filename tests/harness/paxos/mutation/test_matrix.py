@@ -422,6 +422,7 @@ def test_worker_death_in_a_later_round_is_attributed_to_its_seed(monkeypatch: py
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_trials_can_run_in_worker_processes() -> None:
     done = run_matrix(["P28", "P04"], ("portfolio",), 50, bases=1, jobs=2)
     assert {one.mutant for one in done.trials} == {"P28", "P04"}
@@ -508,6 +509,7 @@ class NoDigest(CORRECT.state_machine):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_mutant_that_breaks_everything_does_not_break_the_matrix(tmp_path: Path) -> None:
     file = tmp_path / "broken.py"
     file.write_text(BROKEN)

@@ -263,6 +263,7 @@ def edited_template(folder, *edits):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @needs_virtual_time
 def test_campaign_does_not_begin_with_a_wrong_specification(tmp_path):
     system = edited_template(tmp_path, ("== 2", "== 3"))
@@ -273,6 +274,7 @@ def test_campaign_does_not_begin_with_a_wrong_specification(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @needs_virtual_time
 def test_client_program_reports_expected_errors(tmp_path):
     (tmp_path / "client.py").write_text(CLIENT_PROGRAM)
@@ -292,6 +294,7 @@ def test_client_program_reports_expected_errors(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @needs_virtual_time
 @pytest.mark.parametrize("runs", [None, 1])
 def test_result_repeats_the_note_on_a_forgotten_operation(tmp_path, capsys, few_calls, runs):

@@ -127,6 +127,7 @@ def test_query_without_return_gets_a_note(edited):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_order_of_a_set_is_found_in_another_process(edited):
     name = edited((QUERY, "return list(self.beds) "))
     description = find_workload(name).description

@@ -90,6 +90,7 @@ def test_a_stall_exposes_a_race_while_the_garbage_collector_runs(run):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_coverage_spans_restarts_and_does_not_change_the_digest(run):
     kill = {"kind": "kill", "target": "all", "at": "100ms", "duration": "50ms"}
     result = run(kill)

@@ -81,6 +81,7 @@ def check_lines_and_replay(new_cluster, command, source, mark, **virtual):
     return facts, first.lines(0)
 
 
+@pytest.mark.sampled
 @needs_go
 @pytest.mark.parametrize(
     "build",
@@ -146,6 +147,7 @@ def test_user_is_told_once_of_a_newer_version_and_a_missing_patch(future_poller,
     assert f"{future_poller} could not be patched for futex calls" in missing
 
 
+@pytest.mark.sampled
 @needs_java
 def test_java_program_has_lines_and_replays_exactly(new_cluster, tmp_path):
     output_of("javac", "-J-XX:TieredStopAtLevel=1", "-g", "-d", tmp_path, COUNTER)

@@ -35,6 +35,7 @@ def test_no_syscall_is_classified_twice():
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_nothing_of_the_host_leaks_into_a_run(new_cluster):
     first, again, other = new_cluster(1), new_cluster(1), new_cluster(2)
     assert first.run(0, "leaks") == again.run(0, "leaks") != other.run(0, "leaks")
@@ -333,6 +334,7 @@ def test_program_that_was_killed_soon_after_a_refused_call_has_survived_it(clust
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("step", [0, 1], ids=["spins", "computes"])
 def test_endless_loop_without_syscalls_ends_the_run_and_names_the_node(cluster, step):
     with pytest.raises(CannotRun, match=r"of n2 .* system call.* torture run"):
@@ -346,6 +348,7 @@ def test_lock_that_yields_before_sleeping_is_not_delayed(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_spin_lock_lets_its_holder_run_deterministically(new_cluster):
     clusters = new_cluster(), new_cluster()
     for cluster in clusters:
@@ -354,6 +357,7 @@ def test_spin_lock_lets_its_holder_run_deterministically(new_cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_examining_a_thread_for_a_spin_does_not_move_the_end_of_its_time_slice(cluster):
     """Real time decides whether a thread is examined. A JVM that loads classes computes and reads the clock like this."""
     began_s = time.process_time()

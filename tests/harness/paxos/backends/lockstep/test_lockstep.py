@@ -171,6 +171,7 @@ def test_lockstep_reproduces_a_simulated_violation_on_real_processes(lockstep) -
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_lockstep_agent_is_a_real_process_that_gets_killed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plan = plan_of(Fault("kill", "agent:r1", at_ns=200 * MS, duration_ns=50 * MS))
     killed: list[tuple[int, int]] = []
@@ -251,6 +252,7 @@ def test_lockstep_directory_is_removed_after_an_error(memory: Path, monkeypatch:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_killing_the_harness_leaves_no_agent_behind(tmp_path: Path) -> None:
     """SIGKILL gives it no chance to clean up: the agents end with their parent."""
     plan = plan_of(duration_ns=60_000 * MS)

@@ -75,6 +75,7 @@ def test_non_linux_system_is_refused_before_creating_files(
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_os_without_parent_death_signal_is_refused(tmp_path: Path) -> None:
     """As in a sandbox without prctl."""
     refuse = "import ctypes; ctypes.CDLL.prctl = None"

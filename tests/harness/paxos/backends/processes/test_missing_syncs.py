@@ -72,6 +72,7 @@ def test_run_fails_without_a_sync_even_if_the_power_never_fails(tmp_path, file, 
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_run_passes_if_the_sync_is_only_spelled_differently(tmp_path):
     source = (PACKAGE / "process/files.py").read_text()
     edited = source.replace("import os\n", "import os\nfrom os import fsync\n").replace("os.fdatasync(", "fsync(")

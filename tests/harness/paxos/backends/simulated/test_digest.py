@@ -65,6 +65,7 @@ def test_digests_are_equal_in_fresh_processes_with_other_hash_seeds(hash_seeds: 
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_digest_is_equal_with_and_without_record_and_oracles() -> None:
     for plan, record in zip(plans(2, first=10), (False, True), strict=True):
         checked = simulate(plan, record=record, oracles=True)

@@ -56,6 +56,7 @@ def test_memory_corruption_persists_without_checksums() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_wrong_answers_are_excused_only_if_they_come_from_the_corrupted_entry(tmp_path: Path) -> None:
     plan = plan_of(Fault("rot", "leader", at_ns=800 * MS), every=40)
     run = simulate(plan, record=True)

@@ -186,6 +186,7 @@ def test_no_liveness_violation_if_a_majority_lost_its_disks() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 def test_corrupted_durable_data_stops_the_agent_at_its_restart() -> None:
     stops = 0
     for seed in range(12):

@@ -10,6 +10,7 @@ from tests.harness.systems.containers.images.shell import ShellNode, write_image
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @pytest.mark.parametrize("backend", ["virtual", "boxes"])
 def test_hook_runs_programs_inside_the_node(tmp_path, backend):
     write_image(tmp_path, User="kv", Env=["A=image"], WorkingDir="/data")
