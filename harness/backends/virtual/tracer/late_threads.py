@@ -3,7 +3,7 @@
 A queue in memory shows only as futex calls: its receiver waits, and its sender wakes it. Under a link fault with
 ``way = "within"``, either can be held, as a busy scheduler might do at any moment:
 
-* The receiver wakes up late. So may a thread that has slept, once after each thing that it has done.
+* The receiver wakes up late. So may a thread that has slept, but only now and then, or one that polls would hardly run.
 * The sender is held after a wake, so that a rival's broadcast can overtake the rest of its own.
 
 A sender usually wakes the receiver with the queue's lock held, and in Python with the interpreter lock. Nobody could
@@ -28,6 +28,8 @@ SWITCH_INTERVAL_NS = 5_000_000
 PAUSE_NS = 6_000_000
 NEXT_STAGE_NS = 1_000_000
 """A sender that takes longer to reach its next stage has finished sending, and is not held."""
+OVERSLEEP_EVERY_NS = 1_000_000_000
+"""How often a thread may oversleep if it neither writes nor wakes another."""
 _FUTEX = NUMBERS["futex"]
 _SLEEPS = frozenset(NUMBERS[name] for name in ("nanosleep", "clock_nanosleep"))
 _WRITES = frozenset(NUMBERS[name] for name in ("write", "writev"))
@@ -48,7 +50,7 @@ class _Hold:
 class LateThreads:
     def __init__(self) -> None:
         self._holds: dict[Process, _Hold] = {}
-        self._have_acted: set[Thread] = set()
+        self._may_oversleep_ns: dict[Thread, int] = {}
         self._uses_process_queues: dict[Thread, bool] = {}
 
     def after_call(self, thread: Thread, operation: int, result: int | None, has_waited: bool) -> Waiting:
@@ -57,16 +59,21 @@ class LateThreads:
             return
         command = operation & futexes.COMMAND_MASK if thread.syscall == _FUTEX else None
         if thread.syscall in _WRITES:
-            self._have_acted.add(thread)
+            self._may_oversleep_ns.pop(thread, None)
         elif command in _WAKES and result and _has_woken_receiver(thread) and self._applies_to(thread):
-            self._have_acted.add(thread)
+            self._may_oversleep_ns.pop(thread, None)
             yield from self._after_send(thread)
         elif command in _WAITS and has_waited and result == 0:
             if not _has_short_timeout(thread) and self._applies_to(thread):
                 yield from self._after_wake_up(thread)
-        elif thread.syscall in _SLEEPS and has_waited and thread in self._have_acted and self._applies_to(thread):
-            self._have_acted.remove(thread)
+        elif thread.syscall in _SLEEPS and has_waited and self._applies_to(thread):
+            yield from self._after_sleep(thread)
+
+    def _after_sleep(self, thread: Thread) -> Waiting:
+        scheduler = thread.machine.scheduler
+        if scheduler.now >= self._may_oversleep_ns.get(thread, 0):
             yield from _delay(thread, draw_delay_ns(thread))
+            self._may_oversleep_ns[thread] = scheduler.now + OVERSLEEP_EVERY_NS
 
     def _applies_to(self, thread: Thread) -> bool:
         """The feeder threads of ``multiprocessing`` are left to ``late_senders.py``."""
