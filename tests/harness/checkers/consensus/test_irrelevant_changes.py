@@ -70,6 +70,7 @@ def assert_harmless(folder, changes, program, value, nodes):
     assert results.verdict in allowed, results.sentence
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", CHANGES)
 @examples(3)
 @given(program=programs, value=value_patterns, nodes=printers)
@@ -82,13 +83,14 @@ def test_failed_assertion_is_read_in_latin_1(tmp_path):
     assert [violation.rule for violation in results.violations] == ["assertion/always"]
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 @examples(60)
 @given(st.lists(st.sampled_from(list(CHANGES)), min_size=2, max_size=4), programs, value_patterns, printers)
 def test_several_changes_of_style(tmp_path_factory, changes, program, value, nodes):
     assert_harmless(tmp_path_factory.getbasetemp() / "styles", changes, program, value, nodes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
 @examples(8)
 @given(data=st.data())
