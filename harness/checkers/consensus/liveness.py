@@ -65,10 +65,17 @@ class Liveness:
         self._healed_ns = (case.healed_ns or case.ended_ns) - case.started_ns
         self._alive = note(case, ALIVE_NOTE)
         self.late_requests = [request for request in self.record.requests if request.time_ns > self._healed_ns]
+        self._probes_keep_rate = case.plan.workload.keeps_rate and self.record.declared.has_load
 
     def is_overdue(self, debt: Debt) -> bool:
-        due_ns = debt.since_ns + self._case.plan.settle_ns
+        due_ns = max(debt.since_ns, self._first_probe_ns()) + self._case.plan.settle_ns
         return self._seen_ns() >= max(due_ns, self._last_late_message_ns() + AFTER_LAST_MESSAGE_NS)
+
+    def _first_probe_ns(self) -> int:
+        """The recovery time counts from here, because an agent may notice what it lacks only from a new value."""
+        if not self._probes_keep_rate:
+            return 0
+        return self.late_requests[0].time_ns if self.late_requests else self._seen_ns()
 
     def _seen_ns(self) -> int:
         return self._case.notes(ALIVE_NOTE)[-1].time_ns - self._case.started_ns
@@ -185,15 +192,15 @@ class Liveness:
         return max([self._healed_ns, *(request.learned_ns or 0 for request in self.record.requests)])
 
     def _probed_since_ns(self) -> int:
-        """The recovery time counts from the first probe. It lasts until each node has had time to serve its probes."""
+        """A stall that counts from here is overdue only once each node has had time to serve its probes."""
         plan = self._case.plan
-        if not plan.workload.keeps_rate or not self.record.declared.has_load:
+        if not self._probes_keep_rate:
             return 0
         needed = PROBES_FOR_EACH_NODE * len(self.record.declared.takers)
         if len(self.late_requests) < needed:
             return self._seen_ns()
         timed_out_ns = self.late_requests[needed - 1].time_ns + plan.timing.operation_timeout_ns
-        return max(self.late_requests[0].time_ns, timed_out_ns - plan.settle_ns)
+        return timed_out_ns - plan.settle_ns
 
     def has_progressed(self) -> bool:
         if self.record.declared.single_decree:
