@@ -23,6 +23,10 @@ STALE_READ = {
 DEAD_STREAM = ROOT / "benchmarks/hunt/etcd-dead-stream/plan.json"
 OWN_PAXOS = ROOT / "harness/examples/own_paxos"
 IGNORES_VOTES = ("max(votes)[1] if votes else self.pending[0]", "self.pending[0]")
+LEARNED = "    learned = "
+WITH_VOTES = r"""    promised = r"promised (?P<instance>\d+) (?P<ballot>\d+)"
+    accepted = r"accepted (?P<instance>\d+) (?P<ballot>\d+) (?P<value>.*)"
+"""
 SEPARATED_LEARNERS = {
     "duration": "1s",
     "workload": {"rate": 10, "operations": 2, "warms_up": False},
@@ -60,9 +64,11 @@ def disagreement_picture(scratch: Path) -> bytes:
     folder = Path(shutil.copytree(OWN_PAXOS, scratch / "own_paxos"))
     agents = folder / "agents.py"
     agents.write_text(agents.read_text(encoding="utf-8").replace(*IGNORES_VOTES), encoding="utf-8")
+    system = folder / "my_paxos.py"
+    system.write_text(system.read_text(encoding="utf-8").replace(LEARNED, WITH_VOTES + LEARNED), encoding="utf-8")
     plan = folder / "plan.json"
     plan.write_text(json.dumps(SEPARATED_LEARNERS), encoding="utf-8")
-    run = failed_run(folder / "store", plan, f"--system={folder / 'my_paxos.py'}", "--seed=1")
+    run = failed_run(folder / "store", plan, f"--system={system}", "--seed=1")
     subprocess.run([sys.executable, "-m", "harness", "explain", run], capture_output=True, check=True)
     return picture_of(run / "report.html", EXPLANATION_BOX, folder / "profile", WIDE)
 

@@ -65,7 +65,13 @@ def _label(event: Event, width: int) -> str:
 
 def event_line(event: Event) -> str:
     text = printed(event.text, MAX_TEXT)
+    if event.breaks:
+        text += f"   <- {broken_rule(event)}"
     return f"{text}   [{place_of(event)}]" if event.stack else text
+
+
+def broken_rule(event: Event) -> str:
+    return f"the first step that breaks a rule: {shown(event.breaks, 60)}"
 
 
 def place_of(event: Event) -> str:

@@ -60,14 +60,23 @@ def render_run(directory: Path, baseline: Path | None = None, *, with_pictures: 
     return Rendered(written, [*model.warnings, *warnings])
 
 
-def draw_all(model: RunModel) -> tuple[list[Path], list[str]]:
+def redraw(directory: Path, name: str) -> list[str]:
+    """Draw one of the run's pictures again, if it has that. Returns the warnings."""
+    if not (directory / name).is_file():
+        return []
+    _, warnings = draw_all(load(directory), [name])
+    return warnings
+
+
+def draw_all(model: RunModel, names: Iterable[str] = PICTURES) -> tuple[list[Path], list[str]]:
     """Write the run's pictures and remove stale ones.
 
     Returns the paths, and a warning for each that could not be drawn.
     """
     written = []
     warnings = []
-    for name, draw in PICTURES.items():
+    for name in names:
+        draw = PICTURES[name]
         path = model.directory / name
         try:
             picture = None if model.why_unmeasured and name != "spacetime.png" else draw(model)

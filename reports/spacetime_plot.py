@@ -8,12 +8,14 @@ from matplotlib.axes import Axes
 from matplotlib.patches import Rectangle
 from matplotlib.patheffects import withStroke
 
+from harness.record.explanation import read_explanation
 from harness.record.results import leading_violation
 from reports.model import RunModel
 from reports.palette import DEVICE_COLOURS, GRID, INK, LETTER_COLOURS, OUTAGE, QUIET
 from reports.paxos.spacetime import first_diagram
 from reports.plots import DPI, STYLE, WIDTH_INCHES, figure_with_header, png_bytes
 from reports.spacetime_layout import Diagram, Step
+from reports.story_plot import story_png
 from reports.wire import wire_diagram
 from reports.wording import ascii_shown, instant
 
@@ -37,6 +39,9 @@ _HOLLOW = frozenset({"triangle", "diamond", "ring"})
 
 def spacetime_png(model: RunModel) -> bytes | None:
     """None if no violation of the run can be drawn."""
+    explanation = read_explanation(model.directory)
+    if explanation and explanation.instance and explanation.exact:
+        return story_png(model, explanation)
     first = leading_violation(model.checks)
     diagram = wire_diagram(model, first) if first and model.is_black_box else first_diagram(model)
     if diagram is None:

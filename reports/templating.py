@@ -19,7 +19,7 @@ from markupsafe import Markup, escape
 
 from harness.files import cache_directory, write_atomically
 from reports import failure, wording
-from reports.explanation import INEXACT, event_lines, lead_sentences, left_out, place_of
+from reports.explanation import INEXACT, broken_rule, event_lines, lead_sentences, left_out, place_of
 from reports.model import OUTCOME_MEANING, OUTCOME_WORDS, OUTCOMES, SERIES_WORDS
 from reports.palette import VERDICT_SIGNS, VERDICT_WORDS
 from reports.tables import PAGE_STYLE
@@ -94,6 +94,7 @@ def _environment() -> Environment:
         is_in_verdict=failure.is_in_verdict,
         place_of=place_of,
         left_out=left_out,
+        broken_rule=broken_rule,
         event_lines=event_lines,
         lead_sentences=lead_sentences,
     )

@@ -58,7 +58,16 @@ def explain_target(target: PathLike, store: Path, listener: Listener) -> tuple[P
         for page in dict.fromkeys((run, original)):
             for warning in render(page, pictures=False) if (page / "results.json").is_file() else ():
                 listener.warning(warning)
+        if explanation.instance:
+            _draw_story(run, listener)
     return run, explanation
+
+
+def _draw_story(run: Path, listener: Listener) -> None:
+    from reports.render import redraw
+
+    for warning in redraw(run, "spacetime.png"):
+        listener.warning(warning)
 
 
 def try_to_explain(run: Path, limit_s: float) -> Explanation | None:

@@ -159,6 +159,8 @@ def _cause(explanation: Explanation | None) -> str:
     """The source line that made the wrong value, if the explanation has found it; otherwise its first observation."""
     if explanation is None or not explanation.exact or not explanation.summary:
         return ""
+    if explanation.instance:  # its story begins with a harmless ballot, and ends where a rule is broken
+        return explanation.summary[-1]
     return next((sentence for sentence in explanation.summary if _VALUE_ORIGIN in sentence), explanation.summary[0])
 
 

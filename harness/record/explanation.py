@@ -46,6 +46,8 @@ class Event(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether it is the failure itself, or destroyed or endangered data."""
     column: int = 0
     """If operations are shown side by side: 1 for the left one, and 2 for those on the right."""
+    breaks: str = ""
+    """For the first step of a disputed instance that breaks a rule: that rule."""
 
 
 class Source(msgspec.Struct, frozen=True):
@@ -82,6 +84,8 @@ class Explanation(msgspec.Struct, frozen=True, kw_only=True):
     """The version of this format."""
     more_events: tuple[Event, ...] = ()
     """Further events, on which the failure depends less or not at all. Only the report shows them."""
+    instance: str = ""
+    """The disputed instance of a ``Consensus``, if the explanation is its story."""
 
 
 def write_explanation(directory: Path, explanation: Explanation) -> None:

@@ -13,6 +13,8 @@ Rules
 * decision/no-quorum: a learned value has the votes of a quorum, all in one ballot.
 """
 
+from typing import NamedTuple
+
 from msgspec.structs import replace
 
 from harness.checkers.case import Case, conclude
@@ -41,9 +43,7 @@ def check(case: Case) -> CheckResult:
     acceptors = record.agents_like(promises + votes)
     if why := _why_uncheckable(record, promises, votes, acceptors):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, why, about=ABOUT)
-    unseen = range(len(acceptors), declared.acceptors)
-    acceptors |= {f"a silent acceptor ({number + 1})": votes[0].line.node for number in unseen}
-    quorum = declared.vote_quorum or majority_size(len(acceptors))
+    acceptors, quorum = _electorate(record, acceptors, votes)
     doubts = doubts_in(case, record, acceptors, promises + votes)
     decisions = record.decisions if record.has_numbered_instances else []
     votings = [
@@ -60,6 +60,40 @@ def check(case: Case) -> CheckResult:
     stats = {"promises": len(promises), "votes": len(votes), "contested": contested}
     summary = f"{len(promises):,} promises and {len(votes):,} votes; instances with rival values: {contested:,}"
     return conclude(NAME, ABOUT, case, (), violations, summary, stats, all_of(ballots, "ballots"))
+
+
+class InstanceVotes(NamedTuple):
+    acceptors: int
+    quorum: int
+    breaches: list[Breach]
+    """The first of each rule."""
+
+
+def votes_in(case: Case, instance: str) -> InstanceVotes | None:
+    """The check of one instance, for its explanation. None if the votes cannot be checked."""
+    record = record_of(case)
+    promises = record.steps("promised")
+    votes = record.steps("accepted")
+    acceptors = record.agents_like(promises + votes)
+    if not votes or _why_uncheckable(record, promises, votes, acceptors):
+        return None
+    acceptors, quorum = _electorate(record, acceptors, votes)
+    doubts = doubts_in(case, record, acceptors, promises + votes)
+    own_votes = [step for step in votes if step.instance == instance]
+    decisions = [step for step in record.decisions if step.instance == instance and record.has_numbered_instances]
+    votings = [
+        Voting(list(acceptors), quorum, reading, doubts, promises, own_votes)
+        for reading in readings({step.ballot for step in promises + votes})
+    ]
+    breaches = min((voting.first_breaches(decisions) for voting in votings), key=len)
+    return InstanceVotes(len(acceptors), quorum, breaches)
+
+
+def _electorate(record: ConsensusRecord, seen: dict[str, str], votes: list[Step]) -> tuple[dict[str, str], int]:
+    """All acceptors with their nodes, also the silent ones, and the size of a quorum."""
+    unseen = range(len(seen), record.declared.acceptors)
+    acceptors = seen | {f"a silent acceptor ({number + 1})": votes[0].line.node for number in unseen}
+    return acceptors, record.declared.vote_quorum or majority_size(len(acceptors))
 
 
 def _violation(run: Recording, breach: Breach) -> Violation:

@@ -86,6 +86,24 @@ class Payloads:
         is_cut = len(text) > limit or payload.size > len(payload.preview)
         return f"{text[:limit]}…" if text and is_cut else text
 
+    def message_text(self, send: Message, heading: str, part: list[Any] | None, limit: int) -> str:
+        """One message of a send. ``part``: its values, if the send has several.
+
+        ``heading``: that of its HTTP message, which may have been sent before the body.
+        """
+        if part is not None and self.is_plain(send):
+            body = self._render(part, limit)
+        elif heading:
+            body = self._rendered(send, limit) or (self._render([send.content], limit) if send.content else "")
+        else:
+            ending = "…" if send.size > QUOTED_BYTES else ""
+            body = self.readable(send, limit) or escaped(send.preview[:QUOTED_BYTES]) + ending
+        return self._evidence.mask.text(f"{heading} {body}".strip())
+
+    def is_plain(self, send: Message) -> bool:
+        """Whether nothing in it is masked, so that any part of it can be shown."""
+        return self._evidence.mask.data(send.content) == send.content and not PLACEHOLDER.search(escaped(send.preview))
+
     def _rendered(self, payload: Payload, limit: int) -> str:
         values = self.decoded(payload)
         if values is None:

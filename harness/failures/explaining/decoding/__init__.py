@@ -6,6 +6,7 @@ Nothing here runs or unpickles what it reads. Bytes that fit no format, or sever
     framing.py    splits a payload at its length prefixes, which includes gRPC's
     formats.py    JSON, MessagePack, CBOR and protobuf
     pickles.py    the plain data in a pickle, from its opcodes
+    xml_rpc.py    the method and the parameters of an XML-RPC body
     rendering.py  decoded values as one short line, without secrets
     kinds.py      what the messages of one type have in common
 """

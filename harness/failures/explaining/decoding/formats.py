@@ -1,4 +1,4 @@
-"""Recognizes JSON, MessagePack, CBOR, pickle and protobuf. Those with field names may also be compressed."""
+"""Recognizes JSON, MessagePack, CBOR, pickle, XML-RPC and protobuf. Those with field names may also be compressed."""
 
 import io
 import json
@@ -13,6 +13,7 @@ from google.protobuf.message import DecodeError
 from google.protobuf.unknown_fields import UnknownFieldSet
 
 from harness.failures.explaining.decoding.pickles import read_pickle
+from harness.failures.explaining.decoding.xml_rpc import read_xml_rpc
 
 MAX_BYTES = 1 << 16
 MAX_DEPTH = 16
@@ -53,6 +54,8 @@ def decode_named(data: bytes) -> list[Any] | None:
         return documents
     if pickled := _attempt(_pickle_values, data):  # its opcodes leave no doubt, even without names
         return pickled
+    if called := _attempt(_xml_rpc_values, data):
+        return called
     readings = (_attempt(read, data) for read in (_msgpack_values, _cbor_values))
     return _only([values for values in readings if values and _is_named(values)])
 
@@ -72,6 +75,12 @@ def _decompressed(data: bytes) -> bytes:
 def _pickle_values(data: bytes) -> list[Any]:
     value = read_pickle(data)
     repr(value)  # raises RecursionError if it is nested too deeply to be shown
+    return [value]
+
+
+def _xml_rpc_values(data: bytes) -> list[Any]:
+    value = read_xml_rpc(data)
+    repr(value)  # as for a pickle
     return [value]
 
 

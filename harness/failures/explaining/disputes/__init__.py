@@ -1,11 +1,31 @@
-"""Explains the disputed instance of a ``Consensus`` system, by what its agents have printed and sent.
+"""Explains the disputed instance of a ``Consensus`` system, ballot by ballot.
 
-    dispute.py         the instance, its printed steps and its rival values
-    conversation.py    which agent sent and read each message
-    instance_field.py  finds the field in which messages name their instance
-    causes.py          the messages that have led to the violation
-    agent_names.py     names the processes of a single program
-    account.py         the summary and the lines
+A *step* is a promise, a vote or a decision that an agent has printed. Its *request* is the message that asked for it,
+and its *reply* is the message that reports it.
 
-No module knows the program's message types. Which lines are chosen is an estimate, but each states only what was observed.
+What was observed:
+
+    dispute.py         the instance, its steps, and the first of them that breaks a rule
+    content.py         what one message says, as fields
+    agents.py          which agent a process or a thread belongs to
+    conversation.py    which agent sent and received each message
+
+What follows from it:
+
+    layouts.py         where a kind of message has its ballot and its instance
+    pairing.py         the request and the reply of a step, if that is certain; rpc.py pairs by the connection
+    instance_field.py  which instance the other messages are about
+    leads.py           the messages to show where nothing can be paired
+    story.py           the ballots to tell, each with its promises, proposals and votes
+
+The wording:
+
+    agent_names.py     names the agents that print nothing
+    sentences.py       the summary
+    timeline.py        the lines of the steps and messages
+    disks.py           the lines of writes and lost bytes
+    account.py         adds the faults and the notes
+
+No module knows the program's message types. ``instance_field.py`` and ``leads.py`` estimate, so they only choose what is
+shown. Only ``pairing.py`` may say that a message belongs to a step.
 """

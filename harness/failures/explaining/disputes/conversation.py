@@ -1,11 +1,13 @@
-"""Which agent sent and read each message. An agent is a node, or a process if all run on one node."""
+"""Which agent sent and received each message."""
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
+from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import NamedTuple
 
-from harness.failures.explaining.disputes.dispute import Print
+from harness.failures.explaining.disputes.agents import Agent, Agents
+from harness.failures.explaining.disputes.content import Content, split
+from harness.failures.explaining.disputes.dispute import Dispute
 from harness.failures.explaining.evidence import CLIENTS, Evidence
 from harness.failures.explaining.traffic import LOG_PRECISION_NS
 from harness.record.observations import Message
@@ -13,88 +15,149 @@ from nemesis.plan import MILLISECOND
 
 REACTION_NS = 25 * MILLISECOND
 """What an agent does later than this after a message usually comes from a timer."""
-
-
-class Agent(NamedTuple):
-    node: str
-    pid: int = 0
+MAX_IN_ONE_READ = 100
 
 
 @dataclass(eq=False)
-class Statement:
-    """All messages with the same bytes from one agent: the copies of a broadcast, and their repeats."""
+class Sent:
+    """One message to one receiver. ``send`` has its bytes, and perhaps those of other messages."""
 
     sender: Agent
     time_ns: int
-    copies: list[Message] = field(default_factory=list)
+    content: Content
+    send: Message
+    shares_send: bool
     deliveries: list["Delivery"] = field(default_factory=list)
+    """More than one if the network has duplicated it, or if it is a multicast."""
 
     @property
-    def message(self) -> Message:
-        return self.copies[0]
-
-    @property
-    def addressees(self) -> list[Agent]:
-        """Within a node, only those that have read it are known."""
-        nodes = {Agent(copy.peer) for copy in self.copies if copy.peer not in ("", copy.node)}
-        return sorted(nodes | {delivery.receiver for delivery in self.deliveries})
+    def addressees(self) -> set[Agent]:
+        """Within a node, only those that have received it are known."""
+        if self.deliveries:
+            return {delivery.receiver for delivery in self.deliveries}
+        return set() if self.send.peer in ("", self.send.node) else {Agent(self.send.peer)}
 
 
 @dataclass(eq=False)
 class Delivery:
-    statement: Statement
-    message: Message
+    """An agent reads a message. If its reads cannot be seen, this is when the message reaches its socket."""
+
+    message: Sent
     receiver: Agent
     time_ns: int
 
+    @property
+    def content(self) -> Content:
+        return self.message.content
 
-def sent_ns(message: Message) -> int:
-    """When the agent handed it over, which for a Queue is before its feeder thread writes it."""
-    return message.time_ns - message.queued_for_ns
+    @property
+    def sender(self) -> Agent:
+        return self.message.sender
 
 
 class Conversation:
-    def __init__(self, evidence: Evidence, until_ns: int, *, is_one_program: bool) -> None:
-        self._is_one_program = is_one_program
-        self._received: defaultdict[Agent, list[Delivery]] = defaultdict(list)
-        self._reads: defaultdict[int, list[tuple[Agent, int]]] = defaultdict(list)
-        for receipt in evidence.receipts:
-            self._reads[receipt.message].append((self._agent(receipt.node, receipt.pid), receipt.time_ns))
-        read_streams = {(one.connection, one.node) for one in evidence.messages if one.number in self._reads}
-        statements: dict[tuple[Agent, bytes], Statement] = {}
-        for message in sorted(evidence.messages, key=sent_ns):
-            if message.peer == CLIENTS or not (message.peer or is_one_program):
-                continue
-            sender = self._agent(message.node, message.pid)
-            key = (sender, message.content or message.preview)
-            statement = statements.setdefault(key, Statement(sender, sent_ns(message)))
-            statement.copies.append(message)
-            reads = self._reads.get(message.number, [])
-            has_unseen_reads = message.connection and (message.connection, message.node) not in read_streams
-            if has_unseen_reads and message.arrived_ns is not None and message.arrived_ns <= until_ns:
-                reads = [(Agent(message.peer), message.arrived_ns)]
-            for receiver, time_ns in reads:
-                delivery = Delivery(statement, message, receiver, time_ns)
-                statement.deliveries.append(delivery)
-                self._received[receiver].append(delivery)
-        self.statements = list(statements.values())
-        """In the order of time."""
-        for deliveries in self._received.values():
+    """All lists are in the order of time, unless a method says otherwise."""
+
+    def __init__(self, dispute: Dispute, evidence: Evidence, until_ns: int) -> None:
+        self.agents = Agents(dispute, evidence)
+        self.messages: list[Sent] = []
+        self.sent: defaultdict[Agent, list[Sent]] = defaultdict(list)
+        self.received: defaultdict[Agent, list[Delivery]] = defaultdict(list)
+        self._starts_ns = {
+            node: [one.time_ns for one in evidence.starts(node)] for node in dispute.record.declared.roles
+        }
+        self._value_words = {one.step.value for one in dispute.all_prints}
+        self._contents: dict[tuple[str, str], Content] = {}
+        self._splits: dict[tuple[str, bytes], list[Content]] = {}
+        readers = self._readers(evidence, until_ns)
+        for send, heading in _sends(evidence):
+            if CLIENTS not in (send.node, send.peer) and (send.peer or send.number in readers):
+                self._add(send, heading, readers.get(send.number, []))
+        for messages in (self.messages, *self.sent.values()):
+            messages.sort(key=lambda message: message.time_ns)
+        for deliveries in self.received.values():
             deliveries.sort(key=lambda delivery: delivery.time_ns)
 
-    def _agent(self, node: str, pid: int) -> Agent:
-        return Agent(node, pid if self._is_one_program and node != CLIENTS else 0)
+    def _readers(self, evidence: Evidence, until_ns: int) -> dict[int, list[tuple[Agent, int]]]:
+        """Who has received each send, and when."""
+        readers: defaultdict[int, list[tuple[Agent, int]]] = defaultdict(list)
+        for receipt in evidence.receipts:
+            readers[receipt.message].append(
+                (self.agents.at(receipt.node, receipt.pid, receipt.thread), receipt.time_ns)
+            )
+        seen_streams = {(send.connection, send.node) for send in evidence.messages if send.number in readers}
+        pids: defaultdict[str, set[int]] = defaultdict(set)
+        for send in evidence.messages:
+            pids[send.node].add(send.pid)
+        for send in evidence.messages:
+            has_unseen_reads = send.connection and (send.connection, send.node) not in seen_streams
+            if has_unseen_reads and send.arrived_ns is not None and send.arrived_ns <= until_ns:
+                only_pid = min(pids[send.peer]) if len(pids[send.peer]) == 1 else 0
+                readers[send.number].append((self.agents.at(send.peer, only_pid, 0), send.arrived_ns))
+        return readers
 
-    def printer_of(self, one: Print) -> Agent:
-        return self._agent(one.step.line.node, one.step.line.pid)
+    def _add(self, send: Message, heading: str, readers: list[tuple[Agent, int]]) -> None:
+        sender = self.agents.at(send.node, send.pid, send.thread)
+        handed_over_ns = send.time_ns - send.queued_for_ns
+        contents = self._split(heading, send.content if send.content or heading else send.preview)
+        for content in contents:
+            message = Sent(sender, handed_over_ns, content, send, shares_send=len(contents) > 1)
+            self.messages.append(message)
+            self.sent[sender].append(message)
+            for receiver, time_ns in readers:
+                message.deliveries.append(Delivery(message, receiver, time_ns))
+                self.received[receiver].append(message.deliveries[-1])
 
-    def received(self, agent: Agent, until_ns: int, limit: int) -> list[Delivery]:
-        """The last messages that the agent had read by then, the latest first."""
-        deliveries = self._received[agent]
-        end = bisect_right(deliveries, until_ns + LOG_PRECISION_NS, key=lambda delivery: delivery.time_ns)
-        return deliveries[max(0, end - limit) : end][::-1]
+    def _split(self, heading: str, data: bytes) -> list[Content]:
+        if (heading, data) not in self._splits:
+            parts = split(data) if data else [[]]
+            contents = [Content(heading, data, None, self._value_words)] if parts is None else []
+            for values in parts or ():
+                content = Content(heading, data, values, self._value_words)
+                contents.append(self._contents.setdefault((heading, repr(values)), content))
+            self._splits[heading, data] = contents
+        return self._splits[heading, data]
 
-    def trigger(self, agent: Agent, time_ns: int) -> Delivery | None:
-        """The message that the agent had just read."""
-        latest = self.received(agent, time_ns, limit=1)
-        return latest[0] if latest and time_ns - latest[0].time_ns <= REACTION_NS else None
+    def started_ns(self, agent: Agent, time_ns: int) -> int | None:
+        """When the agent's node had last started by that time."""
+        return max((start_ns for start_ns in self._starts_ns.get(agent.node, ()) if start_ns <= time_ns), default=None)
+
+    def received_before(self, agent: Agent, time_ns: int, limit: int) -> list[Delivery]:
+        """The last messages that the agent had received by then, since its last start. The latest comes first."""
+        deliveries = self.received[agent]
+        end = bisect_right(deliveries, time_ns + LOG_PRECISION_NS, key=lambda delivery: delivery.time_ns)
+        started_ns = self.started_ns(agent, time_ns)
+        recent = reversed(deliveries[max(0, end - limit) : end])
+        return [delivery for delivery in recent if started_ns is None or delivery.time_ns >= started_ns]
+
+    def sent_after(self, agent: Agent, time_ns: int, limit: int) -> list[Sent]:
+        """The next messages that the agent sent from then on, without a restart in between."""
+        messages = self.sent[agent]
+        begin = bisect_left(messages, time_ns - LOG_PRECISION_NS, key=lambda message: message.time_ns)
+        return [one for one in messages[begin : begin + limit] if not self.has_restarted(agent, time_ns, one.time_ns)]
+
+    def has_restarted(self, agent: Agent, one_ns: int, other_ns: int) -> bool:
+        return self.started_ns(agent, one_ns) != self.started_ns(agent, other_ns)
+
+    def just_received(self, agent: Agent, time_ns: int) -> list[Delivery]:
+        """The messages of the agent's last read, if that was a moment ago. The latest comes first."""
+        recent = self.received_before(agent, time_ns, MAX_IN_ONE_READ)
+        if not recent or time_ns - recent[0].time_ns > REACTION_NS:
+            return []
+        return [delivery for delivery in recent if delivery.time_ns == recent[0].time_ns]
+
+
+def _sends(evidence: Evidence) -> Iterator[tuple[Message, str]]:
+    """Each send with its HTTP heading. A heading that was sent by itself goes to the body that follows it."""
+    waiting: dict[tuple[int, Agent], tuple[Message, str]] = {}
+    for send in evidence.messages:
+        heading = evidence.headings.get(send.number, "")
+        direction = (send.connection, Agent(send.node, send.pid))
+        before = waiting.pop(direction, None)
+        if before and heading:
+            yield before
+        if heading and not send.content:
+            waiting[direction] = send, heading
+        else:
+            yield send, heading or (before[1] if before else "")
+    yield from waiting.values()

@@ -1,44 +1,132 @@
-"""The instance in which a ``Consensus`` system has broken a rule, as its record shows it."""
+"""The instance in which a ``Consensus`` system has broken a rule, as its printed lines show it."""
 
-from typing import NamedTuple
+from collections.abc import Collection
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Literal, NamedTuple
 
 from harness.checkers.case import Case
 from harness.checkers.consensus.record import ConsensusRecord, Step, quoted, record_of
+from harness.checkers.consensus.votes import InstanceVotes, votes_in
 from harness.failures.explaining.subject import Subject
 from harness.record.rows import RecordedRun
 
+Verb = Literal["promised", "accepted", "learned"]
+MAX_COMMON_NUMBER_DIGITS = 4
 
-class Print(NamedTuple):
-    verb: str
-    """``promised``, ``accepted`` or ``learned``."""
+
+@dataclass(frozen=True, eq=False)
+class Print:
+    """A step, and which of the three patterns has matched it."""
+
+    verb: Verb
     step: Step
 
+    @property
+    def time_ns(self) -> int:
+        return self.step.time_ns
+
+    @property
+    def identity(self) -> tuple[object, ...]:
+        """Equal for the prints in which an agent repeats itself without a restart."""
+        step = self.step
+        return self.verb, step.agent, step.line.incarnation, step.instance, step.ballot, step.value
+
     def __str__(self) -> str:
+        return self._text("ballot")
+
+    def as_own(self) -> str:
+        return self._text("its own ballot")
+
+    def _text(self, ballot: str) -> str:
         if self.verb == "promised":
-            return f"promised ballot {self.step.ballot}"
+            return f"promised {ballot} {self.step.ballot}"
         if self.verb == "accepted":
-            return f"accepted {quoted(self.step.value)} in ballot {self.step.ballot}"
+            return f"accepted {quoted(self.step.value)} in {ballot} {self.step.ballot}"
         return f"learned {quoted(self.step.value)}"
 
 
+class Offence(NamedTuple):
+    """The first step of the instance that breaks a rule."""
+
+    culprit: Print
+    rule: str
+    reason: str
+    """Empty if it is the violation itself, which the headline states."""
+
+
+@dataclass
 class Dispute:
-    """``all_prints`` are those of the whole run, ``prints`` those of the instance, and ``proof`` those of the violation."""
+    record: ConsensusRecord
+    instance: str
+    all_prints: list[Print]
+    """Those of all instances up to the failure, in the order of time."""
+    proof: list[Print]
+    """Those that show the violation and the offence."""
+    offence: Offence | None = None
+    votes: InstanceVotes | None = None
 
-    def __init__(self, subject: Subject) -> None:
-        self.record: ConsensusRecord = record_of(Case(RecordedRun(subject.run.directory), subject.plan))
-        self.instance = subject.disputed_instance
-        votes = [Print(verb, step) for verb in ("promised", "accepted") for step in self.record.steps(verb)]
-        decisions = [Print("learned", step) for step in self.record.decisions]
-        self.all_prints = sorted(votes + decisions, key=lambda one: one.step.time_ns)
-        self.prints = [one for one in self.all_prints if self._concerns(one) and one.step.time_ns <= subject.until_ns]
-        proof_times_ns = {event["time_ns"] for event in subject.proof}
-        self.proof = [one for one in self.prints if one.step.time_ns in proof_times_ns] or self.prints[-1:]
-        self.values = list(dict.fromkeys(one.step.value for one in self.prints if one.step.value))
+    @cached_property
+    def prints(self) -> list[Print]:
+        """Those of the instance, and the promises for all instances."""
+        return [one for one in self.all_prints if _concerns(one, self.instance)]
 
-    def _concerns(self, one: Print) -> bool:
-        holds_for_all = one.verb == "promised" and not one.step.instance
-        return holds_for_all or one.step.instance == self.instance
+    @cached_property
+    def values(self) -> list[str]:
+        return list(dict.fromkeys(one.step.value for one in self.prints if one.step.value))
 
     @property
     def is_one_program(self) -> bool:
         return len(self.record.declared.roles) == 1
+
+    def items_of(self, value: str) -> list[str]:
+        """What a message must contain to carry the value."""
+        return self.record.items_of(value) or [value]
+
+    def is_recognizable(self, value: str) -> bool:
+        """A short number in a message may as well be a ballot, an instance or a sender."""
+        return not all(item.isdigit() and len(item) <= MAX_COMMON_NUMBER_DIGITS for item in self.items_of(value))
+
+    def latest_vote(self, later: Print, time_ns: int) -> Print | None:
+        """The last vote in the instance that the agent of a later step had printed by that time."""
+        votes = (one for one in reversed(self.prints) if one.verb == "accepted" and one.time_ns <= time_ns)
+        return next((one for one in votes if one.step.agent == later.step.agent), None)
+
+
+def dispute_of(subject: Subject) -> Dispute:
+    case = Case(RecordedRun(subject.run.directory), subject.plan)
+    record = record_of(case)
+    instance = subject.disputed_instance
+    all_prints = prints_in(record, subject.until_ns)
+    places = {(event["node"], event["time_ns"]) for event in subject.proof}
+    votes = votes_in(case, instance)
+    if not record.has_numbered_instances:  # a learner's positions need not be the acceptors' instances
+        is_about_learners = any((step.line.node, step.time_ns) in places for step in record.decisions)
+        all_prints = [one for one in all_prints if (one.verb == "learned") == is_about_learners]
+        votes = None if is_about_learners else votes
+    prints = [one for one in all_prints if _concerns(one, instance)]
+    proof = [one for one in prints if (one.step.line.node, one.time_ns) in places]
+    rule = subject.violation.rule
+    offence = Offence(proof[-1], rule, "") if proof else None
+    breaches = [one for one in (votes.breaches if votes else ()) if len(_of(one.steps, prints)) == len(set(one.steps))]
+    if first := min(breaches, key=lambda breach: breach.steps[-1].time_ns, default=None):
+        reason = "" if first.text in subject.violation.sentence else first.text
+        offence = Offence(_of(first.steps[-1:], prints)[0], first.rule, reason)
+        proof = _of([*first.steps, *(one.step for one in proof)], prints)
+    return Dispute(record, instance, all_prints, proof or prints[-1:], offence, votes)
+
+
+def prints_in(record: ConsensusRecord, until_ns: int) -> list[Print]:
+    prints = [Print("promised", step) for step in record.steps("promised")]
+    prints += [Print("accepted", step) for step in record.steps("accepted")]
+    prints += [Print("learned", step) for step in record.decisions]
+    return sorted((one for one in prints if one.time_ns <= until_ns), key=lambda one: one.time_ns)
+
+
+def _concerns(one: Print, instance: str) -> bool:
+    holds_for_all = one.verb == "promised" and not one.step.instance
+    return holds_for_all or one.step.instance == instance
+
+
+def _of(steps: Collection[Step], prints: list[Print]) -> list[Print]:
+    return list({one.step: one for one in prints if one.step in steps}.values())

@@ -1,91 +1,86 @@
-"""Finds the field in which each kind of message names its instance.
+"""Estimates which instance each message is about. The result chooses the messages to show, and is never stated.
 
-A printed line names its instance. The message that an agent reads just before is usually about the same one, and so is
-what it sends in reply. So for one kind after the other, the field that agrees most often with such neighbours is taken.
+A *hint* is an instance that a message is probably about. The first hints come from the printed steps: a message is about
+the instance of a step that follows it at once. The *instance field* of a kind of message is
+the field that agrees with most of the kind's hints. Once it is known, each message of the kind gives a hint to its
+*neighbours*: the messages that its sender had just received, and those that its receiver sent at once.
 """
 
-import re
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Iterator, Sequence
-from itertools import islice
-from typing import Any
+from typing import NamedTuple
 
-from harness.failures.explaining.decoding.formats import is_printable
-from harness.failures.explaining.disputes.conversation import Conversation, Statement
-from harness.failures.explaining.disputes.dispute import Print
-from harness.failures.explaining.payloads import Payloads
-from harness.record.observations import Message
+from harness.failures.explaining.disputes.content import FieldPath
+from harness.failures.explaining.disputes.conversation import Conversation, Sent
+from harness.failures.explaining.disputes.dispute import Dispute
 
 LEAST_AGREEMENT = 0.5
-MAX_FIELDS = 64
-MAX_DEPTH = 6
-MAX_KINDS = 100
-_WORD = re.compile(r"\w+")
+MAX_HINTED = 300
+"""Only the last so many hinted messages of a kind are compared."""
+MAX_MESSAGES = 20_000
 
-FieldPath = tuple[Hashable, ...]
-
-
-def fields_of(message: Message, payloads: Payloads) -> dict[FieldPath, str]:
-    """The fields of plain text are its words, and those of an unknown format its bytes."""
-    values = payloads.decoded(message)
-    if values is None:
-        data = message.content or message.preview
-        values = [data] if is_printable(data) else list(data[:MAX_FIELDS])
-    return dict(islice(_leaves(values, ()), MAX_FIELDS))
+_Hints = defaultdict[Sent, set[str]]
 
 
-def _leaves(value: Any, path: FieldPath) -> Iterator[tuple[FieldPath, str]]:
-    if isinstance(value, dict | list):
-        parts = value.items() if isinstance(value, dict) else enumerate(value)
-        for key, part in parts if len(path) < MAX_DEPTH else ():
-            yield from _leaves(part, (*path, key))
-        return
-    text = value.decode(errors="replace") if isinstance(value, bytes) else str(value)
-    for position, word in enumerate(_WORD.findall(text)):
-        yield (*path, position), word
+class _Candidate(NamedTuple):
+    agreement: float
+    """The share of the kind's hinted messages that have a hinted instance in this field."""
+    kind: str
+    path: FieldPath
 
 
-def instances_of(conversation: Conversation, prints: Sequence[Print], payloads: Payloads) -> dict[Statement, str]:
-    """The instance of each statement whose kind has such a field."""
-    fields = {one: fields_of(one.message, payloads) for one in conversation.statements}
-    kinds: defaultdict[str, list[Statement]] = defaultdict(list)
-    neighbours: defaultdict[Statement, list[Statement]] = defaultdict(list)
-    for statement in conversation.statements:
-        kinds[payloads.kind(statement.message)].append(statement)
-        if trigger := conversation.trigger(statement.sender, statement.time_ns):
-            neighbours[statement].append(trigger.statement)
-            neighbours[trigger.statement].append(statement)
-    hints: defaultdict[Statement, set[str]] = defaultdict(set)
-    for one in prints:
-        if one.step.instance and (trigger := conversation.trigger(conversation.printer_of(one), one.step.time_ns)):
-            hints[trigger.statement].add(one.step.instance)
-
-    instances: dict[Statement, str] = {}
+def instances_of(dispute: Dispute, conversation: Conversation) -> dict[Sent, set[str]]:
+    """The instances that each message names. Messages of a kind without an instance field are left out."""
+    messages = conversation.messages[-MAX_MESSAGES:]
+    if dispute.record.declared.single_decree:
+        return {message: {dispute.instance} for message in messages}
+    unsolved: defaultdict[str, list[Sent]] = defaultdict(list)
+    for message in messages:
+        unsolved[message.content.kind].append(message)
+    hints = _hints_from_steps(dispute, conversation)
+    neighbours = _neighbours(messages, conversation)
+    instances = {}
     known_paths: set[FieldPath] = set()
-    for _ in range(MAX_KINDS):
-        candidates = [
-            (agreement, path in known_paths, kind, path)
-            for kind, statements in kinds.items()
-            for path, agreement in _agreements(statements, fields, hints)
-            if agreement > LEAST_AGREEMENT
-        ]
-        if not candidates:
-            break
-        _, _, kind, path = max(candidates, key=lambda candidate: candidate[:2])
-        known_paths.add(path)
-        for statement in kinds.pop(kind):
-            if instance := fields[statement].get(path):
-                instances[statement] = instance
-                for neighbour in neighbours[statement]:
-                    hints[neighbour].add(instance)
+    while candidates := [one for kind in unsolved for one in _candidates(kind, unsolved[kind], hints)]:
+        best = max(candidates, key=lambda candidate: (candidate.agreement, candidate.path in known_paths))
+        known_paths.add(best.path)
+        for message in unsolved.pop(best.kind):
+            instances[message] = _words_at(message, best.path)
+            for neighbour in neighbours[message]:
+                hints[neighbour] |= instances[message]
     return instances
 
 
-def _agreements(
-    statements: list[Statement], fields: dict[Statement, dict[FieldPath, str]], hints: dict[Statement, set[str]]
-) -> Iterator[tuple[FieldPath, float]]:
-    """For each field, the share of the statements in which it holds the instance of a neighbour."""
-    hinted = [one for one in statements if one in hints]
-    agreeing = Counter(path for one in hinted for path, word in fields[one].items() if word in hints[one])
-    for path, times in agreeing.items():
-        yield path, times / len(hinted)
+def _hints_from_steps(dispute: Dispute, conversation: Conversation) -> _Hints:
+    hints: _Hints = defaultdict(set)
+    if not dispute.record.has_numbered_instances:
+        return hints
+    for one in dispute.all_prints:
+        received = conversation.just_received(conversation.agents.printer_of(one), one.time_ns)
+        items = dispute.items_of(one.step.value) if one.step.value else []
+        with_value = [delivery for delivery in received if delivery.content.contains(items)]
+        for delivery in (with_value or received) if one.step.instance else ():
+            hints[delivery.message].add(one.step.instance)
+    return hints
+
+
+def _neighbours(messages: list[Sent], conversation: Conversation) -> defaultdict[Sent, list[Sent]]:
+    neighbours: defaultdict[Sent, list[Sent]] = defaultdict(list)
+    for message in messages:
+        for delivery in conversation.just_received(message.sender, message.time_ns):
+            neighbours[message].append(delivery.message)
+            neighbours[delivery.message].append(message)
+    return neighbours
+
+
+def _candidates(kind: str, messages: list[Sent], hints: _Hints) -> list[_Candidate]:
+    hinted = [message for message in messages if hints.get(message)][-MAX_HINTED:]
+    agreeing: Counter[FieldPath] = Counter()
+    for message in hinted:
+        fields = (field for entry in message.content.entries for field in entry.items())
+        agreeing.update(list(dict.fromkeys(path for path, words in fields if words & hints[message])))
+    candidates = (_Candidate(times / len(hinted), kind, path) for path, times in agreeing.items())
+    return [candidate for candidate in candidates if candidate.agreement > LEAST_AGREEMENT]
+
+
+def _words_at(message: Sent, path: FieldPath) -> set[str]:
+    return {word for entry in message.content.entries for word in entry.get(path, ())}

@@ -16,6 +16,8 @@ from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import SECOND, encode_plan, load_plan
 from reports.explanation import explanation_text
+from reports.loading import load
+from reports.story_plot import story_png
 from tests.harness.failures.explaining.recording import record
 
 pytestmark = pytest.mark.slow
@@ -80,9 +82,12 @@ def test_ballots_are_shown_also_without_a_replay(tmp_path):
     (tmp_path / PROGRAM.name).write_text("")
     explanation = harness.explain(run)
     assert not explanation.exact
-    first, second = explanation.summary
-    assert "Ballot 1" in first and "`v11`" in first and "Ballot 2" in second and "`v21`" in second
+    promises, votes = [sentence for sentence in explanation.summary if sentence.startswith("Ballot 2")]
+    assert "`v11` in ballot 1" in promises and "`v21`" in votes
     assert sum(event.text == "promised ballot 2" for event in explanation.events) == 3
+    [marked] = [event for event in explanation.events if event.breaks]
+    assert (marked.breaks, marked.text) == ("vote/contradicts-quorum", "accepted `v21` in ballot 2")
+    assert story_png(load(run), explanation).startswith(b"\x89PNG")
 
 
 def test_shrinking_removes_needless_noise_and_ends_at_the_failure(tmp_path):

@@ -1,0 +1,174 @@
+"""The summary of a dispute: two sentences for each ballot, and one for each decision."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator
+
+from harness.checkers.consensus.record import quoted
+from harness.checkers.recording import listed, seconds
+from harness.failures.explaining.disputes.agent_names import AgentNames
+from harness.failures.explaining.disputes.conversation import Delivery, Sent
+from harness.failures.explaining.disputes.dispute import Print
+from harness.failures.explaining.disputes.story import Ballot, Decision, Proposal, Reply, Story
+
+
+class Sentences:
+    def __init__(self, story: Story, names: AgentNames) -> None:
+        self._story = story
+        self._dispute = story.dispute
+        self._names = names
+
+    def __iter__(self) -> Iterator[str]:
+        """A decision follows the ballot that had last voted for its value."""
+        story = self._story
+        decisions: defaultdict[str, list[Decision]] = defaultdict(list)
+        for decision in story.decisions:
+            vote = story.last_vote_for(decision.learned)
+            decisions[vote.step.ballot if vote else ""].append(decision)
+        for ballot in story.ballots:
+            if self._dispute.record.declared.promised:
+                yield f"Ballot {ballot.name}, phase 1: {self._promises(ballot)}"
+            for proposal in ballot.proposals:
+                yield f"Ballot {ballot.name}, phase 2: {self._proposal(ballot, proposal)}"
+            yield from map(self._decision, decisions.pop(ballot.name, ()))
+        yield from (self._broadcast(proposal) for proposal in story.proposals if not proposal.votes)
+        yield from (self._decision(decision) for others in decisions.values() for decision in others)
+        offence = self._dispute.offence
+        if offence and offence.reason:
+            yield f"The first broken rule is {offence.rule}, at {seconds(offence.culprit.time_ns)}: {offence.reason}."
+
+    # -- phase 1
+
+    def _promises(self, ballot: Ballot) -> str:
+        if not ballot.promises:
+            return "nobody promised it."
+        firsts = {one.step.agent: one for one in reversed(ballot.promises)}
+        promises = [firsts[agent] for agent in sorted(firsts)]
+        scope = "" if promises[0].step.instance else ", for all instances"
+        sentences = [f"{_agents(promises)} promised{scope}."]
+        by_history: defaultdict[str, list[Print]] = defaultdict(list)
+        for promise in promises:
+            by_history[self._history(promise)].append(promise)
+        if list(by_history) == [""]:
+            return f"{sentences[0]} {'It had not' if len(promises) == 1 else 'None had'} voted in this instance."
+        for history, alike in by_history.items():
+            sentences.append(f"{_agents(alike)} {history or 'had not voted'}.")
+        return " ".join(sentences)
+
+    def _history(self, promise: Print) -> str:
+        """The vote that the acceptor should report. Empty if it has none."""
+        vote = self._dispute.latest_vote(promise, promise.time_ns)
+        if vote is None:
+            return ""
+        text = f"had voted for {quoted(vote.step.value)} in ballot {vote.step.ballot}"
+        learners = self._learners(vote.step.value, promise.time_ns)
+        if any(one.step.agent == promise.step.agent for one in learners):
+            text += ", and learned it"
+        if vote.step.line.incarnation != promise.step.line.incarnation:
+            text += ", and restarted since"
+        if any(self._story.omits_vote(reply, promise) for reply in self._story.replies_to(promise)[:1]):
+            text += ", but replied without that value"
+        return text
+
+    # -- phase 2
+
+    def _proposal(self, ballot: Ballot, proposal: Proposal) -> str:
+        value = quoted(proposal.value)
+        voters = f"{_agents(proposal.votes)} voted for"
+        votes = self._dispute.votes
+        is_quorum = votes and len({vote.step.agent for vote in proposal.votes}) >= votes.quorum
+        ending = ", which is a quorum." if is_quorum else "."
+        if not proposal.copies:
+            return f"{voters} {value}{ending}"
+        first = proposal.copies[0]
+        text = f"{self._names[first.sender]} proposed {value} at {seconds(first.time_ns)}."
+        return f"{text}{self._grounds(ballot, proposal)} {voters} it{ending}"
+
+    def _grounds(self, ballot: Ballot, proposal: Proposal) -> str:
+        """The promises that the proposer had, as further sentences."""
+        story = self._story
+        if not proposal.promises:
+            return " No promise was seen to reach it before." if any(map(story.replies_to, ballot.promises)) else ""
+        first = proposal.copies[0]
+        own = [one for one in ballot.promises if story.conversation.agents.printer_of(one) == first.sender]
+        has_own = any(one.time_ns <= first.time_ns and story.cause_of(one).own for one in own)
+        opening = "Besides its own, it" if has_own else "It"
+        replies = self._replies(proposal.promises, "promise", ballot.name)
+        return f" {opening} had received {replies}.{self._contents([one.delivery for one in proposal.promises])}"
+
+    def _replies(self, replies: list[Reply], noun: str, usual_ballot: str) -> str:
+        """Such as ``the promises of n1 (twice) and n2 (for ballot 3)``."""
+        parts = []
+        for (agent, ballot), times in Counter((one.step.step.agent, one.step.step.ballot) for one in replies).items():
+            remarks = [] if ballot == usual_ballot else [f"for ballot {ballot}"]
+            if times > 1:
+                remarks.append("twice" if times == 2 else f"{times} times")
+            parts.append(f"{agent} ({', '.join(remarks)})" if remarks else agent)
+        return f"the {noun}{'s' if len(parts) > 1 else ''} of {listed(parts)}"
+
+    def _contents(self, deliveries: list[Delivery]) -> str:
+        """Which values of the instance these messages contain, as further sentences."""
+        return "".join(
+            f" {'The one' if len(names) == 1 else 'Those'} from {listed(names)} contained {values}."
+            for values, names in self._senders_by_values(deliveries).items()
+        )
+
+    def _senders_by_values(self, deliveries: list[Delivery]) -> dict[str, list[str]]:
+        senders: defaultdict[str, set[str]] = defaultdict(set)
+        for delivery in deliveries:
+            if values := self._values(delivery.message):
+                senders[values].add(self._names[delivery.sender])
+        return {values: sorted(names) for values, names in senders.items()}
+
+    def _values(self, message: Sent) -> str:
+        return listed([quoted(value) for value in self._story.leads.values_in(message)])
+
+    def _broadcast(self, proposal: Proposal) -> str:
+        first = proposal.copies[0]
+        text = f"{self._names[first.sender]} sent {quoted(proposal.value)} at {seconds(first.time_ns)}."
+        senders_of = self._senders_by_values(proposal.leads)
+        parts = [f"{values} from {listed(names)}" for values, names in senders_of.items()]
+        return f"{text} It had received {listed(parts)}." if parts else text
+
+    # -- decisions
+
+    def _learners(self, value: str, until_ns: int) -> list[Print]:
+        learned = (one for one in self._dispute.prints if one.verb == "learned")
+        return [one for one in learned if one.step.value == value and one.time_ns <= until_ns]
+
+    def _decision(self, decision: Decision) -> str:
+        learned = decision.learned
+        text = f"{learned.step.agent} {learned} at {seconds(learned.time_ns)}.{self._sources(decision)}"
+        told = [one.learned for one in self._story.decisions if one.learned.step.value == learned.step.value]
+        learners = self._learners(learned.step.value, self._dispute.prints[-1].time_ns)
+        others = [one for one in learners if one.step.agent not in {named.step.agent for named in told}]
+        return f"{text} {_agents(others)} learned it too." if others and learned is told[0] else text
+
+    def _votes(self, votes: list[Reply]) -> str:
+        ballots = {reply.step.step.ballot for reply in votes}
+        if len(ballots) > 1:
+            return self._replies(votes, "vote", usual_ballot="")
+        [ballot] = ballots
+        return f"{self._replies(votes, 'vote', ballot)} for ballot {ballot}"
+
+    def _sources(self, decision: Decision) -> str:
+        """What the learner had received, as further sentences."""
+        learned = decision.learned
+        if decision.votes:
+            return f" It had received {self._votes(decision.votes)}."
+        if decision.votes_of_teller:
+            teller = self._names[decision.leads[0].sender]
+            return f" It had received that value from {teller}, which had received {self._votes(decision.votes_of_teller)}."
+        if not decision.leads:
+            return ""
+        with_value = [one for one in decision.leads if learned.step.value in self._story.leads.values_in(one.message)]
+        if decision.leads[0] in with_value:
+            return (
+                f" It had received that value from {listed(sorted({self._names[one.sender] for one in with_value}))}."
+            )
+        vote = self._dispute.latest_vote(learned, learned.time_ns)
+        own = f" Its own last vote was for {quoted(vote.step.value)} in ballot {vote.step.ballot}." if vote else ""
+        return f"{own} It is not known which message caused it to learn."
+
+
+def _agents(prints: Iterable[Print]) -> str:
+    return listed(sorted({one.step.agent for one in prints}))

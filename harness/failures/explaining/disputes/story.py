@@ -1,0 +1,236 @@
+"""Chooses the ballots that explain the dispute, and collects what belongs to each."""
+
+from collections import defaultdict
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from harness.checkers.consensus.ballots import readings
+from harness.failures.explaining.disputes.agents import Agent
+from harness.failures.explaining.disputes.conversation import Conversation, Delivery, Sent
+from harness.failures.explaining.disputes.dispute import Dispute, Print, Verb
+from harness.failures.explaining.disputes.leads import Leads
+from harness.failures.explaining.disputes.pairing import Cause, Pairing
+
+MAX_BALLOTS = 5
+"""Those with votes. The ballots of the violation are told in any case."""
+MAX_DECISIONS = 6
+MAX_REPLIES = 9
+MAX_SEARCHED = 100_000
+"""A leader may have received its promises long before it proposes."""
+DEPTH_WITH_VOTES = 3
+"""From a decision back through two agents that have passed it on."""
+DEPTH_WITHOUT_VOTES = 5
+"""From a decision back to its votes, their proposal, its promises and their request."""
+
+
+class Reply(NamedTuple):
+    """A message that reports a promise or a vote, as somebody receives it."""
+
+    delivery: Delivery
+    step: Print
+
+
+@dataclass(eq=False)
+class Proposal:
+    value: str
+    votes: list[Print] = field(default_factory=list)
+    copies: list[Sent] = field(default_factory=list)
+    """The messages that carry it, the earliest first. Empty if they are not known."""
+    promises: list[Reply] = field(default_factory=list)
+    """Those that the proposer had received since it began the ballot. They may belong to other ballots."""
+    leads: list[Delivery] = field(default_factory=list)
+    """What the proposer had received, if no promise can be recognized."""
+
+
+@dataclass(eq=False)
+class Ballot:
+    name: str
+    promises: list[Print] = field(default_factory=list)
+    proposals: list[Proposal] = field(default_factory=list)
+    """More than one only if the ballot has been reused."""
+
+
+@dataclass(eq=False)
+class Decision:
+    learned: Print
+    votes: list[Reply]
+    """Those that the learner had received."""
+    leads: list[Delivery]
+    """Its other messages that probably matter, the latest first."""
+    votes_of_teller: list[Reply]
+    """If another agent has told it the value: the votes which that agent had received when it first told anybody."""
+
+
+class Story:
+    """Without votes, ``ballots`` is empty, and each of ``proposals`` is the broadcast of a value."""
+
+    def __init__(self, dispute: Dispute, conversation: Conversation) -> None:
+        self.dispute = dispute
+        self.conversation = conversation
+        self.leads = Leads(dispute, conversation)
+        self._pairings: dict[Verb, Pairing] = {
+            "promised": Pairing(dispute, conversation, "promised"),
+            "accepted": Pairing(dispute, conversation, "accepted"),
+        }
+        self._all_ballots = _ballots_in(dispute)
+        self.decisions = [self._decision(one) for one in self._chosen_decisions()]
+        self.ballots = self._chosen_ballots()
+        self.proposals = [proposal for ballot in self.ballots for proposal in ballot.proposals]
+        self.followed = self._follow_leads()
+        """The leads of the decisions, and of the steps and proposals that could not be paired."""
+        if not self.proposals:
+            self.proposals = self._broadcasts()
+            promises = [lead for proposal in self.proposals for lead in proposal.leads]
+            self.followed += self.leads.follow(promises, set(), max_depth=2)
+
+    @property
+    def untold_ballots(self) -> int:
+        """Those that are left out, although they have begun in this very instance."""
+        untold = (ballot for ballot in self._all_ballots.values() if ballot not in self.ballots)
+        return sum(bool(ballot.proposals or ballot.promises[0].step.instance) for ballot in untold)
+
+    def cause_of(self, one: Print) -> Cause:
+        return Cause() if one.verb == "learned" else self._pairings[one.verb].cause_of(one)
+
+    def replies_to(self, one: Print) -> list[Sent]:
+        return self._pairings[one.verb].replies_to(one)
+
+    def is_unexplained(self, one: Print) -> bool:
+        cause = self.cause_of(one)
+        return one.verb != "learned" and not cause.request and not cause.own
+
+    def omits_vote(self, reply: Sent, promise: Print) -> bool:
+        """Whether the reply to a promise lacks the value of the acceptor's last vote, although requests show values."""
+        vote = self.dispute.latest_vote(promise, min(reply.time_ns, promise.time_ns))
+        if vote is None or self.is_unexplained(vote) or not reply.send.content:
+            return False
+        return reply.content.values is not None and not reply.content.contains(self.dispute.items_of(vote.step.value))
+
+    def steps(self) -> list[Print]:
+        """Those to show. An agent's repeats of a step count only if something else refers to them."""
+        told = [one for ballot in self.ballots for one in ballot.promises]
+        told += [vote for proposal in self.proposals for vote in proposal.votes]
+        firsts = {one.identity: one for one in reversed(told)}
+        cited = [reply.step for proposal in self.proposals for reply in proposal.promises]
+        steps = {*firsts.values(), *cited, *self.dispute.proof, *(decision.learned for decision in self.decisions)}
+        return [one for one in self.dispute.prints if one in steps]
+
+    # -- ballots
+
+    def _chosen_ballots(self) -> list[Ballot]:
+        """Those of the violation, those of the learned values, and the latest with votes."""
+        names = [one.step.ballot for one in self.dispute.proof if one.step.ballot]
+        votes = [one for one in self.dispute.prints if one.verb == "accepted"]
+        learned = [self.last_vote_for(decision.learned) for decision in self.decisions]
+        others = [one.step.ballot for one in (*filter(None, learned), *reversed(votes))]
+        names = list(dict.fromkeys(names + others))[: max(MAX_BALLOTS, len(set(names)))]
+        proposals = [proposal for name in names for proposal in self._all_ballots[name].proposals]
+        for proposal in proposals:
+            self._add_messages(proposal)
+        return [ballot for name, ballot in self._all_ballots.items() if name in names]
+
+    def last_vote_for(self, learned: Print) -> Print | None:
+        votes = (one for one in reversed(self.dispute.prints) if one.verb == "accepted")
+        return next(
+            (one for one in votes if one.step.value == learned.step.value and one.time_ns <= learned.time_ns), None
+        )
+
+    def _add_messages(self, proposal: Proposal) -> None:
+        requests = (self._pairings["accepted"].requests_for(vote) for vote in proposal.votes)
+        proposal.copies = min(filter(None, requests), key=lambda copies: copies[0].time_ns, default=[])
+        if not proposal.copies:
+            return
+        first = proposal.copies[0]
+        ballot = self._all_ballots[proposal.votes[0].step.ballot]
+        prepares = [message for one in ballot.promises for message in self._pairings["promised"].requests_for(one)]
+        began_ns = min(
+            (one.time_ns for one in prepares if self._is_of_same_incarnation(one, first)), default=first.time_ns
+        )
+        proposal.promises = [
+            reply
+            for reply in self._replies_before(first.sender, first.time_ns, "promised")
+            if reply.delivery.time_ns >= began_ns or reply.step.step.ballot == ballot.name
+        ][-MAX_REPLIES:]
+        if not proposal.promises and not any(map(self.replies_to, ballot.promises)):
+            proposal.leads = self.leads.before(first.sender, first.time_ns)
+
+    def _is_of_same_incarnation(self, one: Sent, other: Sent) -> bool:
+        return one.sender == other.sender and not self.conversation.has_restarted(
+            one.sender, one.time_ns, other.time_ns
+        )
+
+    def _replies_before(self, agent: Agent, time_ns: int, verb: Verb) -> list[Reply]:
+        received = reversed(self.conversation.received_before(agent, time_ns, MAX_SEARCHED))
+        steps = ((delivery, self._pairings[verb].step_of(delivery.message)) for delivery in received)
+        return [Reply(delivery, step) for delivery, step in steps if step]
+
+    # -- decisions
+
+    def _chosen_decisions(self) -> list[Print]:
+        learned = [one for one in self.dispute.prints if one.verb == "learned"]
+        first_of_value = {one.step.value: one for one in reversed(learned)}
+        chosen = [*(one for one in self.dispute.proof if one in learned), *first_of_value.values()]
+        return [one for one in learned if one in chosen[:MAX_DECISIONS]]
+
+    def _decision(self, learned: Print) -> Decision:
+        agent = self.conversation.agents.printer_of(learned)
+        leads = self.leads.before(agent, learned.time_ns, learned.step.value)
+        votes = self._replies_before(agent, learned.time_ns, "accepted")[-MAX_REPLIES:]
+        reported = {reply.delivery for reply in votes}
+        if reported.isdisjoint(leads):
+            votes = []
+        leads = [lead for lead in leads if lead not in reported]
+        is_told = not votes and leads and learned.step.value in self.leads.values_in(leads[0].message)
+        votes_of_teller = self._votes_behind(leads[0].message, learned.step.value) if is_told else []
+        return Decision(learned, votes, leads, votes_of_teller)
+
+    def _votes_behind(self, message: Sent, value: str) -> list[Reply]:
+        alike = (one for one in self.conversation.sent[message.sender] if one.content.kind == message.content.kind)
+        first = next(one for one in alike if value in self.leads.values_in(one))
+        return self._replies_before(first.sender, first.time_ns, "accepted")[-MAX_REPLIES:]
+
+    # -- what cannot be paired
+
+    def _follow_leads(self) -> list[Delivery]:
+        known = {message for proposal in self.proposals for message in proposal.copies}
+        known |= {reply for one in self.dispute.prints if one.verb != "learned" for reply in self.replies_to(one)}
+        has_messages = any(proposal.copies for proposal in self.proposals)
+        leads = [lead for decision in self.decisions if not decision.votes_of_teller for lead in decision.leads]
+        leads += [lead for proposal in self.proposals for lead in proposal.leads]
+        for one in self.dispute.proof if not has_messages else ():
+            if self.is_unexplained(one):
+                leads += self.conversation.just_received(self.conversation.agents.printer_of(one), one.time_ns)[:1]
+        if not has_messages:
+            return self.leads.follow(leads, known, DEPTH_WITHOUT_VOTES)
+        known |= {one for one in self.conversation.messages if not self.leads.values_in(one)}
+        return self.leads.follow(leads, known, DEPTH_WITH_VOTES)
+
+    def _broadcasts(self) -> list[Proposal]:
+        """For each value of the violation, the last broadcast that has led to it, of the kind that first spread it."""
+        proposals = []
+        for value in dict.fromkeys(one.step.value for one in self.dispute.proof):
+            with_value = [one for one in self.leads.messages if value in self.leads.values_in(one)]
+            first = next(filter(self.leads.is_broadcast, with_value), None)
+            if first is None:
+                continue
+            reached = [one.message for one in self.followed if one.message in with_value]
+            alike = [one for one in reached if one.content.kind == first.content.kind and self.leads.is_broadcast(one)]
+            copies = self.leads.copies_of(max(alike, key=lambda one: one.time_ns, default=first))
+            leads = self.leads.before(copies[0].sender, copies[0].time_ns)
+            proposals.append(Proposal(value, copies=copies, leads=leads))
+        return sorted(proposals, key=lambda proposal: proposal.copies[0].time_ns)
+
+
+def _ballots_in(dispute: Dispute) -> dict[str, Ballot]:
+    """The lowest comes first."""
+    ballots: dict[str, Ballot] = {}
+    votes: defaultdict[tuple[str, str], list[Print]] = defaultdict(list)
+    for one in dispute.prints:
+        if one.verb != "learned":
+            ballot = ballots.setdefault(one.step.ballot, Ballot(one.step.ballot))
+            steps = ballot.promises if one.verb == "promised" else votes[ballot.name, one.step.value]
+            steps.append(one)
+    for (name, value), steps in votes.items():
+        ballots[name].proposals.append(Proposal(value, steps))
+    order, *_ = readings(ballots)
+    return {name: ballots[name] for name in sorted(ballots, key=order.__getitem__)}

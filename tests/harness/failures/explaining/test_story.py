@@ -1,0 +1,158 @@
+"""What the story of an instance says about restarts, threads and learners, for small hand-made records."""
+
+import xmlrpc.client
+
+import pytest
+
+from harness.checkers.consensus.record import ConsensusRecord
+from harness.failures.explaining.decoding.framing import decode
+from harness.failures.explaining.disputes.agent_names import AgentNames
+from harness.failures.explaining.disputes.conversation import Conversation
+from harness.failures.explaining.disputes.disks import Disks
+from harness.failures.explaining.disputes.dispute import Dispute, prints_in
+from harness.failures.explaining.disputes.sentences import Sentences
+from harness.failures.explaining.disputes.story import Story
+from harness.failures.explaining.disputes.timeline import Timeline
+from harness.failures.explaining.evidence import Evidence
+from harness.failures.explaining.payloads import Payloads
+from harness.record.log_lines import Logs
+from harness.record.observations import FileCall, FileUndone, Lifecycle, Message, Receipt
+from harness.systems.consensus import Declaration
+from nemesis.plan import MILLISECOND, SECOND
+
+PATTERNS = {
+    "learned": r"(?P<agent>\w+) learned (?P<instance>\d+) (?P<value>.*)",
+    "promised": r"(?P<agent>\w+) promised (?P<instance>\d+) (?P<ballot>\d+)",
+    "accepted": r"(?P<agent>\w+) accepted (?P<instance>\d+) (?P<ballot>\d+) (?P<value>.*)",
+}
+
+
+class Script:
+    """Each action takes a millisecond. A place is a node and a thread."""
+
+    def __init__(self, directory, nodes):
+        self.directory = directory
+        self.nodes = nodes
+        self.observations = []
+        self.incarnations = dict.fromkeys(nodes, 1)
+        self.now_ns = 0
+        (directory / "logs").mkdir()
+        (directory / "trace").mkdir()
+
+    def observe(self, node, observation):
+        self.now_ns += MILLISECOND
+        observation.node, observation.time_ns, observation.number = node, self.now_ns, len(self.observations) + 1
+        self.observations.append(observation)
+        return observation.number
+
+    def deliver(self, sender, receiver, text):
+        data = text.encode()
+        number = self.observe(
+            sender[0], Message(receiver[0], 0, len(data), data, content=data, pid=5, thread=sender[1])
+        )
+        self.observe(receiver[0], Receipt(number, 5, receiver[1]))
+
+    def say(self, node, line):
+        self.now_ns += MILLISECOND
+        name = f"{node}.{self.incarnations[node]}"
+        (self.directory / "trace" / f"{name}.pids").write_text("0 5\n")
+        with (self.directory / "logs" / f"{name}.log").open("a") as log:
+            log.write(f"{self.now_ns / 1e9:.6f} {line}\n")
+
+    def restart(self, node):
+        self.incarnations[node] += 1
+        self.observe(node, Lifecycle("start"))
+
+    def promise(self, proposer, acceptor, name, ballot, vote=""):
+        self.deliver(proposer, acceptor, f"prepare 7 {ballot}")
+        self.say(acceptor[0], f"{name} promised 7 {ballot}")
+        self.deliver(acceptor, proposer, f"promise 7 {ballot} {vote}")
+
+    def vote(self, proposer, acceptor, name, ballot, value, write=None):
+        self.deliver(proposer, acceptor, f"accept 7 {ballot} {value}")
+        if write:
+            self.observe(acceptor[0], write)
+        self.say(acceptor[0], f"{name} accepted 7 {ballot} {value}")
+
+    def tell(self):
+        """The summary and the lines."""
+        declared = Declaration(dict.fromkeys(self.nodes, ""), **PATTERNS)
+        record = ConsensusRecord(declared, Logs(self.directory), self.directory, 0)
+        prints = prints_in(record, SECOND)
+        dispute = Dispute(record, "7", prints, prints[-1:])
+        evidence = Evidence(self.observations, until_ns=SECOND)
+        story = Story(dispute, Conversation(dispute, evidence, SECOND))
+        payloads = Payloads(evidence, dispute.values)
+        names = AgentNames(story, payloads)
+        timeline = Timeline(story, names, payloads)
+        disks = Disks(story, timeline.steps, evidence, payloads)
+        events = [*timeline.shown({}), *disks.events(dict.fromkeys(self.nodes, self.now_ns))]
+        return "\n".join(Sentences(story, names)), events
+
+
+P, A, B = ("p", 5), ("a", 5), ("b", 5)
+
+
+@pytest.mark.parametrize("reported", ["", "11 apple"])
+def test_vote_that_a_power_cut_has_undone_is_shown_if_the_promise_lacks_it(tmp_path, reported):
+    script = Script(tmp_path, ("p", "a"))
+    record = b"vote 7 11 apple\n"
+    write = FileCall("write", "wal", size=16, asked=16, preview=record, content=record)
+    script.promise(P, A, "a", 11)
+    script.vote(P, A, "a", 11, "apple", write)
+    if not reported:
+        script.observe("a", FileUndone("power", "wal", "wal", 16, 0, undone=((0, 16),)))
+    script.restart("a")
+    script.promise(P, A, "a", 12, reported)
+    script.vote(P, A, "a", 12, "pear")
+    summary, events = script.tell()
+    assert "a had voted for `apple` in ballot 11, and restarted since" in summary
+    assert ("replied without" in summary) == (not reported)
+    on_disk = [event.text for event in events if event.lane == "disk"]
+    assert len(on_disk) == (0 if reported else 2) and all("vote 7 11 apple" in text for text in on_disk)
+
+
+def test_repeated_and_stale_promises_are_named(tmp_path):
+    script = Script(tmp_path, ("p", "a", "b"))
+    script.deliver(P, B, "prepare 7 11")
+    script.say("b", "b promised 7 11")
+    script.observe("b", late := Message("p", 0, 12, b"promise 7 11", content=b"promise 7 11"))
+    script.promise(P, A, "a", 12)
+    script.promise(P, A, "a", 12)
+    script.observe("p", Receipt(late.number, 5))
+    script.vote(P, A, "a", 12, "pear")
+    summary, _ = script.tell()
+    assert "a (twice) and b (for ballot 11)" in summary
+
+
+@pytest.mark.parametrize(("threads", "is_divided"), [((7, 8), True), ((7, 7), False)])
+def test_threads_are_named_only_if_each_acceptor_has_its_own(tmp_path, threads, is_divided):
+    script = Script(tmp_path, ("n1",))
+    acceptors = {name: ("n1", thread) for name, thread in zip(("A1", "A2"), threads, strict=True)}
+    for name, place in acceptors.items():
+        script.promise(("n1", 6), place, name, 11)
+    for name, place in acceptors.items():
+        script.vote(("n1", 6), place, name, 11, "pear")
+    summary, events = script.tell()
+    assert {"acceptor A1", "acceptor A2"} <= {event.node for event in events}
+    assert ("the promises of acceptor A1 and acceptor A2" in summary) == is_divided
+    assert any(event.peer == "acceptor A1" for event in events) == is_divided
+
+
+def test_short_number_is_not_taken_for_a_value(tmp_path):
+    script = Script(tmp_path, ("p", "a", "b"))
+    for learner in (A, B):
+        script.deliver(P, learner, "commit 7 from 0 round 1")
+    script.say("a", "a learned 7 0")
+    script.say("b", "b learned 7 1")
+    summary, events = script.tell()
+    assert "received" not in summary and "sent" not in summary and "not known" in summary
+    assert sum("commit 7" in event.text for event in events) == 2
+
+
+def test_xml_rpc_is_decoded_unless_it_defines_entities():
+    call = xmlrpc.client.dumps((4711, {"value": "red"}), "accept").encode()
+    assert decode(call) == [["accept", 4711, {"value": "red"}]]
+    assert decode(xmlrpc.client.dumps(([True, 3],), methodresponse=True).encode()) == [[True, 3]]
+    assert decode(call.replace(b"<methodCall>", b'<!DOCTYPE a [<!ENTITY b "c">]><methodCall>')) is None
+    assert decode(call[:-20]) is None
