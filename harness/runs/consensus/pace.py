@@ -37,7 +37,7 @@ NOTICEABLE_GAPS = 4
 """A shorter wait may be the time until the next value."""
 GROWTH = 6
 LONGEST_ABSENCE_NS = 600 * SECOND
-MAX_CALLS = 100_000
+MAX_CALLS = 60_000
 """A longer run is not started if it would cost more system calls than this."""
 RETRY_WAIT_NS = 8 * SECOND
 
@@ -105,6 +105,8 @@ def measure_pace(calm: Observed, model: FaultModel, max_rate: float, run: Run) -
         if tests_retry:
             pace = replace(pace, retry_ns=_rounded(_retry_ns(probe)))
         tests_retry = False
+        if not model.is_one_program:  # nodes take over alike, but a forked process may be the only one of its kind
+            pending = pending[:1]
         gap_ns *= GROWTH
         absence_ns = ABSENCE_GAPS * gap_ns
         if absence_ns > LONGEST_ABSENCE_NS or not probe.can_afford(len(pending) * absence_ns):

@@ -113,7 +113,8 @@ class _Trial:
         return calm
 
     def _measure(self, plan: Plan) -> Observed | None:
-        if time.monotonic() > self._measures_until_s:
+        violations = [violation for results in self._results.values() for violation in results.violations]
+        if time.monotonic() > self._measures_until_s or any(map(is_disagreement, violations)):
             return None
         observed = self._run(plan)
         return None if self._is_broken(observed) else observed
