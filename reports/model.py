@@ -52,7 +52,7 @@ from reports.wording import joined
 if TYPE_CHECKING:
     import pandas as pd  # slow to import, and the report of a campaign does not need it
 
-    from harness.checkers.consensus.leaders import Term
+    from harness.record.terms import Term
 
 DAMAGE_ERRORS = (OSError, ValueError, LookupError, msgspec.MsgspecError)
 """A damaged file must not stop a report."""

@@ -8,9 +8,8 @@ import re
 from collections.abc import Callable, Collection
 from typing import NamedTuple
 
-from harness.checkers.blackbox.facts import node_of
+from harness.checkers.blackbox.facts import FINISHED_NOTE, node_of
 from harness.checkers.case import Case
-from harness.checkers.consensus.lives import FINISHED_NOTE
 from harness.checkers.recording import shortened
 from harness.record.excuses import Excuse
 from harness.record.line_matches import swallows_another

@@ -36,6 +36,8 @@ SIGNAL_NOTE = "fatal_signal"
 
 The evidence has the ``signal``, and what the program last ``said``.
 """
+FINISHED_NOTE = "finished"
+"""A program has ended by itself with exit code 0, and its procedure takes that for no crash."""
 READY_NOTE = "ready"
 """The nodes have started. The load begins later, after the start of the clients or after a warm-up."""
 EXIT_CAUSE = "cause"

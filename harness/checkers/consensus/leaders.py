@@ -15,22 +15,11 @@ from typing import NamedTuple
 from harness.checkers.case import Case
 from harness.checkers.consensus.record import ConsensusRecord, Step, record_of
 from harness.record.rows import NO_NODE
+from harness.record.terms import Term
 from nemesis.targets import majority_size
 
 CLEAR_SHARE = 0.75
 """A node stands out if it was the first to print in at least this share of a ballot's instances."""
-
-
-class Term(NamedTuple):
-    ballot: str
-    leader: str
-    """The node; empty if the record does not show it."""
-    election_ns: int
-    """The first promise of another ballot after the previous term's last choice. Without one, it is ``begin_ns``."""
-    begin_ns: int
-    """When a quorum had promised the ballot, or else its first vote."""
-    chosen_ns: list[int]
-    """When each of its values had the votes of a quorum."""
 
 
 class _Choice(NamedTuple):

@@ -2,15 +2,13 @@
 
 from collections.abc import Sequence
 
-from harness.checkers.blackbox.facts import node_of, note
+from harness.checkers.blackbox.facts import FINISHED_NOTE, node_of, note
 from harness.checkers.case import Case
 from harness.record.log_lines import LogLine
 from harness.record.rows import FaultEvent
 from nemesis.children import HIT
 from nemesis.faults import Trait, has_trait
 
-FINISHED_NOTE = "finished"
-"""A program has ended by itself with exit code 0, which is no crash."""
 ALIVE_NOTE = "alive"
 """After the final heal: each node that is up -> the ids of the processes that its program has forked."""
 

@@ -4,13 +4,14 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 
 from harness.checkers.case import Case
-from harness.checkers.consensus.leaders import Term, terms_of
+from harness.checkers.consensus.leaders import terms_of
 from harness.checkers.consensus.record import record_of
 from harness.checkers.outages.black_box import BlackBoxWitness
 from harness.record.fault_reach import Obstacle
 from harness.record.majority import ConditionsOverTime
 from harness.record.outage_causes import Cause
 from harness.record.periods import Period
+from harness.record.terms import Term
 
 
 class VoteWitness:

@@ -12,9 +12,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import note
+from harness.checkers.blackbox.facts import FINISHED_NOTE, note
 from harness.checkers.case import Case
-from harness.checkers.consensus.lives import ALIVE_NOTE, FINISHED_NOTE
+from harness.checkers.consensus.lives import ALIVE_NOTE
 from harness.checkers.consensus.record import ConsensusRecord, record_of
 from harness.checkers.consensus.situations import FreshDecisions, absences
 from harness.checkers.recording import InjectedFault

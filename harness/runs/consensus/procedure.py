@@ -13,9 +13,10 @@ import msgspec
 import psutil
 
 from harness.backends.contract import BlackBoxBackend
+from harness.checkers.blackbox.facts import FINISHED_NOTE
 from harness.checkers.case import Case
 from harness.checkers.consensus.liveness import TCP_NOTE, Liveness, probing_ns
-from harness.checkers.consensus.lives import ALIVE_NOTE, FINISHED_NOTE
+from harness.checkers.consensus.lives import ALIVE_NOTE
 from harness.checkers.consensus.record import REDIRECTED_NOTE, record_of
 from harness.clients.submissions import READY
 from harness.errors import UserError

@@ -8,9 +8,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.backends.registry import BACKENDS
+from harness.checkers.blackbox.facts import FINISHED_NOTE
 from harness.checkers.case import Case
 from harness.checkers.consensus import agreement, validity, votes
-from harness.checkers.consensus.lives import FINISHED_NOTE
 from harness.checkers.consensus.record import quoted, record_of
 from harness.errors import UserError
 from harness.plugins.contract import Trial
