@@ -123,9 +123,14 @@ class LazyGroup(click.Group):
 )
 @click.version_option(package_name="paxos-torture", prog_name="torture")
 def torture() -> None:
-    """Find bugs in distributed systems: inject faults, then check what the clients saw.
+    """Find bugs in your Paxos, or in another distributed system, by injecting faults.
 
-    Start with `torture init my_store.py`, then `torture run --system my_store.py`.
+    \b
+    Start from a working example, and put your own program in its place:
+      torture init --paxos my_paxos.py
+      torture run --summary --system my_paxos.py
+
+    For a store or another server, start with `torture init my_store.py`.
     Without --system, commands test the built-in Paxos.
     """
 

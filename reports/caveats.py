@@ -27,6 +27,8 @@ VARIANT_WORDS = {
     "partition/one_way": "one direction cut",
     "partition/holes": "random links cut",
 }
+NO_REQUESTS = "not measured: there were no requests to time, as with a single decree or without `submit`"
+"""Why a run of your own Paxos has no latency and availability."""
 LIMITS_OF_STEPS = (
     "steps ordered the messages, timeouts and crashes without a clock, so only safety was checked; "
     "liveness, availability, leases, state checksums, epochs, multi-key commands and large values need a timed run"

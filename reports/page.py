@@ -18,7 +18,7 @@ from harness.record.service_level import ServiceLevel
 from nemesis.faults.verify import VERIFY
 from reports import line_coverage, sites, wording
 from reports.baseline import compare_runs
-from reports.caveats import caveats_of
+from reports.caveats import NO_REQUESTS, caveats_of
 from reports.explanation import unfolded
 from reports.explanation_drawing import Drawing
 from reports.failure import explain_command, explained, summarize_failure
@@ -230,6 +230,8 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
         return [("steps", wording.count(len(model.steps)), "without a clock, so only safety is checked")]
     if model.why_unmeasured:
         return [("served", "—", model.why_unmeasured)]
+    if model.results and model.results.has_no_requests:
+        return [("served", "—", NO_REQUESTS)]
     level = model.service_level
     latency = model.in_percentiles["latency_ns"].to_numpy(float)
     served = f"{wording.count(level.served)} of {wording.count(level.due, 'due operation')}"

@@ -226,10 +226,12 @@ def _agreement_sentence(checks: Sequence[CheckResult], faults: Sequence[FaultRes
     if stats is None:
         return ""
     instances = "one instance" if stats["compared"] == 1 else f"{stats['compared']:,} instances"
-    return (
-        f"{_passed(checks)}: the learners agreed on {instances} under {_effective(faults)}. "
-        f"Assumed: {stats['fault_model']}."
-    )
+    agreed = f"{_passed(checks)}: the learners agreed on {instances} under {_effective(faults)}."
+    return agreed + mention_of_model(stats["fault_model"])
+
+
+def mention_of_model(fault_model: str) -> str:
+    return f" Assumed: {fault_model}."
 
 
 def _effective(faults: Sequence[FaultResult]) -> str:

@@ -12,6 +12,7 @@ from harness.campaigns.tally import CampaignResult
 from harness.commands.one_screen import Paragraph, print_ranked, rows_at
 from harness.commands.pass_screen import (
     MAX_FINDINGS,
+    PASS_ROWS,
     abbreviated,
     fault_names,
     print_never_happened,
@@ -31,7 +32,6 @@ from reports.line_coverage import summary_line
 from reports.sites import reached
 from reports.wording import count, joined, span
 
-PASS_ROWS = 12
 MAX_VERDICT_ROWS = 3
 LAST_ROWS = 3
 """The two paths and the next command."""

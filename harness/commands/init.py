@@ -50,8 +50,8 @@ class Client:
 
 
 EXAMPLES = {
-    "Write a system file to edit.": "torture init my_store.py",
-    "Start from a small Paxos.": "torture init my_paxos.py --paxos",
+    "Test your own Paxos, starting from a small one.": "torture init my_paxos.py --paxos",
+    "Test a store or another server.": "torture init my_store.py",
     "Test a service with its own operations.": "torture init hotel.py --specification",
     "Take the nodes from a Compose file.": "torture init my_store.py --compose compose.yaml",
 }
@@ -113,9 +113,21 @@ def command(
         click.echo(f"Wrote {written}, a working example. Try it:")
     if build:
         click.echo(f"  {build}")
-    click.echo(f"  {run} --faults none     check the setup")
-    click.echo(f"  {run}                   test it with faults for 30 s")
+    if paxos:
+        _print_paxos_steps(file)
+    else:
+        click.echo(f"  {run} --faults none     check the setup")
+        click.echo(f"  {run}                   test it with faults for 30 s")
     return 0
+
+
+def _print_paxos_steps(file: Path) -> None:
+    click.echo(f"  torture run --summary --system {shlex.quote(str(file))}")
+    click.echo("That searches for a disagreement, and plots latency and availability.")
+    click.echo(f"To test your own Paxos, edit these members in {file}:")
+    click.echo("  roles, command   which agents there are, and how each one starts")
+    click.echo("  submit           how a value reaches a proposer")
+    click.echo("  learned          the line that a learner prints for each decision")
 
 
 def _translate(

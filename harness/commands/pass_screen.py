@@ -8,7 +8,8 @@ from pathlib import Path
 
 from harness.checkers import not_tested
 from harness.checkers.recorded import availability
-from harness.commands.one_screen import ROWS, Paragraph, first_lines, print_fitted, rows_at
+from harness.checkers.verdict import mention_of_model
+from harness.commands.one_screen import ROWS, Paragraph, first_lines, print_fitted, print_ranked, rows_at
 from harness.commands.output import MARKS, MAX_SENTENCE, print_styled
 from harness.commands.wrapping import wrapped_to
 from harness.record.log_warnings import LogWarnings
@@ -16,15 +17,17 @@ from harness.record.results import CheckResult, Results, Verdict
 from nemesis.faults import KINDS
 from nemesis.narrative import noun, plain_noun
 from reports import log_warnings
-from reports.caveats import VARIANT_WORDS, Outcome, caveats_of, faults_not_tried
+from reports.caveats import NO_REQUESTS, VARIANT_WORDS, Outcome, caveats_of, faults_not_tried
 from reports.line_coverage import summary_line
 from reports.sites import reached
-from reports.wording import count, printed, share, span
+from reports.wording import count, joined, printed, share, span
 
 BOOKKEEPING_CHECKS = ("record", "set-up", "evidence")
 MAIN_CHECKS = ("agreement", "durability", "linearizability", "crashes", "recovery", "liveness", "availability")
 MAX_CHECKS = 10
 """If there are more, only the main ones get a line, and those that could not check everything."""
+PASS_ROWS = 12
+"""For the PASS of a campaign, and of a run of your own Paxos."""
 MAX_NAMES = 5
 MAX_EXCUSES = 3
 MAX_FINDINGS = 5
@@ -35,9 +38,11 @@ def print_passed_run(results: Results, directory: Path, warnings: Sequence[str],
     """Leaves three rows for the paths."""
     sentence = results.sentence.removesuffix(not_tested.mention(results.checks, results.not_tested))
     sentence = sentence.removesuffix(availability.mention(results.checks))
+    if results.fault_model:
+        _print_passed_paxos(results, sentence.removesuffix(mention_of_model(results.fault_model)), warnings, columns)
+        return
     paragraphs = [
         *_warnings(results, warnings),
-        *survived(results),
         *_log_warnings(results.warnings),
         *_checks(results),
         *_faults(results),
@@ -47,6 +52,36 @@ def print_passed_run(results: Results, directory: Path, warnings: Sequence[str],
     rows = rows_at(columns, ROWS - 3) - print_pass(sentence, columns)
     rows -= print_never_happened(results, columns)
     print_fitted(paragraphs, rows, columns)
+
+
+def _print_passed_paxos(results: Results, sentence: str, warnings: Sequence[str], columns: int) -> None:
+    """The same lines as for a campaign, without a line for each check. Essential ones are never cut."""
+    checks = caveats_of(results).not_checked
+    paragraphs = [
+        *_warnings(results, warnings),
+        *survived(results),
+        Paragraph("assumed", results.fault_model, is_essential=True),
+        Paragraph("service", _service(results), is_essential=True),
+        *_excuses(results, with_usual=False),
+        *_log_warnings(results.warnings),
+        Paragraph("not checked", checks, is_essential=True),
+        *_unavailable_faults(results),
+        Paragraph("left out", _left_out(results), is_essential=True),
+    ]
+    rows = rows_at(columns, PASS_ROWS - 3) - print_pass(sentence, columns)
+    rows -= print_never_happened(results, columns)
+    print_ranked([paragraph._replace(is_whole=paragraph.is_essential) for paragraph in paragraphs], rows, columns)
+
+
+def _service(results: Results) -> str:
+    return next((_check_text(check) for check in results.checks if check.name == availability.NAME), NO_REQUESTS)
+
+
+def _left_out(results: Results) -> str:
+    """One run tries only a few of the faults that the model allows."""
+    kinds = dict.fromkeys(plain_noun(fault.kind) for fault in results.faults if fault.landed)
+    faults = f"all faults but {joined(list(kinds))}" if kinds else "all faults"
+    return f"{faults}; what clients read"
 
 
 def print_pass(sentence: str, columns: int, most_rows: int = ROWS) -> int:
@@ -108,14 +143,14 @@ def fault_names(names: Sequence[str]) -> list[str]:
     return list(dict.fromkeys(words))
 
 
-def _excuses(outcome: Outcome) -> Iterator[Paragraph]:
+def _excuses(outcome: Outcome, *, with_usual: bool = True) -> Iterator[Paragraph]:
     caveats = caveats_of(outcome)
     texts = [f"{row.example} ({row.frequency})" for row in caveats.excused]
     if len(texts) > MAX_EXCUSES:
         texts[MAX_EXCUSES:] = [f"and {len(texts) - MAX_EXCUSES} more in the report"]
     for number, text in enumerate(texts):
         yield Paragraph("" if number else "excused", text, is_essential=not number)
-    if caveats.usual:
+    if with_usual and caveats.usual:
         yield Paragraph("as in most runs", caveats.usual)
 
 
@@ -163,6 +198,10 @@ def _faults(results: Results) -> Iterator[Paragraph]:
     if kinds := dict.fromkeys(fault.kind for fault in results.faults if fault.landed):
         yield Paragraph("faults", abbreviated(list(kinds)))
     yield from _not_tried(results)
+    yield from _unavailable_faults(results)
+
+
+def _unavailable_faults(results: Results) -> Iterator[Paragraph]:
     virtual = [kind for kind in results.not_tested if not_tested.needs_virtual_time(kind)]
     others = [kind for kind in results.not_tested if kind not in virtual]
     for why, missing in (("unavailable here", others), ("only in `torture simulate`", virtual)):

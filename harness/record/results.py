@@ -207,6 +207,16 @@ class Results(msgspec.Struct, frozen=True):
         return paxos_situations(self.counts.get("reached", {}))
 
     @property
+    def fault_model(self) -> str:
+        """For your own Paxos: the faults that it is assumed to tolerate, in words. Otherwise empty."""
+        return next((check.stats["fault_model"] for check in self.checks if "fault_model" in check.stats), "")
+
+    @property
+    def has_no_requests(self) -> bool:
+        """Whether this is a run of your own Paxos that has no requests to measure, as with a single decree."""
+        return bool(self.fault_model) and all(check.name != "availability" for check in self.checks)
+
+    @property
     def violations(self) -> list[Violation]:
         return [violation for check in self.checks for violation in check.violations]
 

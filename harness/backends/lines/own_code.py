@@ -24,6 +24,9 @@ TOOLS = re.compile(
     r"|echo|printf|test|true|false|ld)"
     # An optional suffix, as in python3.11, beam.smp or erlexec
     r"(-?\d[\w.]*|[._]\w+|exec)?"
+    # The rest of coreutils. With a suffix, as in split_store, these could be anybody's program.
+    r"|shuf|tac|uniq|nl|od|paste|join|split|comm|fold|fmt|numfmt|yes|nproc|mkfifo|rmdir|unlink|install|truncate"
+    r"|whoami|groups|printenv|pwd|stty|tty|base(32|64)|(md5|sha\d+|b2|ck)sum"
 )
 """Interpreters, and the utilities that startup scripts commonly call."""
 GENERIC = re.compile(

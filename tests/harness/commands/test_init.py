@@ -21,6 +21,12 @@ def test_generated_file_defines_a_system(tmp_path: Path) -> None:
     assert "our store.py" in path.read_text()
 
 
+def test_paxos_template_suggests_the_summary(tmp_path: Path) -> None:
+    path = tmp_path / "my_paxos.py"
+    result = CliRunner().invoke(torture, ["init", "--paxos", str(path)], standalone_mode=False)
+    assert f"torture run --summary --system {path}\n" in result.output
+
+
 def test_existing_file_is_not_overwritten(tmp_path: Path) -> None:
     path = tmp_path / "mine.py"
     path.write_text("mine")

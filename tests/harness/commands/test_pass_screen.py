@@ -18,8 +18,11 @@ from harness.findings.finding import KNOWN, Finding
 from harness.record.excuses import RULES, Excuse
 from harness.record.results import CheckResult, Verdict
 from harness.record.search_files import SITES
+from harness.record.situations import COMPETING, DURING_ABSENCE
 from nemesis.faults import KINDS
 from nemesis.storm.memory import Memory
+from reports.caveats import NO_REQUESTS, caveats_of
+from reports.loading import load
 from tests.harness.checkers.test_not_tried import run_with_torn_writes
 
 COLUMNS = 100
@@ -96,6 +99,47 @@ def test_any_passing_campaign_fits_twelve_lines(screen, capsys, is_piped):
         assert text.count("WARNING") == 1 + bool(varied.mismatches) + bool(varied.voided)
         assert all(phrase in text for phrase in ("no write succeeded", "77 instances", "assumed", "left out"))
         assert lines[-1].split()[:4] == ["next", "torture", "simulate", "--continue"]
+
+
+def as_own_paxos(results, *checks):
+    agreement = CheckResult("agreement", Verdict.PASS, "they agree", stats={"fault_model": "a majority stays alive"})
+    sentence = "All 2 checks passed: the learners agreed. Assumed: a majority stays alive."
+    return replace(results, sentence=sentence, checks=(agreement, *checks), not_tried=(*KINDS, "check/progress"))
+
+
+def test_passing_run_of_own_paxos_is_as_short_as_a_campaign(screen, results, tmp_path):
+    own = as_own_paxos(results, *(check for check in results.checks if check.name == "availability"))
+    text = screen(print_verdict, own, tmp_path, [])
+    assert len(text.splitlines()) <= 12
+    assert text.count("a majority stays alive") == 1
+    assert re.search(r"service +served ", text)
+    assert re.search(r"not checked +progress", text)
+    assert "they agree" not in text
+
+
+def test_piped_pass_of_own_paxos_keeps_each_check(results, tmp_path, capsys):
+    print_verdict(as_own_paxos(results), tmp_path, [])
+    assert re.search(r"agreement +they agree", capsys.readouterr().out)
+
+
+def test_pass_of_own_paxos_never_cuts_what_qualifies_it(screen, results, tmp_path):
+    counts = {COMPETING: 0, DURING_ABSENCE: 0}
+    own = replace(as_own_paxos(results), counts={"reached": counts}, excused=(WARNING,))
+    warnings = [f"trouble number {number}." for number in range(30)]
+    text = " ".join(screen(print_verdict, own, tmp_path, warnings).split())
+    qualified = caveats_of(own)
+    assert qualified.never_happened and qualified.survived
+    assert f"the learners agreed. {qualified.never_happened}" in text
+    assert all(part in text for part in (qualified.survived, WARNING.example, NO_REQUESTS, *warnings))
+
+
+def test_own_paxos_without_requests_gets_no_warning_about_its_history(results, tmp_path):
+    for name, outcome in (("store", results), ("paxos", as_own_paxos(results))):
+        directory = tmp_path / f"empty-{name}"
+        directory.mkdir()
+        (directory / "results.json").write_bytes(msgspec.json.encode(outcome))
+        is_warned = any("no operations" in warning for warning in load(directory).warnings)
+        assert is_warned == (name == "store")
 
 
 def test_warnings_are_never_cut_to_fit(screen, results, tmp_path):

@@ -252,8 +252,8 @@ def test_go_line_table_includes_more_dependencies_for_small_projects_than_for_la
 
 def test_code_under_test_is_told_apart_from_interpreters_and_generic_libraries():
     own = OwnCode()
-    assert not any(own.has_program(f"/usr/bin/{name}") for name in ("python3.11", "java", "dash", "beam.smp"))
-    assert all(map(own.has_program, ("/usr/bin/etcd", "/usr/bin/node-store", "/home/me/node")))
+    assert not any(own.has_program(f"/usr/bin/{name}") for name in ("python3.11", "java", "dash", "beam.smp", "shuf"))
+    assert all(map(own.has_program, ("/usr/bin/etcd", "/usr/bin/node-store", "/usr/bin/split_store", "/home/me/node")))
     assert own.has_library("/usr/lib/libraft.so.2", "server") and own.has_library("/usr/lib/libdb.so", "db-server")
     assert own.has_library("/usr/lib/libuv.so.1", "server") is own.has_library("/opt/libstdc++.so.6", "server") is False
     assert not own.has_library("/usr/lib/libraft.so.2", "/bin/python3")
