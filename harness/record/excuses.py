@@ -1,7 +1,7 @@
 """Excuses: what a run let pass although it looked like a bug. ``RULES`` is the list that the manual shows.
 
 A checker that makes an exception records an ``Excuse``, so that the exception appears next to the verdict. To add a
-rule, add a line to ``RULES``, and a test in which its guilty twin fails (``tests/guilty_twins.py``).
+rule, add a line to ``RULES``, and test a similar real bug that must still fail (``tests/guilty_twins.py``).
 """
 
 from collections.abc import Iterable
@@ -39,13 +39,13 @@ RULES = {
     ),
     "exit/damaged-disk": Rule(
         "an exit, a panic or a failed start",
-        "a fault [damaged its present disk](#damaged-disks), and the process has not worked for 5 s since, or names "
-        "the damage. A node that `replace` has accepted is not damaged",
+        "a fault has [damaged the node's current disk](#damaged-disks). If the process has worked for 5 s since then, "
+        "its last lines must also name the damage. A node that `replace` has accepted is not damaged",
     ),
     "exit/reordered-writes": Rule(
         "a failed start, and every later one",
-        "it directly follows a power cut that [left writes out of order](disk.md#reordered-writes) on that node, and "
-        "only a minority of the nodes is damaged. This ends with a `wipe`",
+        "the start directly follows a power cut that [left writes out of order](disk.md#reordered-writes) on that "
+        "node, and only a minority of the nodes is damaged. After a `wipe`, the node must start again",
     ),
     "exit/child-killed": Rule(
         "an exit or a panic",
@@ -59,21 +59,21 @@ RULES = {
     ),
     "exit/clean": Rule(
         "an exit with code 0, SIGTERM or SIGKILL before the final heal",
-        "a fault that has [reached this process](#whether-a-fault-has-reached-a-process) is active or ended within "
-        "`recovery_s`, and no verification has passed since. For an operator action "
-        "on that node either condition is enough, and a removal counts until it is undone",
+        "a fault has [reached this process](#whether-a-fault-has-reached-a-process), that fault is active or ended "
+        "within `recovery_s`, and no verification has passed since. An operator action on the node excuses the exit "
+        "until `recovery_s` is over and a verification has passed. A removal excuses it until the removal is undone",
     ),
     "exit/unconfirmed": Rule(
         "an exit or a panic",
-        "`exit/dependency`, `exit/clean` or `exit/failed-start` would hold, but the record cannot show whether the "
-        "fault or a request reached the process, as in real time",
+        "`exit/dependency`, `exit/clean` or `exit/failed-start` may apply, but the record does not show whether the "
+        "fault or a request reached the process. That is usual in real time",
         is_warning=True,
     ),
     "exit/failed-start": Rule(
         "an exit with an error code after a restart",
-        "the node has neither read a client's request nor answered one, and "
-        "[a later start](#failed-starts) works. "
-        "It exits within 2 s or twice the time of the first boot, or within 10 s if a fault has reached it meanwhile",
+        "the node has not yet read or answered a client's request, and [a later start](#failed-starts) works. "
+        "It must exit within 2 s, or twice the time of the first boot if that is longer. "
+        "If a fault has reached it during the start, the limit is 10 s",
     ),
     "exit/on-request": Rule(
         "an exit with an error code, or none within the grace period",
@@ -98,7 +98,7 @@ RULES = {
     ),
     "state/no-digest": Rule(
         "a node whose `digest` raises an exception or does not answer",
-        "the digests that were returned agree, and this is not the last comparison, or the node is damaged",
+        "the other nodes' digests agree. In the last comparison of a run, the node must also have a damaged disk",
     ),
     "state/not-compared": Rule(
         "an undamaged node that gives no digest in the last comparison",
@@ -111,7 +111,8 @@ RULES = {
         is_warning=True,
     ),
     "outage/lasting": Rule(
-        "10 s without a write beside a healthy majority, or without any success at one healthy node beside two that serve",
+        "10 s in which no write succeeds although a majority is healthy, "
+        "or in which one healthy node serves nothing while two others serve",
         "no [verification](#recovery) fails",
         is_warning=True,
     ),
@@ -141,7 +142,7 @@ RULES = {
     ),
     "outage/refusing-node": Rule(
         "a node that refuses the final reads, as a follower does",
-        "another node answers them, and a peer gave the same error, or the node itself did before the faults",
+        "another node answers them, and the error is a usual one: a peer gave it too, or it occurred before the faults",
         is_routine=True,
     ),
     "outage/removed-node": Rule(
@@ -159,17 +160,17 @@ RULES = {
     "outage/tcp-backoff": Rule(
         "a recovery that takes longer than `recovery_s`",
         "it follows a `partition` or `drop` that lost packets, and is late by at most that fault's length or 120 s. "
-        "This ends when all nodes restart together",
+        "There is no extra time after all nodes have restarted together",
     ),
     "outage/unverified": Rule(
         "a verification that times out",
-        "a node has exited meanwhile, which `crashes` checks; or the load sent too few operations, the watched key "
-        "could not be changed, or the state digests kept changing",
+        "it could not be completed for another reason: a node exited (which `crashes` checks), the load sent too few "
+        "operations, the watched key could not be changed, or the state digests kept changing",
     ),
     "outage/damaged-majority": Rule(
         "an outage",
-        "at some time the nodes with undamaged files were no majority, or fewer than `quorum_sizes` asks for. "
-        "If `failover_s` is 0, any damaged node counts",
+        "at some time, too few nodes had undamaged files: less than a majority, or less than `quorum_sizes` asks for. "
+        "If `failover_s` is 0, one damaged node is enough",
         is_inconclusive=True,
     ),
     BROKEN_DEPENDENCY: Rule(
@@ -189,12 +190,12 @@ RULES = {
     ),
     "outage/refused-call": Rule(
         "an outage, or replicas that do not converge",
-        "the harness refused a way to communicate, such as raw sockets, and no value has reached another node",
+        "the harness [refused a network call](#refused-calls), such as a raw socket, and no value was ever replicated",
         is_inconclusive=True,
     ),
     UNCONFIRMED_IMAGE: Rule(
         "a violation in a [crash test](../internals/search.md#crash-images)",
-        "its plan has not failed, in up to six recoveries. The whole campaign is then inconclusive",
+        "a full run with the same crash did not fail, in up to six tries. The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,
     ),
@@ -205,7 +206,7 @@ RULES = {
     ),
     ROLE_WITHOUT_STEPS: Rule(
         "a tested role of an application at which no fault was aimed",
-        "the campaign knows no [request](applications.md#requests) or file operation of that role that it can cause",
+        "the campaign cannot make that role send a [request](applications.md#requests) or change a file",
         is_warning=True,
     ),
     "unchecked/invariant": Rule(
@@ -214,8 +215,8 @@ RULES = {
         is_warning=True,
     ),
     "unchecked/cut-line": Rule(
-        "a step in a last line without a newline",
-        "its program has not exited with code 0, and the line may be the beginning of one that breaks no rule",
+        "a last line of output that has no newline, and seems to break a rule",
+        "the program did not exit with code 0, so the line may have been cut off, and the whole line could be correct",
     ),
     "unknown/operation": Rule(
         "an operation that may or may not have taken effect",

@@ -19,28 +19,28 @@ torture matrix --systems --releases --ids etcd-3.4.3 --budget 120 --state store/
 ```
 
 The bugs were chosen from changelogs and issues. Each release gets one campaign for all its bugs, with the bundled system file
-and the safest configuration that the program documents. It neither shrinks nor explains.
+and the safest configuration that the program documents. The campaign does not shrink or explain its findings.
 The command unpacks the releases into `build/releases/`, for which it needs pip, micromamba and Debian's apt.
 It keeps the campaigns in `store/releases/`, and continues them after an interrupt or with a larger `--budget`.
 
 A bug is *found* if a failed run has its symptom, and a retest of that run on the fixed release does not.
 The time is the campaign's processor time at the end of that run.
-Bugs that break the same rule are told apart by their *signs*: traces in the run, such as a member that is behind after
+If two bugs break the same rule, other evidence in the run tells them apart, such as a member that is behind after
 an interrupted compaction.
-A bug counts once, in any release before the fixed one, unless it is known to be younger than that release.
+A bug may be found in any release before the fixed one, unless it was introduced later. It counts only once.
 To rank two searches, [compare them side by side](../internals/search.md#measuring-a-change).
 
 The retest is only two runs of a plan that is not shrunk, and the fixed release has many other fixes too.
-So a find is *unconfirmed* if another bug could have the same symptom and no sign tells them apart, or
+So a find is *unconfirmed* if another bug could have the same symptom and no such evidence tells them apart, or
 if the fixed release failed in a retest. It does not count as found.
 
-If a *written plan* triggers a bug that is not found, the harness has the necessary faults,
-and its search or its checks fall short.
+The column *written plan* says whether a plan that was written for the bug triggers it. If so, the harness has the
+necessary faults, and a miss is due to its search or its checks.
 `harness/devtools/known_bugs/releases/bugs/` has each bug's symptom, plan and evidence, or what prevents a plan.
 
-**The score on the bugs in view is no forecast**: several of the search's scenarios are modelled on them. Each figure is
-from one short campaign, and another seed finds other bugs.
-[Measurements](measured.md#real-bugs) has the score of longer searches, and a blind one.
+**These scores are not blind**: several of the search's scenarios are modelled on the bugs of the first table.
+Each release had one short campaign, and another seed finds other bugs.
+[Measurements](measured.md#real-bugs) has a blind score, and that of longer searches on three of these releases.
 """
 
 ScoresBySide = dict[str, dict[str, Score]]
@@ -54,8 +54,8 @@ def sections(scores: Sequence[Score]) -> list[str]:
     set_aside = bugs_set_aside()
     blocks = [INTRODUCTION, *_bug_blocks(bugs_in_view(), sides), "### Bugs set aside"]
     blocks.append(
-        f"{len(set_aside)} more bugs were set aside at random. They are no longer blind, because their scores are known. "
-        "`--set-aside` scores them too, from the same campaigns."
+        f"These {len(set_aside)} bugs were chosen at random, and are scored separately. This score is not blind either. "
+        "Add `--set-aside` to compute it from the same campaigns."
     )
     if revealed := [bug for bug in set_aside if bug.id in scored]:
         blocks += _bug_blocks(revealed, sides)
