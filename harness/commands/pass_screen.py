@@ -13,7 +13,7 @@ from harness.commands.one_screen import ROWS, Paragraph, first_lines, print_fitt
 from harness.commands.output import MARKS, MAX_SENTENCE, print_styled
 from harness.commands.wrapping import wrapped_to
 from harness.record.log_warnings import LogWarnings
-from harness.record.results import CheckResult, Results, Verdict
+from harness.record.results import CHECK_PREFIX, CheckResult, Results, Verdict
 from nemesis.faults import KINDS
 from nemesis.narrative import noun, plain_noun
 from reports import log_warnings
@@ -56,7 +56,6 @@ def print_passed_run(results: Results, directory: Path, warnings: Sequence[str],
 
 def _print_passed_paxos(results: Results, sentence: str, warnings: Sequence[str], columns: int) -> None:
     """The same lines as for a campaign, without a line for each check. Essential ones are never cut."""
-    checks = caveats_of(results).not_checked
     paragraphs = [
         *_warnings(results, warnings),
         *survived(results),
@@ -64,13 +63,19 @@ def _print_passed_paxos(results: Results, sentence: str, warnings: Sequence[str]
         Paragraph("service", _service(results), is_essential=True),
         *_excuses(results, with_usual=False),
         *_log_warnings(results.warnings),
-        Paragraph("not checked", checks, is_essential=True),
+        Paragraph("not checked", _not_checked(results), is_essential=True),
         *_unavailable_faults(results),
         Paragraph("left out", _left_out(results), is_essential=True),
     ]
     rows = rows_at(columns, PASS_ROWS - 3) - print_pass(sentence, columns)
     rows -= print_never_happened(results, columns)
     print_ranked([paragraph._replace(is_whole=paragraph.is_essential) for paragraph in paragraphs], rows, columns)
+
+
+def _not_checked(results: Results) -> str:
+    untested = [check.name for check in results.checks if check.not_tested]
+    left_out = [name.removeprefix(CHECK_PREFIX) for name in results.not_tried if name.startswith(CHECK_PREFIX)]
+    return joined(list(dict.fromkeys([*untested, *left_out])))
 
 
 def _service(results: Results) -> str:
