@@ -38,7 +38,7 @@ SLOW = {"copies-of-promises-multiply", *(name for name, bug in OLD_BUGS.items() 
 PLANS = [pytest.param(name, marks=[pytest.mark.slow] if name in SLOW else []) for name in (*OLD_BUGS, *WITH_OWN_TEST)]
 
 
-@pytest.mark.sampled
+@pytest.mark.slow
 @pytest.mark.parametrize("name", PLANS)
 @in_both_modes
 def test_plan_that_once_failed_now_passes(name: str, adaptive: bool) -> None:

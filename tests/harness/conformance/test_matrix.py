@@ -44,7 +44,7 @@ def test_every_workload_and_level_has_a_row():
     assert required <= {row.workload.partition("@ttl_ms")[0] for row in ROWS}
 
 
-@pytest.mark.sampled
+@pytest.mark.slow
 @pytest.mark.parametrize(("row", "store", "power_cut"), cells(DEFECTS))
 def test_defect_fails(row, store, power_cut, tmp_path, monkeypatch):
     results = run(row, store, tmp_path / "run", monkeypatch, power_cut=power_cut)
@@ -52,7 +52,7 @@ def test_defect_fails(row, store, power_cut, tmp_path, monkeypatch):
     assert not [check.summary for check in results.checks if check.verdict == "ERROR"]
 
 
-@pytest.mark.sampled
+@pytest.mark.slow
 @pytest.mark.parametrize(("row", "store", "power_cut"), cells(ODDITIES))
 def test_oddity_passes(row, store, power_cut, tmp_path, monkeypatch):
     results = run(row, store, tmp_path / "run", monkeypatch, power_cut=power_cut)

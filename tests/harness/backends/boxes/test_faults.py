@@ -24,6 +24,7 @@ def test_power_cut_loses_unsynced_data_and_can_be_repeated_while_the_node_is_off
     assert run.ask(BYSTANDER, "who").startswith(BYSTANDER)
 
 
+@pytest.mark.slow
 def test_node_restarts_without_its_data_after_a_disk_wipe(run: Running, node: Node) -> None:
     run.ask(node.name, "keep this")
     run.world.kill([node.number])
@@ -32,6 +33,7 @@ def test_node_restarts_without_its_data_after_a_disk_wipe(run: Running, node: No
     assert run.ask(node.name, "kept") == "nothing"
 
 
+@pytest.mark.slow
 def test_partition_between_clients_and_a_node_can_be_healed(run: Running, node: Node) -> None:
     assert run.ask(node.name, "who")
     params = fault_params(Fault("partition", at_ns=0))

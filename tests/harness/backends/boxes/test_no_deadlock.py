@@ -41,6 +41,7 @@ def test_a_node_restarts_while_the_disk_of_another_does_not_answer(run: Running,
         server.resume()
 
 
+@pytest.mark.slow
 def test_disk_event_received_while_awaiting_a_control_reply_is_not_lost(run: Running, node: Node) -> None:
     hold_a_write(run, node.name)
     disk = run.world.disks.controls[node.number]
@@ -50,6 +51,7 @@ def test_disk_event_received_while_awaiting_a_control_reply_is_not_lost(run: Run
     assert [event.kind for event in run.world.events] == ["appended"]
 
 
+@pytest.mark.slow
 def test_resuming_an_old_disk_event_does_not_unblock_a_later_write(run: Running, node: Node) -> None:
     hold_a_write(run, node.name)
     stale = next_event(run)

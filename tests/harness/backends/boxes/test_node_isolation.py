@@ -39,7 +39,7 @@ def test_power_cut_resets_boot_id_and_tmpfs_but_kill_does_not(run: Running, node
     assert marks == ["/tmp"] and boot != before.split()[0]
 
 
-@pytest.mark.sampled
+@pytest.mark.slow
 @pytest.mark.parametrize(("command", "kept"), [("sync", "data"), ("sync -f .", "data"), ("sync -f /dev/shm", "")])
 def test_sync_and_syncfs_reach_the_disk(run: Running, node: Node, command: str, kept: str) -> None:
     run.ask(node.name, f"sh printf data > kept; {command}")
@@ -70,11 +70,13 @@ def test_a_program_that_refuses_root_is_an_ordinary_user_who_owns_its_folder(sta
     assert user == owner != "0"
 
 
+@pytest.mark.slow
 def test_an_isolated_node_sees_no_other_disk_and_cannot_mount(run: Running, node: Node) -> None:
     run.ask(BYSTANDER, "keep this")
     assert run.ask(node.name, f"sh ls ../{BYSTANDER}; mkdir own; mount -t tmpfs own own || echo refused") == "refused"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lacks", ["private", "isolation"])
 def test_isolated_run_is_refused_if_the_host_lacks_isolation_features(
     start: Start, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, lacks: str
@@ -100,6 +102,7 @@ def test_data_folder_path_has_no_special_characters_wherever_the_run_is_stored(
     assert not folder.parent.exists()
 
 
+@pytest.mark.slow
 def test_a_program_that_is_missing_at_a_restart_is_the_users_mistake(run: Running, node: Node) -> None:
     with pytest.raises(UserError, match="absent-version"):
         run.replace_program(node, "absent-version")

@@ -91,6 +91,7 @@ def test_damaged_classes_give_a_consistent_table(compiled):
         assert table.lines_at.keys() | table.entries.keys() == table.original.keys()
 
 
+@pytest.mark.slow
 def test_a_class_that_differs_from_its_file_gets_no_probes(compiled):
     data = compiled.read_bytes()
     finder = LibraryFinder(OwnCode())
@@ -99,6 +100,7 @@ def test_a_class_that_differs_from_its_file_gets_no_probes(compiled):
     assert not finder.find("Shapes", fingerprint(len(data), 0), not_jars, str(compiled))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "own", "expected"),
     [

@@ -124,6 +124,7 @@ def test_line_coverage_and_unfired_triggers_do_not_change_the_run_digest(run):
     assert again.partial and line("STALE") not in reached(again)
 
 
+@pytest.mark.slow
 def test_a_line_without_code_is_refused_with_a_suggestion(run):
     with pytest.raises(UserError, match=rf"faults\[0\].trigger: .*nearest lines with code.* {line('STALE') + 2}\b"):
         run(stall(f"line:counter.c:{line('STALE') + 3}"))

@@ -124,6 +124,7 @@ def pieces_of(draw, prints):
     return text[begin : begin + draw(st.integers(12, 30))].strip()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", ["", *BUGS])
 @examples(3)
 @given(data=st.data())

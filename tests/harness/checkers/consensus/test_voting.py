@@ -21,6 +21,7 @@ def test_correct_variants_raise_no_alarm(seeds):
     assert decided > len(seeds) / 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mistake", "rule"),
     [

@@ -57,7 +57,7 @@ def test_io_error_fails_the_given_number_of_operations_without_changing_data(clu
 
 
 @pytest.mark.parametrize("name", LIKE_LINUX)
-@pytest.mark.sampled
+@pytest.mark.slow
 def test_program_behaves_in_virtual_time_as_on_linux(cluster, name):
     assert run(cluster, name) == []
 
@@ -77,7 +77,7 @@ def test_full_disk_gives_enospc_and_statfs_reports_it(new_cluster):
 @pytest.mark.parametrize(
     ("name", "limit"), [("leak", "memory_mb"), ("leak_shared", "memory_mb"), ("map_too_much", "disk_mb")]
 )
-@pytest.mark.sampled
+@pytest.mark.slow
 def test_exceeding_a_limit_ends_the_run_with_the_node_name(new_cluster, name, limit):
     with pytest.raises(CannotRun, match=f"n1 has used up its 48 MB .* `{limit}`"):
         run(new_cluster(**{limit: 48}), name)
@@ -89,7 +89,7 @@ def test_mapped_files_untouched_pages_and_forks_do_not_count_as_memory(new_clust
 
 
 @pytest.mark.parametrize("case", file_system_cases.CASES)
-@pytest.mark.sampled
+@pytest.mark.slow
 def test_faults_have_the_outcome_of_ext4_and_xfs(cluster, case):
     def step(name):
         cluster.start_command(0, (sys.executable, "-S", file_system_cases.__file__, name))

@@ -59,6 +59,7 @@ def test_noisy_links_lose_nothing_and_replay_exactly(new_cluster):
     assert len(digests) == 1
 
 
+@pytest.mark.slow
 def test_partition_crash_and_restart(new_cluster):
     cluster = started(new_cluster)
     cluster.simulation.network.links.add([LinkRule(0, "partition", 2, 0, {})])
