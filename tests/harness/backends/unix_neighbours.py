@@ -24,9 +24,10 @@ def names(number, kind):
 def bound(kind, name=None):
     sock = socket.socket(socket.AF_UNIX, kind)
     sock.settimeout(HANG_S)
-    if name is not None:
+    if name:  # with an empty name, the kernel chooses one
         with suppress(FileNotFoundError, ValueError):
             Path(name).unlink()
+    if name is not None:
         sock.bind(name)
     return sock
 
