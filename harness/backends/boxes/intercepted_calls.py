@@ -63,6 +63,8 @@ class Rule(NamedTuple):
     """Returns the call's result or a negative errno, or None to let the kernel execute it."""
     only_if: Mapping[int, int] = {}
     """The index of an argument -> the value that it must have."""
+    unless: Mapping[int, int] = {}
+    """Likewise, values with which the call is not intercepted."""
 
 
 def intercept(rules: Sequence[Rule]) -> int:
@@ -104,11 +106,14 @@ def _compile(rule: Rule) -> list[bytes]:
     tests = [(_ARCHITECTURE_OFFSET, _ARCHITECTURES[platform.machine()]), (_CALL_OFFSET, _number(rule.call))]
     tests += [(_ARGUMENTS_OFFSET + 8 * index, value) for index, value in rule.only_if.items()]
     instructions = [_instruction(_RETURN, _NOTIFY)]
+    for index, value in rule.unless.items():
+        test = _instruction(_JUMP_IF_EQUAL, value, skip_if_true=len(instructions))
+        instructions = [_instruction(_LOAD, _ARGUMENTS_OFFSET + 8 * index), test, *instructions]
     for offset, value in reversed(tests):
         test = _instruction(_JUMP_IF_EQUAL, value, skip_if_false=len(instructions))
         instructions = [_instruction(_LOAD, offset), test, *instructions]
     return instructions
 
 
-def _instruction(operation: int, operand: int, skip_if_false: int = 0) -> bytes:
-    return struct.pack("=HBBI", operation, 0, skip_if_false, operand)
+def _instruction(operation: int, operand: int, skip_if_true: int = 0, skip_if_false: int = 0) -> bytes:
+    return struct.pack("=HBBI", operation, skip_if_true, skip_if_false, operand)

@@ -87,7 +87,7 @@ def _on_connect(call: Call) -> int | None:
 def _on_send(call: Call) -> int | None:
     fd, data, data_size, _flags, address, size = call.arguments
     with suppress(OSError):
-        if address and data_size <= MAX_DATAGRAM_BYTES and (name := _read_name(call, address, size)):
+        if data_size <= MAX_DATAGRAM_BYTES and (name := _read_name(call, address, size)):
             with _borrowed(call, fd) as own_fd:
                 return redirect(own_fd, name, _read(call, data, data_size))
     return None
@@ -101,7 +101,8 @@ def _on_multicast_ttl(call: Call) -> int | None:
     return None
 
 
-CLIENT_RULES = (Rule("connect", _on_connect), Rule("sendto", _on_send))
+CLIENT_RULES = (Rule("connect", _on_connect), Rule("sendto", _on_send, unless={5: 0}))
+"""A send without an address stays in the kernel."""
 MULTICAST_TTL = Rule("setsockopt", _on_multicast_ttl, only_if={1: socket.IPPROTO_IP, 2: socket.IP_MULTICAST_TTL})
 
 

@@ -8,7 +8,8 @@
 import os
 import socket
 import stat
-from contextlib import AbstractContextManager, suppress
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -56,12 +57,12 @@ class UnixRelay:
 
     def leave(self, machine: int) -> None:
         """What the machine has already sent is still delivered."""
+        self._places.pop(machine, None)
         for binding in list(self._bindings.values()):
             if binding.owner == machine:
                 self._withdraw(binding)
             else:
                 _close_stand_in(binding, machine)
-        self._places.pop(machine, None)
 
     def before_bind(self, machine: int, name: bytes, kind: int, working_directory: bytes) -> None:
         """The machine is about to bind a socket of the type ``kind``."""
@@ -156,12 +157,15 @@ class UnixRelay:
 
     # -- the owner's side
 
+    def _is_current(self, binding: _Binding) -> bool:
+        return self._bindings.get(binding.name) is binding and binding.owner in self._places
+
     def _is_starting(self, binding: _Binding) -> bool:
         return self._host.now_ns() - binding.bound_ns < STARTING_NS
 
     def _connect(self, binding: _Binding) -> socket.socket | None:
         """Raises BlockingIOError if it is worth another try."""
-        if self._bindings.get(binding.name) is not binding:
+        if not self._is_current(binding):
             return None
         sock = None
         try:
@@ -178,20 +182,39 @@ class UnixRelay:
 
     def _deliver(self, binding: _Binding, source: int, data: bytes, sender: bytes) -> bool:
         """Send a datagram from the stand-in of its sender, so that a reply finds its way back."""
-        if self._bindings.get(binding.name) is not binding:
+        if not self._is_current(binding):
             return True
-        if sender and sender not in self._bindings and source in self._places:  # a client's, or the kernel's choice
-            self._publish(_Binding(sender, socket.SOCK_DGRAM, source, None, self._host.now_ns()))
-        reply_to = self._bindings.get(sender)
-        stand_in = reply_to.stand_ins.get(binding.owner) if reply_to and reply_to.owner == source else None
         try:
-            with self._visiting(binding.owner, binding), _new_socket(socket.SOCK_DGRAM) as unnamed:
-                (stand_in.sock if stand_in else unnamed).sendto(data, binding.name)
+            with self._socket_of(sender, source, binding.owner) as sock, self._visiting(binding.owner, binding):
+                if sock is not None:
+                    sock.sendto(data, binding.name)
+                else:
+                    with _new_socket(socket.SOCK_DGRAM) as unnamed:
+                        unnamed.sendto(data, binding.name)
         except BlockingIOError:
             return False
         except OSError:
             return not self._is_starting(binding)
         return True
+
+    @contextmanager
+    def _socket_of(self, sender: bytes, source: int, target: int) -> Iterator[socket.socket | None]:
+        """A socket on the target that has the sender's name, if it can have one."""
+        if not sender or (target, sender) in self._own_names:
+            yield None
+            return
+        is_announced = (source, sender) in self._own_names  # unlike a client's name, or one that the kernel chose
+        if sender not in self._bindings and not is_announced and source in self._places:
+            self._publish(_Binding(sender, socket.SOCK_DGRAM, source, None, self._host.now_ns()))
+        if sender in self._bindings:
+            stand_in = self._bindings[sender].stand_ins.get(target)
+            yield stand_in.sock if stand_in else None
+        elif is_abstract(sender) or (target, sender) in self._stand_in_files:  # the sender has died meanwhile
+            sock = self._bound_socket(_Binding(sender, socket.SOCK_DGRAM, source, b"", bound_ns=0), target)
+            with sock or nullcontext():
+                yield sock
+        else:
+            yield None
 
 
 def _new_socket(kind: int) -> socket.socket:

@@ -93,6 +93,15 @@ def n1_is_cut_off():
         assert not select.select([sock], [], [], 0)[0]
 
 
+def shows_senders():
+    with bound(SOCK_DGRAM, "shown.sock") as sock:
+        print(sock.recvfrom(9)[1], flush=True)
+
+
+def sends_and_ends():
+    bound(SOCK_DGRAM, "ended.sock").sendto(b"?", "shown.sock")
+
+
 def n1_is_dead():
     try:
         ask(SOCK_STREAM, names(1, SOCK_STREAM)[0])

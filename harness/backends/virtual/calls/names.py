@@ -15,6 +15,7 @@ import select
 import socket
 import stat
 from contextlib import suppress
+from functools import partial
 from itertools import count
 from pathlib import Path
 from typing import NamedTuple
@@ -31,6 +32,7 @@ from harness.backends.virtual.kernel.devices import PRIVATE
 from harness.backends.virtual.kernel.tracee import RESTART, Thread, Waiting, signed
 from harness.backends.virtual.kernel.waiting import RETRY_NS, SIGNALLED, sleep_until
 from harness.backends.virtual.messages import FOLDERS
+from harness.backends.virtual.network.failed_calls import OPEN_PIPE
 from harness.ipc.syscalls import memfd_create
 from harness.record import assertions
 
@@ -165,7 +167,7 @@ def open_at(thread: Thread, directory: int, address: int, flags: int, *_: int) -
         if text is not None:
             return _open_text(thread, text, flags)
     if not flags & _OPEN_NEVER_WAITS and _is_named_pipe(thread, directory, path):
-        return _open_named_pipe(thread, resolved_path(thread, directory, path), flags)
+        return _open_named_pipe(thread, resolved_path(thread, directory, path), flags, shown=path)
     if path.rpartition(b"/")[0] == _ASSERTIONS and flags & os.O_CREAT and not flags & os.O_APPEND:
         assertions.move_aside(Path(os.fsdecode(path)))  # or this process would overwrite those of an earlier one
     if not flags & (os.O_CREAT | os.O_TRUNC) or disk is None:
@@ -220,15 +222,18 @@ def _is_named_pipe(thread: Thread, directory: int, path: bytes) -> bool:
         return False
 
 
-def _open_named_pipe(thread: Thread, path: bytes, flags: int) -> Waiting:
+def _open_named_pipe(thread: Thread, path: bytes, flags: int, shown: bytes) -> Waiting:
     """Open a FIFO, waiting in virtual time until its other end is opened."""
+    note_outcome = partial(thread.machine.network.failed_calls.note, thread.machine.name, OPEN_PIPE, shown)
     fd = None
     try:
         for attempt in count(1):
             if fd is None:
                 fd = _open_without_waiting(path, flags)
             if fd is not None and (flags & os.O_WRONLY or _has_writer(fd)):
+                note_outcome(0)
                 break
+            note_outcome(errno.ENXIO)
             pause_ns = RETRY_NS * min(attempt, 20)
             outcome = yield from sleep_until(thread, thread.machine.monotonic() + pause_ns)
             if outcome == SIGNALLED:

@@ -5,6 +5,8 @@ import socket
 
 from harness.backends.unix_relay.places import ADDRESS_BYTES, name_in
 from harness.backends.unix_relay.redirection import redirect
+from harness.backends.virtual.calls.names import bind_to_path
+from harness.backends.virtual.kernel.descriptors import Result
 from harness.backends.virtual.kernel.streams import kernel_option
 from harness.backends.virtual.kernel.tracee import WOULD_BLOCK, Spans, Thread, Waiting
 from harness.backends.virtual.kernel.waiting import retry_in_kernel
@@ -14,14 +16,20 @@ def read_name(thread: Thread, address: int, size: int) -> bytes:
     return name_in(thread.read(address, min(size, ADDRESS_BYTES))) if size > 0 else b""
 
 
-def announce_bind(thread: Thread, fd: int, address: int, size: int) -> None:
+def bind_name(thread: Thread, fd: int, address: int, size: int) -> Result:
+    """Handle bind on a real socket, while Unix sockets are shared."""
     machine = thread.machine
     relay = machine.network.unix_relay
     if relay is None or not machine.is_node or not (name := read_name(thread, address, size)):
-        return
+        return bind_to_path(thread, address, size)
     with thread.process.borrowed(fd) as own_fd:
         kind = kernel_option(own_fd, socket.SO_TYPE)[0]
     relay.before_bind(machine.number, name, kind, os.readlink(b"/proc/%d/cwd" % thread.tid))  # noqa: PTH115
+    result = bind_to_path(thread, address, size)
+    if result is None:
+        result = thread.execute_call()
+        machine.network.failed_calls.note(machine.name, "bind", name, max(0, -result))
+    return result
 
 
 def call_with_name(thread: Thread, fd: int, address: int, size: int, datagram: Spans | None = None) -> Waiting:

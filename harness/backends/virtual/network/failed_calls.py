@@ -5,8 +5,9 @@ from collections import Counter
 
 MAX_REMEMBERED = 1000
 MAX_REPORTED = 20
+OPEN_PIPE = "open"
 Target = tuple[str, int] | bytes
-"""An Internet address, or the name of a Unix socket."""
+"""An Internet address, or the name of a Unix socket or a named pipe."""
 _Attempt = tuple[str, str, Target]
 
 
@@ -35,6 +36,8 @@ class FailedCalls:
         machine, call, target = attempt
         count = self._failures[attempt]
         times = "once" if count == 1 else f"{count:,} times"
+        if call == OPEN_PIPE and isinstance(target, bytes):
+            return f"{machine}: nobody opened the other end of the named pipe {os.fsdecode(target)!a}"
         return f"{machine}: {call} to {_text(target)} failed {times} ({os.strerror(self._errors[attempt])})"
 
 

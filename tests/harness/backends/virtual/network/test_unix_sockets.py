@@ -69,3 +69,38 @@ def test_partition_crash_and_restart(new_cluster):
     check(cluster, "n1_is_dead")
     serve(cluster, 0)
     check(cluster, "connections")
+
+
+def test_late_datagram_keeps_the_name_of_its_dead_sender(new_cluster):
+    cluster = new_cluster(nodes=3, shared_unix_sockets=True)
+    params = fault_params(Fault("delay", "all", params={"delay_ns": 10**9}))
+    cluster.simulation.network.links.add([LinkRule(0, "delay", 2, 0, params)])
+    cluster.start_command(0, (*COMMAND, "shows_senders"))
+    cluster.advance(1)
+    check(cluster, "sends_and_ends")
+    assert cluster.finish(0) == ["ended.sock", "ok"]
+
+
+def test_calls_that_never_succeeded_are_reported(new_cluster):
+    cluster = new_cluster(shared_unix_sockets=True)
+    script = """
+import contextlib, os, socket
+late = socket.socket()
+socket.socket().connect_ex(("127.0.0.1", 7000))
+late.bind(("127.0.0.1", 7000))
+late.listen()
+for address in (("127.0.0.1", 7000), ("127.0.0.1", 7001), ("10.77.0.99", 80)):
+    socket.socket().connect_ex(address)
+with contextlib.suppress(OSError):
+    socket.socket(socket.AF_UNIX).bind("/usr/agent.sock")
+os.mkfifo("pipe")
+open("pipe")
+"""
+    cluster.start_command(0, (sys.executable, "-S", "-c", script))
+    cluster.advance(1)
+    assert sorted(cluster.simulation.finish("")["failed_calls"]) == [
+        "n1: bind to the Unix socket '/usr/agent.sock' failed once (Read-only file system)",
+        "n1: connect to 10.77.0.99:80 failed once (Network is unreachable)",
+        "n1: connect to 127.0.0.1:7001 failed once (Connection refused)",
+        "n1: nobody opened the other end of the named pipe 'pipe'",
+    ]
