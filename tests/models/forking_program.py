@@ -5,6 +5,7 @@ Argument N describes process N: the number of its parent, followed by "t" if a s
 
 import _thread
 import os
+import signal
 import sys
 
 
@@ -33,4 +34,6 @@ def wait():
     os._exit(0)
 
 
+# When the root dies, the kernel sends SIGHUP to a group with stopped processes. Only SIGKILL must end them.
+signal.signal(signal.SIGHUP, signal.SIG_IGN)
 become(0)
