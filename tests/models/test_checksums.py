@@ -3,15 +3,19 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
+from paxos_impl.kv import KeyValueStore
 from paxos_impl.messages import StateChecksum
+from paxos_impl.sessions import StateMachine
 from tests.models.scripts import examples, play, scripts, step
 from tests.paxos_impl.agreement.one_node import of_type
 from tests.paxos_impl.rules.learning_node import DECREE, LearningNode
 
 
 class Comparison:
-    def __init__(self, voters):
-        self.node = LearningNode("replica", voters=voters, checksum_every=1, snapshot_every=1, keep_slots=10)
+    def __init__(self, voters, snapshot_every):
+        self.node = LearningNode(
+            "replica", voters=voters, checksum_every=1, snapshot_every=snapshot_every, keep_slots=10
+        )
         self.voters = voters
         self.own = {}
         self.reports = {}
@@ -48,6 +52,8 @@ class Comparison:
         learner = self.node.learner
         assert bool(learner.checksums.damaged) == self.is_outvoted
         assert learner.snapshots.slot in self.confirmed
+        if learner.snapshots.data:
+            assert StateMachine(KeyValueStore(), 1).restore(learner.snapshots.data).slot == learner.snapshots.slot
         if self.is_outvoted:
             assert not learner.may_read_locally(at_least=0)
         elif len(self.own) in self.confirmed:
@@ -55,6 +61,6 @@ class Comparison:
 
 
 @examples(40)
-@given(st.sampled_from([3, 4, 5]), scripts(Comparison, length=15))
-def test_only_a_majority_confirms_or_refutes_a_state(voters, script):
-    play(Comparison(voters), script)
+@given(st.sampled_from([3, 4, 5]), st.integers(1, 3), scripts(Comparison, length=15))
+def test_only_a_majority_confirms_or_refutes_a_state(voters, snapshot_every, script):
+    play(Comparison(voters, snapshot_every), script)

@@ -1,5 +1,6 @@
 """The log, its marker and the send barrier: a crash loses only a suffix that was never synced, and that nobody was told of."""
 
+from contextlib import suppress
 from random import Random
 
 import pytest
@@ -42,6 +43,8 @@ class Storage:
         self.disk.initialise()
         self.appended = []
         self.last_number = 0
+        self.durable_before = {}
+        """Number -> how many records the log knew to be durable when that one was appended."""
         self.written = 0
         """How many of the records the operating system has. Likewise ``durable``, and ``covered`` by the running sync."""
         self.durable = 0
@@ -61,12 +64,13 @@ class Storage:
         self.covered = None
         self.gate = Gate(NODE, self.log)
         self.unsent = []
-        self.is_marker_current = False  # a power cut may have lost its last lines
+        self.has_synced = False  # until then, the log and the marker may understate what is durable
 
     @step(weight=5, flush=(True, True, False))
     def append(self, flush):
         self.last_number += 1
         self.appended.append(self.last_number)
+        self.durable_before[self.last_number] = self.durable if self.has_synced else 0
         self.log.append(RoundRecord(self.last_number))
         if flush:
             self.flush()
@@ -99,7 +103,7 @@ class Storage:
         self.durable = self.covered
         self.covered = None
         self.marker.note(self.log.durable)
-        self.is_marker_current = True
+        self.has_synced = True
         self.gate.release_durable()
         survivor = Log(self.disk.after_power_cut())
         assert read_log(survivor)[: self.durable] == self.appended[: self.durable]
@@ -124,26 +128,29 @@ class Storage:
         self.disk.power_cut(mode, Random(luck).random)
         self.start(at_least=self.durable)
 
-    @step(segment=(0, -1), percent=range(0, 100, 7))
-    def damage_a_copy(self, segment, percent):
+    @step(weight=2, percent=(99, 0, 20, 40, 60, 80))
+    def damage_copies(self, percent):
         """Recovery returns every durable record, or the log or the marker reports the loss."""
-        copy = self.disk.after_power_cut()
-        names = [name for name in copy.names() if name != self.marker.name and copy.read(name)]
-        if not names or not self.is_marker_current:
-            return
-        data = copy.files[names[segment]].data
-        data[len(data) * percent // 100] ^= 1
-        copy.files[self.marker.name].data[:] = self.disk.read(self.marker.name)
-        log = Log(copy)
-        marker = Marker(copy, incarnation=2)
+        for name in self.disk.after_power_cut().names():
+            copy = self.disk.after_power_cut()
+            data = copy.files[name].data
+            if data and name != self.marker.name:
+                data[len(data) * percent // 100] ^= 1
+                copy.files[self.marker.name].data[:] = self.disk.read(self.marker.name)
+                with suppress(LogCorrupted):
+                    self.recover_damaged(copy)
+
+    def recover_damaged(self, disk):
+        log = Log(disk)
+        marker = Marker(disk, incarnation=2)
         marker.open()
-        try:
-            recovered = read_log(log)
-        except LogCorrupted:
-            return
+        recovered = read_log(log)
         marker.compare(log.end)
         assert recovered == self.appended[: len(recovered)]
-        assert len(recovered) >= self.durable or marker.forgot
+        for intact in self.appended[len(recovered) + 1 : self.durable]:
+            assert self.durable_before[intact] <= len(recovered), "a later record proves that this is no torn tail"
+        if self.has_synced:
+            assert len(recovered) >= self.durable or marker.forgot
 
     def check(self):
         sent = [*self.gate.outbox, *((NODE, message) for message in self.gate.loopback)]

@@ -6,10 +6,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from paxos_impl.messages import NO_BALLOT, NO_OP, Accept, Nack, PastVote, Prepare, Promise
+from paxos_impl.promises import PromiseBook, first_unreported
 from tests.models.batches import BATCHES, batch
 from tests.models.plain_acceptor import PlainAcceptor
 from tests.models.scripts import examples, play, scripts, step
-from tests.paxos_impl.agreement.one_node import OneNode, of_type
+from tests.paxos_impl.agreement.one_node import OneNode, end_of_prefix, of_type
 
 PEERS = (0, 1, 2)
 SLOTS = (1, 2, 3, 4)
@@ -109,6 +110,40 @@ class Candidate:
         self.node.proposer.begin_phase_1()
         self.note(self.node.sync())
         assert self.node.ballot > ballot
+
+
+class Book:
+    """The last slot stands for all further ones, which only a last page covers."""
+
+    def __init__(self):
+        self.real = PromiseBook()
+        self.pages = {peer: [] for peer in PEERS}
+
+    @step(weight=5, peer=PEERS[:2], start=SLOTS, votes=(1, 2, 0), is_last=(False, True))
+    def add(self, peer, start, votes, is_last):
+        slots = range(start, min(start + votes, SLOTS[-1]))
+        if slots or is_last:
+            past_votes = tuple(PastVote(slot, (1, 0), NO_OP, chosen=False) for slot in slots)
+            self.pages[peer].append(Promise((2, 0), start, is_last, floor=0, votes=past_votes))
+            self.real.add(peer, self.pages[peer][-1])
+
+    @step(peer=PEERS[:2])
+    def forget(self, peer):
+        self.pages[peer].clear()
+        self.real.forget(peer)
+
+    def check(self):
+        for peer, pages in self.pages.items():
+            reported = {vote.slot for page in pages for vote in page.votes}
+            covered = reported.union(*(SLOTS[page.start - 1 :] for page in pages if page.last))
+            assert (peer in self.real.complete()) == (covered == set(SLOTS))
+            assert first_unreported(pages, 1) == end_of_prefix(reported) + 1
+
+
+@examples(40)
+@given(scripts(Book, length=20))
+def test_promise_is_complete_when_its_pages_cover_every_slot(script):
+    play(Book(), script)
 
 
 earlier_vote = st.tuples(*map(st.sampled_from, (EARLIER_BALLOTS, PEERS, SLOTS, BATCHES[:4])))
