@@ -109,7 +109,9 @@ def measure_pace(calm: Observed, model: FaultModel, max_rate: float, run: Run) -
             pending = pending[:1]
         gap_ns *= GROWTH
         absence_ns = ABSENCE_GAPS * gap_ns
-        if absence_ns > LONGEST_ABSENCE_NS or not probe.can_afford(len(pending) * absence_ns):
+        # The program's own load does not slow down, so such a run really is that much more expensive.
+        weight = 1 if record.declared.has_load else GROWTH
+        if absence_ns > LONGEST_ABSENCE_NS or not probe.can_afford(weight * len(pending) * absence_ns):
             break
     return pace
 
