@@ -76,7 +76,9 @@ def check(case: Case) -> CheckResult:
     }
     coverage = all_of(len(case.calls), "operations")
     has_faults = any(fault.kind != VERIFY for fault in case.plan.faults)
-    if not has_faults and (summary := _mostly_failed(case, level.started)):
+    # A Paxos may drop most requests, as its followers do, and still decide all the time.
+    kept_deciding = case.plugin_outages is not None and level.served > 0 and not level.overall.outages
+    if not has_faults and not kept_deciding and (summary := _mostly_failed(case, level.started)):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, summary, (), stats, ABOUT, coverage=coverage)
     return CheckResult(NAME, Verdict.PASS, _summary(level), (), stats, ABOUT, coverage=coverage)
 

@@ -6,7 +6,7 @@ from itertools import pairwise
 import pytest
 
 from harness.checkers.consensus.leaders import terms_of
-from harness.checkers.recorded.availability import service_level_of
+from harness.checkers.recorded.availability import check, service_level_of
 from nemesis.plan import SECOND
 from tests.harness.checkers.consensus.modelled_cluster import (
     FORWARDS,
@@ -140,3 +140,10 @@ def test_leader_stays_unknown_if_only_one_sign_names_it(tmp_path):
     leader_log.write_text("".join(votes))
     (tmp_path / "logs" / "n3.1.log").write_text("   -0.900000 promised 70\n")
     assert [term.leader for term in terms_of(case)] == [""]
+
+
+@pytest.mark.parametrize(("drops", "expected"), [(0, "PASS"), (1, "INCONCLUSIVE")])
+def test_run_without_faults_passes_if_only_the_followers_drop_values(tmp_path, drops, expected):
+    case = ModelledCluster(IGNORES, 20, drops=drops).case(tmp_path)
+    assert case.service_level.served_share < 0.5
+    assert check(case).verdict == expected
