@@ -76,6 +76,8 @@ class Message(Observation):
     """How long before this write to a pipe its thread was woken, as a Queue's feeder is by ``put``."""
     thread: int = 0
     """The sending thread; 0 if it is unknown."""
+    is_reverse: bool = False
+    """Differs for the two directions of a connection, whose ends may be on one node."""
 
 
 class ServiceRequest(Observation):

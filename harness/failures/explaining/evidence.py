@@ -33,8 +33,12 @@ HEADER_NS = 50_000
 """A program may send a short header by itself. The rest of the message then follows within this time."""
 CLIENTS = "clients"
 
-_Direction = tuple[int, str]
-"""A connection, and the sender."""
+Direction = tuple[int, str, bool]
+
+
+def direction_of(message: Message) -> Direction:
+    """The same for all that one end of a connection sends."""
+    return message.connection, message.node, message.is_reverse
 
 
 class Evidence:
@@ -54,9 +58,9 @@ class Evidence:
         self.headings: dict[int, str] = {}
         """By the number of an HTTP message: its method and path, or its status. Its content is only the body."""
         self.mask = Mask({})
-        self._http: dict[_Direction, HttpReader | None] = {}
+        self._http: dict[Direction, HttpReader | None] = {}
         self._http_methods: dict[int, deque[bytes]] = {}
-        self._last_sent: dict[_Direction, Message] = {}
+        self._last_sent: dict[Direction, Message] = {}
         self._with_content: deque[Message | FileCall] = deque()
         self._content_bytes = 0
         self._failed_syncs: deque[SyncEnd] = deque(maxlen=MAX_SPECIAL)
@@ -121,7 +125,7 @@ class Evidence:
 
     def _reassemble(self, message: Message) -> bool:
         """Make the content of a TCP message decodable by itself. Returns False if it is only HTTP's own traffic."""
-        direction = (message.connection, message.node)
+        direction = direction_of(message)
         if direction not in self._http:
             methods = self._http_methods.setdefault(message.connection, deque())
             self._http[direction] = reader_for(message.content, methods)

@@ -47,6 +47,7 @@ class _Stream:
     """One direction of a TCP connection."""
 
     connection: int
+    is_reverse: bool
     sent_bytes: int = 0
     inbox: Inbox = field(default_factory=Inbox)
     in_flight: deque[tuple[int, int]] = field(default_factory=deque)
@@ -78,6 +79,7 @@ class Observer:
         message = self._message(sock.target, stream.connection, data, stream.tail)
         message.pid = thread.process.pid if thread else 0
         message.thread = thread.tid if thread else 0
+        message.is_reverse = stream.is_reverse
         tail_bytes = max(self._log.finder.longest_bytes, CONTEXT_BYTES)
         stream.tail = (stream.tail + data[-tail_bytes:])[-tail_bytes:]
         stream.sent_bytes += len(data)
@@ -209,5 +211,5 @@ def _inbox_of(receiver: TcpSocket) -> Inbox:
 def _stream_of(sock: TcpSocket) -> _Stream:
     if sock not in _streams:
         opposite = _streams.get(sock.peer) if sock.peer is not None else None
-        _streams[sock] = _Stream(opposite.connection if opposite else next(_connection_numbers))
+        _streams[sock] = _Stream(opposite.connection if opposite else next(_connection_numbers), opposite is not None)
     return _streams[sock]

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from harness.failures.explaining.disputes.agents import Agent, Agents
 from harness.failures.explaining.disputes.content import Content, split
 from harness.failures.explaining.disputes.dispute import Dispute
-from harness.failures.explaining.evidence import CLIENTS, Evidence
+from harness.failures.explaining.evidence import CLIENTS, Direction, Evidence, direction_of
 from harness.failures.explaining.traffic import LOG_PRECISION_NS
 from harness.record.observations import Message
 from nemesis.plan import MILLISECOND
@@ -85,12 +85,12 @@ class Conversation:
             readers[receipt.message].append(
                 (self.agents.at(receipt.node, receipt.pid, receipt.thread), receipt.time_ns)
             )
-        seen_streams = {(send.connection, send.node) for send in evidence.messages if send.number in readers}
+        seen_streams = {direction_of(send) for send in evidence.messages if send.number in readers}
         pids: defaultdict[str, set[int]] = defaultdict(set)
         for send in evidence.messages:
             pids[send.node].add(send.pid)
         for send in evidence.messages:
-            has_unseen_reads = send.connection and (send.connection, send.node) not in seen_streams
+            has_unseen_reads = send.connection and direction_of(send) not in seen_streams
             if has_unseen_reads and send.arrived_ns is not None and send.arrived_ns <= until_ns:
                 only_pid = min(pids[send.peer]) if len(pids[send.peer]) == 1 else 0
                 readers[send.number].append((self.agents.at(send.peer, only_pid, 0), send.arrived_ns))
@@ -149,10 +149,10 @@ class Conversation:
 
 def _sends(evidence: Evidence) -> Iterator[tuple[Message, str]]:
     """Each send with its HTTP heading. A heading that was sent by itself goes to the body that follows it."""
-    waiting: dict[tuple[int, Agent], tuple[Message, str]] = {}
+    waiting: dict[Direction, tuple[Message, str]] = {}
     for send in evidence.messages:
         heading = evidence.headings.get(send.number, "")
-        direction = (send.connection, Agent(send.node, send.pid))
+        direction = direction_of(send)
         before = waiting.pop(direction, None)
         if before and heading:
             yield before

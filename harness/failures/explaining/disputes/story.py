@@ -10,11 +10,13 @@ from harness.failures.explaining.disputes.conversation import Conversation, Deli
 from harness.failures.explaining.disputes.dispute import Dispute, Print, Verb
 from harness.failures.explaining.disputes.leads import Leads
 from harness.failures.explaining.disputes.pairing import Cause, Pairing
+from harness.failures.explaining.traffic import AT_ONCE_NS
 
 MAX_BALLOTS = 5
 """Those with votes. The ballots of the violation are told in any case."""
 MAX_DECISIONS = 6
 MAX_REPLIES = 9
+MAX_PARTS = 2000
 MAX_SEARCHED = 100_000
 """A leader may have received its promises long before it proposes."""
 DEPTH_WITH_VOTES = 3
@@ -100,11 +102,20 @@ class Story:
         return one.verb != "learned" and not cause.request and not cause.own
 
     def omits_vote(self, reply: Sent, promise: Print) -> bool:
-        """Whether the reply to a promise lacks the value of the acceptor's last vote, although requests show values."""
+        """Whether the reply to a promise lacks the value of the acceptor's last vote, although requests show values.
+
+        A reply may go on in further lines or sends, so what follows it at once must lack the value too.
+        """
         vote = self.dispute.latest_vote(promise, min(reply.time_ns, promise.time_ns))
-        if vote is None or self.is_unexplained(vote) or not reply.send.content:
+        if vote is None or self.is_unexplained(vote):
             return False
-        return reply.content.values is not None and not reply.content.contains(self.dispute.items_of(vote.step.value))
+        following = self.conversation.sent_after(reply.sender, reply.time_ns, MAX_PARTS)
+        parts = [
+            one for one in following if one.time_ns - reply.time_ns <= AT_ONCE_NS and one.send.peer == reply.send.peer
+        ]
+        are_readable = all(one.send.content and one.content.values is not None for one in (reply, *parts))
+        items = self.dispute.items_of(vote.step.value)
+        return are_readable and not any(one.content.contains(items) for one in (reply, *parts))
 
     def steps(self) -> list[Print]:
         """Those to show. An agent's repeats of a step count only if something else refers to them."""

@@ -93,7 +93,7 @@ class Script:
 P, A, B = ("p", 5), ("a", 5), ("b", 5)
 
 
-@pytest.mark.parametrize("reported", ["", "11 apple"])
+@pytest.mark.parametrize("reported", ["", "11 apple", "\nvote 11 apple"])
 def test_vote_that_a_power_cut_has_undone_is_shown_if_the_promise_lacks_it(tmp_path, reported):
     script = Script(tmp_path, ("p", "a"))
     record = b"vote 7 11 apple\n"
@@ -148,6 +148,16 @@ def test_short_number_is_not_taken_for_a_value(tmp_path):
     summary, events = script.tell()
     assert "received" not in summary and "sent" not in summary and "not known" in summary
     assert sum("commit 7" in event.text for event in events) == 2
+
+
+def test_http_response_is_read_if_both_ends_are_on_one_node():
+    request = b"POST /prepare HTTP/1.1\r\nHost: n1\r\nContent-Length: 3\r\n\r\n[1]"
+    response = b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n[true]"
+    sends = [
+        Message("n1", 1, len(data), data, content=data, node="n1", number=number, is_reverse=data is response)
+        for number, data in enumerate((request, response))
+    ]
+    assert [send.content for send in Evidence(sends).messages] == [b"[1]", b"[true]"]
 
 
 def test_xml_rpc_is_decoded_unless_it_defines_entities():
