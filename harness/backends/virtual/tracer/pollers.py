@@ -41,6 +41,7 @@ _QUERIES = _numbers("poll ppoll select pselect6 wait4 clock_nanosleep sched_yiel
 _EVENT_WAITS = _numbers("poll ppoll select pselect6") | EPOLL_WAITS
 _WRITES = _numbers("write writev")
 _SENDS = _WRITES | _numbers("sendto sendmsg")
+_QUESTIONS = _numbers("getpeername getsockname fstat getrusage times clock_gettime sysinfo getrandom")
 _BOOKKEEPING = _numbers("futex fcntl ioctl setsockopt getsockopt tgkill nanosleep")
 """Neither polls nor work. Runtimes make these calls to pass the processor between threads."""
 _GO_IDLING = _BOOKKEEPING | _numbers("epoll_pwait sched_yield")
@@ -115,7 +116,7 @@ class Pollers:
             self._note_work(thread, watch)
         elif _is_event_wait(thread):
             yield from self._after_event_wait(thread, watch, result)
-        elif not _is_empty_send(thread, result):
+        elif not _changes_nothing(thread, result):
             yield from self._after_other_call(thread, watch, arguments, result)
 
     def _after_other_call(
@@ -181,9 +182,10 @@ def _is_event_wait(thread: Thread) -> bool:
     return thread.syscall in _EVENT_WAITS and thread.machine.virtual.ready_loops
 
 
-def _is_empty_send(thread: Thread, result: int | None) -> bool:
-    """Some loops send their buffer whenever they can, even if it is empty."""
-    return result == 0 and thread.syscall in _SENDS and thread.machine.virtual.ready_loops
+def _changes_nothing(thread: Thread, result: int | None) -> bool:
+    """In each round, some loops ask who a socket's peer is, or send their buffer even if it is empty."""
+    is_empty_send = result == 0 and thread.syscall in _SENDS
+    return (is_empty_send or thread.syscall in _QUESTIONS) and thread.machine.virtual.ready_loops
 
 
 def _ready_events(thread: Thread, descriptors: dict[int, int]) -> dict[int, int]:

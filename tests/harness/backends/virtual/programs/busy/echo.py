@@ -90,7 +90,9 @@ def empty_sends():
     link = socket.create_connection(listener.getsockname())
     while True:
         readable, _, _ = select.select([sock], [link], [])
+        link.getpeername()
         link.send(b"")
+        time.sleep(0.0001)
         if readable:
             reply(sock.recvfrom(99))
 
