@@ -13,6 +13,7 @@ Rules
 * decision/no-quorum: a learned value has the votes of a quorum, all in one ballot.
 """
 
+import math
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -69,8 +70,11 @@ class InstanceVotes(NamedTuple):
     """The first of each rule."""
 
 
-def votes_in(case: Case, instance: str) -> InstanceVotes | None:
-    """The check of one instance, for its explanation. None if the votes cannot be checked."""
+def votes_in(case: Case, instance: str, until_ns: float = math.inf) -> InstanceVotes | None:
+    """The check of one instance, for its explanation. None if the votes cannot be checked.
+
+    Votes after ``until_ns`` are left out.
+    """
     record = record_of(case)
     promises = record.steps("promised")
     votes = record.steps("accepted")
@@ -79,7 +83,7 @@ def votes_in(case: Case, instance: str) -> InstanceVotes | None:
         return None
     acceptors, quorum = _electorate(record, acceptors, votes)
     doubts = doubts_in(case, record, acceptors, promises + votes)
-    own_votes = [step for step in votes if step.instance == instance]
+    own_votes = [step for step in votes if step.instance == instance and step.time_ns <= until_ns]
     decisions = [step for step in record.decisions if step.instance == instance and record.has_numbered_instances]
     votings = [
         Voting(list(acceptors), quorum, reading, doubts, promises, own_votes)

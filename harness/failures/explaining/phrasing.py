@@ -3,6 +3,7 @@
 import re
 from collections.abc import Sequence
 
+from harness.backends.disk_model.ranges import merge
 from harness.checkers.recording import Op, event_of, listed, seconds
 from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.file_history import FileHistory
@@ -135,16 +136,21 @@ def _undone_text(file: FileUndone) -> str:
     if file.new_path != file.path:
         parts.append(f"undid the renaming of {file.new_path} to {file.path}")
     if file.undone:
-        kept = f", and kept {_ranges(file.kept)}" if file.kept else ""
-        parts.append(f"undid all or part of the unsynced {_ranges(file.undone)} of {file.path}{kept}")
+        is_whole = all(offset >= file.new_size for offset, _ in file.undone)
+        writes = f"{count(len(file.undone), 'unsynced write')} to {file.path} ({_ranges(file.undone)})"
+        parts.append(f"undid {writes}" if is_whole else f"undid all or part of {writes}")
+        if file.kept:
+            parts.append(f"kept {count(len(file.kept), 'other write')} ({_ranges(file.kept)})")
     if file.new_size != file.size:
-        name = "it" if parts else file.path
-        parts.append(f"took {name} from {file.size:,} to {file.new_size:,} bytes")
-    return "; ".join(parts)
+        verb = "shortened" if file.new_size < file.size else "lengthened"
+        parts.append(f"{verb} {'the file' if parts else file.path} from {file.size:,} to {file.new_size:,} bytes")
+    return ", and ".join(parts)
 
 
-def _ranges(ranges: Sequence[tuple[int, int]]) -> str:
-    texts = [f"{length:,} bytes at {offset:,}" for offset, length in ranges[:MAX_RANGES]]
+def _ranges(writes: Sequence[tuple[int, int]]) -> str:
+    """Adjacent writes make one range."""
+    ranges = merge([(offset, offset + length) for offset, length in writes])
+    texts = [f"{start:,} to {end - 1:,}" for start, end in ranges[:MAX_RANGES]]
     if len(ranges) > MAX_RANGES:
-        texts.append(count(len(ranges) - MAX_RANGES, "more write"))
-    return listed(texts)
+        texts.append(count(len(ranges) - MAX_RANGES, "more range"))
+    return f"offsets {listed(texts)}"

@@ -56,13 +56,13 @@ class Account:
         summary = tuple(Sentences(self._story, self._names))
         others = _in_order([*self._timeline.others(), *other_faults])[-MAX_OTHERS:]
         return Explanation(
-            headline=self._subject.violation.sentence.removesuffix(".") + ".",
+            headline=self._dispute.headline,
             rule=self._subject.violation.rule,
             summary=summary,
             events=_in_order([*faults, *events]),
             more_events=others,
             nodes=tuple(sorted(agents, key=lambda name: (has_mixed_roles or name not in proposers, name))),
-            notes=tuple(self._notes()),
+            notes=tuple(self._notes(agents)),
             instance=self._dispute.instance,
         )
 
@@ -112,7 +112,7 @@ class Account:
                 idle.append(event)
         return restarts + others[-MAX_FAULTS:], idle + others[:-MAX_FAULTS]
 
-    def _notes(self) -> Iterator[str]:
+    def _notes(self, agents: set[str]) -> Iterator[str]:
         story = self._story
         if votes := self._dispute.votes:
             yield f"A quorum is {votes.quorum} of the {votes.acceptors} acceptors."
@@ -127,8 +127,8 @@ class Account:
             yield f"It is not known which message caused which step. The messages were chosen by {basis}."
         if story.conversation.agents.shared:
             yield "Several agents share a process, and it is not known which of them sent or got a message."
-        if self._names.has_guessed:
-            yield "The agents that print nothing are named after the messages that they send."
+        if guessed := sorted(self._names.guessed & agents):
+            yield f"These names are guessed from the messages, because your program does not print them: {listed(guessed)}."
         if not self._dispute.record.declared.accepted:
             yield "Set `promised` and `accepted` in your system to see the ballots too."
 

@@ -25,7 +25,7 @@ class AgentNames:
         proposals = [message for proposal in story.proposals for message in proposal.copies]
         self._roles = {agent: "acceptor" for message in proposals for agent in message.addressees}
         self._roles |= {message.sender: "proposer" for message in proposals}
-        self.has_guessed = False
+        self.guessed: set[str] = set()
 
     def __getitem__(self, agent: Agent) -> str:
         if not agent.pid:
@@ -34,10 +34,11 @@ class AgentNames:
             return f"process {agent.pid}"
         if printed := self._printed[agent] - {agent.node}:
             return min(printed)
-        self.has_guessed = True
         role = self._roles.get(agent, "thread" if agent.thread else "process")
         signature = self._signatures.get(agent, str(agent.thread or agent.pid))
-        return signature if role in signature.lower() else f"{role} {signature}"
+        name = signature if role in signature.lower() else f"{role} {signature}"
+        self.guessed.add(name)
+        return name
 
 
 def _signatures(conversation: Conversation, payloads: Payloads) -> dict[Agent, str]:

@@ -93,5 +93,5 @@ class Disks:
         chosen = self._naming(lost, with_value) or self._naming(lost, own)
         texts = filter(None, (self._payloads.readable(write, QUOTED_CHARACTERS // 2) for write in chosen[:MAX_WRITES]))
         if quotes := [f"`{text}`" for text in texts]:
-            return replace(event, text=f"{event.text}. That hit {listed(quotes)}")
+            return replace(event, text=f"{event.text}. That affected {listed(quotes)}")
         return event

@@ -8,6 +8,7 @@ from typing import Literal, NamedTuple
 from harness.checkers.case import Case
 from harness.checkers.consensus.record import ConsensusRecord, Step, quoted, record_of
 from harness.checkers.consensus.votes import InstanceVotes, votes_in
+from harness.checkers.consensus.voting import Breach
 from harness.failures.explaining.subject import Subject
 from harness.record.rows import RecordedRun
 
@@ -65,6 +66,7 @@ class Dispute:
     """Those that show the violation and the offence."""
     offence: Offence | None = None
     votes: InstanceVotes | None = None
+    headline: str = ""
 
     @cached_property
     def prints(self) -> list[Print]:
@@ -87,10 +89,12 @@ class Dispute:
         """A short number in a message may as well be a ballot, an instance or a sender."""
         return not all(item.isdigit() and len(item) <= MAX_COMMON_NUMBER_DIGITS for item in self.items_of(value))
 
-    def latest_vote(self, later: Print, time_ns: int) -> Print | None:
-        """The last vote in the instance that the agent of a later step had printed by that time."""
+    def latest_vote(self, later: Print, time_ns: int, value: str | None = None) -> Print | None:
+        """The last vote in the instance, or for the value, that the agent of a later step had printed by that time."""
         votes = (one for one in reversed(self.prints) if one.verb == "accepted" and one.time_ns <= time_ns)
-        return next((one for one in votes if one.step.agent == later.step.agent), None)
+        return next(
+            (one for one in votes if one.step.agent == later.step.agent and value in (None, one.step.value)), None
+        )
 
 
 def dispute_of(subject: Subject) -> Dispute:
@@ -109,11 +113,41 @@ def dispute_of(subject: Subject) -> Dispute:
     rule = subject.violation.rule
     offence = Offence(proof[-1], rule, "") if proof else None
     breaches = [one for one in (votes.breaches if votes else ()) if len(_of(one.steps, prints)) == len(set(one.steps))]
-    if first := min(breaches, key=lambda breach: breach.steps[-1].time_ns, default=None):
-        reason = "" if first.text in subject.violation.sentence else first.text
+    headline = _headline(subject, breaches, proof)
+    as_first_seen = [_as_first_seen(case, instance, breach) for breach in breaches]
+    if first := min(as_first_seen, key=lambda breach: breach.steps[-1].time_ns, default=None):
+        reason = "" if first.text in headline else first.text
         offence = Offence(_of(first.steps[-1:], prints)[0], first.rule, reason)
         proof = _of([*first.steps, *(one.step for one in proof)], prints)
-    return Dispute(record, instance, all_prints, proof or prints[-1:], offence, votes)
+    return Dispute(record, instance, all_prints, proof or prints[-1:], offence, votes, headline)
+
+
+def _headline(subject: Subject, breaches: list[Breach], proof: list[Print]) -> str:
+    """A broken rule of the votes is put into words again, because an earlier release may have stored the violation."""
+    steps = {one.step for one in proof}
+    for breach in breaches:
+        if breach.rule == subject.violation.rule and breach.steps[-1] in steps:
+            return f"{breach.anomaly}: in instance {subject.disputed_instance}, {breach.text}."
+    return subject.violation.sentence.removesuffix(".") + "."
+
+
+def _as_first_seen(case: Case, instance: str, breach: Breach) -> Breach:
+    """If later votes prove the breach: the first of its steps that breaks a rule, judged by the votes up to then.
+
+    A proposal may have been right, and contradict a quorum only because an acceptor breaks its promise afterwards.
+    """
+    culprit = breach.steps[-1]
+    later = sorted((step for step in breach.steps if step.time_ns > culprit.time_ns), key=lambda step: step.time_ns)
+    if not later:
+        return breach
+    for step in (culprit, *later):
+        so_far = votes_in(case, instance, until_ns=step.time_ns)
+        for one in so_far.breaches if so_far else ():
+            if one.steps[-1] == step:
+                return one
+            if one.rule == breach.rule and step in one.steps:
+                return one._replace(steps=(*one.steps, step))
+    return breach
 
 
 def prints_in(record: ConsensusRecord, until_ns: int) -> list[Print]:

@@ -10,6 +10,8 @@ from harness.failures.explaining.disputes.conversation import Delivery, Sent
 from harness.failures.explaining.disputes.dispute import Print
 from harness.failures.explaining.disputes.story import Ballot, Decision, Proposal, Reply, Story
 
+BROKEN_PROMISE = "promise/broken"
+
 
 class Sentences:
     def __init__(self, story: Story, names: AgentNames) -> None:
@@ -35,14 +37,22 @@ class Sentences:
         offence = self._dispute.offence
         if offence and offence.reason:
             yield f"The first broken rule is {offence.rule}, at {seconds(offence.culprit.time_ns)}: {offence.reason}."
+        if offence and offence.rule == BROKEN_PROMISE and len(self._dispute.values) == 1:
+            yield f"Up to here, the instance has no other value than {quoted(self._dispute.values[0])}, so nobody disagrees."
 
     # -- phase 1
 
     def _promises(self, ballot: Ballot) -> str:
         if not ballot.promises:
             return "nobody promised it."
-        firsts = {one.step.agent: one for one in reversed(ballot.promises)}
-        promises = [firsts[agent] for agent in sorted(firsts)]
+        timely, late = ballot.first_promises()
+        sentences = [self._timely_promises(timely)] if timely else []
+        if late:
+            last = max(ballot.proposals, key=lambda proposal: proposal.time_ns)
+            sentences.append(f"{_agents(late)} promised only after the {'proposal' if last.copies else 'first vote'}.")
+        return " ".join(sentences)
+
+    def _timely_promises(self, promises: list[Print]) -> str:
         scope = "" if promises[0].step.instance else ", for all instances"
         sentences = [f"{_agents(promises)} promised{scope}."]
         by_history: defaultdict[str, list[Print]] = defaultdict(list)
@@ -60,6 +70,8 @@ class Sentences:
         if vote is None:
             return ""
         text = f"had voted for {quoted(vote.step.value)} in ballot {vote.step.ballot}"
+        if vote.step.ballot == promise.step.ballot:
+            text = f"had already voted for {quoted(vote.step.value)} in this same ballot"
         learners = self._learners(vote.step.value, promise.time_ns)
         if any(one.step.agent == promise.step.agent for one in learners):
             text += ", and learned it"
@@ -74,26 +86,53 @@ class Sentences:
     def _proposal(self, ballot: Ballot, proposal: Proposal) -> str:
         value = quoted(proposal.value)
         voters = f"{_agents(proposal.votes)} voted for"
-        votes = self._dispute.votes
-        is_quorum = votes and len({vote.step.agent for vote in proposal.votes}) >= votes.quorum
-        ending = ", which is a quorum." if is_quorum else "."
+        ending = self._quorum(proposal)
         if not proposal.copies:
             return f"{voters} {value}{ending}"
         first = proposal.copies[0]
         text = f"{self._names[first.sender]} proposed {value} at {seconds(first.time_ns)}."
         return f"{text}{self._grounds(ballot, proposal)} {voters} it{ending}"
 
+    def _quorum(self, proposal: Proposal) -> str:
+        """The end of the sentence about the voters."""
+        votes, offence = self._dispute.votes, self._dispute.offence
+        voters = {vote.step.agent for vote in proposal.votes}
+        is_quorum = votes and len(voters) >= votes.quorum
+        ending = ", which is a quorum." if is_quorum else "."
+        if not (votes and offence and offence.rule == BROKEN_PROMISE and offence.culprit in proposal.votes):
+            return ending
+        ending += (
+            f" The vote of {offence.culprit.step.agent}, at {seconds(offence.culprit.time_ns)}, broke its promise."
+        )
+        return f"{ending} Without it, there is no quorum." if len(voters) == votes.quorum else ending
+
     def _grounds(self, ballot: Ballot, proposal: Proposal) -> str:
-        """The promises that the proposer had, as further sentences."""
+        """The promises that the proposer had, as further sentences.
+
+        Those for other ballots are mentioned only if they can matter: the right ones are too few, or they have a value.
+        """
         story = self._story
         if not proposal.promises:
             return " No promise was seen to reach it before." if any(map(story.replies_to, ballot.promises)) else ""
         first = proposal.copies[0]
         own = [one for one in ballot.promises if story.conversation.agents.printer_of(one) == first.sender]
-        has_own = any(one.time_ns <= first.time_ns and story.cause_of(one).own for one in own)
-        opening = "Besides its own, it" if has_own else "It"
-        replies = self._replies(proposal.promises, "promise", ballot.name)
-        return f" {opening} had received {replies}.{self._contents([one.delivery for one in proposal.promises])}"
+        own = [one for one in own if one.time_ns <= first.time_ns and story.cause_of(one).own]
+        current = [reply for reply in proposal.promises if reply.step.step.ballot == ballot.name]
+        stale = [reply for reply in proposal.promises if reply not in current]
+        if self._are_enough([*own, *(reply.step for reply in current)]):
+            stale = [reply for reply in stale if story.leads.values_in(reply.delivery.message)]
+        opening = "Besides its own, it" if own else "It"
+        received = self._replies(current, "promise", ballot.name) if current else "no promise for this ballot"
+        text = f" {opening} had received {received}.{self._contents(current)}"
+        if stale:
+            also = "also " if current else ""
+            text += f" It had {also}received {self._replies(stale, 'promise', ballot.name)}.{self._contents(stale)}"
+        return text
+
+    def _are_enough(self, promises: list[Print]) -> bool:
+        """Whether the other acceptors are too few for a quorum."""
+        votes = self._dispute.votes
+        return votes is not None and votes.acceptors - len({one.step.agent for one in promises}) < votes.quorum
 
     def _replies(self, replies: list[Reply], noun: str, usual_ballot: str) -> str:
         """Such as ``the promises of n1 (twice) and n2 (for ballot 3)``."""
@@ -105,12 +144,22 @@ class Sentences:
             parts.append(f"{agent} ({', '.join(remarks)})" if remarks else agent)
         return f"the {noun}{'s' if len(parts) > 1 else ''} of {listed(parts)}"
 
-    def _contents(self, deliveries: list[Delivery]) -> str:
+    def _contents(self, promises: list[Reply]) -> str:
         """Which values of the instance these messages contain, as further sentences."""
+        senders: defaultdict[str, set[str]] = defaultdict(set)
+        for delivery, promise in promises:
+            if values := self._story.leads.values_in(delivery.message):
+                senders[listed([self._with_ballot(value, promise) for value in values])].add(
+                    self._names[delivery.sender]
+                )
         return "".join(
-            f" {'The one' if len(names) == 1 else 'Those'} from {listed(names)} contained {values}."
-            for values, names in self._senders_by_values(deliveries).items()
+            f" {'The one' if len(names) == 1 else 'Those'} from {listed(sorted(names))} contained {contents}."
+            for contents, names in senders.items()
         )
+
+    def _with_ballot(self, value: str, promise: Print) -> str:
+        vote = self._dispute.latest_vote(promise, promise.time_ns, value)
+        return f"{quoted(value)} (voted for in ballot {vote.step.ballot})" if vote else quoted(value)
 
     def _senders_by_values(self, deliveries: list[Delivery]) -> dict[str, list[str]]:
         senders: defaultdict[str, set[str]] = defaultdict(set)

@@ -43,6 +43,11 @@ class Proposal:
     leads: list[Delivery] = field(default_factory=list)
     """What the proposer had received, if no promise can be recognized."""
 
+    @property
+    def time_ns(self) -> int:
+        """That of the first vote, if the messages are not known."""
+        return (self.copies or self.votes)[0].time_ns
+
 
 @dataclass(eq=False)
 class Ballot:
@@ -50,6 +55,17 @@ class Ballot:
     promises: list[Print] = field(default_factory=list)
     proposals: list[Proposal] = field(default_factory=list)
     """More than one only if the ballot has been reused."""
+
+    def first_promises(self) -> tuple[list[Print], list[Print]]:
+        """Each acceptor's first promise: those before the last proposal, and those after it."""
+        firsts = {one.step.agent: one for one in reversed(self.promises)}
+        promises = [firsts[agent] for agent in sorted(firsts)]
+        if not self.proposals:
+            return promises, []
+        proposed_ns = max(proposal.time_ns for proposal in self.proposals)
+        received = {reply.step for proposal in self.proposals for reply in proposal.promises}
+        late = [one for one in promises if one.time_ns > proposed_ns and one not in received]
+        return [one for one in promises if one not in late], late
 
 
 @dataclass(eq=False)
@@ -118,12 +134,18 @@ class Story:
         return are_readable and not any(one.content.contains(items) for one in (reply, *parts))
 
     def steps(self) -> list[Print]:
-        """Those to show. An agent's repeats of a step count only if something else refers to them."""
+        """Those to show, and all that the summary mentions. Repeats of a step count only if something refers to them."""
         told = [one for ballot in self.ballots for one in ballot.promises]
         told += [vote for proposal in self.proposals for vote in proposal.votes]
+        timely = [one for ballot in self.ballots for one in ballot.first_promises()[0]]
+        told += filter(None, (self.dispute.latest_vote(one, one.time_ns) for one in timely))
         firsts = {one.identity: one for one in reversed(told)}
+        learned = {
+            (one.step.agent, one.step.value): one for one in reversed(self.dispute.prints) if one.verb == "learned"
+        }
         cited = [reply.step for proposal in self.proposals for reply in proposal.promises]
-        steps = {*firsts.values(), *cited, *self.dispute.proof, *(decision.learned for decision in self.decisions)}
+        cited += [decision.learned for decision in self.decisions]
+        steps = {*firsts.values(), *learned.values(), *cited, *self.dispute.proof}
         return [one for one in self.dispute.prints if one in steps]
 
     # -- ballots

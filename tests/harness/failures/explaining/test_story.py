@@ -5,6 +5,7 @@ import xmlrpc.client
 import pytest
 
 from harness.checkers.consensus.record import ConsensusRecord
+from harness.checkers.consensus.votes import InstanceVotes
 from harness.failures.explaining.decoding.framing import decode
 from harness.failures.explaining.disputes.agent_names import AgentNames
 from harness.failures.explaining.disputes.conversation import Conversation
@@ -74,12 +75,12 @@ class Script:
             self.observe(acceptor[0], write)
         self.say(acceptor[0], f"{name} accepted 7 {ballot} {value}")
 
-    def tell(self):
+    def tell(self, votes=None):
         """The summary and the lines."""
         declared = Declaration(dict.fromkeys(self.nodes, ""), **PATTERNS)
         record = ConsensusRecord(declared, Logs(self.directory), self.directory, 0)
         prints = prints_in(record, SECOND)
-        dispute = Dispute(record, "7", prints, prints[-1:])
+        dispute = Dispute(record, "7", prints, prints[-1:], votes=votes)
         evidence = Evidence(self.observations, until_ns=SECOND)
         story = Story(dispute, Conversation(dispute, evidence, SECOND))
         payloads = Payloads(evidence, dispute.values)
@@ -122,7 +123,43 @@ def test_repeated_and_stale_promises_are_named(tmp_path):
     script.observe("p", Receipt(late.number, 5))
     script.vote(P, A, "a", 12, "pear")
     summary, _ = script.tell()
-    assert "a (twice) and b (for ballot 11)" in summary
+    assert "the promise of a (twice). It had also received the promise of b (for ballot 11)" in summary
+
+
+@pytest.mark.parametrize("quorum", [1, 2])
+def test_stale_promise_is_mentioned_only_if_the_others_are_too_few(tmp_path, quorum):
+    script = Script(tmp_path, ("p", "a", "b"))
+    script.deliver(P, B, "prepare 7 11")
+    script.say("b", "b promised 7 11")
+    script.observe("b", late := Message("p", 0, 12, b"promise 7 11", content=b"promise 7 11"))
+    script.promise(P, A, "a", 12)
+    script.observe("p", Receipt(late.number, 5))
+    script.vote(P, A, "a", 12, "pear")
+    summary, _ = script.tell(InstanceVotes(2, quorum, []))
+    assert ("for ballot 11" in summary) == (quorum == 1)
+
+
+def test_promise_after_the_proposal_is_told_apart(tmp_path):
+    script = Script(tmp_path, ("p", "a", "b"))
+    script.promise(P, A, "a", 11)
+    script.vote(P, B, "b", 11, "apple")
+    script.promise(P, B, "b", 11, "11 apple")
+    summary, _ = script.tell()
+    assert "phase 1: a promised. It had not voted in this instance. b promised only after the proposal.\n" in summary
+
+
+def test_values_in_promises_have_their_ballots_and_every_learner_has_a_line(tmp_path):
+    script = Script(tmp_path, ("p", "a", "b"))
+    script.promise(P, A, "a", 11)
+    script.vote(P, A, "a", 11, "apple")
+    script.say("b", "b learned 7 apple")
+    script.say("a", "a learned 7 apple")
+    script.promise(P, A, "a", 12, "11 apple")
+    script.vote(P, A, "a", 12, "pear")
+    summary, events = script.tell()
+    assert "contained `apple` (voted for in ballot 11)" in summary
+    assert "and learned it" in summary
+    assert {event.node for event in events if event.text == "learned `apple`"} == {"a", "b"}
 
 
 @pytest.mark.parametrize(("threads", "is_divided"), [((7, 8), True), ((7, 7), False)])
