@@ -54,19 +54,21 @@ _YIELD = NUMBERS["sched_yield"]
 class _Watch:
     polls: int = 0
     prints: int = 0
-    repeats: Counter[tuple[object, ...]] = field(default_factory=Counter)
+    repeats: Counter[tuple[int, ...]] = field(default_factory=Counter)
     """How often each poll was made since the last nap or work."""
     descriptors: dict[int, int] = field(default_factory=dict)
     """What these polls have asked for, as descriptor -> events."""
     nap_ns: int = FIRST_NAP_NS
     awaited: dict[int, int] | None = None
     """What the current call asks for, if it is one of ``_EVENT_WAITS`` and the watch began before it."""
+    events: dict[tuple[int, ...], dict[int, int]] = field(default_factory=dict)
+    """What each such call has last reported since the last work."""
 
     @property
     def is_poller(self) -> bool:
         return self.polls >= POLLS_OF_POLLER
 
-    def add_poll(self, poll: tuple[object, ...], descriptors: dict[int, int]) -> bool:
+    def add_poll(self, poll: tuple[int, ...], descriptors: dict[int, int]) -> bool:
         """Returns whether it repeats an earlier one."""
         self.polls += 1
         self.repeats[poll] += 1
@@ -140,7 +142,11 @@ class Pollers:
         if thread.syscall in EPOLL_WAITS and not ready:  # the event, if any, was edge-triggered
             self._note_work(thread, watch)
             return
-        is_repeated = watch.add_poll((thread.syscall, *watch.awaited, *ready.items()), watch.awaited)
+        poll = (thread.syscall, *watch.awaited)
+        if watch.events.get(poll, ready) != ready:  # the loop must get through a whole round to handle the new event
+            watch.begin_round()
+        watch.events[poll] = ready
+        is_repeated = watch.add_poll(poll, watch.awaited)
         if watch.is_poller and is_repeated:
             if ready and result is None and thread.notification is not None:
                 thread.execute_call()  # after the nap, it might block
@@ -154,6 +160,7 @@ class Pollers:
     def _note_work(self, thread: Thread, watch: _Watch) -> None:
         if watch.is_poller:
             watch.begin_round()
+            watch.events.clear()
             watch.nap_ns = FIRST_NAP_NS
             self._end_naps(thread.process)
         else:
