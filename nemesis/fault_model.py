@@ -79,7 +79,7 @@ class FaultModel(msgspec.Struct, frozen=True):
         limits = [f"{most} {role}".strip() for role, most in self.max_down.items() if most < len(self.roles[role])]
         if not limits or "kill" not in self.kinds or not self.restarting:
             return ""
-        return f" (at most {' and '.join(limits)} at a time)"
+        return f" (at most {' and '.join(limits)} in a run)"
 
     def _crashes(self) -> str:
         if "kill" not in self.kinds:

@@ -27,6 +27,7 @@ _NEED_CLIENTS = (
     *("trusted", "services", "actions", "cluster_sizes"),
 )
 _SYNONYMS = {"decided": "learned", "chosen": "learned", "voted": "accepted", "propose": "submit"}
+_ALL_RESTART = "; if all nodes restart, write restarts = True"
 _SIMILARITY = 0.75
 
 
@@ -59,6 +60,8 @@ def _types(system: Consensus) -> Iterator[str]:
         is_list = isinstance(value, tuple | list | set) and all(isinstance(item, str) for item in value)
         if not is_list and not (name == "restarts" and isinstance(value, bool)):
             example = f"; write ({value!r},)" if isinstance(value, str) else ""
+            if name == "restarts" and not roles_of(system):
+                example = _ALL_RESTART
             yield f"{name} must be a tuple of strings, not {value!r}{example}"
     for name in ("single_decree", "skips_instances", "lossy_links", "shared_localhost"):
         if not isinstance(getattr(system, name), bool):
@@ -119,6 +122,8 @@ def _names(system: Consensus) -> Iterator[str]:
         for name in () if isinstance(names, bool) else names:
             if name not in known:
                 allowed = f"it can name {', '.join(known)}" if known else "the class has no roles"
+                if attribute == "restarts" and not known:
+                    allowed += _ALL_RESTART
                 yield f"{attribute} names {name!r}{did_you_mean(name, known)}, but {allowed}"
     if len(roles) > 1 and "all" in system.quorum_sizes:
         yield f'quorum_sizes must name roles, as in {{"{roles[0]}": 2}}'

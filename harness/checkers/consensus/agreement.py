@@ -127,7 +127,13 @@ def _no_match(record: ConsensusRecord, pattern_name: str) -> str:
             text += f", and {listed(learners)} printed nothing"
     candidates = [shortened(line.text) for line in lines[:_LINES_SEARCHED]]
     [closest] = get_close_matches(pattern, candidates, n=1, cutoff=0)
-    return f"{text}; the most similar line is {quoted(closest)}"
+    text += f"; the most similar line is {quoted(closest)}"
+    if pattern_name == "learned" and record.declared.has_load and record.requests:
+        value = record.requests[0].value
+        echoes = [shortened(line.text) for line in record.logs.lines if value in line.text]
+        if echoes and closest not in echoes:  # the program may have rejected the value
+            text += f", and the last one with the first submitted value is {quoted(echoes[-1])}"
+    return text
 
 
 def _likely_learners(record: ConsensusRecord) -> list[str]:

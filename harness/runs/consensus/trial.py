@@ -95,6 +95,9 @@ class _Trial:
             return calm
         if not calm.can_afford(settle_ns) or self._has_crashed(calm):
             return calm
+        requests = calm.record.requests
+        if len({request.error for request in requests}) == 1 and requests[0].error:  # waiting would not mend the hook
+            return calm
         slower = replace(plan, settle_ns=settle_ns, workload=replace(plan.workload, rate=plan.workload.rate / GROWTH))
         return self._measure(slower) or calm
 

@@ -3,6 +3,7 @@
 import pytest
 
 from harness import UserError
+from harness.runs.consensus.fault_model import planned_fault_model
 from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import SystemUsed, decode_plan, encode_plan, members
 
@@ -32,6 +33,9 @@ def plan_with(line, **options):
         ("restart = True", "did you mean restarts"),
         ("restarts = 'acceptor'", "('acceptor',)"),
         ("restarts = ('acceptors',)", "'acceptor'"),
+        ("roles = {}; nodes = 3; restarts = ('n1',)", "restarts = True"),
+        ("max_down = '1'", "a number of nodes"),
+        ("max_down = {'acceptors': 1}", "'acceptor'"),
         ("lossy_links = 'no'", "True or False"),
         ("waived = ('agreement',)", "catch-up, progress"),
         ("promised = '(?P<ballot>.)'", "needs the votes"),
@@ -50,6 +54,19 @@ def test_mistake_is_refused(line, advice):
 def test_stored_plan_names_its_nodes_by_role():
     plan = decode_plan(encode_plan(plan_with("", nodes=4)))
     assert [name for name, _ in members(plan.cluster)] == ["acceptor1", "acceptor2", "proposer1", "proposer2"]
+
+
+@pytest.mark.parametrize(
+    ("line", "limits"),
+    [
+        ("restarts = True", {}),
+        ("quorum_sizes = {'acceptor': 2}", {"acceptor": 1}),
+        ("quorum_sizes = {'acceptor': 2}; max_down = {'acceptor': 3}", {"acceptor": 3}),
+        ("max_down = 1", {"acceptor": 1, "proposer": 1}),
+    ],
+)
+def test_declared_quorum_limits_restarts_unless_max_down_is_set(line, limits):
+    assert planned_fault_model(plan_with(line)).max_down == limits
 
 
 def test_reliable_links_lose_and_repeat_nothing():
