@@ -137,19 +137,19 @@ def _undone_text(file: FileUndone) -> str:
         parts.append(f"undid the renaming of {file.new_path} to {file.path}")
     if file.undone:
         is_whole = all(offset >= file.new_size for offset, _ in file.undone)
-        writes = f"{count(len(file.undone), 'unsynced write')} to {file.path} ({_ranges(file.undone)})"
-        parts.append(f"undid {writes}" if is_whole else f"undid all or part of {writes}")
+        data = f"the unsynced data at {_ranges(file.undone)} of {file.path}"
+        parts.append(f"undid {data}" if is_whole else f"undid all or part of {data}")
         if file.kept:
-            parts.append(f"kept {count(len(file.kept), 'other write')} ({_ranges(file.kept)})")
+            parts.append(f"kept that at {_ranges(file.kept)}")
     if file.new_size != file.size:
         verb = "shortened" if file.new_size < file.size else "lengthened"
         parts.append(f"{verb} {'the file' if parts else file.path} from {file.size:,} to {file.new_size:,} bytes")
     return ", and ".join(parts)
 
 
-def _ranges(writes: Sequence[tuple[int, int]]) -> str:
-    """Adjacent writes make one range."""
-    ranges = merge([(offset, offset + length) for offset, length in writes])
+def _ranges(extents: Sequence[tuple[int, int]]) -> str:
+    """An extent may hold several writes, so their number is not known."""
+    ranges = merge([(offset, offset + length) for offset, length in extents])
     texts = [f"{start:,} to {end - 1:,}" for start, end in ranges[:MAX_RANGES]]
     if len(ranges) > MAX_RANGES:
         texts.append(count(len(ranges) - MAX_RANGES, "more range"))

@@ -83,7 +83,7 @@ def test_file_is_followed_through_a_rename_and_other_files_are_left_out():
     assert [text for _, text in shown(walk(scene, Clues([scene.clue(CERTAIN, read)])))] == [
         "appended 5 bytes to a at offset 10",
         "renamed a to b, with 5 bytes of it not synced",
-        "the power cut undid 1 unsynced write to b (offsets 10 to 14), and shortened the file from 15 to 10 bytes",
+        "the power cut undid the unsynced data at offsets 10 to 14 of b, and shortened the file from 15 to 10 bytes",
         "read 10 bytes of b at offset 0",
     ]
 
