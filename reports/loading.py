@@ -69,7 +69,7 @@ def load(directory: Path) -> RunModel:
     faults = last_tries(sorted(recorded_faults, key=lambda row: row.time_ns))
     events = [*_agent_events(directory, "decided", warnings), *_agent_events(directory, "trace", warnings)]
     if not history and not (results and results.has_no_requests):
-        warnings.append("the run recorded no operations, so latency and availability are unknown")
+        warnings.append("history/ has no operations, so latency and availability are unknown")
 
     started_ns = results.started_ns if results else _estimate_start_ns(history, faults, events)
     protocol = tuple(

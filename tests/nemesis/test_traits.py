@@ -27,6 +27,8 @@ CHOOSE_FAULTS = (
     "nemesis/fault_model.py",
     "nemesis/faults/",
     "nemesis/noise.py",
+    "nemesis/hand_overs.py",
+    "harness/runs/consensus/pace.py",
     "nemesis/step_words.py",
     "nemesis/steps.py",
     "nemesis/storm/",

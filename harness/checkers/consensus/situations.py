@@ -19,6 +19,7 @@ from nemesis.targets import majority_size
 
 IN_FLIGHT_NS = 50 * MILLISECOND
 """If a value's submission is unknown, a decision this soon after a node has left may still be that node's work."""
+_KEEP_AWAY = (Trait.FREEZES, Trait.ISOLATES, Trait.RESTARTS)
 
 
 def counts(case: Case) -> dict[str, dict[str, int]]:
@@ -104,11 +105,7 @@ def _has_new_ballot_after_restart(steps: list[Step], reading: Reading) -> bool:
 
 def absences(case: Case) -> list[InjectedFault]:
     """The faults that have kept some agents from taking part."""
-    return [
-        fault
-        for fault in Recording(case).faults
-        if fault.kind in ("pause", "partition") or has_trait(fault.kind, Trait.RESTARTS)
-    ]
+    return [fault for fault in Recording(case).faults if any(has_trait(fault.kind, trait) for trait in _KEEP_AWAY)]
 
 
 def _of_learners(record: ConsensusRecord, faults: list[InjectedFault]) -> dict[str, int]:
