@@ -27,7 +27,7 @@ A bug is *found* if a failed run has its symptom, and a retest of that run on th
 The time is the campaign's processor time at the end of that run.
 If two bugs break the same rule, other evidence in the run tells them apart, such as a member that is behind after
 an interrupted compaction.
-A bug may be found in any release before the fixed one, unless it was introduced later. It counts only once.
+A find counts in any release that has the bug, which is from its introduction until its fix. Each bug counts only once.
 To rank two searches, [compare them side by side](../internals/search.md#measuring-a-change).
 
 The retest is only two runs of a plan that is not shrunk, and the fixed release has many other fixes too.
