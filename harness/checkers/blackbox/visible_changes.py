@@ -1,4 +1,12 @@
-"""Counts the changes that a lagging read shows, by comparing it with the specification's result after each of them.
+"""Measures how far a specification's lagging reads are behind, and how fast they catch up.
+
+Suppose that clients have called ``add(a)``, ``add(b)`` and ``add(c)``, and ``items()`` returns ``[a]``:
+
+* A *change* is a call that is not a read. Here there are three.
+* A *query* is a read operation with its key and arguments, here ``items()``.
+* Its *stages* are the results that the specification gives as the changes are applied one by one: ``[]``, ``[a]``,
+  ``[a, b]`` and ``[a, b, c]``.
+* The system's answer equals the second stage. So it *shows* one change, and two are *missing*.
 
 The changes are replayed in the order of their calls, which the system need not have kept. So a count may be too low.
 """
@@ -24,22 +32,27 @@ from harness.workloads.specified.execution import plain_result
 from harness.workloads.specified.states import Copier
 
 MAX_WORK = 500_000
-"""In values compared. Beyond it, no pace is known."""
+"""The most values to compute for all stages together. If that is not enough, no pace is reported."""
 MIN_CHANGES = 3
-"""Fewer show no pace."""
+"""With fewer changes than this, their mean time is too uncertain to use."""
 Leaves = Counter[tuple[object, ...]]
-"""The scalars of a result, each after the keys that lead to it."""
+"""A flattened result: each scalar follows the dictionary keys that lead to it, and the order of lists is ignored.
+
+For example, ``{"jobs": [7, 8]}`` has the leaves ``("jobs", 7)`` and ``("jobs", 8)``.
+"""
 Query = tuple[str, str, str]
+"""The key, the operation's name, and the text of its arguments."""
 
 
 class Pace(NamedTuple):
-    """The changes that one operation reads."""
+    """The backlog that one read operation sees, and how fast changes have become visible to it."""
 
     missing: int
+    """The number of changes that its answers do not show yet."""
     mean_ns: float
-    """The time for each change that has appeared; infinite if that is unknown."""
+    """The time since the load began, divided by the number of changes shown; infinite if too few are shown."""
     calm_ns: float
-    """The same before the first fault."""
+    """Like ``mean_ns``, but only for the time before the first fault."""
 
 
 class VisibleChanges:
@@ -67,17 +80,20 @@ class VisibleChanges:
         return cls(case, model.description) if isinstance(model, SpecifiedModel) else None
 
     def checked_part(self, read: Call) -> Leaves:
-        """The answer without the values that ``ANY`` stands for."""
+        """The read's answer, without the values that the specification leaves open with ``ANY``."""
         expected = self._final_result(_query_of(read))
-        is_left_to_invariants = expected is ANY and bool(self._description.history_invariants)
-        return Counter(_leaves(read.result, None if is_left_to_invariants else expected))
+        if expected is ANY and self._description.history_invariants:  # these may check any part of the answer
+            return Counter(_leaves(read.result, expected=None))
+        return Counter(_leaves(read.result, expected))
 
     def paces(self, last_round: list[Call]) -> list[Pace]:
-        """One for each operation whose answers lack changes, because each may have its own workers."""
+        """Return a pace for each read operation with missing changes, because each may have its own workers.
+
+        ``last_round`` holds the latest final reads. If several nodes answer a query, the one furthest behind counts.
+        """
         case = self._case
-        calm_until_ns = min((row.time_ns for row in case.faults if row.edge == "begin"), default=0)
-        calm_calls = (call for call in case.calls if call.type == "ok" and (call.ret_ns or 0) < calm_until_ns)
-        calm_reads = {_query_of(call): call for call in calm_calls if case.is_read(call)}
+        first_fault_ns = min((row.time_ns for row in case.faults if row.edge == "begin"), default=0)
+        calm_reads = self._last_reads_before(first_fault_ns)
         by_query: dict[Query, list[Call]] = defaultdict(list)
         for read in last_round:
             by_query[_query_of(read)].append(read)
@@ -87,7 +103,7 @@ class VisibleChanges:
         for query, reads in by_query.items():
             _, name, _ = query
             stages = self._stages(query)
-            if not stages:
+            if stages is None:
                 return []
             count = min(_count_shown(self.checked_part(read), stages) for read in reads)
             shown[name] += count
@@ -95,15 +111,19 @@ class VisibleChanges:
             if query in calm_reads:
                 shown_when_calm[name] += _count_shown(self.checked_part(calm_reads[query]), stages)
         elapsed_ns = max((read.call_ns for read in last_round), default=0) - case.started_ns
-        calm_ns = calm_until_ns - case.started_ns
+        calm_ns = first_fault_ns - case.started_ns
         return [
-            Pace(count, _each_ns(elapsed_ns, shown[name]), _each_ns(calm_ns, shown_when_calm[name]))
+            Pace(count, _ns_per_change(elapsed_ns, shown[name]), _ns_per_change(calm_ns, shown_when_calm[name]))
             for name, count in missing.items()
             if count
         ]
 
+    def _last_reads_before(self, time_ns: int) -> dict[Query, Call]:
+        answered = (call for call in self._case.calls if call.type == "ok" and (call.ret_ns or 0) < time_ns)
+        return {_query_of(call): call for call in answered if self._case.is_read(call)}
+
     def _states(self, key: str) -> Iterator[Any]:
-        """One instance: before the key's changes, and after each."""
+        """Yield the specification before the key's changes, and after each. It is one object, changed in place."""
         instance = self._description.new_instance()
         yield instance
         for change in self._changes[key]:
@@ -122,8 +142,8 @@ class VisibleChanges:
             *_, self._final_states[key] = self._states(key)
         return self._result(self._final_states[key], query)
 
-    def _stages(self, query: Query) -> list[Leaves]:
-        """The successive results of a query. Empty if that is too much work."""
+    def _stages(self, query: Query) -> list[Leaves] | None:
+        """The successive different results of a query, or None if computing them exceeds ``MAX_WORK``."""
         key, _, _ = query
         stages: list[Leaves] = []
         for instance in self._states(key):
@@ -131,7 +151,7 @@ class VisibleChanges:
             leaves = Counter(_leaves(result, result))
             self._work += 1 + len(leaves)
             if self._work > MAX_WORK:
-                return []
+                return None
             if not stages or leaves != stages[-1]:
                 stages.append(leaves)
         return stages
@@ -141,12 +161,16 @@ def _query_of(read: Call) -> Query:
     return read.key or "", operation_name(read.f), repr(sorted(dict(read.value or {}).items()))
 
 
-def _each_ns(period_ns: int, changes: int) -> float:
+def _ns_per_change(period_ns: int, changes: int) -> float:
     return period_ns / changes if changes >= MIN_CHANGES else math.inf
 
 
 def _count_shown(answer: Leaves, stages: list[Leaves]) -> int:
-    """Unless the answer is one of the stages, this counts those of which it has all that they have added."""
+    """The number of changes that the answer shows.
+
+    If the system has applied them in another order, the answer equals no stage. A change then counts as shown if the
+    answer contains all the leaves that this change has added.
+    """
     if answer in stages:
         return stages.index(answer)
     additions = (later - earlier for earlier, later in pairwise(stages))
@@ -154,16 +178,21 @@ def _count_shown(answer: Leaves, stages: list[Leaves]) -> int:
 
 
 def _leaves(value: Any, expected: Any, path: tuple[object, ...] = ()) -> Iterator[tuple[object, ...]]:
-    """An item without a counterpart in ``expected`` is taken to have the shape of the first one."""
+    """Flatten ``value``, and leave out each part for which ``expected`` has ``ANY``. With None, nothing is left out.
+
+    If a list has another length than expected, each of its items is matched with the first expected item.
+    """
     if expected is ANY:
         yield path
     elif isinstance(value, dict):
         fields = expected if isinstance(expected, dict) else {}
-        for key, item in value.items():  # of an unexpected entry, only its presence counts
-            yield from _leaves(item, fields.get(key, ANY if fields else None), (*path, key))
+        unexpected = ANY if fields else None  # an unexpected key counts, but its value does not
+        for key, item in value.items():
+            yield from _leaves(item, fields.get(key, unexpected), (*path, key))
     elif isinstance(value, list | tuple):
         items = expected if isinstance(expected, list) and expected else [None]
         for position, item in enumerate(value):
-            yield from _leaves(item, items[position if len(items) == len(value) else 0], path)
+            counterpart = items[position] if len(items) == len(value) else items[0]
+            yield from _leaves(item, counterpart, path)
     else:
         yield (*path, value)

@@ -230,7 +230,7 @@ def _roots(scene: Scene, notes: list[str]) -> Clues:
         add_restarts(scene, roots)
     add_undone_change(scene, roots)
     is_lost = not roots.has_mechanism and follow_values(scene, roots)
-    roots.has_mechanism |= follow_blamed_calls(scene, roots)
+    follow_blamed_calls(scene, roots)
     if not is_lost and not roots.has_mechanism:  # otherwise it does not matter how the answer came about
         add_states(subject, roots)
         add_triggers(scene, roots)

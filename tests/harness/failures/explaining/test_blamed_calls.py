@@ -54,3 +54,13 @@ def test_retry_is_shown_on_the_wire(tmp_path):
     assert len(requests) == 2
     assert requests[0] == requests[1]
     assert "POST /concerts/" in requests[0]
+
+
+@pytest.mark.sampled
+def test_call_that_is_recovered_twice_is_followed_to_both_files(tmp_path):
+    kill = {"kind": "kill", "target": "agent:n1", "trigger": "agent n1 file:rename state.tmp", "duration": "10ms"}
+    plan = write_plan(tmp_path, kill, rate=40)
+    failed = record(f"{hotel.__file__} replay", tmp_path / "store", plan=plan, settings=["checkpoint_every=5"])
+    explanation = harness.explain(failed.directory)
+    assert "applied twice" in explanation.headline
+    assert "from both state and journal" in " ".join(explanation.summary)
