@@ -1,4 +1,8 @@
-"""Multicast and a shared localhost through the switch."""
+"""Multicast and a shared localhost through the switch.
+
+n1 and n2 run echo servers. The sockets must be used inside a box, so n3 runs the checks: a word such as ``n1_is_dead``
+names a function in ``neighbours.py`` or ``unix_neighbours.py``, and n3 prints "ok" if its assertions hold.
+"""
 
 import os
 import random
@@ -15,14 +19,20 @@ from harness.backends.probe.abilities import abilities
 from nemesis.port import LinkRule
 from tests.harness.backends import neighbours, unix_neighbours
 from tests.harness.backends.boxes.conftest import Echo, Running
+from tests.processes import wait_until
 
 
-def execute(run, number, *words, program=(neighbours.__file__,)):
-    node = run.world.cluster.nodes[number]
-    run.replace_program(node, sys.executable, "-S", *program, *words)
-    while run.world.last_lines(node.name) != ["ok"] and run.world.agents()[number].up:
+def output_of(run, name, *arguments, program=(neighbours.__file__,)):
+    """Run the program on a node until it prints "ok" or exits. Returns its output, which may be a traceback."""
+    node = next(node for node in run.world.cluster.nodes if node.name == name)
+    run.replace_program(node, sys.executable, "-S", *program, *arguments)
+
+    def has_finished():
         run.world.listen(0.02)
-    assert "\n".join(run.world.last_lines(node.name)) == "ok"
+        return run.world.last_lines(name) == ["ok"] or not run.world.agents()[node.number].up
+
+    wait_until(has_finished, f"{name} had finished {arguments}")
+    return "\n".join(run.world.last_lines(name))
 
 
 @pytest.fixture
@@ -32,34 +42,34 @@ def cluster(tmp_path, shared_localhost):
     run = Running(Echo(), 3, tmp_path, tmp_path / "data", shared_localhost)
     with closing(run.world):
         run.world.start()
-        execute(run, 0, "serve", "1")
-        execute(run, 1, "serve", "2")
+        assert output_of(run, "n1", "serve", "1") == "ok"
+        assert output_of(run, "n2", "serve", "2") == "ok"
         yield run
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("shared_localhost", [False])
 def test_multicast_between_separate_machines(cluster):
-    execute(cluster, 2, "groups", "separate_machines", "node_addresses")
+    assert output_of(cluster, "n3", "groups", "separate_machines", "node_addresses") == "ok"
     assert "refused_calls" not in cluster.world.network()
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("shared_localhost", [True])
 def test_shared_localhost_with_faults(cluster):
-    execute(cluster, 2, "one_machine", "groups_of_one_machine", "groups", "node_addresses")
+    assert output_of(cluster, "n3", "one_machine", "groups_of_one_machine", "groups", "node_addresses") == "ok"
     cluster.world.add_links([LinkRule(0, "partition", 2, 0, {})])
-    execute(cluster, 2, "n1_is_cut_off")
+    assert output_of(cluster, "n3", "n1_is_cut_off") == "ok"
     assert "contradicted" not in cluster.world.remove_links(0)
     cluster.world.kill([0])
-    execute(cluster, 2, "n1_is_dead")
+    assert output_of(cluster, "n3", "n1_is_dead") == "ok"
     cluster.world.power_cut([0], "lost", 1)
-    execute(cluster, 2, "n1_is_dead")
-    execute(cluster, 0, "serve", "1")
-    execute(cluster, 2, "n1_is_back")
+    assert output_of(cluster, "n3", "n1_is_dead") == "ok"
+    assert output_of(cluster, "n1", "serve", "1") == "ok"
+    assert output_of(cluster, "n3", "n1_is_back") == "ok"
     assert "refused_calls" not in cluster.world.network()
     if Path("/proc/net/snmp6").exists():
-        execute(cluster, 2, "sends_to_ipv6_loopback")
+        assert output_of(cluster, "n3", "sends_to_ipv6_loopback") == "ok"
         assert cluster.world.network()["refused_calls"] == ["shared ::1"]
 
 
@@ -67,20 +77,20 @@ def test_shared_localhost_with_faults(cluster):
 @pytest.mark.parametrize("shared_localhost", [True])
 def test_unix_sockets_with_faults(cluster):
     directory = f"/tmp/unix-neighbours-{os.getpid()}"
-    on_node = partial(execute, cluster, program=(unix_neighbours.__file__, directory))
-    on_node(0, "serve", "1")
-    on_node(1, "serve", "2")
-    on_node(2, "connections", "datagrams")
+    unix_output_of = partial(output_of, cluster, program=(unix_neighbours.__file__, directory))
+    assert unix_output_of("n1", "serve", "1") == "ok"
+    assert unix_output_of("n2", "serve", "2") == "ok"
+    assert unix_output_of("n3", "connections", "datagrams") == "ok"
     client = cluster.world.run_in_clients_box(unix_neighbours.ask_as_client, directory)
     assert client.queue.get(timeout=180) == b"2 1, 1 7"
     assert not Path(directory).exists()
     cluster.world.add_links([LinkRule(0, "partition", 2, 0, {})])
-    on_node(2, "n1_is_cut_off")
+    assert unix_output_of("n3", "n1_is_cut_off") == "ok"
     assert "contradicted" not in cluster.world.remove_links(0)
     cluster.world.power_cut([0], "lost", 1)
-    on_node(2, "n1_is_dead")
-    on_node(0, "serve", "1")
-    on_node(2, "connections")
+    assert unix_output_of("n3", "n1_is_dead") == "ok"
+    assert unix_output_of("n1", "serve", "1") == "ok"
+    assert unix_output_of("n3", "connections") == "ok"
 
 
 def test_replacing_an_address_keeps_the_checksums_right():
