@@ -314,13 +314,43 @@ def test_generic_code_does_not_import_the_code_of_consensus() -> None:
     assert found == [], "add a capability or an entry point to harness/plugins/contract.py"
 
 
+def special_cases_for_consensus(source: str) -> list[int]:
+    """The lines whose code names the class or its plug-in, or reads the plan's field ``system.plugin``."""
+    if "consensus" not in source.lower() and ".plugin" not in source.replace(".plugins", ""):
+        return []
+    lines = []
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.Attribute(attr="plugin"):
+                lines.append(node.lineno)
+            case ast.Name(id=name) | ast.Attribute(attr=name) | ast.alias(name=name) | ast.Constant(value=str(name)):
+                if name.isidentifier() and "consensus" in name.lower():
+                    lines.append(node.lineno)
+    return lines
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "isinstance(system, harness.Consensus)",
+        "from harness import Consensus as Base",
+        "type(system).__name__ == 'Consensus'",
+        "note(case, 'consensus')",
+        "plugin_for(plan) is CONSENSUS",
+        "digits = 6 if plan.system.plugin else 3",
+    ],
+)
+def test_special_case_for_consensus_is_found_in_code_but_not_in_comments(code: str) -> None:
+    assert special_cases_for_consensus(f"# {code}\n{code}") == [2]
+
+
+@pytest.mark.slow
 def test_generic_code_does_not_name_the_plugin_of_consensus() -> None:
-    question = re.compile(r"""["']consensus["']|\bCONSENSUS\b|(isinstance|issubclass)\(.*\bConsensus\b""")
     exempt = ("harness.plugins.registry", "nemesis.plan_data", "harness.documents", "harness._compat")
-    generic = {module: path for module, path in sources().items() if not module.startswith(exempt)}
-    texts = {module: text_of(path) for module, path in generic.items() if not is_consensus(module)}
-    mentioning = (module for module, text in texts.items() if "onsensus" in text or "ONSENSUS" in text)
-    assert [module for module in mentioning if question.search(texts[module])] == []
+    generic = [module for module in sources() if not module.startswith(exempt) and not is_consensus(module)]
+    generic.remove("harness")  # it exports the class
+    found = [(module, line) for module in generic for line in special_cases_for_consensus(text_of(sources()[module]))]
+    assert found == [], "add a capability or an entry point to harness/plugins/contract.py"
 
 
 @pytest.mark.slow
