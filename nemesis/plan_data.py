@@ -441,7 +441,7 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
 
 class Pace(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """What the trial has measured of a ``Consensus``. A search derives its plans from it. 0 means not measured."""
+    """The trial's measurements of a ``Consensus``. A search derives its plans from them. 0 means not measured."""
 
     start_ns: int = 0
     """When the first value was learned."""

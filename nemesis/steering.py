@@ -16,7 +16,7 @@ SHARPNESS = 2
 
 
 class Yield(msgspec.Struct):
-    """What the runs of one arm have cost and reached."""
+    """The cost of one arm's runs, and the situations that they have reached."""
 
     runs: int = 0
     calls: int = 0

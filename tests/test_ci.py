@@ -12,7 +12,7 @@ from harness.record.own_commit import PACKAGE_ROOT
 
 PROGRAMS = ("bin/make", ".venv/bin/torture", ".ci/install-programs", ".ci/find-replay-shrink", ".ci/test-on")
 SAMPLED = (" --ids=A01,B02", " JOURNEYS=slow and not nightly")
-"""What only the whole run passes to its commands."""
+"""The arguments that ``.ci/run`` passes to its commands only when it runs all parts."""
 RECORDER = """#!/bin/sh
 echo "${0##*/} $*" >>calls
 case "$*" in *"${FAILING:-nothing}"*) exit 4 ;; esac

@@ -35,7 +35,7 @@ def explain(target: PathLike, *, store: PathLike = "store", listener: Listener |
     file or a bundle.
 
     For a run that has been shrunk, the shrunk run is explained. A plan without a run is run first, and recorded in
-    ``store``. The result is also saved as explanation.json in the run's directory, and leads its report.
+    ``store``. The result is also saved as explanation.json in the run's directory, and shown at the top of its report.
     """
     return explain_target(target, Path(store), listener or Listener())[1]
 

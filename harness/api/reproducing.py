@@ -155,7 +155,7 @@ def shrink(
     The search ends after ``budget`` runs (default 400) or ``time_limit``. On the backend ``virtual`` the default is two
     minutes on all cores, and the result is then tried ``confirm`` times in real time (default 3). After an
     interrupt, the same call resumes from the best plan so far. With ``explain``, the result's run is explained. A
-    ``time_limit`` covers all of that: the call ends within 5 % of it, or within 15 s if that is more.
+    ``time_limit`` covers all of that: the call may overrun it by 5 %, or by 15 s if that is more.
     """
     clock = CampaignClock(None if time_limit is None else nanoseconds("time_limit", time_limit) / 1e9)
     listener = guarded(listener)

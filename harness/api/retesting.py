@@ -59,11 +59,12 @@ def retest(
     """Run variations of shrunk plans against today's build, to see whether their bugs are fixed. A target is a plan
     file, a bundle, a run, or a directory of these.
 
-    ``system``, ``settings`` and ``mutant`` replace the recorded ones; the mutant "none" is the correct Paxos. The
-    recorded arguments stay, unless ``system`` has others or is "FILE --". Each plan gets at most ``runs`` variations
+    ``system``, ``settings`` and ``mutant`` replace the recorded ones; the mutant "none" is the correct Paxos. The nodes
+    keep their recorded arguments, unless ``system`` gives others, as in "my_store.py --sync". "my_store.py --" removes
+    them. Each plan gets at most ``runs`` variations
     (default 100; built-in Paxos: 2000). Failures of another bug that is listed in the file ``known`` are skipped. A
     failed variation is kept below ``store``. If nothing has changed since the failure, the verdict is never PASS;
-    ``changed`` describes a change that the retest cannot see.
+    if your fix is in no file, argument or variable that the retest compares, describe it in ``changed``.
     """
     listener = guarded(listener or _PrintingSteps())
     check_positive(runs=runs, jobs=jobs)
@@ -112,8 +113,8 @@ def add_known(
     file: PathLike, target: PathLike, *, name: str | None = None, note: str = "", listener: Listener | None = None
 ) -> str:
     """Add a finding to a file of known findings, and return its name. ``target`` is the finding's run or its shrunk
-    plan; a run is shrunk first if necessary, and brings its finding's other plans along. Entries with the same
-    ``name`` count as one finding."""
+    plan; a run is shrunk first if necessary. For a run, the other plans of its finding are added too. Entries with
+    the same ``name`` count as one finding."""
     listener = listener or Listener()
     path = Path(target)
     shrunk = path / SHRUNK_PLAN if path.is_dir() else plan_path(path)

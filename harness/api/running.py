@@ -105,9 +105,9 @@ def run(
 
     With ``runs`` or ``time_limit`` it runs a campaign over consecutive seeds and returns a ``CampaignResult``: ``jobs``
     runs at a time (default 1), or on the Dask scheduler at the address ``cluster``. ``resume`` is the directory of an
-    earlier campaign: this one inherits its findings, its memory and its next seed. With ``inherit_options`` it also takes
-    over the system and the options that you do not give. The findings that the file ``known`` lists are counted, but
-    do not fail the campaign.
+    earlier campaign: this one inherits its findings and what its search has learned, and goes on with the next seed.
+    With ``inherit_options`` it also takes over the system and the options that you do not give.
+    The findings that the file ``known`` lists are counted, but do not fail the campaign.
     """
     clock = _clock(time_limit)
     listener = guarded(listener)
@@ -170,7 +170,7 @@ def simulate(
     1000). ``fail_fast`` ends it at the first new finding. Otherwise each finding is shrunk on one core, for up to
     ``shrink_for`` (default four minutes; 0: not at all). Seeds start at 0. ``hang`` is the running time after which a run
     of the built-in Paxos counts as hung. ``repeat_all`` runs every plan twice, to check that the system is
-    deterministic. ``corpus`` is accepted, and has no effect. Without ``explain``, new findings
+    deterministic. ``corpus`` is accepted, and has no effect. With ``explain=False``, new findings
     get no ``explanation``. The other arguments are those of ``run``.
     """
     clock = _clock(time_limit)

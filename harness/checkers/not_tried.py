@@ -40,7 +40,7 @@ def not_tried(plan: Plan, effective: Iterable[Fault], unavailable: Collection[st
 
 
 class Untried(NamedTuple):
-    """What one or more runs have not tried."""
+    """The faults and checks that one or more runs have not tried."""
 
     names: tuple[str, ...] | None
     """None if that is unknown."""

@@ -43,8 +43,8 @@ EXAMPLES = {
 def command(names: tuple[str, ...], as_json: bool) -> int:
     """Check this machine, try a short run on each backend, and show how to fix what is missing.
 
-    The exit code is 1 if no real process can be tested, and 3 if a backend cannot run. Virtual time on a processor or
-    kernel that cannot have it counts only if you name it with --backend.
+    The exit code is 1 if no real process can be tested, and 3 if a backend cannot run. If your processor or kernel does
+    not support virtual time, that changes the exit code only with `--backend virtual`.
     """
     entries = [BACKENDS[name] for name in dict.fromkeys(names or BACKENDS)]
     findings = []

@@ -51,7 +51,9 @@ EXAMPLES = {
 @click.option("--cluster", metavar="ADDRESS", help="Run the variations on this Dask scheduler's workers.")
 @click.option("--known", type=PATH, metavar="FILE", help="Skip the failures of other bugs that this file lists.")
 @click.option(
-    "--changed", metavar="TEXT", help="Describe a fix that is in no file, argument or variable that it compares."
+    "--changed",
+    metavar="TEXT",
+    help="Say what you have fixed, if the retest sees no change in the files, arguments or variables.",
 )
 @click.option("--bisect", is_flag=True, help="For `git bisect run`: exit with 125 unless the verdict is PASS or FAIL.")
 @store_option
@@ -59,8 +61,9 @@ EXAMPLES = {
 def command(paths: tuple[Path, ...], bisect: bool, as_json: bool, **options: Any) -> int:
     """Run variations of shrunk plans against today's build, to see whether their bugs are fixed.
 
-    Exit code 1: a variation failed in the same way. 0: enough of them reached the plan's sites, and none failed. 3: the
-    sites were not reached, a variation failed in another way, or nothing has changed since the failure.
+    Exit code 1: a variation failed in the same way. 0: enough of them reached the steps at which the plan aims its
+    faults, and none failed. 3: those steps were not reached, a variation failed in another way, or nothing has changed
+    since the failure.
     """
     from harness.api.retesting import retest
 

@@ -100,7 +100,7 @@ campaign_options = option_group(
         "--continue",
         "resume",
         type=click.Path(exists=True, file_okay=False, path_type=Path),
-        help="Continue this campaign, with its findings, its memory, its options and its next seed.",
+        help="Continue this campaign, with its findings, its options and what its search has learned, at the next seed.",
     ),
     click.option(
         "--inherit-options/--no-inherit-options",

@@ -37,9 +37,9 @@ CLASSES = {
     "Specification": "What one correct copy of your service does. See [specifications](specifications.md).",
     "operation": "Marks a method of a specification that clients call.",
     "invariant": "Marks a method of a specification that checks its state, or the history of a key.",
-    "key": "The source of an argument that names an independent object.",
-    "unique": "The source of an argument that no other call uses.",
-    "earlier": "The source of an argument that comes from an earlier call.",
+    "key": "In a specification: generates an argument that names an independent object, such as an account.",
+    "unique": "In a specification: generates an argument that no other call uses.",
+    "earlier": "In a specification: takes an argument from an earlier call, such as a ticket that it returned.",
     "ANY": "Matches every value in a result.",
     "Workload": "What clients do, and the model that checks it. See [workloads](workloads.md).",
     "Checker": "Your own check of a run. Its method `check(run)` gets a `Recording`, described below.",
@@ -49,7 +49,7 @@ CLASSES = {
     "UserError": "Raised for a wrong argument, a bad file or a system that does not start. "
     "A bad plan raises `ValueError`.",
     "HarnessFault": "Raised if the harness itself fails before there is a verdict.",
-    "Interrupted": "A `KeyboardInterrupt`, raised after Ctrl-C, SIGTERM or a hangup, or when the listener cannot write. "
+    "Interrupted": "A `KeyboardInterrupt`, raised after Ctrl-C, SIGTERM or a hangup, or when the output is closed. "
     " Its `result` is what was done and saved by then.",
 }
 FUNCTIONS = ("run", "simulate", "replay", "explain", "shrink", "retest", "add_known", "check", "bundle")

@@ -43,7 +43,7 @@ class PluginBackend(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Trial(msgspec.Struct, frozen=True):
-    """What a plug-in has learned about a system before its first run."""
+    """The measurements that a plug-in takes of a system before its first run."""
 
     lifetime_ns: int | None = None
     """In real time: when its program has ended by itself."""
@@ -181,5 +181,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     @property
     def client_code(self) -> list[EntryPoint]:
-        """What a client process may call. Virtual time imports it in advance, since an import would change the run."""
+        """The entry points that a client process may call.
+
+        Virtual time imports them in advance, because an import would change the run.
+        """
         return [entry for entry in (self.base_class, self.mistakes, self.load) if entry]

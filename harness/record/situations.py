@@ -35,7 +35,7 @@ def paxos_situations(reached: Counts) -> dict[str, int]:
 
 
 def steering_situations(counts: Counts) -> dict[str, int]:
-    """Those that the search aims at: the ones about votes, if the program prints them."""
+    """The counts that steer the search. If the program prints its votes, only situations about votes are used."""
     names = _OF_VOTES if SECOND_BALLOT in counts else _NAMES
     return {name: count for name, count in counts.items() if name in names}
 

@@ -62,7 +62,7 @@ class Lifecycle:
         run.on_fault_begin = self._watch_other_files
 
     def _watch_other_files(self, kind: str, targets: tuple[str, ...]) -> None:
-        """What a node reads after this fault, and has not stored on its disk, is out of the fault's reach."""
+        """Watch for files that a node reads from outside its disk after a disk fault, which cannot reach them."""
         if kind in DISK_FAULTS:
             self.set_up.before_restart(name for name in targets if name in self._run.names)
 

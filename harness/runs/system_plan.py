@@ -88,9 +88,9 @@ class PlanOptions(msgspec.Struct, frozen=True):
     virtual: bool = False
     settle_ns: int | None = None
     pace: Pace | None = None
-    """What the plug-in's trial has measured."""
+    """The program's latency and timeouts, as measured by the plug-in's trial."""
     yields: dict[str, Yield] = {}
-    """What the campaign's runs have reached so far. The campaign keeps it up to date."""
+    """The costs of the runs so far and the situations that they reached, for each arm. The campaign updates them."""
 
 
 def system_used(asked: PlanOptions) -> SystemUsed:

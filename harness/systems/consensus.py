@@ -43,8 +43,8 @@ class Consensus(System):
     """If the program makes its own values: regular expression for the line that it prints before it submits one, with
     the group ``value``."""
     received: ClassVar[str] = ""
-    """Regular expression for the line with which an agent takes on a ``value``. That value must then be learned,
-    unless the agent dies."""
+    """Regular expression for the line that an agent prints when it has received a ``value``. That value must then be
+    learned, unless the agent dies."""
     promised: ClassVar[str] = ""
     """Regular expression for an acceptor's promise, with the groups ``ballot`` and ``instance``. Without ``instance``,
     it holds for all instances."""

@@ -14,7 +14,7 @@ LONGEST_RESEND_NS = 1_000_000_000
 FULL_RECEIVER_NS = 10_000_000
 MAX_BYTES = 256 << 10
 OVERHEAD_BYTES = 768
-"""What each message counts beyond its size, as in the kernel."""
+"""The buffer space that each message takes in addition to its size, as in the kernel."""
 Action = Callable[[], None]
 
 

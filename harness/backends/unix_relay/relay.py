@@ -56,7 +56,7 @@ class UnixRelay:
         self._add_missing_stand_ins(machine)
 
     def leave(self, machine: int) -> None:
-        """What the machine has already sent is still delivered."""
+        """Remove a machine. The messages that it has already sent are still delivered."""
         self._places.pop(machine, None)
         for binding in list(self._bindings.values()):
             if binding.owner == machine:

@@ -100,7 +100,7 @@ class _Check:
         self._gaps: list[str] = []
         """The reasons why the check cannot pass."""
         self._steps: dict[str, list[Printed]] = {}
-        """By pattern."""
+        """The matches of each pattern."""
 
     def result(self) -> CheckResult | None:
         settings = self._settings

@@ -29,7 +29,7 @@ class HiddenSteps:
         self._promised = self._first_times(promises)
         self._voted = self._first_times(votes)
         self._last_new_step_ns: dict[tuple[str, str], dict[Ballot, int]] = defaultdict(dict)
-        """By acceptor and scope."""
+        """For each acceptor, scope and ballot: when the acceptor last printed a promise or vote that was no repeat."""
         for instance, ballots in (*self._promised.items(), *self._voted.items()):
             for ballot, times_ns in ballots.items():
                 for acceptor, time_ns in times_ns.items():
@@ -43,7 +43,7 @@ class HiddenSteps:
         return times
 
     def _scope(self, instance: str) -> str:
-        """What a promise in this instance holds for."""
+        """The instances that a promise covers: only this one, or all of them."""
         return ALL_INSTANCES if self._is_promise_for_all else instance
 
     def may_have_promised(self, acceptor: str, vote: Step) -> bool:

@@ -24,7 +24,8 @@ INTRODUCTION = """\
 ## Failures of installed systems
 
 `harness/devtools/known_bugs/rows.toml` lists bugs and documented limitations of the bundled systems, with their settings,
-causes and sources. Its rows were written with the failure in view, and the present search may miss it.
+causes and sources. Each row was set up for a failure that was already known, so these results are not blind.
+Today's search may miss some.
 A row appears on this page once you have measured it:
 
 ```sh

@@ -5,7 +5,7 @@ checked exactly: it is the value that the agreed log gives after that slot, and 
 decrease. The age of an answer is not checked, since the system promises nothing about it.
 
 Rules
-* local-reads/value-differs: the value is the one that the log gives at the slot number in the reply.
+* local-reads/value-differs: a local read returns the value that the log gives at the slot number in the reply.
 * local-reads/version-sank: no client reads an older state than it has seen before.
 
 Source: The Part-Time Parliament, section 3.3.4 (learning the law).

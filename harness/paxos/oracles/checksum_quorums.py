@@ -3,7 +3,8 @@
 Rules (Paxos Made Live 6.2)
 * checksum/unconfirmed: if checksums are enabled, a learner uses a snapshot only when a majority has computed the same
   checksum after its slot. So damaged memory reaches neither a disk nor a peer.
-* checksum/not-heard: the snapshot's learner must also have received that checksum from a majority of the members.
+* checksum/not-heard: a learner uses a snapshot only after it has received the snapshot's checksum from a majority of
+  the members.
 * checksum/still-doubts: a learner that suspects its state is damaged trusts it again once a majority of the members has
   confirmed its latest checksum.
 

@@ -7,7 +7,7 @@ Rules (Paxos Made Live 6.2)
 * checksum/false-alarm: no learner reports a damaged state unless a fault damaged it,
   and none reports differing states if no fault damaged any.
 * checksum/serves: a learner that knows or suspects that its state is damaged answers no client.
-* checksum/leads: such a learner neither leads nor tries to.
+* checksum/leads: a learner that knows or suspects that its state is damaged neither leads nor tries to.
 
 Assumptions about the events
 * ``state_rotted`` means that a fault corrupted an entry of the state. ``state_rotten`` means that the entry is still

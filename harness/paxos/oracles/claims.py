@@ -1,8 +1,8 @@
 """Claims: what a message states is true when it is sent, even if no receiver ever acts on it.
 
 Rules
-* claim/not-chosen: every slot is chosen that a message calls so: by the commit index of an Accept, Pace or Learn, by the
-  floor of a Truncated, or by the slot of a snapshot.
+* claim/not-chosen: if a message says that a slot is chosen, it is. That covers the commit index of an Accept, Pace or
+  Learn, the floor of a Truncated, and the slot of a snapshot.
 * claim/other-value-chosen: up to the commit index that a replica sends, each proposal of its ballot is the chosen value.
   Followers take their votes of that ballot as chosen (Paxos Made Simple 3).
 * claim/wrong-value: a value in an Accept, Vote or Promise is the one proposed in its ballot and slot, and one that a

@@ -7,7 +7,8 @@ Rules
   majority of the learners, or of those learners that it has heard from recently (Paxos Made Live 5.5: a log is
   compacted only after a snapshot). Checked where the roles are separate processes, since acceptors then compact their
   logs on that announcement.
-* cut/not-stable: acceptors that run as separate processes compact only slots that are stable.
+* cut/not-stable: acceptors that run as separate processes compact only slots that are stable, which means covered by
+  the learners' durable snapshots.
 * leader/overtaken: a leader that hears that an acceptor has compacted slots above its commit index stops proposing
   there or steps down, since these slots are chosen (Paxos Made Live 5.5). Only a new phase 1 above them is safe.
 * leader/deaf: a leader steps down after two election timeouts without contact with a quorum (check-quorum;

@@ -3,8 +3,8 @@
 Rules
 * members/wrong-answer: an operator gets ``ok`` only if the requested members were in force at some time since it first
   asked (Ongaro's thesis 4.1).
-* members/answered-early: ``ok`` also needs a quorum of the new members to have applied all slots before the change took
-  effect. Otherwise they still depend on the old members.
+* members/answered-early: an operator gets ``ok`` for a membership change only when a quorum of the new members has
+  applied all slots that precede the change. Otherwise they still depend on the old members.
 
 Assumptions about the events
 * Nothing is checked unless the operator's requests (``heard_change``) and the replies (``told_change``) are reported.

@@ -1,9 +1,10 @@
 """Reads that bypass the log: the leader answers them from a sufficiently recent state.
 
 Rules
-* read/old: the state contains every slot that anybody had applied when the read reached the leader (Ongaro's thesis
-  6.4). A node that had applied such a slot may have answered its client before the read began.
-* read/inherited: the state contains every slot that phase 1 found open. An earlier leader may have acknowledged them.
+* read/old: a read is answered from a state with every slot that any node had applied when the read reached the leader
+  (Ongaro's thesis 6.4). A node that had applied such a slot may have answered its client before the read began.
+* read/inherited: a new leader answers a read only after it has applied every slot that its phase 1 found open. An
+  earlier leader may have acknowledged them.
 * read/not-confirmed: without a lease, a quorum has answered a heartbeat or voted at the leader's ballot after the read
   arrived. A node that lost its disk does not count, except for slots from its readmission on.
 

@@ -5,8 +5,8 @@ A watcher returns the list of values, or of ``[revision value]``, that it saw. T
 Rules
 * linearizability/phantom: a watcher sees only values that were written, and not refused.
 * linearizability/seen-twice: a watcher sees each write at most once.
-* linearizability/missed: a watcher skips no write between two that it saw. Nor does it miss one that began after it
-  did, unless it stopped while the key was still being written.
+* linearizability/missed: a watcher skips no write between two that it saw. It also sees each write that began after
+  the watch did, unless the watch ended while the key was still being written.
 * linearizability/revisions: the revisions that a watcher sees increase.
 * linearizability/order: a watcher sees a write after those that ended before it began.
 * linearizability/two-orders: all watchers see the writes in one order.

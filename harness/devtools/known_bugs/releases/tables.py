@@ -24,15 +24,15 @@ The command unpacks the releases into `build/releases/`, for which it needs pip,
 It keeps the campaigns in `store/releases/`, and continues them after an interrupt or with a larger `--budget`.
 
 A bug is *found* if a failed run has its symptom, and a retest of that run on the fixed release does not.
-The time is the campaign's processor time at the end of that run.
+The last column shows how much processor time the campaign had used when that run ended.
 If two bugs break the same rule, other evidence in the run tells them apart, such as a member that is behind after
 an interrupted compaction.
-A find counts in any release that has the bug, which is from its introduction until its fix. Each bug counts only once.
+A bug may also be found in another release than the listed one, if that release has it too. Each bug counts only once.
 To rank two searches, [compare them side by side](../internals/search.md#measuring-a-change).
 
-The retest is only two runs of a plan that is not shrunk, and the fixed release has many other fixes too.
-So a find is *unconfirmed* if another bug could have the same symptom and no such evidence tells them apart, or
-if the fixed release failed in a retest. It does not count as found.
+That retest is weak evidence: it has only two runs of a plan that is not shrunk, and the fixed release has many other fixes too.
+So a find is *unconfirmed*, and does not count, in two cases: the run could also show another bug with the same symptom, or
+the fixed release failed in a retest.
 
 The column *written plan* says whether a plan that was written for the bug triggers it. If so, the harness has the
 necessary faults, and a miss is due to its search or its checks.
@@ -54,8 +54,8 @@ def sections(scores: Sequence[Score]) -> list[str]:
     set_aside = bugs_set_aside()
     blocks = [INTRODUCTION, *_bug_blocks(bugs_in_view(), sides), "### Bugs set aside"]
     blocks.append(
-        f"These {len(set_aside)} bugs were chosen at random, and are scored separately. This score is not blind either. "
-        "Add `--set-aside` to compute it from the same campaigns."
+        f"These {len(set_aside)} bugs are a random part of the same collection, with a score of their own. "
+        "It is not blind either. Add `--set-aside` to the command above to compute it from the same campaigns."
     )
     if revealed := [bug for bug in set_aside if bug.id in scored]:
         blocks += _bug_blocks(revealed, sides)
@@ -90,7 +90,8 @@ def totals(bugs: Sequence[Bug], scores: Collection[Score]) -> str:
     times_s = [result.found_s for result in certain if result.found_s is not None]
     unconfirmed = len(measured) - len(certain)
     soon = sum(time_s <= SOON_S for time_s in times_s)
-    return f"found {len(times_s)} of {len(measured)} measured, {soon} within {SOON_S} s; {unconfirmed} more unconfirmed"
+    early = f", {soon} within {SOON_S} s" if soon < len(times_s) else ""
+    return f"found {len(times_s)} of {len(measured)} bugs{early}; {unconfirmed} more unconfirmed"
 
 
 def is_found(bug: Bug, score: Score) -> bool:
@@ -130,7 +131,7 @@ def _bug_blocks(bugs: Sequence[Bug], all_sides: ScoresBySide) -> list[str]:
         versions = f"{releases[bug.buggy].version}, {releases[bug.fixed].version}"
         results = (_result(bug, _best_score(bug, side.values())) for side in sides.values())
         rows.append((f"[{bug.id}]({bug.link})", versions, bug.defect, bug.triggered, *results))
-    lines = [f"* {name}: {totals(bugs, side.values())}." for name, side in sides.items()]
+    lines = [f"* The harness at {name} {totals(bugs, side.values())}." for name, side in sides.items()]
     table = markdown_table(("bug", "buggy, fixed", "defect", "written plan", *sides), rows)
     return ["\n".join(lines) or "No score is recorded.", table]
 

@@ -47,7 +47,7 @@ def test_votes_of_one_instance(record, votes, expected):
     assert [reached(record)[name] for name in OF_VOTES] == expected
 
 
-def test_what_the_lines_cannot_show_has_no_count(record):
+def test_situations_that_the_lines_cannot_show_have_no_count(record):
     record.decide(1, 0, "x")
     assert reached(record).keys().isdisjoint(OF_VOTES)
     record.declared |= VOTES

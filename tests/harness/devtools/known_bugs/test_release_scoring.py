@@ -78,7 +78,7 @@ def test_symptom_that_the_fixed_release_shares_is_no_find(failed):
 
 def test_find_is_unconfirmed_if_the_fixed_release_fails_in_another_way(failed):
     by_bug, _ = scoring.score([BUG], [failed(LOST)], failing_as(failed(OUTAGE)))
-    assert "found 0 of 1 measured, 0 within 120 s; 1 more unconfirmed" in totals([BUG], [score_of(BUG, by_bug["bug"])])
+    assert "found 0 of 1 bugs; 1 more unconfirmed" in totals([BUG], [score_of(BUG, by_bug["bug"])])
 
 
 def test_later_run_confirms_a_find_whose_retest_failed_in_another_way(failed):

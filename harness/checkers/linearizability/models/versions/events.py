@@ -4,8 +4,8 @@ Rules
 -----
 * linearizability/event-repeated, linearizability/event-order: each event has a higher version than the one before it,
   and than the version after which the watch began.
-* linearizability/event-missed: a watch skips no change, unless the store coalesces events. Nor does a store
-  report a change as compacted before it is requested.
+* linearizability/event-missed: a watch skips no change, unless the store coalesces events. A store also must not
+  report a change as compacted before any client has requested that change.
 * linearizability/watcher-behind: in the end, every watcher reaches the last change.
 """
 
