@@ -1,6 +1,7 @@
 """The checks of agreement, on generated logs: they fail exactly if two lines contradict each other."""
 
 import shutil
+from collections import defaultdict
 from itertools import combinations, product
 
 import pytest
@@ -23,6 +24,19 @@ PATTERNS = r"""
     agreement = {'entry': r'applied (?P<key>\d+): (?P<value>.*)', 'leader': r'leads term (?P<key>\d+)'}
     never_decreases = {'term': r'is in term (?P<value>\d+)'}
 """
+COUNTER_PATTERNS = r"""
+    never_decreases = {'durable': r'counter (?P<key>\w) is (?P<value>.*)'}
+    never_decreases_until_restart = {'volatile': r'counter (?P<key>\w) is (?P<value>.*)'}
+"""
+RISING_NUMBERS = (
+    ("9", "10", "11"),
+    ("-2", "-1", "0"),
+    ("1.25", "1.5", "2"),
+    ("0x9", "0xA", "0x10"),
+    ("1 9", "1 10", "2 1"),
+    tuple(str(2**63 + offset) for offset in range(3)),
+)
+"""Three close numbers in each form that a program may print."""
 
 
 @st.composite
@@ -97,6 +111,25 @@ def test_log_patterns_fail_exactly_for_contradicting_lines(directory, lines):
     assert found == expected
     assert (result.verdict is Verdict.FAIL) == bool(expected)
     assert result.verdict is not Verdict.PASS or disputed(nodes_of(lines))
+
+
+counter_line = st.sampled_from(list(product(NODES[:2], (False, False, True), "aab", range(3))))
+
+
+@examples(40)
+@given(numbers=st.sampled_from(RISING_NUMBERS), lines=st.lists(counter_line, min_size=4, max_size=6))
+def test_counter_fails_exactly_if_it_decreases_for_one_node_and_key(directory, numbers, lines):
+    run = Run(emptied(directory), COUNTER_PATTERNS.strip())
+    incarnations = dict.fromkeys(NODES, 1)
+    ranks = defaultdict(list)
+    for time_s, (node, has_restarted, key, rank) in enumerate(lines, 1):
+        incarnations[node] += has_restarted
+        run.log(time_s, node, f"counter {key} is {numbers[rank]}", incarnations[node])
+        ranks["durable", key, node].append(rank)
+        ranks["volatile", key, (node, incarnations[node])].append(rank)
+    violations = log_agreement.check(run.case()).violations
+    found = {(violation.details["pattern"], violation.details["key"]) for violation in violations}
+    assert found == {(pattern, key) for (pattern, key, _), printed in ranks.items() if printed != sorted(printed)}
 
 
 @examples(40)

@@ -1,6 +1,7 @@
 """Sessions and epochs: each command runs once, and a retry gets its first result, also after a snapshot."""
 
 from hypothesis import given
+from msgspec.structs import replace
 
 from paxos_impl.kv import KeyValueStore
 from paxos_impl.messages import Command
@@ -43,6 +44,14 @@ class Sessions:
     def retry(self, client, age):
         if age <= len(self.sent[client]):
             self.execute(self.sent[client][-age])
+
+    @step(client=CLIENTS)
+    def reopen_and_repeat(self, client):
+        """A sequence number identifies a command only within its session."""
+        self.open(client)
+        if sent := self.sent[client]:
+            sent.append(replace(sent[-1], session=self.session_of[client]))
+            self.execute(sent[-1])
 
     @step(client=CLIENTS)
     def delay_a_call(self, client):

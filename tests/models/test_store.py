@@ -8,6 +8,7 @@ from hypothesis import given
 
 from paxos_impl.kv import KeyValueStore
 from paxos_impl.learning.scans import Scans
+from paxos_impl.members import Members
 from paxos_impl.messages import Command
 from paxos_impl.sessions import StateMachine
 from paxos_impl.state_sum import StateSum
@@ -45,9 +46,15 @@ def restored(snapshot):
     return machine
 
 
+def rest_of_state(machine):
+    """All that a snapshot holds besides the store."""
+    return deepcopy((list(machine.sessions.items()), machine.members.terms))
+
+
 class Store:
     def __init__(self, context):
         self.real = StateMachine(KeyValueStore(), 10)
+        self.real.members = Members(founders=(0, 1), window=2)
         self.plain = PlainMachine().store
         self.plain.max_list = MAX_LIST
         self.applier = SimpleNamespace(machine=self.real, applied=0, outcomes=0)
@@ -73,19 +80,26 @@ class Store:
     def multi(self, guard, first, second):
         self.execute("multi", "", [[first, second], [second]], guard)
 
-    @step()
-    def open_session(self):
-        self.real.execute(self.applier.applied, 0, Command(self.applier.applied, 0, 0, "open", ""))
+    @step(weight=2, client=(1, 2, 3))
+    def use_session(self, client):
         self.applier.applied += 1
+        slot = self.applier.applied
+        session = self.real.execute(slot, 0, Command(client, 0, 0, "open", "")).result
+        self.real.execute(slot, 1, Command(client, slot, session, "read", "x"))
+
+    @step()
+    def change_members(self):
+        self.applier.applied += 1
+        assert self.real.members.admit(self.applier.applied, node=0, since=self.applier.applied)
 
     @step(weight=4)
     def continue_snapshot(self):
         if self.scans.image is None:
-            self.when_image_began = (deepcopy(self.plain.data), list(self.real.sessions))
+            self.when_image_began = (deepcopy(self.plain.data), rest_of_state(self.real))
             self.scans.begin_image(max_bytes=32)
         elif self.scans.image.step():
             machine = restored(self.scans.image.content)
-            assert (machine.store.data, list(machine.sessions)) == self.when_image_began
+            assert (machine.store.data, rest_of_state(machine)) == self.when_image_began
             self.scans.image = None
             self.scans.thaw_if_done()
 
