@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from harness.paxos.gate.functions import changed_functions
+from harness.paxos.gate.moves import with_moves_applied
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.change import Change
 from harness.regression.changed_lines import Line, affected_lines, is_confined_to_functions, same_code
@@ -104,11 +105,14 @@ def scope_of(old: dict[str, str], tree: Path) -> Scope:
     """``old`` is the result of ``changed_code``, and ``tree`` holds the newer code."""
     paths = [str(file.relative_to(tree)) for file in (tree / SYSTEM).rglob("*.py")]
     new = {path: (tree / path).read_text(encoding="utf-8", errors="replace") for path in paths if matters(path)}
-    lines = affected_lines({path: text for path, text in old.items() if path in new}, new)
+    modules = {path: text for path, text in old.items() if path.startswith(SYSTEM) and path.endswith(".py")}
+    earlier = with_moves_applied(modules, new)
+    lines = affected_lines(earlier, new)
     files = [path for path in old if not path.startswith(ABOVE_RUNS)]
     harness = [path for path in old if not path.startswith((SYSTEM, PINNED_VERSIONS))]
+    # A move is never confined, because the same code may find other globals in its new module.
     is_confined = bool(old) and all(path in new and is_confined_to_functions(old[path], new[path]) for path in files)
-    entries = [line for path in old if path in new for line in changed_functions(path, old[path], new[path])]
+    entries = [line for path, text in earlier.items() for line in changed_functions(path, text, new[path])]
     by_place = {(line.path, line.number): line for line in (*entries, *lines)}
     lines = sorted(by_place.values())
     indexes = [lines.index(by_place[line.path, line.number]) for line in entries]
