@@ -14,7 +14,7 @@ from harness.regression.decision import compare_virtual
 from harness.regression.driver import confirm_costs, cost_comparisons
 from harness.regression.result import Comparison, GateResult
 from harness.regression.samples import FIRST_SEED, Sample, Scenario
-from reports.wording import count
+from reports.wording import count, joined
 
 # When each part must end, as a share of the time.
 SAMPLES_UNTIL = 0.5
@@ -59,6 +59,18 @@ class Drift:
         self._seed = result.seed or 0
         self._meters = meters
         self._confirming_pairs = 0
+        self._left_out: list[str] = []
+
+    @property
+    def skipped(self) -> list[str]:
+        """What ``compare`` has left out, for ``GateResult.skipped``."""
+        if not self._left_out:
+            return []
+        return [f"part of the comparison with {self._reference.commit.short} ({joined(self._left_out)})"]
+
+    def _note_left_out(self, compared: int, total: int, noun: str) -> None:
+        if compared < total:
+            self._left_out.append(f"{total - compared} of {count(total, noun)}")
 
     def compare(
         self, scenarios: Sequence[Scenario], plans: Mapping[int, tuple[Figures, Figures]]
@@ -81,6 +93,7 @@ class Drift:
             for one, sample in zip(batch, samples, strict=True):
                 if sample is not None:
                     compared.append(Scenario(one.name, one.costs, steady=one.steady, base=[sample], head=one.head[:1]))
+        self._note_left_out(len(compared), len(measured), "scenario")
         confirm_costs(compared, self._add_pairs, self._seed, self._accepted)
         note = f"{len(compared)} of {count(len(measured), 'scenario')} compared"
         return [replace(comparison, notes=(note,)) for comparison in cost_comparisons(compared)]
@@ -112,6 +125,7 @@ class Drift:
                     _, of_head = plans[number]
                     before.append(figures)
                     after.append(of_head)
+        self._note_left_out(len(before), len(plans), "plan")
         if not before:
             return []
         note = f"{len(before)} of {count(len(plans), 'plan')} compared"

@@ -411,15 +411,17 @@ class _Gate:
         plans = self._recovery.rounds.pairs if self._recovery else {}
         if change.reference is None or session.reference is None or not (measured or plans):
             return
-        meters = self._drift_meters(session.reference)
+        drift = Drift(self._result, self._drift_meters(session.reference))
         has_time = session.until_late_s > max(MIN_DRIFT_S, DRIFT_SHARE * session.budget_s)
         why = _why_cannot_run(session.reference) if has_time else "no time was left"
         if not why:
             try:
-                self._result = replace(self._result, drift=Drift(self._result, meters).compare(measured, plans))
+                self._result = replace(self._result, drift=drift.compare(measured, plans))
             except OutOfTime:
                 why = "no time was left"
-        if not self._result.drift:
+        if self._result.drift:
+            session.skipped += drift.skipped
+        else:
             session.notes.append(not_compared(change.reference, why or "all of its runs failed"))
             session.skipped.append(f"the comparison with {change.reference.commit.short}")
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from harness.regression.acceptance import ceiling, lines_in, parse
 from harness.regression.change import Change, Reference
 from harness.regression.decision import compare_virtual
-from harness.regression.drift import Drift, Meters
+from harness.regression.drift import MIN_PLANS, MIN_SCENARIOS, Drift, Meters
 from harness.regression.driver import confirm_costs, cost_comparisons
 from harness.regression.repository import Commit
 from harness.regression.result import GateResult
@@ -118,6 +118,27 @@ def test_words_alone_accept_any_increase_and_get_a_replacement(words):
     assert gate(*idle(100, 100, 900), pasted(result)).exit_code == 0
     later = gate(*idle(100, 900, 900), earlier=(words,))
     assert (later.exit_code, pasted(later)) == (0, ())
+
+
+@pytest.mark.parametrize("has_time", [True, False])
+def test_comparison_with_the_release_counts_what_it_left_out(has_time):
+    sample = {WORK.name: {"": 100}}
+    scenarios = [Scenario(str(number), [WORK], base=[sample], head=[sample]) for number in range(MIN_SCENARIOS + 3)]
+    figures = plan_figures(Random(1))[: MIN_PLANS + 1]
+    meters = Meters(
+        head_costs=list,
+        reference_costs=lambda runs: [sample] * len(runs),
+        reference_figures=lambda numbers: [figures[number] for number in numbers],
+        jobs=1,
+        spent=lambda: 0.0 if has_time else 1.0,
+    )
+    drift = Drift(without_runs(), meters)
+    drift.compare(scenarios, {number: (one, one) for number, one in enumerate(figures)})
+    if has_time:
+        assert not drift.skipped
+    else:
+        (skipped,) = drift.skipped
+        assert f"3 of {len(scenarios)} scenarios and 1 of {len(figures)} plans" in skipped
 
 
 def test_metric_under_faults_adds_up_and_has_a_ceiling():
