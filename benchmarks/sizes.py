@@ -28,8 +28,8 @@ from harness.record.rows import RecordedRun
 from harness.runs.progress import Status
 from harness.runs.run import record_run
 from nemesis.plan import SECOND, Cluster, Deployment, Plan, Workload
-from paxos_impl.log import EMPTY_CHECKPOINT, checkpoint_name, frame_in_pieces
-from paxos_impl.sessions import StateImage
+from paxos_impl.state.sessions import StateImage
+from paxos_impl.storage.log import EMPTY_CHECKPOINT, checkpoint_name, frame_in_pieces
 
 KEYS = 1_000_000
 QUICK_KEYS = 50_000

@@ -40,7 +40,6 @@ if TYPE_CHECKING:
         PaxosError,
         SetupError,
     )
-    from paxos_impl.kv import KeyValueStore
     from paxos_impl.process.admin.restoring import restore
     from paxos_impl.process.admin.salvage import backup_directory
     from paxos_impl.process.clients.asynchronous import AsyncClient
@@ -50,6 +49,7 @@ if TYPE_CHECKING:
     from paxos_impl.process.tcp.connecting import connect, connect_async
     from paxos_impl.process.tcp.server import serve
     from paxos_impl.settings import Settings
+    from paxos_impl.state.kv import KeyValueStore
     from paxos_impl.state_machine import StateMachine, read_only
 
 __all__ = [
@@ -81,7 +81,7 @@ _MODULES = {
     "Client": "process.clients.blocking",
     "Cluster": "process.cluster",
     "CommandFailed": "errors",
-    "KeyValueStore": "kv",
+    "KeyValueStore": "state.kv",
     "NodeFailed": "errors",
     "NotExecuted": "errors",
     "OutcomeUnknown": "errors",

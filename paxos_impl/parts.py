@@ -4,46 +4,46 @@ import dataclasses
 from collections.abc import Callable
 
 from paxos_impl.acceptor import Acceptor
-from paxos_impl.agent import Agent
 from paxos_impl.client import ClientSession
-from paxos_impl.config import Config
-from paxos_impl.context import Context, Trace
-from paxos_impl.files import Files
-from paxos_impl.gate import Gate
-from paxos_impl.kv import KeyValueStore
+from paxos_impl.extensions.changes import Changes
+from paxos_impl.extensions.checksums import Checksums
+from paxos_impl.extensions.leader_leases import Leases
+from paxos_impl.extensions.members import Members
+from paxos_impl.extensions.own_decrees import OwnDecrees
+from paxos_impl.extensions.reads import Reads
 from paxos_impl.learner import Learner
 from paxos_impl.learning.applier import Applier
 from paxos_impl.learning.catch_up import CatchUpClient
-from paxos_impl.learning.checksums import Checksums
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.fetcher import SnapshotFetcher
 from paxos_impl.learning.scans import Scans
 from paxos_impl.learning.schedule import SnapshotSchedule
 from paxos_impl.learning.server import CatchUpServer
 from paxos_impl.learning.snapshots import Snapshots
-from paxos_impl.log import Log
-from paxos_impl.marker import Marker
-from paxos_impl.members import Members
-from paxos_impl.promises import PromiseBook
+from paxos_impl.learning.tally import Tally
 from paxos_impl.proposer import Proposer
-from paxos_impl.proposing.changes import Changes
 from paxos_impl.proposing.collector import PromiseCollector
 from paxos_impl.proposing.election import Election
 from paxos_impl.proposing.followers import Followers
 from paxos_impl.proposing.leadership import Leadership
 from paxos_impl.proposing.learner_watch import LearnerWatch
-from paxos_impl.proposing.leases import Leases
-from paxos_impl.proposing.own_decrees import OwnDecrees
 from paxos_impl.proposing.phases import Phases
+from paxos_impl.proposing.promises import PromiseBook
 from paxos_impl.proposing.quorums import Quorums
-from paxos_impl.proposing.reads import Reads
 from paxos_impl.proposing.requests import Requests
-from paxos_impl.proposing.round_trips import RoundTrips
 from paxos_impl.proposing.slots import Slots
-from paxos_impl.proposing.takeover import Takeover
 from paxos_impl.replica import Replica
-from paxos_impl.sessions import StateMachine
-from paxos_impl.tally import Tally
+from paxos_impl.runtime.agent import Agent
+from paxos_impl.runtime.config import Config
+from paxos_impl.runtime.context import Context, Trace
+from paxos_impl.state.kv import KeyValueStore
+from paxos_impl.state.sessions import StateMachine
+from paxos_impl.storage.files import Files
+from paxos_impl.storage.gate import Gate
+from paxos_impl.storage.log import Log
+from paxos_impl.storage.marker import Marker
+from paxos_impl.timing.round_trips import RoundTrips
+from paxos_impl.timing.takeover import Takeover
 
 
 @dataclasses.dataclass(frozen=True)

@@ -3,9 +3,9 @@
 import dataclasses
 
 from paxos_impl import defaults
-from paxos_impl.config import Config
 from paxos_impl.errors import SetupError
-from paxos_impl.proposing.reads import BY_INDEX, IN_LOG
+from paxos_impl.extensions.reads import BY_INDEX, IN_LOG
+from paxos_impl.runtime.config import Config
 
 NODES_MAX = 15
 _KEPT_INTERVALS = 5

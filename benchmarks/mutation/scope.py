@@ -10,12 +10,12 @@ AGREEMENT = {
     "paxos_impl/acceptor.py": """
         promise_pages_at_once note_leader is_late_accept note_candidate on_pre_vote may_pre_vote leader_is_missed_ns
         on_probe on_resign is_caught_up on_clock_set_back trace_recovered""",
-    "paxos_impl/agent.py": "fire_timers",
-    "paxos_impl/config.py": "pages_at_once",
-    "paxos_impl/gate.py": "withdraw_answers",
-    "paxos_impl/members.py": "",
-    "paxos_impl/promises.py": "permit",
-    "paxos_impl/tally.py": "",
+    "paxos_impl/runtime/agent.py": "fire_timers",
+    "paxos_impl/runtime/config.py": "pages_at_once",
+    "paxos_impl/storage/gate.py": "withdraw_answers",
+    "paxos_impl/extensions/members.py": "",
+    "paxos_impl/proposing/promises.py": "permit",
+    "paxos_impl/learning/tally.py": "",
     "paxos_impl/learner.py": """
         start on_clock_set_back on_heartbeat report_position on_applied answers_clients on_local_read may_read_locally
         on_snapshot_page on_peers_silent on_state_checksum use_snapshot forget_checksums discard_state on_rebuild_due
@@ -48,7 +48,8 @@ TESTS = (
     "tests/paxos_impl/rules",
     "tests/harness/paxos/checkers/test_agreement.py",
 )
-_PROTOCOL = ("paxos_impl/[a-z]*.py", "paxos_impl/proposing/*.py", "paxos_impl/learning/*.py")
+_PACKAGES = ("extensions", "learning", "proposing", "runtime", "state", "storage", "timing")
+_PROTOCOL = ("paxos_impl/[a-z]*.py", *(f"paxos_impl/{package}/*.py" for package in _PACKAGES))
 
 
 def agreement_mutants() -> list[Mutant]:

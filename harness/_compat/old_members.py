@@ -148,7 +148,7 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
     },
     "nemesis.triggers": {"Triggers": {"begin_life": "on_restart"}},
     "paxos_impl.acceptor": {"Acceptor": {"tell_recovered": "trace_recovered"}},
-    "paxos_impl.agent": {"Agent": {"household": "context.local"}},
+    "paxos_impl.runtime.agent": {"Agent": {"household": "context.local"}},
     "paxos_impl.client": {
         "ClientSession": {
             "must_turn_away": "must_try_next_server",
@@ -156,8 +156,8 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "_pointed": "_redirected",
         }
     },
-    "paxos_impl.context": {"Context": {"next_deadline_ns": "harness._compat.retired:next_deadline_ns"}},
-    "paxos_impl.image": {"ImageInPieces": {"go_on": "step"}},
+    "paxos_impl.runtime.context": {"Context": {"next_deadline_ns": "harness._compat.retired:next_deadline_ns"}},
+    "paxos_impl.state.image": {"ImageInPieces": {"go_on": "step"}},
     "paxos_impl.learner": {
         "Learner": {
             "tell_position": "report_position",
@@ -274,20 +274,20 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "pages_came": "catch_up.pages_received",
         }
     },
-    "paxos_impl.marker": {
+    "paxos_impl.storage.marker": {
         "Marker": {
             "begin_anew": "record_data_loss",
             "lacks": "is_log_truncated",
         }
     },
-    "paxos_impl.members": {"Members": {"obey": "apply_decree"}},
-    "paxos_impl.operator": {
+    "paxos_impl.extensions.members": {"Members": {"obey": "apply_decree"}},
+    "paxos_impl.extensions.operator": {
         "Operator": {
             "wishes": "pending",
             "want": "harness._compat.retired:want",
         }
     },
-    "paxos_impl.promises": {
+    "paxos_impl.proposing.promises": {
         "PromiseBook": {
             "told": "first_uncovered",
             "whole": "completed",
@@ -297,7 +297,7 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "came_ns": "last_ns",
         },
     },
-    "paxos_impl.proposing.changes": {
+    "paxos_impl.extensions.changes": {
         "Changes": {
             "applied_by": "progress_of",
             "beat_of": "last_answered_beat",
@@ -485,7 +485,7 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "told_members": "traced_members",
         }
     },
-    "paxos_impl.local_roles": {
+    "paxos_impl.runtime.local_roles": {
         "LocalRoles": {
             "ask_for_news": "ask_for_missing_values",
             "news_ns": "last_progress_ns",
@@ -493,6 +493,6 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "backs_another": "promised_other_node",
         },
     },
-    "paxos_impl.sessions": {"StateMachine": {"obey": "apply_decree"}},
-    "paxos_impl.state_sum": {"StateSum": {"go_on": "step"}},
+    "paxos_impl.state.sessions": {"StateMachine": {"obey": "apply_decree"}},
+    "paxos_impl.state.state_sum": {"StateSum": {"go_on": "step"}},
 }

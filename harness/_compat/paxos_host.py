@@ -12,7 +12,6 @@ from harness.paxos.backends.processes.recorder import AgentRecorder
 from harness.paxos.system import agent_specs, make_config, make_parts
 from nemesis.draws import stream
 from nemesis.plan import Plan
-from paxos_impl.config import Config
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.node import Node
 from paxos_impl.parts import CORRECT, Parts
@@ -20,6 +19,7 @@ from paxos_impl.process.agent_process import collect_only_young_objects
 from paxos_impl.process.host import EventLoop
 from paxos_impl.process.mailbox import Mailbox
 from paxos_impl.process.network import QueueNetwork
+from paxos_impl.runtime.config import Config
 
 
 class Host:

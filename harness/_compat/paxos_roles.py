@@ -9,14 +9,14 @@ from collections.abc import Callable
 from typing import Any
 
 from harness._compat.paxos_hooks import make
-from paxos_impl.context import Context
 from paxos_impl.learner import Learner
+from paxos_impl.learning.tally import Tally
 from paxos_impl.mutants.registry import all_mutants
 from paxos_impl.parts import CORRECT
-from paxos_impl.promises import PromiseBook
 from paxos_impl.proposer import Proposer
-from paxos_impl.sessions import StateMachine
-from paxos_impl.tally import Tally
+from paxos_impl.proposing.promises import PromiseBook
+from paxos_impl.runtime.context import Context
+from paxos_impl.state.sessions import StateMachine
 
 
 def bundled_bug(id_: str) -> type:
@@ -26,7 +26,7 @@ def bundled_bug(id_: str) -> type:
     """
     part_name, bug = all_mutants()[id_].classes[-1]
     part = getattr(CORRECT, part_name)
-    role = Proposer if part.__module__.startswith("paxos_impl.proposing.") else Learner
+    role = Learner if part_name == "checksums" or part.__module__.startswith("paxos_impl.learning.") else Proposer
     return type(bug.__name__, (role,), {"planted_parts": {part: bug}, "make": make})
 
 

@@ -7,11 +7,11 @@ import sys
 from types import FunctionType, ModuleType
 
 from harness.devtools.markdown import markdown_table
-from paxos_impl.agent import Agent
-from paxos_impl.component import Component
-from paxos_impl.local_roles import LocalRoles
 from paxos_impl.mutants.registry import PAPERS
 from paxos_impl.parts import CORRECT
+from paxos_impl.runtime.agent import Agent
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.local_roles import LocalRoles
 from paxos_impl.state_machine import StateMachine
 
 EVENTS = frozenset(vars(Agent)) - {"precedes", "is_quorum", "is_stale", "on_checkpoint_durable"}

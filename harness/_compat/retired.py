@@ -34,9 +34,9 @@ from nemesis.faults.messages import Tally
 from nemesis.links import effect_names, evidence_of
 from nemesis.plan import Plan
 from nemesis.port import Evidence
-from paxos_impl.context import Context
-from paxos_impl.operator import ChangeRequest, Operator
+from paxos_impl.extensions.operator import ChangeRequest, Operator
 from paxos_impl.parts import CORRECT
+from paxos_impl.runtime.context import Context
 
 ONLY_DIRTY = ("G1a", "G1b", "future-read")
 ROUNDS = 30

@@ -8,7 +8,7 @@ from harness.paxos.backends.newest_record import newest_record
 from harness.paxos.backends.processes.panel import Panel
 from nemesis.draws import Draw, below
 from nemesis.port import Evidence
-from paxos_impl.marker import is_marker
+from paxos_impl.storage.marker import is_marker
 
 
 def cut_power(directory: Path, panel: Panel, unsynced: str, draw: Draw) -> Evidence:
@@ -81,7 +81,7 @@ def flip_byte(directory: Path, panel: Panel, draw: Draw, newest: bool = False) -
 
 
 def _make_markers_durable(directory: Path, panel: Panel) -> None:
-    """An agent never syncs the marker file with which it detects lost data (``paxos_impl/marker.py``).
+    """An agent never syncs the marker file with which it detects lost data (``paxos_impl/storage/marker.py``).
 
     But corruption at rest happens long after the OS has flushed that file.
     """

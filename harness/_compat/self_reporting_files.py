@@ -24,9 +24,9 @@ from typing import NoReturn
 import msgspec
 
 from harness.paxos.backends.processes.panel import Panel, Word
-from paxos_impl.log import StorageFault
-from paxos_impl.marker import is_marker
 from paxos_impl.process.files import PADDING_BYTES, SHORT_APPEND_BYTES, unlink_without_waiting
+from paxos_impl.storage.log import StorageFault
+from paxos_impl.storage.marker import is_marker
 
 LIMBO = ".limbo"
 _PAGE = bytes(4096)
@@ -96,7 +96,7 @@ def drop_padding(directory: Path, panel: Panel) -> None:
 
 
 class RealFiles:
-    """Implements ``paxos_impl.files.Files``, starting from the ``DiskRecord`` that the previous incarnation left."""
+    """Implements ``paxos_impl.storage.files.Files``, starting from the ``DiskRecord`` that the previous incarnation left."""
 
     def __init__(self, directory: Path, panel: Panel, on_append: Callable[[], None] | None = None) -> None:
         self.directory = directory

@@ -23,7 +23,7 @@ from harness.workloads.transactions import Appends, RegisterTransactions
 from harness.workloads.unique_ids import UniqueIds
 from harness.workloads.workload import Request, Workload
 from nemesis.plan import Workload as Load
-from paxos_impl.epochs import IN_EPOCH
+from paxos_impl.extensions.epochs import IN_EPOCH
 
 READS = ("read", "local-read")
 EXPECTS_NONE_SHARE = 0.1

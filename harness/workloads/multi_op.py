@@ -1,6 +1,6 @@
 """Run the generic workloads on the built-in Paxos, by encoding each request as a MultiOp and decoding it for checking.
 
-A MultiOp (``paxos_impl/multi_op.py``) is an atomic if-then-else, made of plain lists. This one transfers 3::
+A MultiOp (``paxos_impl/extensions/multi_op.py``) is an atomic if-then-else, made of plain lists. This one transfers 3::
 
     guard   [["at-least", "account0", -17]]                         tests: [test, key, operand]
     then    [["add", "account0", -3], ["add", "account1", 3]]       steps: [function, key, argument]

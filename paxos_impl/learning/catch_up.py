@@ -7,11 +7,11 @@ Rules (Paxos Made Live, section 4.2)
   values cannot do that, so their answers were lost.
 """
 
-from paxos_impl.component import Component
-from paxos_impl.context import Context
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.fetcher import SnapshotFetcher
 from paxos_impl.messages import NO_NODE, CatchUp, Learn, value_bytes
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.context import Context
 
 DOUBLINGS_MAX = 2
 SMALL_PAGE_BYTES = 1 << 10

@@ -8,10 +8,10 @@ Rules
 * A sync holds up the replies to clients, so the slower the disk is, the rarer are the batches.
 """
 
-from paxos_impl.component import Component
-from paxos_impl.context import Context
 from paxos_impl.learning.chosen import ChosenValues
-from paxos_impl.log import ChosenRecord, CommitRecord
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.context import Context
+from paxos_impl.storage.log import ChosenRecord, CommitRecord
 
 BATCH_BYTES = 1 << 13
 PAUSE_SYNCS = 20

@@ -4,11 +4,11 @@ Both run in pieces between other events, on entries that are frozen at one slot.
 until the last scan has ended.
 """
 
-from paxos_impl.component import Component
-from paxos_impl.context import Context
-from paxos_impl.image import ImageInPieces
 from paxos_impl.learning.applier import Applier
-from paxos_impl.state_sum import StateSum
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.context import Context
+from paxos_impl.state.image import ImageInPieces
+from paxos_impl.state.state_sum import StateSum
 
 PIECES_PAUSE_NS = 4_000_000
 """The pause between two pieces, which leaves the agent most of its time for other work."""

@@ -7,13 +7,13 @@ Rules (Paxos Made Live, section 5.5)
 * With checksums, snapshots are taken only at checksum slots, so that the peers can confirm them.
 """
 
-from paxos_impl.component import Component
-from paxos_impl.context import Context
+from paxos_impl.extensions.checksums import Checksums
 from paxos_impl.learning.applier import Applier
-from paxos_impl.learning.checksums import Checksums
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.snapshots import Snapshots
 from paxos_impl.messages import value_bytes
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.context import Context
 
 LONGEST_LOG_BYTES = 16 << 20
 """Take a snapshot when the log exceeds this plus three times the last snapshot, because a restart reads all of it."""

@@ -16,7 +16,7 @@ import msgspec
 
 from paxos_impl.library.classes import PLAIN, ZONED_DATETIME, ZONED_TIME, Counts, count_classes, name_of_class
 from paxos_impl.library.values import SCALARS, children, pack, post_init_of, unpack
-from paxos_impl.msgpack_headers import array_header
+from paxos_impl.storage.msgpack_headers import array_header
 
 WIDEST = WIDEST_ARRAY, WIDEST_MAP = b"\xdd", b"\xdf"
 DESCRIBED = (b"\x83", WIDEST_MAP + (3).to_bytes(4))

@@ -15,13 +15,13 @@ from typing import Any
 
 import msgspec
 
+from paxos_impl.extensions.reads import IN_LOG, Reads, WaitingRead
 from paxos_impl.learning.applier import Applier
 from paxos_impl.library.arguments import DESCRIBED, split_description
 from paxos_impl.library.values import unpack
 from paxos_impl.messages import OK, Command, Value
-from paxos_impl.proposing.reads import IN_LOG, Reads, WaitingRead
 from paxos_impl.proposing.requests import Requests
-from paxos_impl.sessions import APPLIED, CLOSE, Outcome, StateMachine
+from paxos_impl.state.sessions import APPLIED, CLOSE, Outcome, StateMachine
 
 CALL = "call"
 OPERATION_LENGTH_MAX = 256

@@ -7,13 +7,13 @@ second while commands arrive. A learner stops if so many differ from it that it 
 from collections import deque
 from collections.abc import Callable, Collection, Iterable
 
-from paxos_impl.agent import ProtocolViolation
-from paxos_impl.context import Context
-from paxos_impl.decrees import is_decree
+from paxos_impl.extensions.decrees import is_decree
 from paxos_impl.learner import Learner
+from paxos_impl.learning.tally import QuorumTest, Tally
 from paxos_impl.messages import StateChecksum, Value
-from paxos_impl.sessions import StateMachine
-from paxos_impl.tally import QuorumTest, Tally
+from paxos_impl.runtime.agent import ProtocolViolation
+from paxos_impl.runtime.context import Context
+from paxos_impl.state.sessions import StateMachine
 
 SLOTS_KEPT = 4096
 """A peer that lags further behind is not compared until it has caught up."""

@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from typing import Any
 
-from paxos_impl.kv import MAX_LIST, KeyValueStore
+from paxos_impl.extensions.multi_op import problem_with_multi
 from paxos_impl.messages import Command
-from paxos_impl.multi_op import problem_with_multi
+from paxos_impl.state.kv import MAX_LIST, KeyValueStore
 
 ADAPTED = frozenset({"read", "cas", "append", "multi"})
 

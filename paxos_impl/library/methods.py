@@ -21,7 +21,7 @@ from paxos_impl.library.arguments import (
 from paxos_impl.library.classes import describe_loss, name_of_class
 from paxos_impl.library.readers import Builder
 from paxos_impl.library.schema import Catalogue, Definition, Field, positions
-from paxos_impl.msgpack_headers import array_header
+from paxos_impl.storage.msgpack_headers import array_header
 
 READ_ONLY_MARK = "_paxos_read_only"
 _INVARIANT_MARK = "_torture_invariant"

@@ -8,9 +8,7 @@ from typing import Any
 
 import msgspec
 
-from paxos_impl.agent import ProtocolViolation
 from paxos_impl.errors import PaxosError, SetupError
-from paxos_impl.kv import KeyValueStore
 from paxos_impl.library.arguments import Description, arguments_for_apply
 from paxos_impl.library.attributes import attributes_of, state_builder
 from paxos_impl.library.calls import AWAITS_UPGRADE, RESULT_BYTES_MAX, UNENCODABLE, decode, encode
@@ -22,6 +20,8 @@ from paxos_impl.library.results import encode_plain, encode_typed
 from paxos_impl.library.transition import Transition, describe, transition_from
 from paxos_impl.library.values import SCALARS, LosslessEncoder, UnsetField, find_tuples, pack, unpack, with_tuples
 from paxos_impl.messages import Command
+from paxos_impl.runtime.agent import ProtocolViolation
+from paxos_impl.state.kv import KeyValueStore
 from paxos_impl.state_machine import StateMachine, check_declarations, has_typed_commands, has_typed_state
 
 STATE_KEY, SCHEMA_KEY, _TUPLES_KEY = "state", "schema", "tuples"

@@ -6,9 +6,9 @@ from functools import partial
 import msgspec
 
 from paxos_impl.acceptor import Acceptor
-from paxos_impl.log import Checkpoint, PromiseRecord, VoteRecord
 from paxos_impl.messages import NO_BALLOT, Accept, Accepted, Ballot, PastVote, Prepare, Promise, Value
 from paxos_impl.mutants.registry import mutant
+from paxos_impl.storage.log import Checkpoint, PromiseRecord, VoteRecord
 
 # Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PMS, 2.2", oracle="vote", breaks="A")

@@ -5,13 +5,13 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import Any
 
+from paxos_impl.extensions.checksums import Checksums
+from paxos_impl.extensions.own_decrees import OwnDecrees
 from paxos_impl.learner import Learner
-from paxos_impl.learning.checksums import Checksums
 from paxos_impl.learning.snapshots import Snapshots
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposing.leadership import Leadership
-from paxos_impl.proposing.own_decrees import OwnDecrees
-from paxos_impl.sessions import StateMachine
+from paxos_impl.state.sessions import StateMachine
 
 SEEN = "simulated, lockstep with damaged memory"
 

@@ -3,11 +3,11 @@
 from functools import partial
 
 from paxos_impl.client import ClientSession
-from paxos_impl.epochs import bound_to, epoch_of
+from paxos_impl.extensions.epochs import bound_to, epoch_of
+from paxos_impl.extensions.own_decrees import OwnDecrees
 from paxos_impl.messages import NEW_EPOCH, OK, Command
 from paxos_impl.mutants.registry import mutant
-from paxos_impl.proposing.own_decrees import OwnDecrees
-from paxos_impl.sessions import APPLIED, OUTDATED, Outcome, StateMachine
+from paxos_impl.state.sessions import APPLIED, OUTDATED, Outcome, StateMachine
 
 SEEN = "simulated, lockstep with bound operations"
 

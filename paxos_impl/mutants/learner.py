@@ -3,18 +3,18 @@
 import zlib
 from functools import partial
 
-from paxos_impl.kv import MAX_LIST, KeyValueStore
 from paxos_impl.learner import Learner
 from paxos_impl.learning.catch_up import CatchUpClient
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.server import CatchUpServer
 from paxos_impl.learning.snapshots import Snapshots
-from paxos_impl.log import AnyRecord, Checkpoint, VoteRecord
+from paxos_impl.learning.tally import Tally
 from paxos_impl.messages import Ballot, Command, Learn, Value
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.replica import Replica
-from paxos_impl.sessions import Outcome
-from paxos_impl.tally import Tally
+from paxos_impl.state.kv import MAX_LIST, KeyValueStore
+from paxos_impl.state.sessions import Outcome
+from paxos_impl.storage.log import AnyRecord, Checkpoint, VoteRecord
 
 # Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PMS, 2.3", oracle="decision", breaks="A")

@@ -3,16 +3,16 @@
 from collections.abc import Collection
 from functools import partial
 
-from paxos_impl.members import Change, Members, Membership
+from paxos_impl.extensions.changes import Changes
+from paxos_impl.extensions.members import Change, Members, Membership
 from paxos_impl.messages import ChangeMembers
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposer import Proposer
-from paxos_impl.proposing.changes import Changes
 from paxos_impl.proposing.election import Election
 from paxos_impl.proposing.quorums import Quorums
 from paxos_impl.proposing.slots import Proposal
 from paxos_impl.replica import Replica
-from paxos_impl.sessions import StateImage, StateMachine
+from paxos_impl.state.sessions import StateImage, StateMachine
 
 # Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, oracle="members", seen_in="runs where members change", deployments="collapsed", breaks="P")

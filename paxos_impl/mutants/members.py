@@ -3,13 +3,13 @@
 from functools import partial
 
 from paxos_impl.acceptor import Acceptor
-from paxos_impl.members import Members, Membership
+from paxos_impl.extensions.members import Members, Membership
 from paxos_impl.messages import Heartbeat
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposer import Proposer
 from paxos_impl.proposing.quorums import Quorums
 from paxos_impl.replica import Replica
-from paxos_impl.sessions import StateImage, StateMachine
+from paxos_impl.state.sessions import StateImage, StateMachine
 
 # Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, oracle="members", seen_in="runs with lost disks", deployments="collapsed", breaks="A")

@@ -3,10 +3,10 @@
 from functools import partial
 
 from paxos_impl.acceptor import Acceptor
-from paxos_impl.marker import Marker
 from paxos_impl.messages import Accept, AnyMessage, Heartbeat, Prepare, PreVote
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposing.election import Election
+from paxos_impl.storage.marker import Marker
 
 # Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PML, 5.1", oracle="memory", seen_in="runs with lost disks", breaks="AD")

@@ -3,9 +3,9 @@
 from functools import partial
 from typing import Any
 
-from paxos_impl.kv import KeyValueStore
-from paxos_impl.multi_op import number
+from paxos_impl.extensions.multi_op import number
 from paxos_impl.mutants.registry import mutant
+from paxos_impl.state.kv import KeyValueStore
 
 # Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PML, 5.6", oracle="witness, linearizability", breaks="L")

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable
 from functools import partial
 
+from paxos_impl.extensions.own_decrees import OwnDecrees
 from paxos_impl.messages import (
     NO_OP,
     NOT_LEADER,
@@ -19,12 +20,11 @@ from paxos_impl.messages import (
     client_address,
 )
 from paxos_impl.mutants.registry import mutant
-from paxos_impl.promises import EarlierPages, PromiseBook
 from paxos_impl.proposer import Proposer
 from paxos_impl.proposing.collector import PromiseCollector
 from paxos_impl.proposing.learner_watch import LearnerWatch
-from paxos_impl.proposing.own_decrees import OwnDecrees
 from paxos_impl.proposing.phases import Phases
+from paxos_impl.proposing.promises import EarlierPages, PromiseBook
 from paxos_impl.proposing.quorums import Quorums
 from paxos_impl.proposing.requests import Requests
 from paxos_impl.proposing.slots import Proposal, Slots

@@ -6,11 +6,11 @@ from typing import Any
 import msgspec
 
 from paxos_impl.acceptor import Acceptor
+from paxos_impl.extensions.leader_leases import Leases
+from paxos_impl.extensions.reads import BY_INDEX, Reads, WaitingRead
 from paxos_impl.messages import OK, Ballot, Command
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposer import Proposer
-from paxos_impl.proposing.leases import Leases
-from paxos_impl.proposing.reads import BY_INDEX, Reads, WaitingRead
 from paxos_impl.proposing.requests import Requests
 
 

@@ -4,15 +4,15 @@ from functools import partial
 
 import msgspec
 
-from paxos_impl.kv import KeyValueStore
 from paxos_impl.learner import Learner
 from paxos_impl.learning.applier import Applier
 from paxos_impl.learning.fetcher import SnapshotFetcher
 from paxos_impl.learning.server import CatchUpServer
 from paxos_impl.learning.snapshots import Snapshots
-from paxos_impl.log import Log
 from paxos_impl.mutants.registry import mutant
-from paxos_impl.sessions import Session, StateImage, StateMachine
+from paxos_impl.state.kv import KeyValueStore
+from paxos_impl.state.sessions import Session, StateImage, StateMachine
+from paxos_impl.storage.log import Log
 
 # Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PML, 5.5", oracle="decision", breaks="R")

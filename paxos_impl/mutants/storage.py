@@ -2,10 +2,10 @@
 
 from functools import partial
 
-from paxos_impl.gate import Gate
-from paxos_impl.log import AnyRecord, Checkpoint, Log
 from paxos_impl.messages import Accepted, AnyMessage, Heartbeat, Prepare, Promise, Reply, Vote
 from paxos_impl.mutants.registry import mutant
+from paxos_impl.storage.gate import Gate
+from paxos_impl.storage.log import AnyRecord, Checkpoint, Log
 
 # Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PML, 4.1", seen_in="runs with power cuts", breaks="AD")

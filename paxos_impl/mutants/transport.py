@@ -2,11 +2,11 @@
 
 from functools import partial
 
-from paxos_impl.gate import Gate
+from paxos_impl.extensions.own_decrees import OwnDecrees
 from paxos_impl.messages import Value
 from paxos_impl.mutants.registry import mutant
-from paxos_impl.proposing.own_decrees import OwnDecrees
 from paxos_impl.replica import Replica
+from paxos_impl.storage.gate import Gate
 
 # Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PML, 4.1")

@@ -8,7 +8,6 @@ from contextlib import closing, nullcontext
 from multiprocessing.context import ForkProcess
 from pathlib import Path
 
-from paxos_impl.config import Config
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.node import Node
 from paxos_impl.parts import CORRECT, Parts
@@ -19,6 +18,7 @@ from paxos_impl.process.monitor import Monitor
 from paxos_impl.process.network import Network, QueueNetwork
 from paxos_impl.process.safety.code import Program
 from paxos_impl.process.safety.watchdog import watching_commands
+from paxos_impl.runtime.config import Config
 
 _YOUNG_OBJECTS = 5000
 _NEVER = 2**31 - 1

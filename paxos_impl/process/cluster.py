@@ -19,7 +19,6 @@ from multiprocessing.util import Finalize
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
-from paxos_impl.config import Config
 from paxos_impl.errors import NodeFailed, SetupError
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.process.admin.console import LocalConsole
@@ -45,6 +44,7 @@ from paxos_impl.process.network import ClientNetwork, QueueClientNetwork, random
 from paxos_impl.process.router import Router, attach_to_router
 from paxos_impl.process.safety.parts import make_parts
 from paxos_impl.process.safety.replay import check_directory
+from paxos_impl.runtime.config import Config
 from paxos_impl.settings import Settings, make_configs
 from paxos_impl.state_machine import StateMachine
 

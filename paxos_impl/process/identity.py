@@ -14,8 +14,8 @@ from pathlib import Path
 import msgspec
 
 from paxos_impl.errors import SetupError
-from paxos_impl.marker import FIRST_MARKER
 from paxos_impl.process.descriptors import once_released
+from paxos_impl.storage.marker import FIRST_MARKER
 
 FILE_NAME = ".identity"
 LOCAL_CLUSTER = "local"

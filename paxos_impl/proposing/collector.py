@@ -8,12 +8,12 @@ Rules (Paxos Made Simple, section 2.2)
 from collections.abc import Callable, Collection
 
 from paxos_impl.acceptor import promise_pages_at_once
-from paxos_impl.component import Component
-from paxos_impl.context import Context
 from paxos_impl.messages import Prepare, Promise
-from paxos_impl.promises import EarlierPages, PromiseBook, ReceivedPages, first_unreported
 from paxos_impl.proposing.leadership import Leadership
+from paxos_impl.proposing.promises import EarlierPages, PromiseBook, ReceivedPages, first_unreported
 from paxos_impl.proposing.slots import Slots
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.context import Context
 
 MAX_SAME_REQUESTS = 2
 """How often the same promise pages may be requested without waiting. Otherwise duplicates would multiply."""

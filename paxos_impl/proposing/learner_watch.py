@@ -15,11 +15,11 @@ Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
 
 from typing import NamedTuple
 
-from paxos_impl.component import Component
-from paxos_impl.context import Context
 from paxos_impl.messages import Applied, Ballot, Learn, Probe, Value, page_of_values
-from paxos_impl.promises import AFTER_ALL_SLOTS
+from paxos_impl.proposing.promises import AFTER_ALL_SLOTS
 from paxos_impl.proposing.slots import Slots
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.context import Context
 
 GONE_TIMEOUTS = 10
 """A learner that is silent for this many election timeouts counts as gone."""

@@ -8,9 +8,9 @@ import pytest
 from benchmarks.children import ROOT
 from benchmarks.mutation.edits import mutants_of
 from benchmarks.mutation.trials import Trials, observe
-from paxos_impl.tally import Tally
+from paxos_impl.learning.tally import Tally
 
-TALLY = "paxos_impl/tally.py"
+TALLY = "paxos_impl/learning/tally.py"
 SOURCE = """\
 class Counter:
     def add(self, slot):

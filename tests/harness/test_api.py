@@ -45,7 +45,7 @@ import harness.shrink
 from harness import shrink
 from harness.shrink import Shrinker
 assert callable(shrink) and harness.shrink.Shrinker is shrink.Shrinker is Shrinker
-assert not {"pandas", "matplotlib", "paxos_impl.agent"} & set(sys.modules)
+assert not {"pandas", "matplotlib", "paxos_impl.runtime.agent"} & set(sys.modules)
 """
     python(program, tmp_path)
     assert all(getattr(harness, name) for name in harness.__all__)

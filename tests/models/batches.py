@@ -1,7 +1,7 @@
 """A few values for a slot, which differ in as little as possible. A letter is a command, and "" is the no-op."""
 
 from paxos_impl.messages import Command
-from paxos_impl.sessions import PLACES_IN_VALUE
+from paxos_impl.state.sessions import PLACES_IN_VALUE
 from tests.paxos_impl.agreement.one_node import CLIENT
 
 BATCHES = ("", "a", "b", "ab", "ac", "ba", "cb")

@@ -2,9 +2,9 @@
 
 from copy import deepcopy
 
-from paxos_impl.epochs import EPOCH_KEY
+from paxos_impl.extensions.epochs import EPOCH_KEY
 from paxos_impl.messages import EXPIRED, NEW_EPOCH, OK
-from paxos_impl.sessions import PLACES_IN_VALUE
+from paxos_impl.state.sessions import PLACES_IN_VALUE
 
 UNKNOWN = object()
 """The result of a command that was refused, and that must not run later."""

@@ -3,9 +3,9 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from paxos_impl.kv import KeyValueStore
 from paxos_impl.messages import StateChecksum
-from paxos_impl.sessions import StateMachine
+from paxos_impl.state.kv import KeyValueStore
+from paxos_impl.state.sessions import StateMachine
 from tests.models.scripts import examples, play, scripts, step
 from tests.paxos_impl.agreement.one_node import of_type
 from tests.paxos_impl.rules.learning_node import DECREE, LearningNode

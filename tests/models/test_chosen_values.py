@@ -5,7 +5,6 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from paxos_impl.kv import KeyValueStore
 from paxos_impl.learning.applier import Applier
 from paxos_impl.messages import (
     Accept,
@@ -21,7 +20,8 @@ from paxos_impl.messages import (
     SnapshotPage,
     Truncated,
 )
-from paxos_impl.sessions import StateMachine
+from paxos_impl.state.kv import KeyValueStore
+from paxos_impl.state.sessions import StateMachine
 from tests.models.batches import BATCHES, OPENS, batch
 from tests.models.plain_acceptor import PlainAcceptor
 from tests.models.plain_machine import PlainMachine

@@ -8,10 +8,10 @@ from hypothesis import given
 from msgspec.structs import replace
 
 from harness.paxos.backends.simulated.disk import UNSYNCED_MODES, SimulatedDisk
-from paxos_impl.gate import Gate
-from paxos_impl.log import EMPTY_CHECKPOINT, Log, LogCorrupted, RoundRecord
-from paxos_impl.marker import Marker
 from paxos_impl.messages import CatchUp
+from paxos_impl.storage.gate import Gate
+from paxos_impl.storage.log import EMPTY_CHECKPOINT, Log, LogCorrupted, RoundRecord
+from paxos_impl.storage.marker import Marker
 from tests.models.scripts import examples, play, scripts, step
 
 NODE, PEER = 0, 1
@@ -21,9 +21,9 @@ LARGE_BYTES = 100
 @pytest.fixture(autouse=True, scope="module")
 def _tiny_limits():
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("paxos_impl.log.LARGE_BYTES", LARGE_BYTES)
-        patch.setattr("paxos_impl.log.PIECE_BYTES", LARGE_BYTES)
-        patch.setattr("paxos_impl.marker.MAX_LINES", 3)
+        patch.setattr("paxos_impl.storage.log.LARGE_BYTES", LARGE_BYTES)
+        patch.setattr("paxos_impl.storage.log.PIECE_BYTES", LARGE_BYTES)
+        patch.setattr("paxos_impl.storage.marker.MAX_LINES", 3)
         yield
 
 

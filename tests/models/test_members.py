@@ -3,11 +3,11 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from paxos_impl.decrees import MEMBER
-from paxos_impl.kv import KeyValueStore
-from paxos_impl.members import Change, Members
+from paxos_impl.extensions.decrees import MEMBER
+from paxos_impl.extensions.members import Change, Members
 from paxos_impl.messages import NO_NODE, Command
-from paxos_impl.sessions import APPLIED, StateMachine
+from paxos_impl.state.kv import KeyValueStore
+from paxos_impl.state.sessions import APPLIED, StateMachine
 from tests.models.scripts import examples, play, scripts, step
 
 FOUNDERS = (0, 1)

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from paxos_impl.messages import NO_BALLOT, NO_OP, Accept, Nack, PastVote, Prepare, Promise
-from paxos_impl.promises import PromiseBook, first_unreported
+from paxos_impl.proposing.promises import PromiseBook, first_unreported
 from tests.models.batches import BATCHES, batch
 from tests.models.plain_acceptor import PlainAcceptor
 from tests.models.scripts import examples, play, scripts, step

@@ -3,9 +3,9 @@
 from hypothesis import given
 from msgspec.structs import replace
 
-from paxos_impl.kv import KeyValueStore
 from paxos_impl.messages import Command
-from paxos_impl.sessions import StateMachine
+from paxos_impl.state.kv import KeyValueStore
+from paxos_impl.state.sessions import StateMachine
 from tests.models.plain_machine import PlainMachine
 from tests.models.scripts import examples, play, scripts, step
 

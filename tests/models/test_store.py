@@ -6,12 +6,12 @@ from types import SimpleNamespace
 import pytest
 from hypothesis import given
 
-from paxos_impl.kv import KeyValueStore
 from paxos_impl.learning.scans import Scans
 from paxos_impl.members import Members
 from paxos_impl.messages import Command
-from paxos_impl.sessions import StateMachine
-from paxos_impl.state_sum import StateSum
+from paxos_impl.state.kv import KeyValueStore
+from paxos_impl.state.sessions import StateMachine
+from paxos_impl.state.state_sum import StateSum
 from tests.models.plain_machine import PlainMachine
 from tests.models.scripts import examples, play, scripts, step
 from tests.paxos_impl.agreement.one_node import OneNode
@@ -27,9 +27,9 @@ MAX_LIST = 2
 @pytest.fixture(autouse=True, scope="module")
 def _tiny_limits():
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("paxos_impl.kv.MAX_LIST", MAX_LIST)
-        patch.setattr("paxos_impl.image.PIECE_BYTES", 1)
-        patch.setattr("paxos_impl.state_sum.PIECE_BYTES", 1)
+        patch.setattr("paxos_impl.state.kv.MAX_LIST", MAX_LIST)
+        patch.setattr("paxos_impl.state.image.PIECE_BYTES", 1)
+        patch.setattr("paxos_impl.state.state_sum.PIECE_BYTES", 1)
         yield
 
 

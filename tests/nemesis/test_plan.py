@@ -26,7 +26,7 @@ from nemesis.plan import (
     scaled,
     validate,
 )
-from paxos_impl.kv import MAX_TEXT_BYTES
+from paxos_impl.state.kv import MAX_TEXT_BYTES
 
 MS = MILLISECOND
 

@@ -16,10 +16,10 @@ from harness.paxos.backends.simulated.disk import SimulatedDisk
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.paxos.system import agents_playing, make_config
 from nemesis.plan import Cluster, Plan
-from paxos_impl.config import Config
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, AnyMessage, Command, MembersReply, Reply, Request
 from paxos_impl.node import Node
 from paxos_impl.parts import CORRECT, Parts
+from paxos_impl.runtime.config import Config
 
 MILLISECOND = 1_000_000
 ELECTION_NS = 100 * MILLISECOND

@@ -9,9 +9,9 @@ from __future__ import annotations
 from typing import Any
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
-from paxos_impl.config import Config
 from paxos_impl.messages import OK, Accept, Accepted, Command, Heartbeat, Prepare, PreVote, Promise, Reply, Request
 from paxos_impl.node import Node
+from paxos_impl.runtime.config import Config
 
 MILLISECOND = 1_000_000
 CLIENT = 1000 << 32 | 1

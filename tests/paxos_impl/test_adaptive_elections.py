@@ -9,7 +9,7 @@ from harness.paxos.backends.simulated.simulation import simulate
 from harness.runs.plan_file import complete_plan
 from nemesis.plan import MILLISECOND, encode_plan
 from paxos_impl.parts import Parts
-from paxos_impl.proposing.takeover import Takeover
+from paxos_impl.timing.takeover import Takeover
 
 TIMEOUT_NS = 100 * MILLISECOND
 BEGIN_NS = 3 * TIMEOUT_NS

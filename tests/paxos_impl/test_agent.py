@@ -9,10 +9,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
-from paxos_impl.config import Config
+from paxos_impl.learning.tally import Tally
 from paxos_impl.messages import NO_OP, Accept, Accepted, Nack, Prepare, Promise
 from paxos_impl.parts import CORRECT
-from paxos_impl.tally import Tally
+from paxos_impl.runtime.config import Config
 
 ballots = st.tuples(st.integers(0, 3), st.integers(0, 2))
 

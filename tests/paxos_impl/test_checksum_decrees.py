@@ -7,7 +7,7 @@ import pytest
 from nemesis.plan import MILLISECOND, Cluster
 from paxos_impl.learning.scans import PIECES_PAUSE_NS
 from paxos_impl.messages import Command, StateChecksum
-from paxos_impl.state_sum import StateSum
+from paxos_impl.state.state_sum import StateSum
 
 
 def led_by_0(hand_cluster, client, **options):

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from nemesis.plan import Cluster
-from paxos_impl.kv import KeyValueStore
 from paxos_impl.messages import Command, LocalRead, LocalValue, Reply, StateChecksum
-from paxos_impl.sessions import StateMachine
-from paxos_impl.state_sum import StateSum
+from paxos_impl.state.kv import KeyValueStore
+from paxos_impl.state.sessions import StateMachine
+from paxos_impl.state.state_sum import StateSum
 
 HEARTBEAT_NS, ELECTION_NS = 20_000_000, 100_000_000
 

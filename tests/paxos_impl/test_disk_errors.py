@@ -6,9 +6,9 @@ from contextlib import suppress
 
 import pytest
 
-from paxos_impl.files import Files
-from paxos_impl.log import StorageFault
 from paxos_impl.messages import Command
+from paxos_impl.storage.files import Files
+from paxos_impl.storage.log import StorageFault
 
 ELECTION_NS = 100_000_000
 FOLLOWER = 1

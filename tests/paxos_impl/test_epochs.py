@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from paxos_impl.client import ClientConfig, ClientSession
-from paxos_impl.epochs import EPOCH_KEY, EPOCH_QUERY_SEQ, WHICH_EPOCH, needs_epoch
+from paxos_impl.extensions.epochs import EPOCH_KEY, EPOCH_QUERY_SEQ, WHICH_EPOCH, needs_epoch
 from paxos_impl.messages import BUSY, NEW_EPOCH, NOT_LEADER, OK, Command, Reply, Request
 
 CLIENT = 1000 << 32 | 1

@@ -8,9 +8,9 @@ import msgspec
 import pytest
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
-from paxos_impl.gate import Gate
-from paxos_impl.log import Log, RoundRecord
 from paxos_impl.messages import NO_OP, Accept, Accepted, AnyMessage, Command, Nack, Pace, Prepare, Promise, Request
+from paxos_impl.storage.gate import Gate
+from paxos_impl.storage.log import Log, RoundRecord
 
 KINDS = get_args(AnyMessage)
 

@@ -10,11 +10,11 @@ import pytest
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
 from nemesis.plan import Cluster
-from paxos_impl.image import ImageInPieces
-from paxos_impl.kv import KeyValueStore
-from paxos_impl.log import Checkpoint, Log, frame_in_pieces
 from paxos_impl.messages import Command
-from paxos_impl.sessions import StateMachine
+from paxos_impl.state.image import ImageInPieces
+from paxos_impl.state.kv import KeyValueStore
+from paxos_impl.state.sessions import StateMachine
+from paxos_impl.storage.log import Checkpoint, Log, frame_in_pieces
 
 LONG = "x" * 60_000
 

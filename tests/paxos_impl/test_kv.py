@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from paxos_impl.kv import MAX_LIST, MAX_TEXT_BYTES, KeyValueStore, problem_with
 from paxos_impl.messages import Command
+from paxos_impl.state.kv import MAX_LIST, MAX_TEXT_BYTES, KeyValueStore, problem_with
 
 
 def run(store: KeyValueStore, f: str, key: str = "k", value: Any = None, expected: Any = None) -> Any:

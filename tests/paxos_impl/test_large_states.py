@@ -3,10 +3,10 @@
 import pytest
 
 from nemesis.plan import MILLISECOND, Cluster
-from paxos_impl.epochs import EPOCH_KEY
-from paxos_impl.kv import KeyValueStore
+from paxos_impl.extensions.epochs import EPOCH_KEY
 from paxos_impl.learning import schedule
 from paxos_impl.messages import Applied, CatchUp, Command, Join, Prepare, PreVote, PreVoteReply, StateChecksum
+from paxos_impl.state.kv import KeyValueStore
 
 LONG = "x" * 65_536
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from nemesis.plan import Cluster
-from paxos_impl.agent import ProtocolViolation
 from paxos_impl.messages import NO_OP, Accept, CatchUp, Command, Heartbeat, HeartbeatReply, Learn
+from paxos_impl.runtime.agent import ProtocolViolation
 
 
 def write(client: int, seq: int, session: int = 1) -> tuple[Command, ...]:

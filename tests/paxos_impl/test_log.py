@@ -15,7 +15,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.paxos.backends.simulated.disk import UNSYNCED_MODES, SimulatedDisk
-from paxos_impl.log import (
+from paxos_impl.messages import NO_BALLOT, NO_OP, Command
+from paxos_impl.storage.log import (
     EMPTY_CHECKPOINT,
     HEAD_BYTES,
     Checkpoint,
@@ -27,7 +28,6 @@ from paxos_impl.log import (
     StorageFault,
     VoteRecord,
 )
-from paxos_impl.messages import NO_BALLOT, NO_OP, Command
 
 VALUE = (Command(1 << 42, 3, 5, "write", "key", "value", None), Command(1 << 42, 4, 5, "cas", "key", "a", "b"))
 RECORDS = [RoundRecord(7), PromiseRecord((3, 1)), VoteRecord((3, 1), 9, VALUE, 8), ChosenRecord(4, NO_OP)]

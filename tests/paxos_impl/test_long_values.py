@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
 from nemesis.plan import Cluster
-from paxos_impl.log import EMPTY_CHECKPOINT, PIECE_BYTES, Log, frame_in_pieces, is_large
 from paxos_impl.messages import Accept, CatchUp, Command, Learn
+from paxos_impl.storage.log import EMPTY_CHECKPOINT, PIECE_BYTES, Log, frame_in_pieces, is_large
 
 ELECTION_NS = 100_000_000
 LEARNERS = (5, 6)

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
-from paxos_impl.marker import FIRST_MARKER, Marker
 from paxos_impl.messages import Accepted, Command, HeartbeatReply, PreVote, PreVoteReply, Promise
+from paxos_impl.storage.marker import FIRST_MARKER, Marker
 
 ELECTION_NS = 100_000_000
 

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from harness.paxos.oracles.electorate import Electorate
 from nemesis.plan import Cluster
-from paxos_impl.members import Change, Members
+from paxos_impl.extensions.members import Change, Members
+from paxos_impl.extensions.operator import ChangeRequest, Operator
 from paxos_impl.messages import ChangeMembers, Command, MembersReply, PreVote, PreVoteReply
-from paxos_impl.operator import ChangeRequest, Operator
 
 HEARTBEAT_NS, ELECTION_NS = 20_000_000, 100_000_000
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from nemesis.plan import Cluster
 from paxos_impl.acceptor import Acceptor
-from paxos_impl.members import Members
+from paxos_impl.extensions.members import Members
 from paxos_impl.messages import AnyMessage, Command, Prepare, Promise, SnapshotPage
 from paxos_impl.parts import CORRECT
 

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from harness.checkers.model import KeyValueModel
-from paxos_impl.kv import KeyValueStore, problem_with
+from paxos_impl.extensions.multi_op import MAX_PARTS, OPERATIONS, TESTS
 from paxos_impl.messages import Command
-from paxos_impl.multi_op import MAX_PARTS, OPERATIONS, TESTS
+from paxos_impl.state.kv import KeyValueStore, problem_with
 
 
 def multi(guard: list[Any], then: list[Any], otherwise: list[Any] | None = None) -> Command:

@@ -9,21 +9,22 @@ import msgspec
 import pytest
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
-from paxos_impl.agent import Agent, ProtocolViolation
-from paxos_impl.config import Config
-from paxos_impl.decrees import CHECKSUM
-from paxos_impl.kv import KeyValueStore
+from paxos_impl.extensions.changes import Changes
+from paxos_impl.extensions.checksums import Checksums
+from paxos_impl.extensions.decrees import CHECKSUM
+from paxos_impl.extensions.leader_leases import Leases
+from paxos_impl.extensions.members import Members
+from paxos_impl.extensions.own_decrees import OwnDecrees
+from paxos_impl.extensions.reads import Reads
 from paxos_impl.learning.applier import Applier
 from paxos_impl.learning.catch_up import CatchUpClient
-from paxos_impl.learning.checksums import Checksums
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.fetcher import SnapshotFetcher
 from paxos_impl.learning.scans import Scans
 from paxos_impl.learning.schedule import SnapshotSchedule
 from paxos_impl.learning.server import CatchUpServer
 from paxos_impl.learning.snapshots import Snapshots
-from paxos_impl.local_roles import LocalRoles
-from paxos_impl.members import Members
+from paxos_impl.learning.tally import Tally
 from paxos_impl.messages import (
     FIRST_CLIENT_ADDRESS,
     MALFORMED,
@@ -43,24 +44,23 @@ from paxos_impl.messages import (
     StateChecksum,
 )
 from paxos_impl.parts import CORRECT
-from paxos_impl.promises import PromiseBook
 from paxos_impl.proposing import phases as phases_module
-from paxos_impl.proposing.changes import Changes
 from paxos_impl.proposing.collector import PromiseCollector
 from paxos_impl.proposing.election import Election
 from paxos_impl.proposing.followers import Followers
 from paxos_impl.proposing.leadership import LEADING, Leadership
 from paxos_impl.proposing.learner_watch import LearnerWatch
-from paxos_impl.proposing.leases import Leases
-from paxos_impl.proposing.own_decrees import OwnDecrees
 from paxos_impl.proposing.phases import Phases
+from paxos_impl.proposing.promises import PromiseBook
 from paxos_impl.proposing.quorums import Quorums
-from paxos_impl.proposing.reads import Reads
 from paxos_impl.proposing.requests import Requests
-from paxos_impl.proposing.round_trips import RoundTrips
 from paxos_impl.proposing.slots import Proposal, Slots
-from paxos_impl.sessions import StateMachine
-from paxos_impl.tally import Tally
+from paxos_impl.runtime.agent import Agent, ProtocolViolation
+from paxos_impl.runtime.config import Config
+from paxos_impl.runtime.local_roles import LocalRoles
+from paxos_impl.state.kv import KeyValueStore
+from paxos_impl.state.sessions import StateMachine
+from paxos_impl.timing.round_trips import RoundTrips
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
 WRITE, OTHER_WRITE = Command(CLIENT, 1, 1, "write", "k", "a"), Command(CLIENT + 1, 1, 1, "write", "k", "b")

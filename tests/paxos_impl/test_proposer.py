@@ -24,7 +24,7 @@ from paxos_impl.messages import (
     Reply,
     Truncated,
 )
-from paxos_impl.promises import PromiseBook
+from paxos_impl.proposing.promises import PromiseBook
 
 VALUE = (Command(1, 1, 1, "write", "k", "x" * 40),)
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from paxos_impl.kv import KeyValueStore
 from paxos_impl.messages import EXPIRED, OK, Command
-from paxos_impl.sessions import APPLIED, DUPLICATE, Outcome, StateMachine
+from paxos_impl.state.kv import KeyValueStore
+from paxos_impl.state.sessions import APPLIED, DUPLICATE, Outcome, StateMachine
 
 
 def machine(most: int = 10) -> StateMachine:

@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 
 from nemesis.plan import Cluster
-from paxos_impl.agent import ProtocolViolation
 from paxos_impl.messages import (
     NO_OP,
     Accept,
@@ -26,6 +25,7 @@ from paxos_impl.messages import (
     Promise,
     Vote,
 )
+from paxos_impl.runtime.agent import ProtocolViolation
 
 MILLISECOND = 1_000_000
 ELECTION_NS = 100 * MILLISECOND

@@ -6,9 +6,9 @@ import pytest
 
 from nemesis.plan import MILLISECOND
 from paxos_impl.messages import Pace, ProbeReply
-from paxos_impl.proposing.pace_reports import EAGER_TIMEOUTS, REPLY_TIMEOUTS, PaceReports
-from paxos_impl.proposing.round_trips import RoundTrips
-from paxos_impl.proposing.takeover import TOLERATED_TIMEOUTS, Takeover
+from paxos_impl.timing.pace_reports import EAGER_TIMEOUTS, REPLY_TIMEOUTS, PaceReports
+from paxos_impl.timing.round_trips import RoundTrips
+from paxos_impl.timing.takeover import TOLERATED_TIMEOUTS, Takeover
 from tests.paxos_impl.test_adaptive_elections import SLOW, TIMEOUT_NS, Run, fault
 from tests.paxos_impl.test_parts import NODES, make_context, voting_parts
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from paxos_impl.log import MAGIC
+from paxos_impl.storage.log import MAGIC
 
 
 def newest_record(durable: Mapping[str, bytes]) -> tuple[str, int, int] | None:

@@ -8,12 +8,12 @@ from random import Random
 from typing import Any
 
 from nemesis.port import Evidence
-from paxos_impl.context import Trace
-from paxos_impl.epochs import EPOCH_KEY
+from paxos_impl.extensions.epochs import EPOCH_KEY
 from paxos_impl.learner import Learner
 from paxos_impl.node import Node
 from paxos_impl.replica import learner_of
-from paxos_impl.sessions import FORGOTTEN
+from paxos_impl.runtime.context import Trace
+from paxos_impl.state.sessions import FORGOTTEN
 
 HIGH_BIT = 1 << 40
 """The bit flipped in a number. A small change could give a value that a counter reaches anyway."""

@@ -19,7 +19,7 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.paxos.checkers.violations import about_entry
 from harness.record.results import CheckResult, Violation
-from paxos_impl.decrees import DECREES
+from paxos_impl.extensions.decrees import DECREES
 
 NAME = "sessions"
 ABOUT = "A session is opened once, and expires only when it is the least recently used and the table is full."

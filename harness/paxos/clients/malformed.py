@@ -5,10 +5,10 @@ from typing import Any, NamedTuple
 
 from harness.record.rows import CLIENT_SERIAL_BITS, MALFORMED_SERIAL
 from nemesis.draws import Draw, choice
-from paxos_impl.decrees import DECREES
-from paxos_impl.kv import MAX_LIST, MAX_TEXT_BYTES
+from paxos_impl.extensions.decrees import DECREES
+from paxos_impl.extensions.multi_op import MAX_OPERAND, MAX_PARTS
 from paxos_impl.messages import Command, Request
-from paxos_impl.multi_op import MAX_OPERAND, MAX_PARTS
+from paxos_impl.state.kv import MAX_LIST, MAX_TEXT_BYTES
 
 _TOO_LONG = "x" * (MAX_TEXT_BYTES + 1)
 _BAD_OPERATIONS: tuple[Any, ...] = (

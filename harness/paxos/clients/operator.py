@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from harness.paxos.system import agent_specs, agents_playing
 from nemesis.plan import Plan
 from nemesis.port import Evidence, MemberChange
+from paxos_impl.extensions.operator import ChangeRequest, Operator
 from paxos_impl.messages import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, NO_NODE, ChangeMembers, MembersReply
-from paxos_impl.operator import ChangeRequest, Operator
 
 FIRST_OPERATOR = FIRST_CLIENT_ADDRESS << CLIENT_SERIAL_BITS | 1 << (CLIENT_SERIAL_BITS - 1)
 """The operator of fault n has this client id plus n. Operators share the address of the first client process."""

@@ -6,8 +6,8 @@ from harness.paxos.explaining.journal import Action, Journal, Turn
 from harness.paxos.explaining.phrases import action_text, occasion, struct_text
 from harness.paxos.explaining.source import Stack, file_name, keyword_line, own, place
 from harness.record.results import Violation
-from paxos_impl.log import Checkpoint, PromiseRecord, RoundRecord, VoteRecord
 from paxos_impl.messages import Accepted, LocalValue, Prepare, Promise, Reply, Vote
+from paxos_impl.storage.log import Checkpoint, PromiseRecord, RoundRecord, VoteRecord
 
 MAX_DECISIONS = 4
 _DURABILITY_RULES = ("/not-durable", "/forgotten")

@@ -23,12 +23,12 @@ from harness.paxos.system import AgentSpec
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent
 from nemesis.plan import Plan
-from paxos_impl.config import Config
-from paxos_impl.context import Trace
-from paxos_impl.gate import Gate
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, AnyMessage
 from paxos_impl.node import Node
 from paxos_impl.parts import Parts
+from paxos_impl.runtime.config import Config
+from paxos_impl.runtime.context import Trace
+from paxos_impl.storage.gate import Gate
 
 
 def observe(plan: Plan, until_ns: int, turns: Collection[int] = ()) -> tuple[Journal, str]:

@@ -14,7 +14,7 @@ SYSTEM = f"{ROOT}paxos_impl/"
 
 @cache
 def name_of(code: CodeType, file: str) -> str:
-    """Such as ``Log.flush in paxos_impl/log.py``. A comprehension or lambda has the name of its function."""
+    """Such as ``Log.flush in paxos_impl/storage/log.py``. A comprehension or lambda has the name of its function."""
     function = code.co_qualname.partition(".<locals>")[0]
     return f"{function} in {file.removeprefix(ROOT)}"
 

@@ -22,7 +22,7 @@ PORTFOLIO_EVERY = 4
 MODULES = {
     "members": ("members", "changes", "quorums"),
     "forgetful": ("marker",),
-    "reads": ("reads", "leases"),
+    "reads": ("reads", "leases", "leader_leases"),
     "checksums": ("checksums",),
     "epochs": ("epochs",),
     "multi_ops": ("multi_op",),

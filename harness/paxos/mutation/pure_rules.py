@@ -20,9 +20,9 @@ from types import FunctionType
 from typing import Any, NamedTuple, get_type_hints
 
 from paxos_impl.parts import CORRECT
-from paxos_impl.slow_links import SlowLinks
-from paxos_impl.slow_work import SlowWork
-from paxos_impl.sync_times import SyncTimes
+from paxos_impl.timing.slow_links import SlowLinks
+from paxos_impl.timing.slow_work import SlowWork
+from paxos_impl.timing.sync_times import SyncTimes
 
 PURE_NODES = (
     ast.Return, ast.If, ast.Pass, ast.For, ast.Continue, ast.Break, ast.Assign, ast.AnnAssign, ast.BoolOp, ast.BinOp,

@@ -25,7 +25,7 @@ from harness.paxos.oracles.events import FirstFreeSlot, RequestId, Status, Unuse
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
-from paxos_impl.decrees import MEMBER
+from paxos_impl.extensions.decrees import MEMBER
 
 Key = tuple[int, int]
 """(client, seq)"""

@@ -1,6 +1,6 @@
 """Electorate: the voters of each slot, computed from the chosen membership commands alone.
 
-The nodes have their own code for this (``paxos_impl/members.py``). This independent implementation exposes mistakes
+The nodes have their own code for this (``paxos_impl/extensions/members.py``). This independent implementation exposes mistakes
 there. A *decree* is a membership command in the log.
 
 Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6)
@@ -15,7 +15,7 @@ from typing import Any
 
 import msgspec
 
-from paxos_impl.decrees import CHANGE, MEMBER
+from paxos_impl.extensions.decrees import CHANGE, MEMBER
 
 
 class Term(msgspec.Struct, frozen=True):

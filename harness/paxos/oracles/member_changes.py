@@ -34,7 +34,7 @@ from harness.paxos.oracles.events import AgentIds, CommitIndex, FirstSlot, Leade
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
-from paxos_impl.decrees import CHANGE
+from paxos_impl.extensions.decrees import CHANGE
 
 LAG_TIMEOUTS = 4
 """A new member must have applied what others had applied this many election timeouts ago.

@@ -40,7 +40,7 @@ from harness.paxos.oracles.lost_memory import LostMemory
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
-from paxos_impl.decrees import CHANGE, MEMBER
+from paxos_impl.extensions.decrees import CHANGE, MEMBER
 
 Decreed = Callable[[int, int, int, Any, bool, bool], None]
 """(agent, time_ns, slot, decree, whether the agent applied it, whether it should have)"""

@@ -144,7 +144,7 @@ def left_behind(plan: Plan, draw: Draw) -> list[Fault]:
 def corrupt_log(plan: Plan, draw: Draw) -> list[Fault]:
     """Old records of an acceptor are corrupted while it is down, and it must refuse to start.
 
-    A power cut first removes the newest lines of its marker file (``paxos_impl/marker.py``), so only the log itself can
+    A power cut first removes the newest lines of its marker file (``paxos_impl/storage/marker.py``), so only the log itself can
     reveal the damage.
     """
     at_ns = spread(draw, plan.duration_ns, 0.2, 0.9)

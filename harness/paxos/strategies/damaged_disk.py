@@ -50,7 +50,7 @@ def with_lost_memory(plan: Plan) -> Plan:
     draw = stream(f"{plan.seed}/forgetful")
     kind = choice(draw, ("wipe", "corrupt"))
     if any(fault.kind == "power" and fault.trigger != WOULD_FORGET for fault in plan.faults):
-        kind = "wipe"  # a power cut and damage in the newest record together go unnoticed (``paxos_impl/marker.py``)
+        kind = "wipe"  # a power cut and damage in the newest record together go unnoticed (``paxos_impl/storage/marker.py``)
     params: Params = {"record": "newest"} if kind == "corrupt" else {}
     length_ns = timeouts(plan, draw, 0.0, 1.0)
     others_away = draw() < _OTHERS_AWAY and plan.duration_ns > timeout_ns(plan)

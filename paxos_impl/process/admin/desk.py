@@ -7,9 +7,6 @@ refuses it like any unknown command, and so still shows whether it leads.
 from collections.abc import Callable
 from typing import Any
 
-from paxos_impl.agent import Agent, Handler
-from paxos_impl.component import Component
-from paxos_impl.context import Context
 from paxos_impl.messages import MALFORMED, OK, Command, Reply, Request
 from paxos_impl.parts import Parts
 from paxos_impl.process.admin.backup_server import BackupServer
@@ -18,6 +15,9 @@ from paxos_impl.process.safety.learners import LibraryLearner
 from paxos_impl.process.safety.replica import LibraryReplica
 from paxos_impl.proposer import Proposer
 from paxos_impl.proposing.leadership import LEADING
+from paxos_impl.runtime.agent import Agent, Handler
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.context import Context
 
 INQUIRY = "operator"
 STATUS = "status"

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from paxos_impl.client import QUICK_REDIRECTS, ClientSession, Finished
 from paxos_impl.library.arguments import DESCRIBED
 from paxos_impl.messages import BUSY, EXPIRED, MALFORMED, NO_NODE, Command, Reply, Request
-from paxos_impl.sessions import CLOSE
+from paxos_impl.state.sessions import CLOSE
 
 
 class CallSession(ClientSession):

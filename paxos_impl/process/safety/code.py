@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from paxos_impl.context import Context
 from paxos_impl.errors import SetupError
-from paxos_impl.kv import KeyValueStore
 from paxos_impl.library.stores import CallStore, HistoryDiffers, make_store
+from paxos_impl.runtime.context import Context
+from paxos_impl.state.kv import KeyValueStore
 from paxos_impl.state_machine import StateMachine
 
 VERSION_MAX = 2**63 - 1

@@ -15,9 +15,9 @@ from contextlib import suppress
 
 import msgspec
 
-from paxos_impl.files import Files
 from paxos_impl.messages import Value
 from paxos_impl.process.safety.fingerprints import Fingerprint
+from paxos_impl.storage.files import Files
 
 FILE_NAME = "history"
 PARTING_NAME = "parting-snapshot"

@@ -9,12 +9,11 @@ Rules
 from collections.abc import Callable
 from contextlib import suppress
 
-from paxos_impl.context import Context
+from paxos_impl.learning.tally import QuorumTest, Tally
 from paxos_impl.library.attributes import attributes_of
 from paxos_impl.library.calls import has_calls
 from paxos_impl.library.comparing import ComparingLearner, ResultsDiffer, name_operations
 from paxos_impl.library.stores import HistoryDiffers, StateMachineError
-from paxos_impl.log import AnyRecord, Checkpoint, StorageFault
 from paxos_impl.messages import Reply, Value
 from paxos_impl.process.safety.code import program_of
 from paxos_impl.process.safety.fingerprints import Fingerprint
@@ -31,9 +30,10 @@ from paxos_impl.process.safety.versions import (
     UPGRADE,
     VersionedState,
 )
-from paxos_impl.sessions import StateMachine
+from paxos_impl.runtime.context import Context
+from paxos_impl.state.sessions import StateMachine
 from paxos_impl.state_machine import has_typed_commands, has_typed_state
-from paxos_impl.tally import QuorumTest, Tally
+from paxos_impl.storage.log import AnyRecord, Checkpoint, StorageFault
 
 OTHER_CODE_ADVICE = (
     "It runs other code: start it with the code of the others. To change behaviour, raise code_version, and keep the "

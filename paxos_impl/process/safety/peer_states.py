@@ -10,11 +10,11 @@ from collections.abc import Callable, Collection
 
 import msgspec
 
-from paxos_impl.component import Component
-from paxos_impl.context import Context
 from paxos_impl.messages import Reply
 from paxos_impl.process.safety.code import program_of
 from paxos_impl.process.safety.fingerprints import Fingerprint
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.context import Context
 
 STATE_REPORT = "state-report"
 SLOTS_KEPT = 64

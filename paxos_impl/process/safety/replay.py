@@ -9,14 +9,11 @@ from typing import Any, cast
 
 import msgspec
 
-from paxos_impl.config import Config
 from paxos_impl.errors import SetupError
-from paxos_impl.files import Files
 from paxos_impl.library.attributes import restored_values
 from paxos_impl.library.calls import CALL, has_calls
 from paxos_impl.library.comparing import name_operations
 from paxos_impl.library.stores import HistoryDiffers, StateMachineError
-from paxos_impl.log import Checkpoint, Log, StorageFault
 from paxos_impl.messages import Value
 from paxos_impl.parts import Parts
 from paxos_impl.process.monitor import Monitor
@@ -31,8 +28,11 @@ from paxos_impl.process.safety.rollout import describe_filling
 from paxos_impl.process.safety.shapes import attributes_of
 from paxos_impl.process.safety.versions import UPGRADE
 from paxos_impl.process.safety.watchdog import watching_commands
-from paxos_impl.sessions import APPLIED, StateImage
+from paxos_impl.runtime.config import Config
+from paxos_impl.state.sessions import APPLIED, StateImage
 from paxos_impl.state_machine import StateMachine, has_typed_state
+from paxos_impl.storage.files import Files
+from paxos_impl.storage.log import Checkpoint, Log, StorageFault
 
 
 class EffectUnknown(HistoryDiffers):

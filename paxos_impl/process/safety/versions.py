@@ -18,15 +18,15 @@ from typing import Any
 
 import msgspec
 
-from paxos_impl.context import Context
-from paxos_impl.decrees import CHECKSUM, CHECKSUMS
+from paxos_impl.extensions.decrees import CHECKSUM, CHECKSUMS
 from paxos_impl.library.calls import AWAITS_UPGRADE, CallSessions
 from paxos_impl.messages import BUSY, Ballot, Command, StateChecksum
 from paxos_impl.process.safety.code import Code, program_of
-from paxos_impl.promises import PromiseBook
 from paxos_impl.proposer import Proposer
 from paxos_impl.proposing.leadership import LEADING
-from paxos_impl.sessions import StateImage, StateWithMembers
+from paxos_impl.proposing.promises import PromiseBook
+from paxos_impl.runtime.context import Context
+from paxos_impl.state.sessions import StateImage, StateWithMembers
 
 LEVEL = 2
 NEW_CHECKSUM = "new-checksum"

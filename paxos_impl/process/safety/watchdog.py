@@ -15,9 +15,9 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from types import FrameType
 
-from paxos_impl.context import Trace
 from paxos_impl.library.stores import CallStore, TypedStore
 from paxos_impl.library.values import unpack
+from paxos_impl.runtime.context import Trace
 
 INTERVAL_S = 0.5
 TICKS_PER_INTERVAL = 5

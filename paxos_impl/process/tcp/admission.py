@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import NoReturn
 
 from paxos_impl.errors import SetupError
-from paxos_impl.log import StorageFault
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, LAST_ADDRESS, NO_NODE
 from paxos_impl.process.identity import Identity, are_strangers, write_identity
 from paxos_impl.process.tcp.addresses import Address, parse_address
 from paxos_impl.process.tcp.roster import fits_greeting
 from paxos_impl.process.tcp.wire import NO_POSITION, VERSION, Hello, LogPosition, Refusal, Sighting
+from paxos_impl.storage.log import StorageFault
 
 _NEW_DIRECTORY = "has a new directory, so it has forgotten its promises"
 """Older releases send only these words."""

@@ -31,9 +31,11 @@ def test_two_small_increases_fail_together(tmp_path, monkeypatch):
     for package in sources.PACKAGES:
         shutil.copytree(PACKAGE_ROOT / package, project.top / package)
     release = commit(project, {".gitignore": "__pycache__"})
-    log = (project.top / "paxos_impl/log.py").read_text()
+    log = (project.top / "paxos_impl/storage/log.py").read_text()
     for every in (24, 12):
-        commit(project, {".last-release": release.hash, "paxos_impl/log.py": log + EXTRA_SYNCS.format(every=every)})
+        commit(
+            project, {".last-release": release.hash, "paxos_impl/storage/log.py": log + EXTRA_SYNCS.format(every=every)}
+        )
 
     result = judge.judge(judge.Options(tmp_path, 1, jobs=1, base="HEAD^"), Listener(), project.top)
 

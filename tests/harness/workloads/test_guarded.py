@@ -7,8 +7,8 @@ from typing import Any
 
 from harness.paxos.mutation.trial import client_view
 from nemesis.plan import SECOND, Plan, Workload
-from paxos_impl.kv import KeyValueStore
 from paxos_impl.parts import CORRECT
+from paxos_impl.state.kv import KeyValueStore
 
 
 class EmptyIsNothing(KeyValueStore):

@@ -1,7 +1,6 @@
 """One node of the built-in Paxos. The test plays all of its peers."""
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
-from paxos_impl.config import Config
 from paxos_impl.messages import (
     FIRST_CLIENT_ADDRESS,
     Accept,
@@ -14,6 +13,7 @@ from paxos_impl.messages import (
     SnapshotPage,
 )
 from paxos_impl.node import Node
+from paxos_impl.runtime.config import Config
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32
 OLD = (1, 0)

@@ -3,8 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from paxos_impl.decrees import MEMBER
-from paxos_impl.members import Change, Members
+from paxos_impl.extensions.decrees import MEMBER
+from paxos_impl.extensions.members import Change, Members
 from paxos_impl.messages import (
     NO_BALLOT,
     NO_BEAT,

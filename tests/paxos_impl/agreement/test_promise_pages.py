@@ -3,7 +3,7 @@
 import pytest
 
 from paxos_impl.messages import NO_BALLOT, Accept, Heartbeat, Nack, Prepare, Promise
-from paxos_impl.promises import EarlierPages, PromiseBook, first_unreported
+from paxos_impl.proposing.promises import EarlierPages, PromiseBook, first_unreported
 from tests.paxos_impl.agreement.one_node import OLD, OneNode, of_type, old_votes, value
 
 

@@ -4,8 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from paxos_impl.learning.chosen import read_chosen
-from paxos_impl.log import EMPTY_CHECKPOINT, CommitRecord, VoteRecord
 from paxos_impl.messages import NO_OP, Accept, FetchPage, Heartbeat, HeartbeatReply, Learn, Vote
+from paxos_impl.storage.log import EMPTY_CHECKPOINT, CommitRecord, VoteRecord
 from tests.paxos_impl.agreement.one_node import OLD, OneNode, chosen_values, snapshot_after, value
 
 CHOSEN_AND_VOTED = [(value(1), value(1)), (value(1), value(2)), (value(1), NO_OP), (NO_OP, value(1))]

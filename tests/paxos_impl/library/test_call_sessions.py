@@ -6,7 +6,7 @@ from paxos_impl import KeyValueStore
 from paxos_impl.library.calls import CALL, CallSessions, encode
 from paxos_impl.library.stores import make_store
 from paxos_impl.messages import Command
-from paxos_impl.sessions import CLOSE, StateMachine
+from paxos_impl.state.sessions import CLOSE, StateMachine
 
 
 def test_retries_evictions_and_stale_sessions_have_the_same_outcomes():

@@ -3,7 +3,7 @@
 import pytest
 
 from paxos_impl import CommandFailed, KeyValueStore
-from paxos_impl.kv import MAX_LIST
+from paxos_impl.state.kv import MAX_LIST
 from tests.paxos_impl.library.one_store import OneStore
 
 

@@ -8,11 +8,11 @@ from unittest.mock import Mock
 import pytest
 
 from paxos_impl import Cluster, KeyValueStore, OutcomeUnknown
-from paxos_impl.log import StorageFault
 from paxos_impl.messages import NO_OP, Accept
 from paxos_impl.process.clients.channel import Channel
 from paxos_impl.process.tcp.dialer import Dialer
 from paxos_impl.proposer import PATIENCE_TIMEOUTS
+from paxos_impl.storage.log import StorageFault
 from tests.paxos_impl.process.safety.nodes import Nodes, Till
 from tests.processes import wait_until
 

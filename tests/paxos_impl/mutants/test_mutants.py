@@ -216,7 +216,7 @@ class TestAfterARename:
             plant([all_mutants()["A01"]])
 
     def test_only_the_family_that_imports_the_renamed_class_is_refused(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.delattr("paxos_impl.log.PromiseRecord")
+        monkeypatch.delattr("paxos_impl.storage.log.PromiseRecord")
         assert plant(find("P01")) != CORRECT
         message = "mutants/acceptor.py cannot be loaded: .*PromiseRecord"
         with pytest.raises(MutantError, match=message):

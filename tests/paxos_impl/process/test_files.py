@@ -2,8 +2,8 @@
 
 import pytest
 
-from paxos_impl.log import EMPTY_CHECKPOINT, Log, LogCorrupted, PromiseRecord, RoundRecord
 from paxos_impl.process.files import DirectoryFiles
+from paxos_impl.storage.log import EMPTY_CHECKPOINT, Log, LogCorrupted, PromiseRecord, RoundRecord
 
 
 @pytest.fixture

@@ -13,7 +13,6 @@ from typing import Any
 import msgspec
 import pytest
 
-from paxos_impl.config import Config
 from paxos_impl.ipc.frames import CONTROL_ADDRESS, HEAD, encode_frames
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import (
@@ -33,6 +32,7 @@ from paxos_impl.process.host import EXIT_STOPPED
 from paxos_impl.process.mailbox import Mailbox, decode_frame, is_control
 from paxos_impl.process.monitor import Monitor
 from paxos_impl.process.network import QueueNetwork
+from paxos_impl.runtime.config import Config
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
 WAIT_S = 20.0

@@ -1,7 +1,7 @@
 """One node whose clock the test moves. A separate proposer is node 2, with acceptors 3 to 5 and learners 6 to 8."""
 
 from paxos_impl import defaults
-from paxos_impl.members import Change
+from paxos_impl.extensions.members import Change
 from paxos_impl.messages import NO_NODE, HeartbeatReply, Learn, ProbeReply
 from tests.paxos_impl.agreement.one_node import CLIENT, OneNode
 

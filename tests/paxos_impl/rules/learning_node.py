@@ -4,10 +4,10 @@ from collections import ChainMap
 
 from msgspec.structs import replace
 
-from paxos_impl.decrees import CHECKSUM, CHECKSUMS
-from paxos_impl.image import PIECE_BYTES
+from paxos_impl.extensions.decrees import CHECKSUM, CHECKSUMS
 from paxos_impl.learning.snapshots import LARGE_BYTES
 from paxos_impl.messages import Command, Learn, StateChecksum
+from paxos_impl.state.image import PIECE_BYTES
 from tests.paxos_impl.agreement.one_node import OneNode
 
 DECREE = (Command(CHECKSUMS, 1, 0, CHECKSUM, ""),)

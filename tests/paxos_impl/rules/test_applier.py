@@ -6,7 +6,7 @@ import pytest
 
 from paxos_impl.learning.applier import FORGET_EVERY
 from paxos_impl.messages import EXPIRED, FIRST_CLIENT_ADDRESS, NO_OP, OK, Command, Reply
-from paxos_impl.sessions import DUPLICATE, PLACES_IN_VALUE
+from paxos_impl.state.sessions import DUPLICATE, PLACES_IN_VALUE
 from tests.paxos_impl.agreement.one_node import CLIENT, of_type, value
 from tests.paxos_impl.rules.learning_node import DECREE, LearningNode
 

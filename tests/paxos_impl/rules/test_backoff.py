@@ -1,6 +1,6 @@
 """Repeats become rarer, up to a limit."""
 
-from paxos_impl.backoff import Backoff
+from paxos_impl.timing.backoff import Backoff
 
 
 def test_wait_doubles_from_the_shortest_to_the_longest():

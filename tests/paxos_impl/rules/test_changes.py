@@ -2,9 +2,10 @@
 
 import pytest
 
-from paxos_impl.decrees import MEMBER
 from paxos_impl.defaults import ELECTION_TIMEOUT_NS
-from paxos_impl.members import Change
+from paxos_impl.extensions.changes import ANSWER_TIMEOUTS, REQUESTS_KEPT
+from paxos_impl.extensions.decrees import MEMBER
+from paxos_impl.extensions.members import Change
 from paxos_impl.messages import (
     BUSY,
     FIRST_CLIENT_ADDRESS,
@@ -19,7 +20,6 @@ from paxos_impl.messages import (
     Join,
     MembersReply,
 )
-from paxos_impl.proposing.changes import ANSWER_TIMEOUTS, REQUESTS_KEPT
 from tests.paxos_impl.rules.scripted_leader import CLIENT, Leader
 
 IN_FORCE = 3

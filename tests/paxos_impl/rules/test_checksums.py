@@ -3,7 +3,7 @@
 import pytest
 
 from paxos_impl.defaults import ELECTION_TIMEOUT_NS, HEARTBEAT_NS, RETRANSMIT_NS
-from paxos_impl.learning.checksums import SLOTS_KEPT, TIMES_SLOWER
+from paxos_impl.extensions.checksums import SLOTS_KEPT, TIMES_SLOWER
 from paxos_impl.learning.scans import PIECES_PAUSE_NS
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_OP, OK, CatchUp, Reply, SnapshotPage, StateChecksum
 from tests.paxos_impl.agreement.one_node import CLIENT, of_type, snapshot_after, value

@@ -15,7 +15,7 @@ from paxos_impl.client import (
     ClientSession,
     Finished,
 )
-from paxos_impl.epochs import EPOCH_QUERY_SEQ, WHICH_EPOCH
+from paxos_impl.extensions.epochs import EPOCH_QUERY_SEQ, WHICH_EPOCH
 from paxos_impl.messages import (
     BUSY,
     EXPIRED,

@@ -2,7 +2,6 @@
 
 import pytest
 
-from paxos_impl.detours import COPIED_BYTES_MAX, RELAYS_PER_TEST
 from paxos_impl.messages import (
     NO_NODE,
     Accept,
@@ -13,6 +12,7 @@ from paxos_impl.messages import (
     Relayed,
     value_bytes,
 )
+from paxos_impl.timing.detours import COPIED_BYTES_MAX, RELAYS_PER_TEST
 from tests.paxos_impl.agreement.one_node import OLD, of_type, old_votes, value
 from tests.paxos_impl.rules.clocked_node import (
     BEAT,

@@ -5,8 +5,8 @@ import pytest
 from paxos_impl.messages import (
     wire_bytes,
 )
-from paxos_impl.proposing.flight_limit import SMALLEST_BYTES, FlightLimit
 from paxos_impl.proposing.phases import FLIGHT_BYTES
+from paxos_impl.timing.flight_limit import SMALLEST_BYTES, FlightLimit
 from tests.paxos_impl.agreement.one_node import proposed_slots, value
 from tests.paxos_impl.rules.clocked_node import (
     ClockedNode,

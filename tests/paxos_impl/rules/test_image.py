@@ -3,9 +3,9 @@
 import msgspec
 import pytest
 
-from paxos_impl.image import MAX_KEYS, PIECE_BYTES, ImageInPieces, Pieces
-from paxos_impl.msgpack_headers import array_header, bytes_header, map_header, without_map_header
-from paxos_impl.state_sum import StateSum
+from paxos_impl.state.image import MAX_KEYS, PIECE_BYTES, ImageInPieces, Pieces
+from paxos_impl.state.state_sum import StateSum
+from paxos_impl.storage.msgpack_headers import array_header, bytes_header, map_header, without_map_header
 from tests.paxos_impl.agreement.one_node import OneNode
 
 encode, decode = msgspec.msgpack.encode, msgspec.msgpack.decode

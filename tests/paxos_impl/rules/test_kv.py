@@ -2,9 +2,9 @@
 
 import pytest
 
-from paxos_impl.kv import MAX_LIST, MAX_TEXT_BYTES, KeyValueStore, problem_with
+from paxos_impl.extensions.multi_op import MAX_OPERAND, MAX_PARTS
 from paxos_impl.messages import Command
-from paxos_impl.multi_op import MAX_OPERAND, MAX_PARTS
+from paxos_impl.state.kv import MAX_LIST, MAX_TEXT_BYTES, KeyValueStore, problem_with
 
 LONGEST = "x" * MAX_TEXT_BYTES
 WIDEST = "\U0001f600" * (MAX_TEXT_BYTES // 4)

@@ -3,9 +3,9 @@
 import pytest
 
 from paxos_impl.defaults import ELECTION_TIMEOUT_NS
-from paxos_impl.leases import BY_LEASE, Grants
-from paxos_impl.proposing.leases import Leases
-from paxos_impl.proposing.reads import BY_INDEX
+from paxos_impl.extensions.leader_leases import Leases
+from paxos_impl.extensions.leases import BY_LEASE, Grants
+from paxos_impl.extensions.reads import BY_INDEX
 from tests.paxos_impl.rules.scripted_leader import Leader
 
 DRIFT = 0.25

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
-from paxos_impl.log import (
+from paxos_impl.storage.log import (
     EMPTY_CHECKPOINT,
     HEAD_BYTES,
     LARGE_BYTES,

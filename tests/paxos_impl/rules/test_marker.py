@@ -3,7 +3,7 @@
 import pytest
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
-from paxos_impl.marker import FIRST_MARKER, MAX_LINES, Marker, is_marker
+from paxos_impl.storage.marker import FIRST_MARKER, MAX_LINES, Marker, is_marker
 
 
 def opened(*names, content=b""):

@@ -4,11 +4,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from paxos_impl.agent import Agent
-from paxos_impl.gate import Gate
-from paxos_impl.log import RoundRecord, StorageFault, segment_name
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_OP, Detour, Prepare, Probe
 from paxos_impl.node import FREED_AT_ONCE
+from paxos_impl.runtime.agent import Agent
+from paxos_impl.storage.gate import Gate
+from paxos_impl.storage.log import RoundRecord, StorageFault, segment_name
 from tests.paxos_impl.agreement.one_node import OLD, OneNode
 from tests.paxos_impl.rules.learning_node import LearningNode
 

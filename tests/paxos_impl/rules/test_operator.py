@@ -2,8 +2,8 @@
 
 import pytest
 
+from paxos_impl.extensions.operator import ChangeRequest, Operator
 from paxos_impl.messages import BUSY, MALFORMED, NO_NODE, NOT_LEADER, OK, UNKNOWN_SLOT, ChangeMembers, MembersReply
-from paxos_impl.operator import ChangeRequest, Operator
 
 CLIENT, RETRY, PAUSE, NOW = 77, 100, 10, 1000
 

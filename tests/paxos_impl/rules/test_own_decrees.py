@@ -2,9 +2,9 @@
 
 import pytest
 
-from paxos_impl.epochs import WHICH_EPOCH
+from paxos_impl.extensions.epochs import WHICH_EPOCH
+from paxos_impl.extensions.own_decrees import CHECKSUM, EPOCH
 from paxos_impl.messages import BUSY, NOT_LEADER, OK
-from paxos_impl.proposing.own_decrees import CHECKSUM, EPOCH
 from tests.paxos_impl.rules.scripted_leader import Leader, command
 
 

@@ -1,6 +1,6 @@
 """Reports of the leader's pace are rationed."""
 
-from paxos_impl.proposing.pace_reports import EAGER_TIMEOUTS, GAIN_PER_HEARTBEAT, REPLY_TIMEOUTS, PaceReports
+from paxos_impl.timing.pace_reports import EAGER_TIMEOUTS, GAIN_PER_HEARTBEAT, REPLY_TIMEOUTS, PaceReports
 from tests.paxos_impl.rules.clocked_node import (
     BEAT,
     HOUR,

@@ -3,7 +3,7 @@
 import pytest
 
 from paxos_impl.acceptor import promise_pages_at_once
-from paxos_impl.epochs import WHICH_EPOCH
+from paxos_impl.extensions.epochs import WHICH_EPOCH
 from paxos_impl.messages import (
     BUSY,
     MALFORMED,
@@ -27,9 +27,9 @@ from paxos_impl.messages import (
 )
 from paxos_impl.proposer import PATIENCE_TIMEOUTS
 from paxos_impl.proposing.collector import MAX_SAME_REQUESTS
-from paxos_impl.proposing.flight_limit import SMALLEST_BYTES
 from paxos_impl.proposing.leadership import FOLLOWING, LEADING
 from paxos_impl.proposing.learner_watch import GONE_TIMEOUTS
+from paxos_impl.timing.flight_limit import SMALLEST_BYTES
 from tests.paxos_impl.agreement.one_node import CLIENT, OLD, chosen_values, of_type, old_votes, proposed_slots, value
 from tests.paxos_impl.rules.clocked_node import (
     BEAT,

@@ -2,9 +2,9 @@
 
 import pytest
 
-from paxos_impl.leases import BY_LEASE
+from paxos_impl.extensions.leases import BY_LEASE
+from paxos_impl.extensions.reads import BY_INDEX, IN_LOG
 from paxos_impl.messages import BUSY, NOT_LEADER, OK, Accepted, Reply
-from paxos_impl.proposing.reads import BY_INDEX, IN_LOG
 from tests.paxos_impl.rules.scripted_leader import CLIENT, Leader, command
 
 READ = command(f="read")

@@ -22,7 +22,7 @@ from paxos_impl.messages import (
     Resign,
 )
 from paxos_impl.replica import LEADING
-from paxos_impl.sessions import PLACES_IN_VALUE
+from paxos_impl.state.sessions import PLACES_IN_VALUE
 from tests.paxos_impl.agreement.one_node import CLIENT, OLD, of_type, proposed_slots, value
 from tests.paxos_impl.agreement.test_changing_members import change, readmission
 from tests.paxos_impl.rules.learning_node import LearningNode

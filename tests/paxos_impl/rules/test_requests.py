@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from paxos_impl.decrees import CHANGE
-from paxos_impl.epochs import EPOCH_KEY
+from paxos_impl.extensions.decrees import CHANGE
+from paxos_impl.extensions.epochs import EPOCH_KEY
 from paxos_impl.messages import BUSY, MALFORMED, NOT_LEADER, OK, Command, Reply, command_bytes
 from paxos_impl.proposing.requests import Requests
-from paxos_impl.sessions import DUPLICATE, Outcome
+from paxos_impl.state.sessions import DUPLICATE, Outcome
 from tests.paxos_impl.rules.scripted_leader import CLIENT, Leader, command
 
 OPEN = Command(CLIENT, 0, 0, "open", "")

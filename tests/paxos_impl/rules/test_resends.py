@@ -7,14 +7,14 @@ from paxos_impl.messages import (
     Accepted,
 )
 from paxos_impl.proposing.phases import REPEATED_BYTES
-from paxos_impl.proposing.resends import (
+from paxos_impl.timing.resends import (
     GRACES_PER_HEARTBEAT,
     GUESSED_BYTES_MAX,
     GUESSES_PER_LOSS,
     LOSSY_TIMEOUTS,
     STALLED_LOSSES,
 )
-from paxos_impl.proposing.round_trips import RESENDS_PER_HEARTBEAT
+from paxos_impl.timing.round_trips import RESENDS_PER_HEARTBEAT
 from tests.paxos_impl.agreement.one_node import old_votes, proposed_slots, value
 from tests.paxos_impl.rules.clocked_node import (
     BEAT,

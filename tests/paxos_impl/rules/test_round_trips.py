@@ -8,7 +8,7 @@ from paxos_impl.messages import (
     ProbeReply,
     Promise,
 )
-from paxos_impl.proposing.round_trips import GAP_TIMEOUTS, OPEN_ROUNDS_MAX, RESENDS_PER_HEARTBEAT, WINDOW_TIMEOUTS
+from paxos_impl.timing.round_trips import GAP_TIMEOUTS, OPEN_ROUNDS_MAX, RESENDS_PER_HEARTBEAT, WINDOW_TIMEOUTS
 from tests.paxos_impl.agreement.one_node import of_type
 from tests.paxos_impl.rules.clocked_node import (
     BEAT,

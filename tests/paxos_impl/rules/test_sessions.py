@@ -4,13 +4,13 @@ import pytest
 from msgspec.msgpack import encode
 from msgspec.structs import replace
 
-from paxos_impl.decrees import CHECKSUM, EPOCH, MEMBER
-from paxos_impl.epochs import EPOCH_KEY, bound_to, epoch_of, needs_epoch, writes_epoch
-from paxos_impl.kv import MAX_TEXT_BYTES, KeyValueStore
-from paxos_impl.members import Members
+from paxos_impl.extensions.decrees import CHECKSUM, EPOCH, MEMBER
+from paxos_impl.extensions.epochs import EPOCH_KEY, bound_to, epoch_of, needs_epoch, writes_epoch
+from paxos_impl.extensions.members import Members
+from paxos_impl.extensions.multi_op import MAX_READ_CHARACTERS, READ_TOO_MUCH
 from paxos_impl.messages import EXPIRED, NEW_EPOCH, OK, Command
-from paxos_impl.multi_op import MAX_READ_CHARACTERS, READ_TOO_MUCH
-from paxos_impl.sessions import (
+from paxos_impl.state.kv import MAX_TEXT_BYTES, KeyValueStore
+from paxos_impl.state.sessions import (
     APPLIED,
     CLOSE,
     DUPLICATE,

@@ -4,7 +4,7 @@ import pytest
 
 from paxos_impl import defaults
 from paxos_impl.errors import SetupError
-from paxos_impl.proposing.reads import BY_INDEX, IN_LOG
+from paxos_impl.extensions.reads import BY_INDEX, IN_LOG
 from paxos_impl.settings import _KEPT_INTERVALS, NODES_MAX, Settings, make_configs
 
 

@@ -15,7 +15,7 @@ from paxos_impl.messages import (
     Probe,
 )
 from paxos_impl.proposing.leadership import LEADING
-from paxos_impl.slow_links import ALLOWANCE_TIMEOUTS, SILENT_TIMEOUTS, TEST_TIMEOUTS, WATCH_TIMEOUTS
+from paxos_impl.timing.slow_links import ALLOWANCE_TIMEOUTS, SILENT_TIMEOUTS, TEST_TIMEOUTS, WATCH_TIMEOUTS
 from tests.paxos_impl.agreement.one_node import OLD, of_type, proposed_slots, value
 from tests.paxos_impl.rules.clocked_node import BEAT, TIMEOUT, ClockedNode, leading
 

@@ -3,7 +3,7 @@
 import pytest
 
 from paxos_impl.messages import Heartbeat, Pace, PreVote
-from paxos_impl.proposing.spacing import REMEMBERED_ROUNDS
+from paxos_impl.timing.spacing import REMEMBERED_ROUNDS
 from tests.paxos_impl.rules.clocked_node import BEAT, HOUR, TIMEOUT, ClockedNode, leading, targets
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from paxos_impl.slow_work import LONGEST_TIMEOUTS, REMEMBERED_TIMEOUTS, SlowWork
-from paxos_impl.sync_times import SyncTimes
+from paxos_impl.timing.slow_work import LONGEST_TIMEOUTS, REMEMBERED_TIMEOUTS, SlowWork
+from paxos_impl.timing.sync_times import SyncTimes
 from tests.paxos_impl.rules.clocked_node import (
     HOUR,
     TIMEOUT,

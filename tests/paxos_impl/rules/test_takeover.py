@@ -10,8 +10,8 @@ from paxos_impl.messages import (
     Probe,
 )
 from paxos_impl.proposing.leadership import FOLLOWING, PREPARING
-from paxos_impl.proposing.round_trips import GAP_TIMEOUTS
-from paxos_impl.proposing.takeover import (
+from paxos_impl.timing.round_trips import GAP_TIMEOUTS
+from paxos_impl.timing.takeover import (
     BACKLOG_HEARTBEATS,
     DOUBLINGS_MAX,
     MILD_TIMEOUTS,

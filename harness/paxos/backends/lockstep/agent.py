@@ -10,10 +10,10 @@ from typing import Any
 from harness.ipc.children import die_with_parent
 from harness.paxos.backends import rot
 from harness.paxos.backends.lockstep.messages import Answer, Effect, FileChange, Request, Traced, decode_request, encode
-from paxos_impl.config import Config
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.node import Node
 from paxos_impl.parts import Parts
+from paxos_impl.runtime.config import Config
 
 
 class ReportedFiles:

@@ -30,13 +30,13 @@ from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation
 from harness.paxos.system import AgentSpec
 from nemesis.plan import Plan
 from nemesis.port import Evidence
-from paxos_impl.agent import ProtocolViolation
-from paxos_impl.config import Config
-from paxos_impl.context import Trace
 from paxos_impl.ipc.seq_queue import SeqQueue
-from paxos_impl.log import LogCorrupted, StorageFault
 from paxos_impl.messages import AnyMessage
 from paxos_impl.parts import CORRECT, Parts
+from paxos_impl.runtime.agent import ProtocolViolation
+from paxos_impl.runtime.config import Config
+from paxos_impl.runtime.context import Trace
+from paxos_impl.storage.log import LogCorrupted, StorageFault
 
 _TIME_UNUSED = 0
 """The ``now_ns`` of requests for which the agent does not read its clock."""

@@ -44,9 +44,9 @@ from nemesis.plan import Plan, encode_plan
 from nemesis.port import Evidence, MemberChange, NotSupported
 from nemesis.processes import Victim
 from nemesis.triggers import SIMULATOR_ONLY
-from paxos_impl.marker import FIRST_MARKER
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS
 from paxos_impl.process.host import EXIT_STOPPED, EXIT_VIOLATION
+from paxos_impl.storage.marker import FIRST_MARKER
 
 START_S = 60.0
 """How long a process may take to start and send its first report."""

@@ -25,7 +25,7 @@ from typing import Any, NoReturn
 from harness.paxos.backends.processes.ledger import DATA_END, SIZE, SyncLedger, data_end_of
 from harness.paxos.backends.processes.panel import Panel, Word
 from harness.paxos.backends.processes.power import cut_file
-from paxos_impl.marker import is_marker
+from paxos_impl.storage.marker import is_marker
 
 _CALLS = (
     "open", "close", "write", "pwrite", "truncate", "ftruncate", "fsync", "fdatasync",

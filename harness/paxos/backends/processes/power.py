@@ -11,7 +11,7 @@ from harness.paxos.backends.newest_record import newest_record
 from harness.paxos.backends.processes.ledger import Listing, SyncLedger, data_end_of
 from nemesis.draws import Draw, below
 from nemesis.port import Evidence
-from paxos_impl.marker import is_marker
+from paxos_impl.storage.marker import is_marker
 
 
 def lose_unsynced(ledger: SyncLedger, unsynced: str, draw: Draw) -> Evidence:
@@ -113,7 +113,7 @@ def flip_synced_bit(ledger: SyncLedger, draw: Draw, newest: bool = False) -> Evi
 
 
 def _make_markers_durable(ledger: SyncLedger) -> None:
-    """An agent never syncs the marker file with which it detects lost data (``paxos_impl/marker.py``).
+    """An agent never syncs the marker file with which it detects lost data (``paxos_impl/storage/marker.py``).
 
     But corruption at rest happens long after the OS has flushed that file.
     """

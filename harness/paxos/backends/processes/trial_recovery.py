@@ -12,9 +12,9 @@ from collections.abc import Iterator
 from harness.paxos.backends.processes.ledger import Listing, SyncLedger, data_end_of
 from harness.paxos.backends.simulated.disk import SimulatedDisk
 from nemesis.plan import MILLISECOND, SECOND
-from paxos_impl.log import AnyRecord, Checkpoint, Log, PromiseRecord, RoundRecord, StorageFault, VoteRecord
-from paxos_impl.marker import is_marker
 from paxos_impl.messages import NO_BALLOT, Accepted, AnyMessage, HeartbeatReply, Prepare, Promise
+from paxos_impl.storage.log import AnyRecord, Checkpoint, Log, PromiseRecord, RoundRecord, StorageFault, VoteRecord
+from paxos_impl.storage.marker import is_marker
 
 RELYING_ON_DISK = frozenset({Prepare, Promise, Accepted, HeartbeatReply})
 INTERVAL_NS = 5 * SECOND

@@ -16,7 +16,7 @@ from nemesis.faults.messages import Link, OnMessages
 from nemesis.faults.throttle import Throttle
 from nemesis.plan import Plan
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, Accept, Ballot, Heartbeat, Prepare, ProbeReply, Resign
-from paxos_impl.slow_work import REMEMBERED_TIMEOUTS
+from paxos_impl.timing.slow_work import REMEMBERED_TIMEOUTS
 
 EXCUSED_LENGTHS = 3
 """A slow sync or round trip can lengthen a wait until this many times its length after it ended."""

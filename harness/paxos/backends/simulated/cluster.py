@@ -55,12 +55,12 @@ from harness.paxos.backends.simulated.sized_network import SizedNetwork
 from harness.paxos.system import AgentSpec, agent_specs, make_config, make_parts
 from harness.record.rows import AgentEvent
 from nemesis.plan import Plan
-from paxos_impl.config import Config
-from paxos_impl.context import Trace
-from paxos_impl.gate import Gate
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, AnyMessage, MembersReply
 from paxos_impl.node import Node
 from paxos_impl.parts import Parts
+from paxos_impl.runtime.config import Config
+from paxos_impl.runtime.context import Trace
+from paxos_impl.storage.gate import Gate
 
 RESTART_NS = 5_000_000
 """The delay from a restart request until the agent runs."""

@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 from harness.backends.disk_model.unsynced import GARBAGE_BYTES_MAX, SECTOR_BYTES
 from harness.paxos.backends.newest_record import newest_record
-from paxos_impl.marker import FIRST_MARKER, is_marker
+from paxos_impl.storage.marker import FIRST_MARKER, is_marker
 
 UNSYNCED_MODES = ("lost", "torn", "garbled", "scattered", "kept")
 
@@ -59,7 +59,7 @@ _NameChange = tuple[str, str, _File]
 
 
 class SimulatedDisk:
-    """Implements ``paxos_impl.files.Files``."""
+    """Implements ``paxos_impl.storage.files.Files``."""
 
     def __init__(self) -> None:
         self.files: dict[str, _File] = {}

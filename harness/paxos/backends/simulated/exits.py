@@ -3,8 +3,8 @@
 from harness.errors import NOT_THE_TESTED_CODE
 from harness.paxos.backends.simulated.observer import Observer
 from harness.paxos.backends.simulated.process import SimulatedProcess
-from paxos_impl.agent import ProtocolViolation
-from paxos_impl.log import LogCorrupted, StorageFault
+from paxos_impl.runtime.agent import ProtocolViolation
+from paxos_impl.storage.log import LogCorrupted, StorageFault
 
 
 def end_by_exception(observer: Observer, process: SimulatedProcess, error: BaseException) -> None:

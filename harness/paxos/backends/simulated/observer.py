@@ -21,8 +21,8 @@ from harness.paxos.system import agent_specs, agents_playing
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent, FaultEvent, Operation
 from nemesis.plan import CLOCK_DRIFT, Plan, changes_members
-from paxos_impl.log import LogCorrupted
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_BALLOT, AnyMessage
+from paxos_impl.storage.log import LogCorrupted
 
 UNRECORDED = frozenset({"sync_begun", "sync_ended", "power_lost", "disk_damaged"})
 """Event kinds that real processes do not record, in addition to the message events of ``seen_messages.py``."""

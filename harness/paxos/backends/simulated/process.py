@@ -17,11 +17,11 @@ from harness.paxos.backends.simulated.network import Sender
 from harness.paxos.backends.simulated.processor import Processor
 from harness.paxos.system import AgentSpec
 from nemesis.port import Evidence
-from paxos_impl.config import Config
-from paxos_impl.context import Trace
 from paxos_impl.messages import NO_BALLOT, AnyMessage, Ballot
 from paxos_impl.node import Node
 from paxos_impl.parts import Parts
+from paxos_impl.runtime.config import Config
+from paxos_impl.runtime.context import Trace
 
 LONG_AGO_NS = -(1 << 62)
 

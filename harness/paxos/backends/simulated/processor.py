@@ -11,11 +11,11 @@ from typing import Any, Protocol
 
 from harness.paxos.backends.simulated.disk import SimulatedDisk
 from nemesis.plan import Costs
-from paxos_impl.context import Trace
-from paxos_impl.marker import is_marker
 from paxos_impl.node import Node
 from paxos_impl.replica import learner_of
-from paxos_impl.sessions import StateMachine
+from paxos_impl.runtime.context import Trace
+from paxos_impl.state.sessions import StateMachine
+from paxos_impl.storage.marker import is_marker
 
 KB = 1000
 """Bytes per kilobyte, the unit of the plan's ``costs``."""

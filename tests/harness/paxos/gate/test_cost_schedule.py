@@ -36,7 +36,7 @@ class ScriptedRevision:
 def judged(monkeypatch, tmp_path):
     monkeypatch.setattr(cost_schedule, "why_no_virtual_time", lambda: None)
 
-    def judge(executing, *, is_complete, path="paxos_impl/log.py", base=SAMPLE):
+    def judge(executing, *, is_complete, path="paxos_impl/storage/log.py", base=SAMPLE):
         monkeypatch.setattr(CostStage, "probe", lambda _, name: Answer(Checked(), {0} if name in executing else (), 0))
         revisions = map(ScriptedRevision, (SAMPLE, None, base))
         scope = Scope([path], [Line(path, 1, "f", changed=True)], is_confined=True)

@@ -164,10 +164,14 @@ def judged(project, budget_s, **options):
 @pytest.mark.slow
 def test_change_to_comments_and_other_folders_runs_nothing(tmp_path):
     project = new_repository(tmp_path / "project")
-    commit(project, {"paxos_impl/log.py": "SIZE = 1\n"})
+    commit(project, {"paxos_impl/storage/log.py": "SIZE = 1\n"})
     commit(
         project,
-        {"paxos_impl/log.py": "SIZE = 1  # bytes\n", "benchmarks/page.py": "", "paxos_impl/mutants/a.py": "A = 1"},
+        {
+            "paxos_impl/storage/log.py": "SIZE = 1  # bytes\n",
+            "benchmarks/page.py": "",
+            "paxos_impl/mutants/a.py": "A = 1",
+        },
     )
     result = judged(project, 600)
     assert (result.exit_code, result.unaffected, result.schedules) == (0, True, 0)
@@ -175,7 +179,7 @@ def test_change_to_comments_and_other_folders_runs_nothing(tmp_path):
 
 def test_unfetched_target_is_inconclusive(tmp_path, monkeypatch):
     project = new_repository(tmp_path / "project")
-    commit(project, {"paxos_impl/log.py": "SIZE = 1\n"})
+    commit(project, {"paxos_impl/storage/log.py": "SIZE = 1\n"})
     monkeypatch.setenv("CHANGE_TARGET", "release")
     result = judged(project, 600)
     assert result.exit_code == 3
@@ -230,13 +234,13 @@ def test_waste_fails_the_gate_and_is_named(project, monkeypatch):
     monkeypatch.setattr(search, "_why_unavailable", lambda arm: "it is slow" if arm.is_real_time else "")
     shutil.rmtree(project.top / "harness/paxos/meters")  # as in an older release
     commit(project, {})
-    append(project, "paxos_impl/log.py", WASTEFUL)
+    append(project, "paxos_impl/storage/log.py", WASTEFUL)
     result = judged(project, 1)
     assert result.exit_code == 4
     findings = {one.metric.removesuffix(" (small state)"): one for one in result.comparisons[-1].findings}
-    assert findings["syncs per command"].causes[0].startswith("_wasteful_sync in paxos_impl/log.py")
-    assert findings["bytes allocated per command"].causes[0].startswith("_wasteful_sync in paxos_impl/log.py")
-    assert findings["memory growth"].causes[0].startswith("Log.remembered in paxos_impl/log.py")
+    assert findings["syncs per command"].causes[0].startswith("_wasteful_sync in paxos_impl/storage/log.py")
+    assert findings["bytes allocated per command"].causes[0].startswith("_wasteful_sync in paxos_impl/storage/log.py")
+    assert findings["memory growth"].causes[0].startswith("Log.remembered in paxos_impl/storage/log.py")
     assert findings["messages per command"].base == findings["messages per command"].head
     (missed,) = result.reach.missed
     assert "raise" in (project.top / missed.path).read_text().splitlines()[missed.number - 1]
@@ -245,7 +249,7 @@ def test_waste_fails_the_gate_and_is_named(project, monkeypatch):
 
 @pytest.mark.slow
 def test_violation_ends_the_gate_and_is_kept_with_its_explanation(project):
-    append(project, "paxos_impl/gate.py", SENDS_BEFORE_THE_SYNC)
+    append(project, "paxos_impl/storage/gate.py", SENDS_BEFORE_THE_SYNC)
     result = judged(project, 600)
     assert (result.exit_code, result.comparisons) == (1, ())
     (broken,) = result.broken
@@ -365,7 +369,7 @@ def test_only_scenarios_that_enter_a_changed_function_are_measured(project, monk
     monkeypatch.setattr(search.Search, "run", lambda *_, **__: None)
     monkeypatch.setattr(scenarios, "REAL", ())
     old = "        return self.followers.is_quorum_of(slot, granted)"
-    replace_text(project, "paxos_impl/proposing/leases.py", old, f"        bytes(1_000_000)\n{old}")
+    replace_text(project, "paxos_impl/extensions/leader_leases.py", old, f"        bytes(1_000_000)\n{old}")
     result = judged(project, 600)
     assert result.exit_code == 4
     assert {finding.scenario for finding in result.comparisons[-1].findings} == {"lease reads"}

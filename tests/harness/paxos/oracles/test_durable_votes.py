@@ -11,9 +11,9 @@ from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan
-from paxos_impl.gate import Gate
 from paxos_impl.messages import Accepted, AnyMessage
 from paxos_impl.parts import CORRECT
+from paxos_impl.storage.gate import Gate
 
 BALLOT = (1, 0)
 VALUE = ("a value",)

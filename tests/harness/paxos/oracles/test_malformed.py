@@ -5,9 +5,9 @@ import pytest
 from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.clients.malformed import REQUESTS
 from nemesis.plan import SECOND, Plan, PlanError, Workload, validate
-from paxos_impl.kv import problem_with
 from paxos_impl.messages import Command
 from paxos_impl.mutants.registry import find, plant
+from paxos_impl.state.kv import problem_with
 
 
 def test_every_malformed_request_is_invalid():

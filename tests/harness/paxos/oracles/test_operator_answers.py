@@ -5,7 +5,7 @@ import pytest
 from harness.paxos.oracles.electorate import Electorate
 from harness.paxos.oracles.operator_answers import OperatorAnswers
 from harness.paxos.oracles.oracle import Sink
-from paxos_impl.members import Change
+from paxos_impl.extensions.members import Change
 
 ADD, REMOVE = (3, -1), (-1, 3)
 

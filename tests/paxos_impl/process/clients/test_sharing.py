@@ -16,7 +16,7 @@ from paxos_impl import AsyncClient, CallError, Client, NotExecuted, OutcomeUnkno
 from paxos_impl.messages import Reply
 from paxos_impl.process.clients import asynchronous, blocking, channel, pool
 from paxos_impl.process.network import random_client_address
-from paxos_impl.sessions import StateMachine
+from paxos_impl.state.sessions import StateMachine
 from tests.processes import PATIENCE_S, wait_until
 
 

@@ -13,9 +13,9 @@ from harness.paxos.backends.processes.observed_disk import ObservedDisk
 from harness.paxos.backends.processes.panel import PANEL_BYTES, Panel, Word
 from harness.paxos.backends.processes.power import erase, flip_synced_bit, lose_unsynced
 from nemesis.draws import stream
-from paxos_impl.log import Log, PromiseRecord, RoundRecord
-from paxos_impl.marker import FIRST_MARKER
 from paxos_impl.process.files import DirectoryFiles
+from paxos_impl.storage.log import Log, PromiseRecord, RoundRecord
+from paxos_impl.storage.marker import FIRST_MARKER
 
 
 class Disk:

@@ -15,8 +15,8 @@ from harness.paxos.backends.simulated.disk import SYNCS_TO_SETTLE, UNSYNCED_MODE
 from harness.paxos.backends.simulated.loop import EventLoop
 from harness.paxos.backends.simulated.network import SimulatedNetwork
 from nemesis.plan import Network, Plan
-from paxos_impl.log import MAGIC
 from paxos_impl.messages import CatchUp
+from paxos_impl.storage.log import MAGIC
 
 MILLISECOND = 1_000_000
 

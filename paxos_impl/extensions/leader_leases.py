@@ -5,13 +5,13 @@ Rules (Paxos Made Live, section 5.2)
   shortens it by the allowed clock drift.
 * A leader that steps down gives up its leases.
 
-``paxos_impl/leases.py`` has the acceptor's side and the assumptions about clocks.
+``paxos_impl/extensions/leases.py`` has the acceptor's side and the assumptions about clocks.
 """
 
-from paxos_impl.component import Component
-from paxos_impl.context import Context
-from paxos_impl.leases import BY_LEASE
+from paxos_impl.extensions.leases import BY_LEASE
 from paxos_impl.proposing.followers import Followers
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.context import Context
 
 
 class Leases(Component):

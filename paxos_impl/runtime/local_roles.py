@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from paxos_impl.members import Members
+from paxos_impl.extensions.members import Members
 from paxos_impl.messages import Ballot, Command, Value
-from paxos_impl.sessions import Outcome
+from paxos_impl.state.sessions import Outcome
 
 
 class LocalRoles:

@@ -9,10 +9,10 @@ Rules
 * A follower that neither replies nor takes over gets one report for each election timeout.
 """
 
-from paxos_impl.backoff import Backoff
-from paxos_impl.component import Component
-from paxos_impl.config import Config
-from paxos_impl.context import Context
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.config import Config
+from paxos_impl.runtime.context import Context
+from paxos_impl.timing.backoff import Backoff
 
 GAIN_PER_HEARTBEAT = 10
 """A gain below the heartbeat interval divided by this is noise, however large the ratio."""

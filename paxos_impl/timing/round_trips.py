@@ -18,11 +18,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from operator import attrgetter
 
-from paxos_impl.component import Component
-from paxos_impl.context import Context
 from paxos_impl.messages import Probe, ProbeReply
 from paxos_impl.proposing.quorums import Quorums
-from paxos_impl.proposing.spacing import Spacing
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.context import Context
+from paxos_impl.timing.spacing import Spacing
 
 OPEN_ROUNDS_MAX = 256
 """Older rounds are forgotten. So a round trip of more heartbeat intervals than this is not measured."""

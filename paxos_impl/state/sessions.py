@@ -19,12 +19,12 @@ from typing import Any
 
 import msgspec
 
-from paxos_impl.decrees import CHECKSUM, DECREES, EPOCH
-from paxos_impl.epochs import Epochs, epoch_of
-from paxos_impl.kv import MAX_TEXT_BYTES, KeyValueStore, length_of
-from paxos_impl.members import Members
+from paxos_impl.extensions.decrees import CHECKSUM, DECREES, EPOCH
+from paxos_impl.extensions.epochs import Epochs, epoch_of
+from paxos_impl.extensions.members import Members
+from paxos_impl.extensions.multi_op import READ_TOO_MUCH, reads_too_much
 from paxos_impl.messages import EXPIRED, NEW_EPOCH, OK, Command
-from paxos_impl.multi_op import READ_TOO_MUCH, reads_too_much
+from paxos_impl.state.kv import MAX_TEXT_BYTES, KeyValueStore, length_of
 
 APPLIED = "applied"
 DUPLICATE = "duplicate"

@@ -11,8 +11,8 @@ Source: Paxos Made Live, section 6.2 (checksums of the replicas' databases).
 from collections.abc import Mapping
 from typing import Any
 
-from paxos_impl.image import PIECE_BYTES, Pieces
-from paxos_impl.sessions import StateMachine
+from paxos_impl.state.image import PIECE_BYTES, Pieces
+from paxos_impl.state.sessions import StateMachine
 
 
 class StateSum:

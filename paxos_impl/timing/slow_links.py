@@ -19,7 +19,6 @@ Leaving a message out is always safe, because the network may lose it too.
 from collections.abc import Callable
 from typing import Any, Protocol
 
-from paxos_impl.config import Config
 from paxos_impl.messages import (
     FIRST_CLIENT_ADDRESS,
     NO_NODE,
@@ -39,6 +38,7 @@ from paxos_impl.messages import (
     Promise,
     Relayed,
 )
+from paxos_impl.runtime.config import Config
 
 WATCH_TIMEOUTS = 10
 """Links with gaps are watched for this many election timeouts after the last trouble, and while one is slow."""

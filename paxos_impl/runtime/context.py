@@ -3,15 +3,15 @@
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 
-from paxos_impl.config import Config
-from paxos_impl.gate import Gate
-from paxos_impl.local_roles import LocalRoles
-from paxos_impl.log import Log
-from paxos_impl.marker import Marker
 from paxos_impl.messages import Ballot, Value
-from paxos_impl.slow_links import SlowLinks
-from paxos_impl.slow_work import SlowWork
-from paxos_impl.sync_times import SyncTimes
+from paxos_impl.runtime.config import Config
+from paxos_impl.runtime.local_roles import LocalRoles
+from paxos_impl.storage.gate import Gate
+from paxos_impl.storage.log import Log
+from paxos_impl.storage.marker import Marker
+from paxos_impl.timing.slow_links import SlowLinks
+from paxos_impl.timing.slow_work import SlowWork
+from paxos_impl.timing.sync_times import SyncTimes
 
 
 class Trace(Protocol):

@@ -16,10 +16,6 @@ from collections.abc import Collection
 from itertools import count
 from typing import NamedTuple
 
-from paxos_impl.agent import Agent
-from paxos_impl.backoff import Backoff
-from paxos_impl.component import Component
-from paxos_impl.context import Context
 from paxos_impl.messages import (
     NO_NODE,
     Accept,
@@ -36,6 +32,10 @@ from paxos_impl.messages import (
     Relayed,
     value_bytes,
 )
+from paxos_impl.runtime.agent import Agent
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.context import Context
+from paxos_impl.timing.backoff import Backoff
 
 RELAYS_PER_TEST = 2
 COPIED_BYTES_MAX = 1 << 14

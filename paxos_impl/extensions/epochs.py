@@ -17,8 +17,8 @@ from typing import Any
 
 import msgspec
 
+from paxos_impl.extensions.multi_op import number
 from paxos_impl.messages import Command
-from paxos_impl.multi_op import number
 
 EPOCH_KEY = "\0epoch"
 """The key under which the epoch is stored. Clients cannot write it while epochs are on."""

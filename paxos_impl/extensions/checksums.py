@@ -34,14 +34,14 @@ from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
-from paxos_impl.component import Component
-from paxos_impl.decrees import CHECKSUM
-from paxos_impl.image import PIECE_BYTES
+from paxos_impl.extensions.decrees import CHECKSUM
 from paxos_impl.learning.applier import Applier
 from paxos_impl.learning.chosen import ChosenValues
 from paxos_impl.learning.scans import PIECES_PAUSE_NS, Scans
 from paxos_impl.messages import StateChecksum
-from paxos_impl.state_sum import StateSum
+from paxos_impl.runtime.component import Component
+from paxos_impl.state.image import PIECE_BYTES
+from paxos_impl.state.state_sum import StateSum
 
 TIMES_SLOWER = 3
 """A leader waits for a majority's checksums this many times as long as its own checksum took."""

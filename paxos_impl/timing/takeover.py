@@ -19,11 +19,11 @@ Rules
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from paxos_impl.component import Component
 from paxos_impl.messages import NO_BALLOT, Ballot, Pace, PaceReply
 from paxos_impl.proposing.leadership import FOLLOWING, Leadership
-from paxos_impl.proposing.pace_reports import PaceReports, is_much_slower
-from paxos_impl.proposing.round_trips import GAP_TIMEOUTS, RoundTrips
+from paxos_impl.runtime.component import Component
+from paxos_impl.timing.pace_reports import PaceReports, is_much_slower
+from paxos_impl.timing.round_trips import GAP_TIMEOUTS, RoundTrips
 
 MILD_TIMEOUTS = 3
 PROOF_FACTOR = 4

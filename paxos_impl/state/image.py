@@ -13,8 +13,8 @@ from io import BytesIO
 from itertools import islice
 from typing import Any
 
-from paxos_impl.msgpack_headers import array_header, map_header, without_map_header
-from paxos_impl.sessions import StateMachine
+from paxos_impl.state.sessions import StateMachine
+from paxos_impl.storage.msgpack_headers import array_header, map_header, without_map_header
 
 PIECE_BYTES = 262_144
 MAX_KEYS = 4096

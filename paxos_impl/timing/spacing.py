@@ -10,8 +10,8 @@ Rules
 
 from collections.abc import Iterable
 
-from paxos_impl.component import Component
-from paxos_impl.context import Context
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.context import Context
 
 LONGEST_TIMEOUTS = 0.75
 """The longest wait. A leader that keeps pausing may double it, and its reports must stay within ``GAP_TIMEOUTS``."""

@@ -20,8 +20,8 @@ node once it votes again, from slot 90 on.
 
 import re
 
-from paxos_impl.files import Files
-from paxos_impl.log import StorageFault
+from paxos_impl.storage.files import Files
+from paxos_impl.storage.log import StorageFault
 
 FIRST_MARKER = "marker-0"
 """The empty file that is put on each disk when a cluster is created."""

@@ -13,8 +13,8 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from paxos_impl.backoff import Backoff
 from paxos_impl.messages import Ballot, PastVote, Prepare, Promise, value_bytes
+from paxos_impl.timing.backoff import Backoff
 
 AFTER_ALL_SLOTS = 1 << 62
 """The end of a last page, which covers all further slots."""

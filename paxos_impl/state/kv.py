@@ -20,8 +20,8 @@ from collections import ChainMap
 from collections.abc import MutableMapping
 from typing import Any, cast
 
+from paxos_impl.extensions.multi_op import MultiOps, problem_with_multi
 from paxos_impl.messages import Command
-from paxos_impl.multi_op import MultiOps, problem_with_multi
 from paxos_impl.state_machine import StateMachine
 
 MAX_LIST = 1000

@@ -12,10 +12,10 @@ Rules that all roles share live here: the order of ballots, what counts as a quo
 from collections.abc import Callable, Collection
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from paxos_impl.component import Component
-from paxos_impl.context import Context
-from paxos_impl.log import AnyRecord, Checkpoint
 from paxos_impl.messages import AnyMessage, Ballot
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.context import Context
+from paxos_impl.storage.log import AnyRecord, Checkpoint
 
 Handler = Callable[[int, Any], None]
 Arguments = ParamSpec("Arguments")

@@ -32,9 +32,9 @@ from itertools import accumulate
 
 import msgspec
 
-from paxos_impl.files import Files
 from paxos_impl.messages import NO_BALLOT, Ballot, Value, wire_bytes
-from paxos_impl.msgpack_headers import array_header, bytes_header
+from paxos_impl.storage.files import Files
+from paxos_impl.storage.msgpack_headers import array_header, bytes_header
 
 MAGIC = b"PxL\x01"
 _MAGIC_PATTERN = re.compile(re.escape(MAGIC))

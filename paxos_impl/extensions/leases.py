@@ -5,7 +5,7 @@ Rules (Paxos Made Live, section 5.2)
   refuses the pre-votes and Prepares of all other nodes. It may grant leases to an old and a new leader at once; then
   neither gets a promise for a new ballot until the other's lease ends.
 * **Restart**: leases are not logged, so after each start an acceptor makes no new promise for one lease period.
-* With the leases of a quorum, the leader answers reads immediately (``proposing/leases.py``).
+* With the leases of a quorum, the leader answers reads immediately (``leader_leases.py``).
 * A node that has just promised another node's ballot does not start phase 1. It would depose that leader and then have
   to wait for its lease.
 
@@ -15,9 +15,9 @@ votes and promises do not depend on clocks. Real processes use the monotonic clo
 assumptions.
 """
 
-from paxos_impl.agent import Agent
-from paxos_impl.context import Context
 from paxos_impl.messages import Ballot
+from paxos_impl.runtime.agent import Agent
+from paxos_impl.runtime.context import Context
 
 BY_LEASE = "lease"
 """The value of ``Config.reads`` that selects lease-based reads."""

@@ -21,14 +21,14 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from paxos_impl.component import Component
-from paxos_impl.leases import BY_LEASE
+from paxos_impl.extensions.leader_leases import Leases
+from paxos_impl.extensions.leases import BY_LEASE
 from paxos_impl.messages import OK, Command
 from paxos_impl.proposing.followers import Followers
 from paxos_impl.proposing.leadership import Leadership
-from paxos_impl.proposing.leases import Leases
 from paxos_impl.proposing.requests import Requests
 from paxos_impl.proposing.slots import Slots
+from paxos_impl.runtime.component import Component
 
 IN_LOG, BY_INDEX = "log", "index"
 """Values of ``Config.reads``: a read takes a log slot, or the leader confirms that it still leads."""

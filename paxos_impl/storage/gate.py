@@ -13,9 +13,9 @@ A Pace need not wait either. It only says that the leader is slow, which is most
 from collections import deque
 from collections.abc import Callable
 
-from paxos_impl.log import Log
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, Accept, AnyMessage, Pace
-from paxos_impl.slow_links import SlowLinks
+from paxos_impl.storage.log import Log
+from paxos_impl.timing.slow_links import SlowLinks
 
 
 class Gate:

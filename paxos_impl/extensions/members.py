@@ -15,7 +15,7 @@ Rules (Paxos Made Simple, section 3; The Part-Time Parliament, section 3.3.6)
 from collections.abc import Collection, Mapping
 from typing import NamedTuple, Self
 
-from paxos_impl.decrees import CHANGE, MEMBER
+from paxos_impl.extensions.decrees import CHANGE, MEMBER
 from paxos_impl.messages import NO_NODE, Command
 
 Membership = Mapping[int, int]

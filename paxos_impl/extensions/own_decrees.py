@@ -12,12 +12,12 @@ Rules
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from paxos_impl.component import Component
-from paxos_impl.decrees import CHECKSUM, CHECKSUMS, EPOCH, EPOCHS
+from paxos_impl.extensions.decrees import CHECKSUM, CHECKSUMS, EPOCH, EPOCHS
 from paxos_impl.messages import BUSY, OK, Command, Value
 from paxos_impl.proposing.leadership import LEADING, Leadership
 from paxos_impl.proposing.requests import Requests
 from paxos_impl.proposing.slots import Slots
+from paxos_impl.runtime.component import Component
 
 
 @dataclass(eq=False, repr=False)

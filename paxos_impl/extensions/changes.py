@@ -14,9 +14,8 @@ Rules (The Part-Time Parliament, section 3.3.6; Ongaro's thesis, section 4.2)
 from collections import deque
 from dataclasses import dataclass
 
-from paxos_impl.component import Component
-from paxos_impl.decrees import MEMBER
-from paxos_impl.members import Change, Membership
+from paxos_impl.extensions.decrees import MEMBER
+from paxos_impl.extensions.members import Change, Membership
 from paxos_impl.messages import (
     BUSY,
     MALFORMED,
@@ -38,6 +37,7 @@ from paxos_impl.proposing.leadership import LEADING, Leadership
 from paxos_impl.proposing.quorums import Quorums
 from paxos_impl.proposing.requests import Requests
 from paxos_impl.proposing.slots import Slots
+from paxos_impl.runtime.component import Component
 
 REQUESTS_KEPT = 1024
 ANSWER_TIMEOUTS = 5

@@ -12,9 +12,9 @@ Rules
   On slow links, one loss is enough.
 """
 
-from paxos_impl.component import Component
-from paxos_impl.context import Context
 from paxos_impl.proposing.slots import Proposal, Slots
+from paxos_impl.runtime.component import Component
+from paxos_impl.runtime.context import Context
 
 GUESSES_PER_LOSS = 16
 GUESSED_BYTES_MAX = 1 << 10

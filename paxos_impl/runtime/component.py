@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from paxos_impl.context import Context
-from paxos_impl.local_roles import LocalRoles
+from paxos_impl.runtime.context import Context
+from paxos_impl.runtime.local_roles import LocalRoles
 
 
 @dataclass(eq=False, repr=False)

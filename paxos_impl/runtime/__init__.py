@@ -1,0 +1,1 @@
+"""What every role runs on: its settings, its timers, and the dispatch of its messages."""

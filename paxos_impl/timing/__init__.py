@@ -1,0 +1,1 @@
+"""When the roles send their messages, and how long they wait."""
