@@ -1,9 +1,7 @@
 """Multi-Paxos as a library: implement a ``StateMachine``, and run it with ``Cluster`` or ``serve``.
 
-To read the protocol, start with ``messages``, then the roles ``acceptor``, ``proposer`` and ``learner``, and
-``replica``, which combines them in one process. The parts of the proposer and the learner are in ``proposing`` and
-``learning``; ``proposing.phases`` holds phases 1 and 2. ``log`` and ``gate`` make state durable before a message relies
-on it, and ``node`` is the interface to an event loop.
+To read the protocol, start with ``acceptor``, ``proposing.phases``, ``proposer`` and ``learner``.
+``docs/internals/paxos-code.md`` describes the other packages, and maps the rules of the papers to the code.
 
 Only ``process`` and ``ipc`` read a clock, create random numbers, or open a socket or file; ``tests/paxos_impl`` verifies
 that.

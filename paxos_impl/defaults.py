@@ -1,4 +1,4 @@
-"""The protocol's default timeouts and limits. ``agent.Config`` explains them, and the harness's plans start from them."""
+"""The protocol's default timeouts and limits. ``Config`` explains them, and the harness's plans start from them."""
 
 _MILLISECOND_NS = 1_000_000
 

@@ -8,31 +8,33 @@ from benchmarks.mutation.edits import Mutant, mutants_of
 
 AGREEMENT = {
     "paxos_impl/acceptor.py": """
-        promise_pages_at_once note_leader is_late_accept note_candidate on_pre_vote may_pre_vote leader_is_missed_ns
+        promise_pages_at_once note_leader note_accept is_late_accept note_candidate on_pre_vote may_pre_vote leader_is_missed_ns
         on_probe on_resign is_caught_up on_clock_set_back trace_recovered""",
     "paxos_impl/runtime/agent.py": "fire_timers",
-    "paxos_impl/runtime/config.py": "pages_at_once",
+    "paxos_impl/runtime/config.py": """
+        pages_at_once leaders_resign gives_way_to_candidates learners_keep_journal learners_report_progress
+        learners_follow_leader awaits_learners""",
     "paxos_impl/storage/gate.py": "withdraw_answers",
     "paxos_impl/extensions/members.py": "",
-    "paxos_impl/proposing/promises.py": "permit",
+    "paxos_impl/proposing/promises.py": "",
     "paxos_impl/learning/tally.py": "",
     "paxos_impl/learner.py": """
         start on_clock_set_back on_heartbeat report_position on_applied answers_clients on_local_read may_read_locally
         on_snapshot_page on_peers_silent on_state_checksum use_snapshot forget_checksums discard_state on_rebuild_due
-        _is_report_outdated""",
+        _is_report_outdated _follow""",
     "paxos_impl/learning/chosen.py": "_brief",
     "paxos_impl/learning/server.py": "keep_for begin_compaction cut_slot",
     "paxos_impl/proposer.py": """
-        start on_clock_set_back prepare_interval_ns on_leading on_request is_full take flush _flush_as_leader pump
-        on_votes_overdue on_retransmit_due on_heartbeat_due send_timed_heartbeat send_heartbeat begin_beat on_heartbeat
+        start on_clock_set_back on_leading on_request is_full take flush _flush_as_leader pump
+        repeat_accepts on_retransmit_due on_heartbeat_due send_heartbeat begin_beat on_heartbeat
         on_heartbeat_reply confirm_reads is_catch_up_stalled count_stable_of_reachable on_catch_up resign
-        send_or_skip_heartbeat set_heartbeat_timer take_over on_late_heartbeat is_cut_off_from_learners""",
+        set_heartbeat_timer take_over on_late_heartbeat is_cut_off_from_learners""",
     "paxos_impl/proposing/collector.py": "ask_for_more retransmit is_silent on_clock_set_back",
     "paxos_impl/proposing/leadership.py": "other_leader is_log_long",
     "paxos_impl/proposing/learner_watch.py": """
         on_leading on_clock_set_back are_all_gone stable_slot_of_reachable ask_for_positions on_applied is_any_summing
         note_request was_skipped needs_skipped_slot forget_applied last_heard_ns note_pause""",
-    "paxos_impl/proposing/phases.py": "has_room limit_flight retransmit slots_to_repeat",
+    "paxos_impl/proposing/phases.py": "has_room retransmit",
     "paxos_impl/proposing/quorums.py": "may_campaign could_elect",
     "paxos_impl/proposing/slots.py": "is_pending on_clock_set_back",
     "paxos_impl/replica.py": """

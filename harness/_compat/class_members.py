@@ -2,6 +2,7 @@
 
     "alone": "apply_isolated"     RenamedMember    ``x.alone`` is ``x.apply_isolated``
     "old": "quorums.new"          MovedMember      ``x.old`` is ``x.quorums.new``; ``x.quorums`` is a *part* of ``x``
+    "old": "timing.a.new"         TimingMember     ``x.old`` is ``x.timing.a.new`` (``timing_members.py``)
     "old": "module:function"      _OldMethod       ``x.old()`` is ``function(x)``
 
 A user's subclass may also override an old member, which the harness no longer calls. Such a subclass is adapted when it
@@ -13,6 +14,7 @@ from __future__ import annotations
 
 from harness._compat.module_names import resolve
 from harness._compat.renamed_members import RenamedMember, forward_override
+from harness._compat.timing_members import TimingMember
 
 TYPE_CHECKING = False  # importing `typing` would double the time of `import harness`
 if TYPE_CHECKING:
@@ -24,6 +26,10 @@ def add_old_member(owner: type[Any], old: str, new: str) -> None:
     """Make ``owner.old`` mean ``new``: another member, ``field.member``, or a function given as ``module:name``."""
     if ":" in new:
         setattr(owner, old, _OldMethod(new))
+    elif new.startswith("timing."):
+        member = TimingMember(old, new)
+        setattr(owner, old, member)
+        _on_subclass(owner, member.adapt_subclass)
     elif "." in new:
         is_first_moved_member = not any(isinstance(member, MovedMember) for member in vars(owner).values())
         if is_first_moved_member:

@@ -147,16 +147,32 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         }
     },
     "nemesis.triggers": {"Triggers": {"begin_life": "on_restart"}},
-    "paxos_impl.acceptor": {"Acceptor": {"tell_recovered": "trace_recovered"}},
+    "paxos_impl.acceptor": {"Acceptor": {"tell_recovered": "trace_recovered", "_repeats": "timing.repeated_promises"}},
     "paxos_impl.runtime.agent": {"Agent": {"household": "context.local"}},
     "paxos_impl.client": {
         "ClientSession": {
             "must_turn_away": "must_try_next_server",
             "_is_open": "_needs_epoch",
             "_pointed": "_redirected",
+            "asked_ns": "timing.asked_ns",
+            "_is_awaited": "timing.is_awaited",
+            "_silent_until_ns": "timing.awaited_until_ns",
+            "_is_searching": "timing._is_searching",
+            "_latency_ns": "timing._latency_ns",
+            "_named": "timing._named",
+            "_repeats": "timing._repeats",
+            "_retry_ns": "timing._retry_ns",
         }
     },
-    "paxos_impl.runtime.context": {"Context": {"next_deadline_ns": "harness._compat.retired:next_deadline_ns"}},
+    "paxos_impl.runtime.context": {
+        "Context": {
+            "next_deadline_ns": "harness._compat.retired:next_deadline_ns",
+            "syncs": "timing.delays.syncs",
+            "slow_links": "timing.delays.slow_links",
+            "slow_work": "timing.delays.slow_work",
+            "ask_for_detours": "timing.delays.ask_for_detours",
+        }
+    },
     "paxos_impl.state.image": {"ImageInPieces": {"go_on": "step"}},
     "paxos_impl.learner": {
         "Learner": {
@@ -315,6 +331,13 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "heed_members": "check_next_members",
             "pass_over": "leave_to_learners",
             "waits_in_vain": "is_catch_up_stalled",
+            "round_trips": "timing.round_trips",
+            "takeover": "timing.takeover",
+            "heartbeat_sent_ns": "timing.heartbeat_sent_ns",
+            "prepare_interval_ns": "timing.prepare_interval_ns",
+            "send_or_skip_heartbeat": "timing.on_heartbeat_due",
+            "send_timed_heartbeat": "timing.send_timed_heartbeat",
+            "on_votes_overdue": "timing.proposals.on_votes_overdue",
             "is_quorum": "harness._compat.paxos_hooks:is_quorum",
             "ballot": "leadership.ballot",
             "begin_as_new_member": "leadership.begin_as_new_member",
@@ -479,6 +502,36 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
             "would_undo": "changes.would_undo",
         }
     },
+    "paxos_impl.proposing.election": {
+        "Election": {
+            "round_trips": "timing.round_trips",
+            "polls": "timing.polls",
+            "polling_since_ns": "timing.polling_since_ns",
+            "resignations": "timing.resignations",
+            "jitter_ns": "timing.jitter_ns",
+            "campaign_soon": "timing.on_no_leader",
+            "allowance_left_ns": "timing.allowance_left_ns",
+            "wait_longer": "timing.wait_longer",
+            "_begin_poll": "timing._begin_poll",
+            "_continues_poll": "timing._continues_poll",
+            "_announce_resignation": "timing._announce_resignation",
+        }
+    },
+    "paxos_impl.proposing.followers": {"Followers": {"round_trips": "timing.round_trips"}},
+    "paxos_impl.proposing.phases": {
+        "Phases": {
+            "resends": "timing.resends",
+            "flight": "timing.flight",
+            "flight_bytes": "timing.flight_bytes",
+            "held_back_slot": "timing.held_back_slot",
+            "limit_flight": "timing.limit_flight",
+            "slots_to_repeat": "timing.slots_to_repeat",
+        }
+    },
+    "paxos_impl.node": {"Node": {"slow_links": "timing.delays.slow_links"}},
+    "paxos_impl.storage.gate": {"Gate": {"slow_links": "harness._compat.retired:slow_links"}},
+    "paxos_impl.runtime.component": {"Component": {"randomised_ns": "harness._compat.retired:randomised_ns"}},
+    "paxos_impl.timing.mechanism": {"Mechanism": {"trace": "context.trace"}},
     "paxos_impl.replica": {
         "Replica": {
             "noted": "pending_commits",

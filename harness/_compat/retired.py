@@ -177,3 +177,12 @@ def recoveries(spans: Sequence[tuple[int, int]], successes: Sequence[int], until
         times = [last_before_ns, *successes[first : after + 1]]
         recoveries.append(max(later - earlier for earlier, later in pairwise(times)))
     return recoveries, never
+
+
+def randomised_ns(self: Any, lowest_ns: int) -> int:
+    """``Component.randomised_ns``: uniform in [lowest, 2 × lowest)."""
+    return lowest_ns + int(self.context.draw() * lowest_ns)
+
+
+slow_links = property(lambda gate: getattr(gate.admits, "__self__", None))
+"""``Gate.slow_links``. It is None while the links are not watched."""

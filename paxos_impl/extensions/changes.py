@@ -33,10 +33,11 @@ from paxos_impl.messages import (
     is_client,
 )
 from paxos_impl.proposing.followers import Followers
-from paxos_impl.proposing.leadership import LEADING, Leadership
+from paxos_impl.proposing.leadership import Leadership
 from paxos_impl.proposing.quorums import Quorums
 from paxos_impl.proposing.requests import Requests
 from paxos_impl.proposing.slots import Slots
+from paxos_impl.proposing.states import LEADING
 from paxos_impl.runtime.component import Component
 
 REQUESTS_KEPT = 1024

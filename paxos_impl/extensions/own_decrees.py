@@ -14,9 +14,10 @@ from dataclasses import dataclass
 
 from paxos_impl.extensions.decrees import CHECKSUM, CHECKSUMS, EPOCH, EPOCHS
 from paxos_impl.messages import BUSY, OK, Command, Value
-from paxos_impl.proposing.leadership import LEADING, Leadership
+from paxos_impl.proposing.leadership import Leadership
 from paxos_impl.proposing.requests import Requests
 from paxos_impl.proposing.slots import Slots
+from paxos_impl.proposing.states import LEADING
 from paxos_impl.runtime.component import Component
 
 

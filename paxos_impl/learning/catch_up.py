@@ -2,9 +2,7 @@
 
 Rules (Paxos Made Live, section 4.2)
 * Heartbeats carry the commit index, so a learner notices when it misses even **the last value**.
-* It requests missing values at a limited rate, from one peer after the other. With ``Config.adaptive``, it waits
-  longer each time that no peer has answered, because the answers may be filling slow links. A few small
-  values cannot do that, so their answers were lost.
+* It requests missing values at a limited rate, from one peer after the other.
 """
 
 from paxos_impl.learning.chosen import ChosenValues
@@ -13,7 +11,6 @@ from paxos_impl.messages import NO_NODE, CatchUp, Learn, value_bytes
 from paxos_impl.runtime.component import Component
 from paxos_impl.runtime.context import Context
 
-DOUBLINGS_MAX = 2
 SMALL_PAGE_BYTES = 1 << 10
 
 
@@ -104,9 +101,7 @@ class CatchUpClient(Component):
     def send_request(self, peer: int) -> None:
         self.send(peer, CatchUp(self.chosen.learned + 1))
         expects_little = self.was_page_small and self.known_commit - self.chosen.learned <= self.config.window
-        backs_off = self.config.adaptive and not expects_little
-        rotations = self.unanswered // len(self.config.learners) if backs_off else 0
-        self.set_timer("catch_up", self.config.retransmit_ns << min(rotations, DOUBLINGS_MAX))
+        self.set_timer("catch_up", self.context.timing.catch_up_wait_ns(self.unanswered, expects_little))
 
     def note_size(self, message: Learn) -> None:
         is_short = len(message.values) <= self.config.window

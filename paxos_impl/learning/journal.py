@@ -1,11 +1,11 @@
-"""Journal: a separate learner logs the values since its last snapshot. Used only with ``Config.adaptive``.
+"""Journal: a separate learner logs the values since its last snapshot. See ``Config.learners_keep_journal``.
 
 Otherwise a restart would have to fetch them all again, which on busy links takes far longer than the restart itself.
 The acceptors have these values too, so no reply depends on the journal, and it may lag.
 
 Rules
 * Values are logged in batches, each with one sync. A few are cheaper to fetch again than to sync.
-* A sync holds up the replies to clients, so the slower the disk is, the rarer are the batches.
+* A sync holds up the replies to clients, so the timing says when there is room for one.
 """
 
 from paxos_impl.learning.chosen import ChosenValues
@@ -14,8 +14,6 @@ from paxos_impl.runtime.context import Context
 from paxos_impl.storage.log import ChosenRecord, CommitRecord
 
 BATCH_BYTES = 1 << 13
-PAUSE_SYNCS = 20
-"""The pause between two batches is at least this many times as long as a sync."""
 
 
 class Journal(Component):
@@ -32,9 +30,9 @@ class Journal(Component):
         self.applied_bytes = applied_bytes
 
     def write_if_due(self, applied_bytes: int) -> None:
-        syncs = self.context.syncs
-        has_paused = self.context.now_ns - syncs.ended_ns >= PAUSE_SYNCS * syncs.usual_ns()
-        if applied_bytes - self.applied_bytes < BATCH_BYTES or self.context.log.syncing or not has_paused:
+        if applied_bytes - self.applied_bytes < BATCH_BYTES:
+            return
+        if self.context.log.syncing or not self.context.timing.has_spare_sync():
             return
         chosen = self.chosen
         for slot in range(self.slot + 1, chosen.learned + 1):

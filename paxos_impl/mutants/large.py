@@ -8,10 +8,11 @@ from paxos_impl.learning.scans import Scans
 from paxos_impl.messages import Command, Prepare
 from paxos_impl.mutants.registry import mutant
 from paxos_impl.proposing.learner_watch import LearnerWatch
-from paxos_impl.proposing.phases import FLIGHT_BYTES, Phases
+from paxos_impl.proposing.phases import Phases
 from paxos_impl.proposing.requests import Requests
 from paxos_impl.state.kv import KeyValueStore, problem_with_length
 from paxos_impl.state.sessions import FORGOTTEN, StateMachine
+from paxos_impl.timing.interface import FLIGHT_BYTES
 
 # Decorators with this file's defaults. `registry.mutant` explains their arguments and abbreviations.
 bug = partial(mutant, paper="PMS, 3", breaks="P")

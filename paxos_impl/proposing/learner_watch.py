@@ -8,9 +8,10 @@ Rules (Paxos Made Simple, sections 2.3 and 3; Paxos Made Live, section 5.5)
   back.
 * Snapshots of a large state are rare, and a new leader would fetch and propose again everything chosen since the last
   one. So its phase 1 **skips the slots that a learner has applied**, if that learner has just reported them.
-  With ``Config.adaptive`` that holds for any state, and for the latest report however old: an outage blocks new ones.
+  With ``Config.learners_report_progress``, that holds for any state, and for the latest report however old, because
+  an outage blocks new ones.
 * That learner may restart, or be gone. If a learner **cannot get such a slot from any peer**, the leader begins phase 1
-  again, for all slots that are not stable, or with ``Config.adaptive`` from that slot on.
+  again, for all slots that are not stable, or with that feature from that slot on.
 """
 
 from typing import NamedTuple
@@ -132,7 +133,7 @@ class LearnerWatch(Component):
 
     def ask_for_positions(self) -> None:
         """A proposer that has just started has no reports yet."""
-        if self.config.adaptive and not self.config.collapsed:
+        if self.config.learners_report_progress:
             for learner in self.config.learners:
                 self.send(learner, Probe(0))
 
@@ -150,7 +151,8 @@ class LearnerWatch(Component):
     def applied_by_a_learner(self) -> int:
         """The highest slot that a learner has reported lately. Its peers can fetch it."""
         since_ns = self.context.now_ns - self.config.election_timeout_ns
-        reported = [slot for slot, at_ns in self.applied.values() if at_ns >= since_ns or self.config.adaptive]
+        keeps_reports = self.config.learners_report_progress
+        reported = [slot for slot, at_ns in self.applied.values() if at_ns >= since_ns or keeps_reports]
         return max(reported, default=0)
 
     def note_request(self, learner: int, slot: int) -> None:
@@ -175,7 +177,7 @@ class LearnerWatch(Component):
 
     def forget_applied(self, slot: int = 1) -> None:
         """Make the next phase 1 cover the slots from this one on, unless they are stable."""
-        if self.config.adaptive:
+        if self.config.learners_report_progress:
             self.applied = {one: TimedSlot(min(last, slot - 1), at_ns) for one, (last, at_ns) in self.applied.items()}
         else:
             self.applied = {}

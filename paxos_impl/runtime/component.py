@@ -31,7 +31,3 @@ class Component:
 
     def on_timer(self, name: str, handler: Callable[[], None]) -> None:
         self.context.timer_handlers[name] = handler
-
-    def randomised_ns(self, lowest_ns: int) -> int:
-        """Uniform in [lowest, 2 × lowest). With equal timeouts two candidates could disturb each other forever."""
-        return lowest_ns + int(self.context.draw() * lowest_ns)

@@ -1,4 +1,4 @@
-"""The fixed settings that an agent runs with."""
+"""The fixed settings that an agent or a client runs with."""
 
 import msgspec
 
@@ -52,7 +52,7 @@ class Config(msgspec.Struct, frozen=True):
     If so, an empty disk means data loss, not a new node.
     """
     adaptive: bool = False
-    """Timeouts grow with slow links and disks, and a slow leader is replaced (``election.py``, ``takeover.py``)."""
+    """Selects the adaptive timing (``timing/``), and the features at the end of this class."""
 
     @property
     def pages_at_once(self) -> int:
@@ -62,3 +62,54 @@ class Config(msgspec.Struct, frozen=True):
     @property
     def quorum(self) -> int:
         return len(self.acceptors) // 2 + 1
+
+    # -- features that stored plans switch together with the adaptive timing -------------------------------------------
+
+    @property
+    def leaders_resign(self) -> bool:
+        """A leader that gives up announces it, so that the others need not wait for their timeouts."""
+        return self.adaptive
+
+    @property
+    def gives_way_to_candidates(self) -> bool:
+        """A replica stops leading or campaigning when it gets another node's Prepare for a higher ballot."""
+        return self.adaptive
+
+    @property
+    def learners_keep_journal(self) -> bool:
+        """A separate learner logs the values since its last snapshot (``journal.py``)."""
+        return self.adaptive and not self.collapsed
+
+    @property
+    def learners_report_progress(self) -> bool:
+        """Separate learners always report their applied slot, so that phase 1 can begin after it."""
+        return self.adaptive and not self.collapsed
+
+    @property
+    def learners_follow_leader(self) -> bool:
+        """A separate learner names the leader in its replies, and asks it first for missing values."""
+        return self.adaptive and not self.collapsed
+
+    @property
+    def awaits_learners(self) -> bool:
+        """A chosen command stays in progress until a separate learner has applied it (``requests.py``)."""
+        return self.adaptive and not self.collapsed
+
+    @property
+    def learns_from_promises(self) -> bool:
+        """A separate proposer does not propose a value again if phase 1 shows that it is chosen."""
+        return self.adaptive and not self.collapsed
+
+
+class ClientConfig(msgspec.Struct, frozen=True):
+    """``servers`` are the agents that take requests (replicas, or proposers)."""
+
+    servers: tuple[int, ...]
+    readers: tuple[int, ...] = ()
+    """The agents that answer local reads (replicas, or learners)."""
+    retry_ns: int = defaults.CLIENT_RETRY_NS
+    timeout_ns: int = defaults.OPERATION_TIMEOUT_NS
+    pause_ns: int = 5_000_000
+    """How long to wait before asking the next server, after a refusal that does not name a leader."""
+    links_may_duplicate: bool = False
+    adaptive: bool = False

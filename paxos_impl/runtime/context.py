@@ -9,9 +9,8 @@ from paxos_impl.runtime.local_roles import LocalRoles
 from paxos_impl.storage.gate import Gate
 from paxos_impl.storage.log import Log
 from paxos_impl.storage.marker import Marker
-from paxos_impl.timing.slow_links import SlowLinks
-from paxos_impl.timing.slow_work import SlowWork
-from paxos_impl.timing.sync_times import SyncTimes
+from paxos_impl.timing.choice import timing_for
+from paxos_impl.timing.interface import Timing
 
 
 class Trace(Protocol):
@@ -23,7 +22,7 @@ class Trace(Protocol):
 
 
 class Context:
-    """What the roles of one process share: configuration, log, gate, timers, random stream, trace, the current time."""
+    """What the roles of one process share: configuration, log, gate, timing, timers, random stream, trace and clock."""
 
     def __init__(
         self, config: Config, log: Log, gate: Gate, draw: Callable[[], float], trace: Trace, incarnation: int
@@ -45,13 +44,7 @@ class Context:
         self.local = LocalRoles()
         self.planted: Mapping[Any, Any] = {}
         """Component class -> the subclass with a planted bug to use in its place (``parts.py``)."""
-        self.ask_for_detours: Callable[[list[int], set[int]], bool] = lambda silent, heard: False
-        """Set by ``Node`` if there can be detours (``detours.py``)."""
         self.now_ns = 0
-        self.syncs = SyncTimes(config.election_timeout_ns)
-        self.slow_links = gate.slow_links = SlowLinks(config, self, draw)
-        self.slow_work = SlowWork(config.election_timeout_ns)
-        """Whoever can read a clock while commands are executed reports the slow ones here."""
         self.timers: dict[str, int] = {}
         self.timer_handlers: dict[str, Callable[[], None]] = {}
         self.discarded: list[object] = []
@@ -59,6 +52,7 @@ class Context:
 
         Freeing a million commands at once takes 200 ms.
         """
+        self.timing: Timing = timing_for(self)
 
     def discard(self, by_slot: dict[int, Any], floor: int) -> None:
         """Delete the entries of slots up to ``floor``."""

@@ -15,7 +15,6 @@ from collections.abc import Callable
 
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, Accept, AnyMessage, Pace
 from paxos_impl.storage.log import Log
-from paxos_impl.timing.slow_links import SlowLinks
 
 
 class Gate:
@@ -28,13 +27,13 @@ class Gate:
         self.loopback: deque[AnyMessage] = deque()
         self.held: deque[tuple[int, int, AnyMessage]] = deque()
         """(log offset that must be durable first, target, message), in order of offset."""
-        self.slow_links: SlowLinks | None = None
-        """Set by the context. It leaves out messages for which a link has no room."""
+        self.admits: Callable[[int, AnyMessage], bool] | None = None
+        """While this is set, it can drop a message, as the network can."""
         self.on_send: Callable[[int, AnyMessage], None] | None = None
-        """Sends copies of a message, while there are detours (``detours.py``)."""
+        """While this is set, it gets each message, and can send copies."""
 
     def send(self, target: int, message: AnyMessage) -> None:
-        if self.slow_links and self.slow_links.is_watching and not self.slow_links.admit(target, message):
+        if self.admits is not None and not self.admits(target, message):
             return
         log = self.log
         if log.end > log.durable and not self.may_leave(message, log.end):

@@ -1,4 +1,4 @@
-"""Detours: messages travel through a third node while direct links give a proposer no quorum. Needs ``Config.adaptive``.
+"""Detours: messages travel through a third node while direct links give a proposer no quorum.
 
 In a partial partition, a majority may be connected although no node has a working link in both directions to a quorum.
 
@@ -32,10 +32,9 @@ from paxos_impl.messages import (
     Relayed,
     value_bytes,
 )
-from paxos_impl.runtime.agent import Agent
-from paxos_impl.runtime.component import Component
-from paxos_impl.runtime.context import Context
 from paxos_impl.timing.backoff import Backoff
+from paxos_impl.timing.mechanism import Mechanism
+from paxos_impl.timing.views import AgentView, ProcessView
 
 RELAYS_PER_TEST = 2
 COPIED_BYTES_MAX = 1 << 14
@@ -47,10 +46,10 @@ class _Route(NamedTuple):
     relay: int
 
 
-class Detours(Component):
+class Detours(Mechanism):
     """There is one for each process. It adds its handlers to those of the process's ``agent``."""
 
-    def __init__(self, context: Context, agent: Agent) -> None:
+    def __init__(self, context: ProcessView, agent: AgentView) -> None:
         super().__init__(context)
         self.agent = agent
         self.routes: dict[int, _Route] = {}

@@ -1,4 +1,4 @@
-"""FlightLimit: how many bytes a leader may have in flight, like TCP's congestion window. Needs ``Config.adaptive``.
+"""FlightLimit: how many bytes a leader may have in flight, like TCP's congestion window.
 
 After an outage, all waiting commands are proposed at once. If heartbeats queued behind them on a slow link, the leader
 would lose its quorum, and the next one would inherit the same burst.

@@ -1,4 +1,4 @@
-"""PaceReports: which followers a leader reports its pace to (``takeover.py``). Used only with ``Config.adaptive``.
+"""PaceReports: which followers a leader reports its pace to (``takeover.py``).
 
 Each report makes a follower probe, and a leader may be slow because its links are full. So reports are rationed.
 
@@ -9,10 +9,10 @@ Rules
 * A follower that neither replies nor takes over gets one report for each election timeout.
 """
 
-from paxos_impl.runtime.component import Component
 from paxos_impl.runtime.config import Config
-from paxos_impl.runtime.context import Context
 from paxos_impl.timing.backoff import Backoff
+from paxos_impl.timing.mechanism import Mechanism
+from paxos_impl.timing.views import ProcessView
 
 GAIN_PER_HEARTBEAT = 10
 """A gain below the heartbeat interval divided by this is noise, however large the ratio."""
@@ -38,10 +38,10 @@ class _Follower:
         """The heartbeats since its last reply at which it might have been much faster."""
 
 
-class PaceReports(Component):
+class PaceReports(Mechanism):
     """Each leadership has its own."""
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: ProcessView) -> None:
         super().__init__(context)
         timeout_ns = self.config.election_timeout_ns
         self.followers = {node: _Follower(timeout_ns) for node in self.config.proposers if node != self.node}

@@ -1,4 +1,4 @@
-"""Resends: when a leader repeats an Accept. Used only with ``Config.adaptive``.
+"""Resends: when a leader repeats an Accept.
 
 A vote may be late because a link, a disk or a processor is full. Repeating the Accept would then make it later still.
 
@@ -12,9 +12,9 @@ Rules
   On slow links, one loss is enough.
 """
 
-from paxos_impl.proposing.slots import Proposal, Slots
-from paxos_impl.runtime.component import Component
-from paxos_impl.runtime.context import Context
+from paxos_impl.timing.mechanism import Mechanism
+from paxos_impl.timing.slow_links import SlowLinks
+from paxos_impl.timing.views import InFlight, ProcessView, SlotsView
 
 GUESSES_PER_LOSS = 16
 GUESSED_BYTES_MAX = 1 << 10
@@ -26,24 +26,25 @@ LOSSY_TIMEOUTS = 10
 """Unused guesses expire this many election timeouts after the last loss."""
 
 
-class Resends(Component):
-    def __init__(self, context: Context, slots: Slots) -> None:
+class Resends(Mechanism):
+    def __init__(self, context: ProcessView, slots: SlotsView, slow_links: SlowLinks) -> None:
         super().__init__(context)
         self.slots = slots
+        self.slow_links = slow_links
         self.beat = 0
         """The number of the latest heartbeat."""
         self.answered: dict[int, int] = {}
         """Acceptor -> the heartbeat that it answered last while a slot was open."""
         self.overdue_ns = 0
         """A younger Accept is never repeated."""
-        self.suspects: dict[Proposal, int] = {}
+        self.suspects: dict[InFlight, int] = {}
         """The proposals that seem lost, and since when. An answer may overtake a vote, so they get a little longer."""
         self.grace_ns = self.config.heartbeat_ns // GRACES_PER_HEARTBEAT
         self.guesses = 0
         """For how many more slots this leader may guess."""
         self.waiting_slot = 0
         """The first open slot, when that was last overdue."""
-        self.blocking: Proposal | None = None
+        self.blocking: InFlight | None = None
         """The first open proposal at the latest heartbeat."""
         self.blocking_since_ns = 0
         self.is_stalled = False
@@ -63,10 +64,9 @@ class Resends(Component):
             self.blocking = first
             self.blocking_since_ns = now_ns
         waited_ns = abs(now_ns - self.blocking_since_ns)  # the clock may be set back
-        slow_links = self.context.slow_links
         if waited_ns >= TROUBLE_TIMEOUTS * self.config.election_timeout_ns:
-            slow_links.watch()
-        if first.size_bytes <= GUESSED_BYTES_MAX or (first.losses and slow_links.are_needed()):
+            self.slow_links.watch()
+        if first.size_bytes <= GUESSED_BYTES_MAX or (first.losses and self.slow_links.are_needed()):
             self.is_stalled = waited_ns >= max(self.config.retransmit_ns, lateness_ns)
         elif first.losses >= STALLED_LOSSES:
             self.is_stalled = True
@@ -116,5 +116,5 @@ class Resends(Component):
                     lost.append(slot)
         return lost
 
-    def _seems_lost(self, proposal: Proposal) -> bool:
+    def _seems_lost(self, proposal: InFlight) -> bool:
         return any(beat > proposal.beat and node not in proposal.accepted_by for node, beat in self.answered.items())

@@ -1,4 +1,4 @@
-"""RoundTrips: how long a quorum takes to answer this proposer. Used only with ``Config.adaptive``.
+"""RoundTrips: how long a quorum takes to answer this proposer.
 
 A leader times its heartbeats, and any other proposer sends probes when it needs to know. No clocks are compared.
 
@@ -19,10 +19,9 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 
 from paxos_impl.messages import Probe, ProbeReply
-from paxos_impl.proposing.quorums import Quorums
-from paxos_impl.runtime.component import Component
-from paxos_impl.runtime.context import Context
+from paxos_impl.timing.mechanism import Delays, Mechanism
 from paxos_impl.timing.spacing import Spacing
+from paxos_impl.timing.views import ProcessView, QuorumsView
 
 OPEN_ROUNDS_MAX = 256
 """Older rounds are forgotten. So a round trip of more heartbeat intervals than this is not measured."""
@@ -57,8 +56,11 @@ _round_trip_of: Callable[[_Sample], int] = attrgetter("round_trip_ns")
 _wasted_of: Callable[[_Sample], int] = attrgetter("wasted_ns")
 
 
-class RoundTrips(Component):
-    def __init__(self, context: Context, quorums: Quorums) -> None:
+class RoundTrips(Mechanism):
+    delays: Delays
+    """Set after construction, because a planted bug may repeat the constructor's parameters."""
+
+    def __init__(self, context: ProcessView, quorums: QuorumsView) -> None:
         super().__init__(context)
         self.quorums = quorums
         self.spacing = Spacing(context)
@@ -164,7 +166,7 @@ class RoundTrips(Component):
             self._check_silence(heard_ns)
         if self.needs_detours:
             silent = [node for node in self.quorums.electors() if node != self.node and node not in self.heard_directly]
-            if self.context.ask_for_detours(silent, self.heard_directly):
+            if self.delays.ask_for_detours(silent, self.heard_directly):
                 self.heard_directly = set()
                 self.probe(unless_within_ns=self.config.heartbeat_ns)
 
@@ -187,11 +189,11 @@ class RoundTrips(Component):
         """
         is_current = self.completed_ns + self.latest_ns >= since_ns
         round_trip_ns = self.latest_ns if is_current else 0
-        syncs_ns = self.context.syncs.allowance_ns(since_ns, self.context.now_ns)
+        syncs_ns = self.delays.syncs.allowance_ns(since_ns, self.context.now_ns)
         if for_acceptors:
             syncs_ns = max(syncs_ns, self._quorum_syncs_ns(since_ns))
-        links_ns = round_trip_ns + self.context.slow_links.allowance_ns(for_acceptors)
-        return links_ns + syncs_ns + self.context.slow_work.allowance_ns(self.context.now_ns)
+        links_ns = round_trip_ns + self.delays.slow_links.allowance_ns(for_acceptors)
+        return links_ns + syncs_ns + self.delays.slow_work.allowance_ns(self.context.now_ns)
 
     def _quorum_syncs_ns(self, since_ns: int) -> int:
         """Two syncs of other acceptors, if they were asked about them recently."""
@@ -201,7 +203,7 @@ class RoundTrips(Component):
     def overdue_after_ns(self) -> int:
         """When an answer that needs a sync is probably lost: after twice the best time that it has taken lately."""
         best_ns = min(map(_round_trip_of, self.samples), default=self.latest_ns)
-        expected_ns = best_ns + self.context.syncs.latest_ns
+        expected_ns = best_ns + self.delays.syncs.latest_ns
         return max(2 * expected_ns, self.config.heartbeat_ns // RESENDS_PER_HEARTBEAT)
 
     def lateness_ns(self) -> int:
@@ -222,11 +224,11 @@ class RoundTrips(Component):
 
     def own_sync_ns(self) -> int:
         """The part of the pace that this node's disk accounts for. A separate proposer logs no votes."""
-        return self.context.syncs.usual_ns() if self.config.collapsed else 0
+        return self.delays.syncs.usual_ns() if self.config.collapsed else 0
 
     def sync_wait_ns(self) -> int:
         """How long a message may wait for a sync of an acceptor, in a healthy cluster under load."""
-        return self.context.syncs.usual_ns() if self.config.collapsed else self.quorum_sync_ns
+        return self.delays.syncs.usual_ns() if self.config.collapsed else self.quorum_sync_ns
 
     def _longest_open_ns(self) -> int:
         """How long the oldest open round has taken so far."""

@@ -1,4 +1,4 @@
-"""SlowLinks: a node uses a link sparingly if that carries fewer messages than its heartbeats. Needs ``Config.adaptive``.
+"""SlowLinks: a node uses a link sparingly if that carries fewer messages than its heartbeats.
 
 On such a link, requests crowd out their answers. So no round trip can be measured, and every wait ends too soon.
 
@@ -17,7 +17,7 @@ Leaving a message out is always safe, because the network may lose it too.
 """
 
 from collections.abc import Callable
-from typing import Any, Protocol
+from typing import Any
 
 from paxos_impl.messages import (
     FIRST_CLIENT_ADDRESS,
@@ -39,6 +39,7 @@ from paxos_impl.messages import (
     Relayed,
 )
 from paxos_impl.runtime.config import Config
+from paxos_impl.timing.views import ProcessView
 
 WATCH_TIMEOUTS = 10
 """Links with gaps are watched for this many election timeouts after the last trouble, and while one is slow."""
@@ -72,10 +73,6 @@ _FROM_LEADERS = frozenset({Prepare, Accept, Heartbeat})
 _REQUESTS = frozenset({PreVote, Prepare, Accept, CatchUp})
 _LEFT_OUT = frozenset({Pace, Detour, Relayed})
 _NEVER_NS = -(1 << 62)
-
-
-class _Clock(Protocol):
-    now_ns: int
 
 
 class _Link:
@@ -173,10 +170,12 @@ class _Link:
 class SlowLinks:
     """There is one for each process. While it ``is_watching``, it gets each message that arrives or is to be sent."""
 
-    def __init__(self, config: Config, clock: _Clock, draw: Callable[[], float]) -> None:
-        self.config = config
-        self.clock = clock
-        self.draw = draw
+    def __init__(self, process: ProcessView, on_watching: Callable[[bool], None]) -> None:
+        self.config = process.config
+        self.clock = process
+        self.draw = process.draw
+        self.on_watching = on_watching
+        """Called whenever ``is_watching`` is set."""
         self.is_watching = False
         self.troubled_ns = 0
         self.until_ns = 0
@@ -186,6 +185,7 @@ class SlowLinks:
 
     def watch(self) -> None:
         self.is_watching = True
+        self.on_watching(True)
         self.troubled_ns = self.clock.now_ns
         self._watch_for(CALM_TIMEOUTS)
 
@@ -194,6 +194,7 @@ class SlowLinks:
 
     def forget(self) -> None:
         self.is_watching = False
+        self.on_watching(False)
         self.until_ns = 0
         self.links = {}
 

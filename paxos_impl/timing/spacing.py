@@ -1,4 +1,4 @@
-"""Spacing: a request is not repeated to a peer faster than that peer answers. It has an effect only with ``Config.adaptive``.
+"""Spacing: a request is not repeated to a peer faster than that peer answers.
 
 Pre-votes, Prepares and pace reports are repeated at about the rate of heartbeats, in case they are lost. On a
 link that carries fewer messages than that, the copies would crowd out everything else, including their own answers.
@@ -10,8 +10,8 @@ Rules
 
 from collections.abc import Iterable
 
-from paxos_impl.runtime.component import Component
-from paxos_impl.runtime.context import Context
+from paxos_impl.timing.mechanism import Mechanism
+from paxos_impl.timing.views import ProcessView
 
 LONGEST_TIMEOUTS = 0.75
 """The longest wait. A leader that keeps pausing may double it, and its reports must stay within ``GAP_TIMEOUTS``."""
@@ -19,8 +19,8 @@ REMEMBERED_ROUNDS = 6
 """An answer to an older round is about an election timeout late, or more."""
 
 
-class Spacing(Component):
-    def __init__(self, context: Context) -> None:
+class Spacing(Mechanism):
+    def __init__(self, context: ProcessView) -> None:
         super().__init__(context)
         self.began_ns: dict[int, int] = {}
         """When each recent round of ``round_trips.py`` began. Slow peers answer after a round is complete."""

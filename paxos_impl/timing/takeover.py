@@ -1,4 +1,4 @@
-"""Takeover: a follower replaces a leader that is alive, but much slower than it would be. Needs ``Config.adaptive``.
+"""Takeover: a follower replaces a leader that is alive, but much slower than it would be.
 
 The leader reports its *pace* (``round_trips.py``) with its heartbeats, and a follower compares it with its own. There is
 no fixed threshold and no comparison with the past: in a cluster that is slow everywhere, nobody is faster.
@@ -20,10 +20,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from paxos_impl.messages import NO_BALLOT, Ballot, Pace, PaceReply
-from paxos_impl.proposing.leadership import FOLLOWING, Leadership
-from paxos_impl.runtime.component import Component
+from paxos_impl.proposing.states import FOLLOWING
+from paxos_impl.timing.mechanism import Mechanism
 from paxos_impl.timing.pace_reports import PaceReports, is_much_slower
 from paxos_impl.timing.round_trips import GAP_TIMEOUTS, RoundTrips
+from paxos_impl.timing.views import LeadershipView
 
 MILD_TIMEOUTS = 3
 PROOF_FACTOR = 4
@@ -44,10 +45,10 @@ REQUEST_NS = 100_000
 
 
 @dataclass(eq=False, repr=False)
-class Takeover(Component):
+class Takeover(Mechanism):
     """Calls ``take_over`` when this node should replace the leader."""
 
-    leadership: Leadership
+    leadership: LeadershipView
     round_trips: RoundTrips
     take_over: Callable[[], None]
 

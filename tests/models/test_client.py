@@ -3,8 +3,9 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from paxos_impl.client import LOCAL_READ, ClientConfig, ClientSession
+from paxos_impl.client import LOCAL_READ, ClientSession
 from paxos_impl.messages import BUSY, EXPIRED, NO_NODE, NOT_LEADER, OK, LocalRead, LocalValue, Reply
+from paxos_impl.runtime.config import ClientConfig
 from tests.models.scripts import examples, play, scripts, step
 
 CLIENT = 7

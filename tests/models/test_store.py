@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 from hypothesis import given
 
+from paxos_impl.extensions.members import Members
 from paxos_impl.learning.scans import Scans
-from paxos_impl.members import Members
 from paxos_impl.messages import Command
 from paxos_impl.state.kv import KeyValueStore
 from paxos_impl.state.sessions import StateMachine

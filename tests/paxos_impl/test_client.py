@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from paxos_impl.client import ClientConfig, ClientSession, Finished
+from paxos_impl.client import ClientSession, Finished
 from paxos_impl.messages import BUSY, EXPIRED, MALFORMED, NOT_LEADER, OK, Command, Reply, Request
+from paxos_impl.runtime.config import ClientConfig
 
 CLIENT = 1000 << 32 | 5
 RETRY_NS, TIMEOUT_NS, PAUSE_NS = 60_000_000, 500_000_000, 5_000_000

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from paxos_impl.client import ClientConfig, ClientSession
+from paxos_impl.client import ClientSession
 from paxos_impl.extensions.epochs import EPOCH_KEY, EPOCH_QUERY_SEQ, WHICH_EPOCH, needs_epoch
 from paxos_impl.messages import BUSY, NEW_EPOCH, NOT_LEADER, OK, Command, Reply, Request
+from paxos_impl.runtime.config import ClientConfig
 
 CLIENT = 1000 << 32 | 1
 

@@ -4,6 +4,7 @@ import operator
 import re
 from collections import deque
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -48,19 +49,19 @@ from paxos_impl.proposing import phases as phases_module
 from paxos_impl.proposing.collector import PromiseCollector
 from paxos_impl.proposing.election import Election
 from paxos_impl.proposing.followers import Followers
-from paxos_impl.proposing.leadership import LEADING, Leadership
+from paxos_impl.proposing.leadership import Leadership
 from paxos_impl.proposing.learner_watch import LearnerWatch
 from paxos_impl.proposing.phases import Phases
 from paxos_impl.proposing.promises import PromiseBook
 from paxos_impl.proposing.quorums import Quorums
 from paxos_impl.proposing.requests import Requests
 from paxos_impl.proposing.slots import Proposal, Slots
+from paxos_impl.proposing.states import LEADING
 from paxos_impl.runtime.agent import Agent, ProtocolViolation
 from paxos_impl.runtime.config import Config
 from paxos_impl.runtime.local_roles import LocalRoles
 from paxos_impl.state.kv import KeyValueStore
 from paxos_impl.state.sessions import StateMachine
-from paxos_impl.timing.round_trips import RoundTrips
 
 CLIENT = FIRST_CLIENT_ADDRESS << 32 | 1
 WRITE, OTHER_WRITE = Command(CLIENT, 1, 1, "write", "k", "a"), Command(CLIENT + 1, 1, 1, "write", "k", "b")
@@ -94,6 +95,10 @@ def voting_parts(context, state="following"):
     return leadership, slots, collector, Quorums(context, slots, collector)
 
 
+def timing_of(context, quorums):
+    return context.timing.for_proposer(SimpleNamespace(quorums=quorums, slots=quorums.slots))
+
+
 def state_parts(context, use_snapshot=None, discard_state=None):
     chosen, applier = ChosenValues(context, Tally(bool)), Applier(context, StateMachine(KeyValueStore(), 8))
     scans = Scans(context, applier)
@@ -114,7 +119,17 @@ def test_phases_repropose_the_highest_vote_and_fill_gaps():
     context = make_context()
     leadership, slots, collector, quorums = voting_parts(context)
     learners, requests = LearnerWatch(context, slots), Requests(context, leadership)
-    phases = Phases(context, leadership, slots, collector, quorums, learners, requests, requests.take_batch)
+    phases = Phases(
+        context,
+        leadership,
+        slots,
+        collector,
+        quorums,
+        learners,
+        requests,
+        requests.take_batch,
+        timing_of(context, quorums).proposals,
+    )
     phases.prepare()
     assert context.sent == [(node, Prepare((1, 0), 1)) for node in NODES]
     assert not phases.add_promise(1, Promise((1, 0), 1, True, 0, (PastVote(2, (0, 2), (WRITE,), False),)))
@@ -170,7 +185,10 @@ def test_votes_for_each_proposal_are_counted_against_that_proposals_membership()
 def test_election_begins_phase_1_after_a_quorum_of_pre_votes():
     context, begun = make_context(), []
     leadership, _, _, quorums = voting_parts(context)
-    election = Election(context, leadership, quorums, RoundTrips(context, quorums), lambda: begun.append(True), None)
+    timing = timing_of(context, quorums)
+    election = timing.proposer.election = Election(
+        context, leadership, quorums, timing, lambda: begun.append(True), None
+    )
     election.on_election_timeout()
     for source, granted in ((1, True), (1, True), (2, False)):
         election.on_pre_vote_reply(source, PreVoteReply((1, 0), granted, (0, 0)))
@@ -182,7 +200,7 @@ def test_election_begins_phase_1_after_a_quorum_of_pre_votes():
 def test_leader_loses_quorum_contact_after_an_election_timeout_without_replies():
     context = make_context()
     leadership, _, _, quorums = voting_parts(context)
-    followers = Followers(context, leadership, quorums, RoundTrips(context, quorums))
+    followers = Followers(context, leadership, quorums, timing_of(context, quorums))
     followers.begin([0, 1])
     context.now_ns = context.config.election_timeout_ns
     assert followers.hears_quorum()
@@ -221,7 +239,7 @@ def test_due_checksum_decree_precedes_the_batch(slot, busy, first):
 def test_lease_period_starts_at_the_heartbeat():
     context = make_context(reads="lease")
     leadership, _, _, quorums = voting_parts(context)
-    leases = Leases(context, Followers(context, leadership, quorums, RoundTrips(context, quorums)))
+    leases = Leases(context, Followers(context, leadership, quorums, timing_of(context, quorums)))
     leases.note_heartbeat_sent(1)
     context.now_ns = leases.lease_ns() - 1
     leases.note_lease(0, 1)
@@ -235,7 +253,7 @@ def test_read_waits_for_answers_to_a_later_heartbeat():
     context = make_context(reads="index")
     leadership, slots, _, quorums = voting_parts(context, LEADING)
     followers, requests = (
-        Followers(context, leadership, quorums, RoundTrips(context, quorums)),
+        Followers(context, leadership, quorums, timing_of(context, quorums)),
         Requests(context, leadership),
     )
     reads = Reads(context, leadership, slots, followers, Leases(context, followers), requests, lambda: None)
@@ -257,7 +275,7 @@ def test_change_is_proposed_only_with_a_live_quorum():
         leadership,
         slots,
         quorums,
-        Followers(context, leadership, quorums, RoundTrips(context, quorums)),
+        Followers(context, leadership, quorums, timing_of(context, quorums)),
         requests,
     )
     assert changes.change_members(ChangeMembers(CLIENT, 1, remove=7))[0] == MALFORMED

@@ -18,6 +18,7 @@ class FastFollower:
         self.context = context = make_context(adaptive=True)
         self.leadership, _, _, quorums = voting_parts(context)
         self.round_trips = RoundTrips(context, quorums)
+        self.round_trips.delays = context.timing.delays
         self.took_over = []
         self.takeover = Takeover(context, self.leadership, self.round_trips, lambda: self.took_over.append(True))
         self.beat = 0

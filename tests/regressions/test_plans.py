@@ -19,8 +19,8 @@ from paxos_impl.parts import CORRECT
 from paxos_impl.proposer import Proposer
 from paxos_impl.proposing.collector import PromiseCollector
 from paxos_impl.proposing.election import MAX_BACKOFF, Election
-from paxos_impl.proposing.leadership import LEADING
 from paxos_impl.proposing.requests import Requests
+from paxos_impl.proposing.states import LEADING
 from tests.regressions.old_bugs import FOLDER, OLD_BUGS, plan_of
 from tests.regressions.violations import in_both_modes, in_mode, violations_of
 

@@ -10,7 +10,7 @@ import pytest
 @pytest.mark.parametrize(
     ("old", "user", "new"),
     [
-        ("paxos_impl.proposer.FLIGHT_BYTES", "paxos_impl.proposing.phases", "FLIGHT_BYTES"),
+        ("paxos_impl.proposer.FLIGHT_BYTES", "paxos_impl.timing.interface", "FLIGHT_BYTES"),
         ("paxos_impl.snapshots.PIECES_PAUSE_NS", "paxos_impl.learning.snapshots", "PIECES_PAUSE_NS"),
         ("paxos_impl.learner.PAGES_ON_THE_WAY", "paxos_impl.learning.fetcher", "PAGES_IN_FLIGHT"),
         ("paxos_impl.marker.MOST_LINES", "paxos_impl.marker", "MAX_LINES"),

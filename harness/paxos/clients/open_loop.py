@@ -23,8 +23,9 @@ from harness.record.rows import NO_NODE, Operation
 from harness.record.unstarted import MAX_BURSTS, Unstarted
 from nemesis.draws import Draw, sample
 from nemesis.plan import Workload
-from paxos_impl.client import LOCAL_READ, ClientConfig, ClientSession, Finished
+from paxos_impl.client import LOCAL_READ, ClientSession, Finished
 from paxos_impl.messages import CLIENT_SERIAL_BITS, AnyMessage, LocalValue, Reply
+from paxos_impl.runtime.config import ClientConfig
 
 BACKLOG_PER_CLIENT = 10
 """Without ``workload.waits``."""

@@ -9,7 +9,7 @@ from paxos_impl.learner import Learner
 from paxos_impl.messages import NO_NODE, Accept, CatchUp, FetchPage, Prepare, PreVote
 from paxos_impl.node import Node
 from paxos_impl.proposer import Proposer
-from paxos_impl.proposing.leadership import LEADING, POLLING, PREPARING
+from paxos_impl.proposing.states import LEADING, POLLING, PREPARING
 from reports.wording import ballot_name, count, joined, shown, span
 
 

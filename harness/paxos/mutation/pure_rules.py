@@ -20,6 +20,11 @@ from types import FunctionType
 from typing import Any, NamedTuple, get_type_hints
 
 from paxos_impl.parts import CORRECT
+from paxos_impl.timing.adaptive import Adaptive
+from paxos_impl.timing.adaptive_election import AdaptiveElection
+from paxos_impl.timing.adaptive_proposals import AdaptiveProposals
+from paxos_impl.timing.adaptive_proposer import AdaptiveProposer
+from paxos_impl.timing.fixed import Fixed, FixedElection, FixedProposals, FixedProposer
 from paxos_impl.timing.slow_links import SlowLinks
 from paxos_impl.timing.slow_work import SlowWork
 from paxos_impl.timing.sync_times import SyncTimes
@@ -45,6 +50,17 @@ _CLASS_OF_FIELD = {
     "slow_links": SlowLinks,
 }
 """A node's components use the field names of ``Parts`` and ``Context`` for each other, and ``local`` for their replica."""
+_TIMINGS = (
+    Fixed,
+    FixedProposer,
+    FixedElection,
+    FixedProposals,
+    Adaptive,
+    AdaptiveProposer,
+    AdaptiveElection,
+    AdaptiveProposals,
+)
+"""A field named ``timing`` may hold any of these."""
 
 
 class _Scope(NamedTuple):
@@ -121,6 +137,8 @@ def _is_pure_call(called: ast.expr, scope: _Scope) -> bool:
     if called.attr in MAPPING_READERS:
         return True
     receiver = ast.unparse(called.value)
+    if receiver in ("self.timing", "self.context.timing"):
+        return _is_pure_in_every_timing(called.attr, scope)
     if receiver == "self":
         owner = scope.self_class
     elif receiver == "super()":
@@ -131,6 +149,11 @@ def _is_pure_call(called: ast.expr, scope: _Scope) -> bool:
     else:
         return False
     return _is_pure(inspect.getattr_static(owner, called.attr, None), scope)
+
+
+def _is_pure_in_every_timing(name: str, scope: _Scope) -> bool:
+    owners = [timing for timing in _TIMINGS if hasattr(timing, name)]
+    return bool(owners) and all(_is_pure(getattr(one, name), _Scope(one, one, scope.callers)) for one in owners)
 
 
 def _component_class(receiver: str) -> type | None:

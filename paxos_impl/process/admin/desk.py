@@ -14,7 +14,7 @@ from paxos_impl.process.admin.status import Report
 from paxos_impl.process.safety.learners import LibraryLearner
 from paxos_impl.process.safety.replica import LibraryReplica
 from paxos_impl.proposer import Proposer
-from paxos_impl.proposing.leadership import LEADING
+from paxos_impl.proposing.states import LEADING
 from paxos_impl.runtime.agent import Agent, Handler
 from paxos_impl.runtime.component import Component
 from paxos_impl.runtime.context import Context

@@ -8,13 +8,14 @@ from typing import Any
 from msgspec.structs import replace
 
 from paxos_impl import defaults
-from paxos_impl.client import ClientConfig, Finished
+from paxos_impl.client import Finished
 from paxos_impl.errors import CallError, NotExecuted, OutcomeUnknown
 from paxos_impl.library.calls import CALL
 from paxos_impl.messages import CLIENT_SERIAL_BITS, OK, AnyMessage, Reply
 from paxos_impl.process.clients.retries import Retries
 from paxos_impl.process.clients.session import CallSession
 from paxos_impl.process.network import ClientNetwork
+from paxos_impl.runtime.config import ClientConfig
 
 RETRY_NS = defaults.REAL_CLIENT_RETRY_NS
 """How long a client waits for a node before it asks the next."""

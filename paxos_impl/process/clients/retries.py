@@ -31,8 +31,8 @@ class Retries:
         self._succeeded_ns = now_ns
         if not session.is_answered_by(reply):
             return  # the answer to a copy of an earlier request
-        self._served_until_ns = session.asked_ns
-        if session.retried_ns < session.asked_ns:
+        self._served_until_ns = session.timing.asked_ns
+        if session.retried_ns < session.timing.asked_ns:
             self._scouts_max = 1
         elif session in self.scouts:
             self._scouts_max = min(SCOUTS_MAX, self._scouts_max + SCOUTS_FACTOR - 1)
@@ -41,7 +41,7 @@ class Retries:
         """Pass the newest command first: it has the most time left to scout. A command that must wait stays due."""
         if session.has_timed_out(now_ns):
             return session.on_time(now_ns)
-        sent_ns = max(session.asked_ns, session.retried_ns)
+        sent_ns = max(session.timing.asked_ns, session.retried_ns)
         is_missed = not session.awaits(leader) or self._served_until_ns > sent_ns + self._quiet_ns
         if session.is_redirected() or self._may_scout(session, now_ns):
             session.retried_ns = now_ns

@@ -4,10 +4,11 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from paxos_impl.client import QUICK_REDIRECTS, ClientSession, Finished
+from paxos_impl.client import ClientSession, Finished
 from paxos_impl.library.arguments import DESCRIBED
 from paxos_impl.messages import BUSY, EXPIRED, MALFORMED, NO_NODE, Command, Reply, Request
 from paxos_impl.state.sessions import CLOSE
+from paxos_impl.timing.interface import QUICK_REDIRECTS
 
 
 class CallSession(ClientSession):
@@ -26,7 +27,7 @@ class CallSession(ClientSession):
 
     def awaits(self, server: int) -> bool:
         """Whether that server has been sent the request, and has not refused it."""
-        return server in self._silent_until_ns or (server == self.server and self._unanswered > self._refused)
+        return server in self.timing.awaited_until_ns or (server == self.server and self._unanswered > self._refused)
 
     def is_redirected(self) -> bool:
         """Whether its first few attempts were all refused, so that the next one is no copy."""
@@ -35,7 +36,7 @@ class CallSession(ClientSession):
     def retry_at(self, leader: int, now_ns: int) -> None:
         self.server = leader
         self.retried_ns = now_ns
-        self._is_searching = False
+        self.timing.on_leader_found()
         self._attempt(now_ns)
 
     def shorten_timeout(self, waited_ns: int) -> None:

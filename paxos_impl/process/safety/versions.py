@@ -23,8 +23,8 @@ from paxos_impl.library.calls import AWAITS_UPGRADE, CallSessions
 from paxos_impl.messages import BUSY, Ballot, Command, StateChecksum
 from paxos_impl.process.safety.code import Code, program_of
 from paxos_impl.proposer import Proposer
-from paxos_impl.proposing.leadership import LEADING
 from paxos_impl.proposing.promises import PromiseBook
+from paxos_impl.proposing.states import LEADING
 from paxos_impl.runtime.context import Context
 from paxos_impl.state.sessions import StateImage, StateWithMembers
 

@@ -19,7 +19,8 @@ from paxos_impl.messages import (
     Reply,
     Truncated,
 )
-from paxos_impl.proposing.phases import FLIGHT_BYTES, RECOVERY_WINDOW
+from paxos_impl.proposing.phases import RECOVERY_WINDOW
+from paxos_impl.timing.interface import FLIGHT_BYTES
 from tests.paxos_impl.agreement.one_node import (
     CLIENT,
     OLD,
@@ -207,34 +208,31 @@ def test_bytes_in_flight_are_limited():
     assert proposed_slots(leader.request(value(3))) == []
     leader.now_ns = leader.config.election_timeout_ns
     assert proposed_slots(choose(leader, 1)) == [2]
-    assert leader.proposer.phases.flight_bytes == FLIGHT_BYTES
+    assert leader.proposer.phases.timing.flight_bytes == FLIGHT_BYTES
     assert proposed_slots(choose(leader, 2)) == [3]
 
 
 def test_adaptive_limit_grows_with_prompt_votes_only_while_slots_wait_for_room():
     leader = OneNode("proposer", adaptive=True)
     phases = leader.proposer.phases
-    limits = [phases.flight_bytes]
+    limits = [phases.timing.flight_bytes]
     leader.now_ns = leader.config.election_timeout_ns
     leader.lead(old_votes(1, 2, size=20_000))
     for slot in (1, 2):
         leader.now_ns += leader.config.heartbeat_ns
         choose(leader, slot)
-        limits.append(phases.flight_bytes)
+        limits.append(phases.timing.flight_bytes)
     assert limits[0] < limits[1] == limits[2]
 
 
 def test_proposal_is_repeated_once_in_an_interval_to_those_that_have_not_voted():
     leader = OneNode("proposer")
     leader.lead(old_votes(1))
-    proposal = leader.proposer.slots.proposals[1]
-    assert proposal.beat == 1
     leader.ask(3, Accepted(leader.ballot, 1))
     leader.fire("heartbeat")
     leader.now_ns = leader.config.retransmit_ns
     assert leader.fire("retransmit") == [(node, Accept(leader.ballot, 1, value(1), 0)) for node in (4, 5)]
     assert leader.fire("retransmit") == []
-    assert proposal.beat == 2
 
 
 def test_votes_keep_a_leader_in_office():

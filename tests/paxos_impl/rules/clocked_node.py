@@ -40,16 +40,19 @@ class ClockedNode(OneNode):
     def note_syncs(self, length_ns):
         """Two syncs of that length have just ended."""
         for _ in range(2):
-            self.context.syncs.began_ns = self.now_ns - length_ns
-            self.context.syncs.end(self.now_ns)
+            self.context.timing.on_sync_begin(self.now_ns - length_ns)
+            self.context.timing.on_sync_end(self.now_ns)
 
     def measure(self, round_trip_ns, sync_ns=0):
-        """A quorum answers a round of probes after that time."""
-        self.proposer.round_trips.probe()
+        """A quorum answers a round of probes after that time. Fixed timing sends none."""
+        if not self.config.adaptive:
+            self.wait(round_trip_ns)
+            return
+        self.proposer.timing.round_trips.probe()
         self.sync()
         self.wait(round_trip_ns)
         for source in self.config.acceptors[:2]:
-            self.ask(source, ProbeReply(self.proposer.round_trips.probes, sync_ns))
+            self.ask(source, ProbeReply(self.proposer.timing.round_trips.probes, sync_ns))
 
     def answer_heartbeat(self, *sources, applied=0, durable=0):
         reply = HeartbeatReply(self.ballot, self.proposer.followers.beat, applied, durable)

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from paxos_impl.extensions.members import Members
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, Command, HeartbeatReply, Promise, Reply, Request
 from paxos_impl.proposer import Proposer
-from paxos_impl.proposing.leadership import LEADING
+from paxos_impl.proposing.states import LEADING
 from paxos_impl.runtime.context import Context
 from paxos_impl.runtime.local_roles import LocalRoles
 from tests.paxos_impl.agreement.one_node import CLIENT, config_of, of_type

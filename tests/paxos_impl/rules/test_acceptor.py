@@ -16,7 +16,7 @@ from paxos_impl.messages import (
     Promise,
     Resign,
 )
-from paxos_impl.proposing.promises import RepeatedPromises
+from paxos_impl.timing.repeated_promises import RepeatedPromises
 from tests.paxos_impl.agreement.one_node import (
     OLD,
     chosen_values,

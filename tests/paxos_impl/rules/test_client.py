@@ -2,19 +2,7 @@
 
 import pytest
 
-from paxos_impl.client import (
-    _DOUBLINGS_MAX,
-    _EAGER_REFUSALS,
-    _LONGEST_RETRIES,
-    _PATIENT_RETRIES,
-    _SEARCHES_PER_RETRY,
-    LOCAL_READ,
-    OUTDATED,
-    QUICK_REDIRECTS,
-    ClientConfig,
-    ClientSession,
-    Finished,
-)
+from paxos_impl.client import LOCAL_READ, OUTDATED, ClientSession, Finished
 from paxos_impl.extensions.epochs import EPOCH_QUERY_SEQ, WHICH_EPOCH
 from paxos_impl.messages import (
     BUSY,
@@ -29,6 +17,15 @@ from paxos_impl.messages import (
     LocalValue,
     Reply,
 )
+from paxos_impl.runtime.config import ClientConfig
+from paxos_impl.timing.adaptive_client import (
+    _DOUBLINGS_MAX,
+    _EAGER_REFUSALS,
+    _LONGEST_RETRIES,
+    _PATIENT_RETRIES,
+    _SEARCHES_PER_RETRY,
+)
+from paxos_impl.timing.interface import QUICK_REDIRECTS
 
 CLIENT, SESSION = 77, 55
 RETRY, PAUSE = 1200, 10

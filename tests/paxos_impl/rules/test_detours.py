@@ -31,7 +31,7 @@ def replica():
 
 def ask(node, after_ns=0, heard=(1, 2, 3)):
     node.wait(after_ns)
-    was_due = node.context.ask_for_detours([0], set(heard))
+    was_due = node.context.timing.delays.ask_for_detours([0], set(heard))
     sent = node.sync()
     assert was_due == bool(sent)
     return sent

@@ -16,8 +16,9 @@ from paxos_impl.messages import (
     Probe,
     Resign,
 )
-from paxos_impl.proposing.election import EAGER_TIMEOUTS, MAX_BACKOFF, PHASE_1_WAITS
-from paxos_impl.proposing.leadership import FOLLOWING, LEADING, POLLING, PREPARING
+from paxos_impl.proposing.election import MAX_BACKOFF
+from paxos_impl.proposing.states import FOLLOWING, LEADING, POLLING, PREPARING
+from paxos_impl.timing.adaptive_election import EAGER_TIMEOUTS, PHASE_1_WAITS
 from tests.paxos_impl.agreement.one_node import OLD, chosen_values, of_type, value
 from tests.paxos_impl.rules.clocked_node import (
     BEAT,
@@ -268,7 +269,7 @@ def test_unanswered_adaptive_poll_tests_the_links(adaptive):
 
 def test_poll_is_repeated_without_an_allowance():
     node = in_state(POLLING)
-    node.context.slow_work.note(TIMEOUT, node.now_ns)
+    node.context.timing.on_slow_work(TIMEOUT)
     assert of_type(PreVote, node.expire("election"))
 
 
@@ -320,7 +321,7 @@ def test_deposed_leader_announces_no_resignation():
 def test_allowance_is_spent_in_steps_with_few_probes():
     node = in_state(FOLLOWING)
     node.set_clock_back()
-    node.context.slow_work.note(3 * BEAT + MS, node.now_ns)
+    node.context.timing.on_slow_work(3 * BEAT + MS)
     for probed, left_ns in (([3, 4, 5], BEAT), ([], BEAT), ([], BEAT), ([], MS)):
         assert targets(Probe, node.expire("election")) == probed
         assert (node.state, node.left_ns("election")) == (FOLLOWING, left_ns)

@@ -5,8 +5,8 @@ import pytest
 from paxos_impl.messages import (
     wire_bytes,
 )
-from paxos_impl.proposing.phases import FLIGHT_BYTES
 from paxos_impl.timing.flight_limit import SMALLEST_BYTES, FlightLimit
+from paxos_impl.timing.interface import FLIGHT_BYTES
 from tests.paxos_impl.agreement.one_node import proposed_slots, value
 from tests.paxos_impl.rules.clocked_node import (
     ClockedNode,
@@ -31,11 +31,11 @@ def test_late_votes_at_the_smallest_limit_are_the_standard_until_one_is_faster()
 @pytest.mark.parametrize(("spare_bytes", "proposed", "held_back"), [(0, [], 3), (1, [3], 0)])
 def test_no_slot_begins_while_the_limit_is_reached(spare_bytes, proposed, held_back):
     node = leading()
-    node.proposer.phases.limit_flight(2 * wire_bytes(value(1)) + spare_bytes)
+    node.proposer.phases.timing.limit_flight(2 * wire_bytes(value(1)) + spare_bytes)
     node.request(value(1))
     node.request(value(2))
     assert proposed_slots(node.request(value(3))) == proposed
-    assert node.proposer.phases.held_back_slot == held_back
+    assert node.proposer.phases.timing.held_back_slot == held_back
 
 
 @pytest.mark.parametrize(
@@ -43,5 +43,5 @@ def test_no_slot_begins_while_the_limit_is_reached(spare_bytes, proposed, held_b
 )
 def test_adaptive_batch_takes_at_most_half_of_the_limit(adaptive, limit_bytes, batch_bytes):
     proposer = ClockedNode(adaptive=adaptive, batch_bytes=1000).proposer
-    proposer.phases.limit_flight(limit_bytes)
+    proposer.phases.timing.limit_flight(limit_bytes)
     assert proposer.requests.batch_bytes == batch_bytes

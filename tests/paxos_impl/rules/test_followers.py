@@ -9,7 +9,7 @@ from paxos_impl.messages import (
     HeartbeatReply,
 )
 from paxos_impl.proposing.followers import Followers
-from paxos_impl.proposing.leadership import LEADING
+from paxos_impl.proposing.states import LEADING
 from tests.paxos_impl.rules.clocked_node import (
     BEAT,
     MS,

@@ -4,8 +4,8 @@ import pytest
 
 from paxos_impl.messages import Accepted, Applied, Prepare, Resign
 from paxos_impl.proposer import LEARNER_TIMEOUTS
-from paxos_impl.proposing.leadership import LEADING
 from paxos_impl.proposing.learner_watch import GONE_TIMEOUTS
+from paxos_impl.proposing.states import LEADING
 from tests.paxos_impl.agreement.one_node import of_type, value
 from tests.paxos_impl.rules.clocked_node import BEAT, TIMEOUT, leading
 
@@ -51,8 +51,8 @@ def test_pause_of_the_leader_is_no_silence_of_the_learners():
 
 def test_former_leader_takes_over_only_after_a_learner_has_reported():
     node, _ = lead_after_a_choice(*ACCEPTORS)
-    node.proposer.takeover.take_over()
+    node.proposer.timing.takeover.take_over()
     assert not of_type(Prepare, node.sync())
     node.ask(LEARNER, Applied(1))
-    node.proposer.takeover.take_over()
+    node.proposer.timing.takeover.take_over()
     assert of_type(Prepare, node.sync())

@@ -2,8 +2,9 @@
 
 import pytest
 
-from paxos_impl.learning.journal import BATCH_BYTES, PAUSE_SYNCS
+from paxos_impl.learning.journal import BATCH_BYTES
 from paxos_impl.messages import Heartbeat, Reply
+from paxos_impl.timing.adaptive import PAUSE_SYNCS
 from tests.paxos_impl.agreement.one_node import OLD, of_type, value
 from tests.paxos_impl.rules.learning_node import LearningNode
 
@@ -43,8 +44,8 @@ def test_replay_answers_no_client():
 
 def test_slow_disk_gets_a_pause_between_batches():
     node = LearningNode(adaptive=True)
-    node.context.syncs.began_ns = node.now_ns - 1000
-    node.context.syncs.end(node.now_ns)
+    node.context.timing.delays.syncs.began_ns = node.now_ns - 1000
+    node.context.timing.delays.syncs.end(node.now_ns)
     node.wait(PAUSE_SYNCS * 1000 - 1)
     assert not bytes_logged_after(node, value(1, BATCH_BYTES))
     node.wait(1)

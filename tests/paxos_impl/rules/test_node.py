@@ -23,7 +23,7 @@ EVENTS = {
 
 def idle_node():
     """Its agent only records calls, and its clock shows 100."""
-    node = OneNode("acceptor").node
+    node = OneNode("acceptor", adaptive=True).node
     node.agent = Mock()
     node.context.now_ns = 100
     return node
@@ -44,14 +44,14 @@ def test_deadlines_follow_a_clock_that_is_set_back(event, now_ns, back_ns):
     assert [call.args for call in node.agent.on_clock_set_back.mock_calls] == ([(back_ns,)] if back_ns else [])
     if event != "end_sync":
         node.end_sync(now_ns)
-    assert node.context.syncs.latest_ns == now_ns + back_ns - 90
+    assert node.context.timing.delays.syncs.latest_ns == now_ns + back_ns - 90
 
 
 def test_sync_is_timed_from_the_last_event_by_default():
     node = idle_node()
     node.begin_sync()
     node.end_sync(130)
-    assert node.context.syncs.latest_ns == 30
+    assert node.context.timing.delays.syncs.latest_ns == 30
 
 
 @pytest.mark.parametrize(

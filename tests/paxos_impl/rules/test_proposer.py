@@ -27,8 +27,8 @@ from paxos_impl.messages import (
 )
 from paxos_impl.proposer import PATIENCE_TIMEOUTS
 from paxos_impl.proposing.collector import MAX_SAME_REQUESTS
-from paxos_impl.proposing.leadership import FOLLOWING, LEADING
 from paxos_impl.proposing.learner_watch import GONE_TIMEOUTS
+from paxos_impl.proposing.states import FOLLOWING, LEADING
 from paxos_impl.timing.flight_limit import SMALLEST_BYTES
 from tests.paxos_impl.agreement.one_node import CLIENT, OLD, chosen_values, of_type, old_votes, proposed_slots, value
 from tests.paxos_impl.rules.clocked_node import (

@@ -53,7 +53,7 @@ def test_proposer_gives_way_to_a_new_candidate(source, ballot, is_new):
     node = LearningNode("replica", adaptive=True)
     node.acceptor.on_prepare(0, Prepare((3, 0), 1))
     give_way = spy(node.proposer.election, "give_way")
-    end_takeover = spy(node.proposer.takeover, "on_other_candidate")
+    end_takeover = spy(node.proposer.timing.takeover, "on_other_candidate")
     assert bool(of_type(Promise, node.ask(source, Prepare(ballot, 1)), to=1)) == is_new
     assert give_way.called == end_takeover.called == is_new
 

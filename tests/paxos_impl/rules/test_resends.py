@@ -67,7 +67,7 @@ def test_accept_is_repeated_once_if_a_later_heartbeat_overtakes_the_vote():
     assert not repeated(node, GRACE - 1)
     node.wait(1)
     assert targets(Accept, node.fire("overdue")) == [3, 5]
-    assert not node.proposer.phases.resends.suspects
+    assert not node.proposer.phases.timing.resends.suspects
     assert not repeated(node, RETRANSMIT)
     assert not repeated(node, RETRANSMIT)
 
@@ -75,7 +75,7 @@ def test_accept_is_repeated_once_if_a_later_heartbeat_overtakes_the_vote():
 def test_answer_to_an_earlier_heartbeat_or_from_a_voter_shows_no_loss():
     node = proposing()
     node.ask(4, Accepted(node.ballot, 1))
-    resends = node.proposer.phases.resends
+    resends = node.proposer.phases.timing.resends
     assert not resends.note_answer(3, 1)
     assert not resends.note_answer(4, 2)
     assert not repeated(node, BEAT)
@@ -147,11 +147,28 @@ def test_fixed_timeouts_repeat_a_bounded_amount_after_each_interval(size, slots)
     assert node.left_ns("retransmit") == RETRANSMIT
 
 
-@pytest.mark.parametrize(("adaptive", "after_ns"), [(True, OVERDUE - 1), (False, RETRANSMIT - 1)])
-def test_young_accept_is_not_suspected(adaptive, after_ns):
-    node = proposing(adaptive=adaptive)
-    node.proposer.phases.resends.note_answer(3, 2)
-    assert not repeated(node, after_ns)
-    assert not node.proposer.phases.resends.suspects
+def test_young_accept_is_not_suspected():
+    node = proposing()
+    node.proposer.phases.timing.resends.note_answer(3, 2)
+    assert not repeated(node, OVERDUE - 1)
+    assert not node.proposer.phases.timing.resends.suspects
     repeated(node, 1)
-    assert node.left_ns("overdue") == (GRACE if adaptive else None)
+    assert node.left_ns("overdue") == GRACE
+
+
+def test_fixed_timing_repeats_an_accept_only_after_its_interval():
+    node = proposing(adaptive=False)
+    node.fire("heartbeat")
+    assert not node.answer_heartbeat(3)
+    assert not repeated(node, RETRANSMIT - 1)
+    assert repeated(node, 1)
+    assert node.left_ns("overdue") is None
+
+
+def test_proposal_remembers_the_last_heartbeat_before_each_copy():
+    node = proposing()
+    proposal = node.proposer.slots.proposals[1]
+    assert proposal.beat == 1
+    node.expire("heartbeat")
+    node.proposer.phases.resend(1, proposal)
+    assert proposal.beat == 2

@@ -22,7 +22,7 @@ from tests.paxos_impl.rules.clocked_node import (
 
 def measuring(role="proposer"):
     node = ClockedNode(role)
-    return node, node.proposer.round_trips
+    return node, node.proposer.timing.round_trips
 
 
 def complete(trips, beat):
@@ -31,7 +31,7 @@ def complete(trips, beat):
 
 
 def check_links(node, heard_ns=None):
-    node.proposer.round_trips.check_links(heard_ns or {})
+    node.proposer.timing.round_trips.check_links(heard_ns or {})
     return node.sync()
 
 
@@ -85,7 +85,7 @@ def test_allowance_is_a_round_trip_two_syncs_and_a_slow_command(sync_ns, for_acc
     node, trips = measuring()
     node.measure(10, sync_ns=20)
     node.note_syncs(sync_ns)
-    node.context.slow_work.note(100, node.now_ns)
+    node.context.timing.delays.slow_work.note(100, node.now_ns)
     assert trips.allowance_ns(node.now_ns, for_acceptors) == allowance_ns
 
 

@@ -14,7 +14,7 @@ from paxos_impl.messages import (
     PreVoteReply,
     Probe,
 )
-from paxos_impl.proposing.leadership import LEADING
+from paxos_impl.proposing.states import LEADING
 from paxos_impl.timing.slow_links import ALLOWANCE_TIMEOUTS, SILENT_TIMEOUTS, TEST_TIMEOUTS, WATCH_TIMEOUTS
 from tests.paxos_impl.agreement.one_node import OLD, of_type, proposed_slots, value
 from tests.paxos_impl.rules.clocked_node import BEAT, TIMEOUT, ClockedNode, leading
@@ -27,7 +27,7 @@ ALLOWANCE = ALLOWANCE_TIMEOUTS * TIMEOUT
 
 def hear(node, gaps, peers=(0,), sent_per_gap=2, message=ANSWER):
     """The node is in trouble, and gets a message from each peer before and after each gap."""
-    links = node.context.slow_links
+    links = node.context.timing.delays.slow_links
     links.watch()
     for gap_ns in (0, *gaps):
         node.wait(gap_ns)
@@ -67,12 +67,12 @@ def test_peer_that_answers_everything_has_no_slow_link():
 def test_only_a_node_in_trouble_watches_its_links():
     node = ClockedNode("replica")
     node.expire("election")
-    assert not node.context.slow_links.is_watching
+    assert not node.context.timing.delays.slow_links.is_watching
     node.expire("election")
-    assert node.context.slow_links.is_watching
+    assert node.context.timing.delays.slow_links.is_watching
     node.wait(2 * TIMEOUT)
     node.ask(0, HEARTBEAT)
-    assert not node.context.slow_links.is_watching
+    assert not node.context.timing.delays.slow_links.is_watching
 
 
 def test_gaps_prolong_the_watch_up_to_a_limit():
@@ -85,7 +85,7 @@ def test_fixed_timeouts_ignore_slow_links():
     node = ClockedNode("replica", adaptive=False)
     for _ in range(3):
         node.expire("election")
-    assert not node.context.slow_links.is_watching
+    assert node.context.gate.admits is None
 
 
 def test_one_close_pair_may_be_jitter_but_two_end_the_slowness():

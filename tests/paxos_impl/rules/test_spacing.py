@@ -12,7 +12,7 @@ def test_only_a_peer_that_answers_late_is_asked_less_often(round_trip_ns, wait_n
     node = ClockedNode()
     late, _, silent = node.config.acceptors
     node.measure(round_trip_ns)
-    take_due = node.proposer.round_trips.spacing.take_due
+    take_due = node.proposer.timing.round_trips.spacing.take_due
     assert take_due(PreVote, [late, silent]) == [late, silent]
     node.wait(wait_ns - 1)
     assert take_due(PreVote, [late, silent]) == [silent]
@@ -28,13 +28,13 @@ def test_only_a_peer_that_answers_late_is_asked_less_often(round_trip_ns, wait_n
 )
 def test_heartbeats_slow_down_while_answers_are_late(round_trip_ns, sent):
     node = leading()
-    node.proposer.round_trips.latest_ns = round_trip_ns
+    node.proposer.timing.round_trips.latest_ns = round_trip_ns
     assert [targets(Heartbeat, node.expire("heartbeat")).count(3) for _ in sent] == sent
 
 
 @pytest.mark.parametrize("sign", [1, -1], ids=["heartbeats", "probes"])
 def test_answer_to_a_forgotten_round_is_late_but_one_to_an_untimed_round_is_not(sign):
-    spacing = ClockedNode().proposer.round_trips.spacing
+    spacing = ClockedNode().proposer.timing.round_trips.spacing
     for number in range(1, REMEMBERED_ROUNDS + 2):
         spacing.note_round(sign * number)
     for peer, number in ((3, 1), (4, 2), (5, 99)):
@@ -44,7 +44,7 @@ def test_answer_to_a_forgotten_round_is_late_but_one_to_an_untimed_round_is_not(
 
 def test_reports_at_which_a_follower_compares_and_decides_are_urgent():
     node = leading()
-    reports = node.proposer.takeover.reports
+    reports = node.proposer.timing.takeover.reports
     urgent = []
     for beat in range(12):
         assert 0 in reports.recipients(TIMEOUT)

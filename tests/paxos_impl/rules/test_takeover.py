@@ -9,7 +9,7 @@ from paxos_impl.messages import (
     Prepare,
     Probe,
 )
-from paxos_impl.proposing.leadership import FOLLOWING, PREPARING
+from paxos_impl.proposing.states import FOLLOWING, PREPARING
 from paxos_impl.timing.round_trips import GAP_TIMEOUTS
 from paxos_impl.timing.takeover import (
     BACKLOG_HEARTBEATS,
@@ -46,7 +46,7 @@ def compare(node, after_ns=0, pace_ns=SLOW, ballot=OLD, commit=0, takeovers=0):
     """The follower has just measured that it needs no time at all."""
     node.wait(after_ns)
     node.measure(0)
-    beat = node.proposer.round_trips.probes
+    beat = node.proposer.timing.round_trips.probes
     return node.ask(0, Pace(ballot, beat, commit, pace_ns, takeovers))
 
 
@@ -62,8 +62,8 @@ def successor(takeovers=0, after_ns=0, role="proposer"):
 def report(node, pace_ns, after_ns=1, **arguments):
     """Returns the pace and the number of takeovers that node 0 is told."""
     node.wait(after_ns)
-    node.proposer.round_trips.pace_ns = lambda: pace_ns
-    node.proposer.takeover.report(1, 0, **arguments)
+    node.proposer.timing.round_trips.pace_ns = lambda: pace_ns
+    node.proposer.timing.takeover.report(1, 0, **arguments)
     return [(pace.pace_ns, pace.takeovers) for pace in of_type(Pace, node.sync(), to=0)]
 
 

@@ -444,7 +444,7 @@ class SimulatedCluster:
         """The library times its commands itself. Simulated work takes no real time, so the node must be told."""
         if self.plan.timing.adaptive and process.node is not None:
             context = process.node.context
-            context.slow_work.note(length_ns, context.now_ns)
+            context.timing.on_slow_work(length_ns)
             if self.seen_messages.adaptive is not None:
                 self.seen_messages.adaptive.worked_slowly(process)
 

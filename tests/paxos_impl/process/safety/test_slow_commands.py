@@ -36,7 +36,7 @@ def test_command_is_slow_only_while_its_process_runs(monkeypatch, delay, allowan
     host = Host()
     monkeypatch.setattr(slices, "monotonic_ns", lambda: host.now_ns)
     monkeypatch.setattr(watchdog, "time", SimpleNamespace(thread_time_ns=lambda: host.processor_ns))
-    context = make_context(election_timeout_ns=300 * MILLISECOND)
+    context = make_context(adaptive=True, election_timeout_ns=300 * MILLISECOND)
     applier = slices.SlicingApplier(context, SimpleNamespace(execute=lambda *command: delay(host)))
     applier.execute_some(1, ["slow", "next"], answers_clients=False, may_pause=True)
-    assert context.slow_work.allowance_ns(context.now_ns) == allowance_ns
+    assert context.timing.delays.slow_work.allowance_ns(context.now_ns) == allowance_ns

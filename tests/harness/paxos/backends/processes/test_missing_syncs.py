@@ -25,7 +25,7 @@ ONLY_FOR_PACING = "self.files.append(self._temporary, piece)\n"
 
 
 def without_each_sync():
-    for file in ("log.py", "process/files.py"):
+    for file in ("storage/log.py", "process/files.py"):
         source = (PACKAGE / file).read_text()
         for call in SYNC_CALL.finditer(source):
             before = source[: call.start()]
