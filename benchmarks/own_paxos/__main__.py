@@ -6,7 +6,6 @@ no finding. The campaigns are kept in store/own-paxos/.
 """
 
 import json
-import os
 import shutil
 import subprocess
 import sys
@@ -104,20 +103,25 @@ class _Meter:
 @click.argument("group", type=click.Choice(list(GROUPS)))
 @click.option("--seed", "seeds", type=int, multiple=True, default=(0, 1000), show_default=True)
 @click.option("--only", multiple=True, help="Search only for this mistake.")
-@click.option("--slower", default=1.0, help="A factor on all timeouts of the program with a leader.")
+@click.option(
+    "--slower",
+    type=click.Choice(["0.1", "1", "20"]),
+    default="1",
+    help="A factor on all timeouts; other programs than the one with a leader are left out.",
+)
 @click.option("--budget", type=int, help=f"Processor seconds for each [{BUDGET_S}; correct: {CORRECT_BUDGET_S}].")
-def main(group: str, seeds: tuple[int, ...], only: tuple[str, ...], slower: float, budget: int | None) -> None:
-    os.environ["SLOWER"] = str(slower)
+def main(group: str, seeds: tuple[int, ...], only: tuple[str, ...], slower: str, budget: int | None) -> None:
     is_correct = group == "correct"
     budget = budget or (CORRECT_BUDGET_S if is_correct else BUDGET_S)
     subjects = [subject for subject in GROUPS[group] if not only or subject.bug in only]
+    subjects = [subject for subject in subjects if slower == "1" or subject.is_scalable]
     alarms = 0
     for seed in seeds:
         found = 0
         for subject in subjects:
             name = f"{Path(subject.system).parent}-{subject.bug}"
-            store = ROOT / f"store/own-paxos/{name}-{slower:g}-{seed}"
-            searched = search([*subject.options, f"--seed={seed}"], store, budget)
+            store = ROOT / f"store/own-paxos/{name}-{slower}-{seed}"
+            searched = search([*subject.options(slower), f"--seed={seed}"], store, budget)
             click.echo(f"{name:28}{searched}")
             found += bool(searched.rules) if is_correct else searched.is_unsafe
         click.echo(f"seed {seed}: {found} of {len(subjects)} {'raised an alarm' if is_correct else 'found'}")

@@ -13,13 +13,20 @@ class Subject(NamedTuple):
     bug: str
     nodes: int | None = None
 
-    @property
-    def options(self) -> list[str]:
+    def options(self, slower: str = "1") -> list[str]:
+        """``slower``: a factor on all timeouts, which only the program with a leader has."""
         size = [f"--nodes={self.nodes}"] if self.nodes else []
-        return [f"--system={PROGRAMS / self.system}", f"--set=bug={self.bug}", *size]
+        if slower == "1":
+            return [f"--system={PROGRAMS / self.system}", f"--set=bug={self.bug}", *size]
+        return [f"--system={PROGRAMS / _SCALED}", f"--set=bug={self.bug}", f"--set=slower={slower}", *size]
+
+    @property
+    def is_scalable(self) -> bool:
+        return self.system == _LEADER
 
 
 _LEADER = "leader/system.py:MultiPaxos"
+_SCALED = "leader/system.py:Scaled"
 _UDP = "udp/system.py"
 _QUEUES = "queues/system.py"
 _OF_LEADER = (
