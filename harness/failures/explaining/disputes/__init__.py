@@ -24,7 +24,9 @@ The wording:
     sentences.py       the summary
     timeline.py        the lines of the steps and messages
     disks.py           the lines of writes and lost bytes
-    account.py         adds the faults and the notes
+    faults.py          the lines of faults
+    proposal_stacks.py where in the program each proposal was sent
+    account.py         assembles them, and adds the notes
 
 No module knows the program's message types. ``instance_field.py`` and ``leads.py`` estimate, so they only choose what is
 shown. Only ``pairing.py`` may say that a message belongs to a step.

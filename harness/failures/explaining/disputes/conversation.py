@@ -1,9 +1,11 @@
 """Which agent sent and received each message."""
 
+import math
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from harness.failures.explaining.disputes.agents import Agent, Agents
 from harness.failures.explaining.disputes.content import Content, split
@@ -45,6 +47,8 @@ class Delivery:
     message: Sent
     receiver: Agent
     time_ns: int
+    thread: int
+    """The reading thread; 0 if it is unknown."""
 
     @property
     def content(self) -> Content:
@@ -53,6 +57,12 @@ class Delivery:
     @property
     def sender(self) -> Agent:
         return self.message.sender
+
+
+class _Read(NamedTuple):
+    receiver: Agent
+    time_ns: int
+    thread: int = 0
 
 
 class Conversation:
@@ -78,12 +88,12 @@ class Conversation:
         for deliveries in self.received.values():
             deliveries.sort(key=lambda delivery: delivery.time_ns)
 
-    def _readers(self, evidence: Evidence, until_ns: int) -> dict[int, list[tuple[Agent, int]]]:
+    def _readers(self, evidence: Evidence, until_ns: int) -> dict[int, list[_Read]]:
         """Who has received each send, and when."""
-        readers: defaultdict[int, list[tuple[Agent, int]]] = defaultdict(list)
+        readers: defaultdict[int, list[_Read]] = defaultdict(list)
         for receipt in evidence.receipts:
             readers[receipt.message].append(
-                (self.agents.at(receipt.node, receipt.pid, receipt.thread), receipt.time_ns)
+                _Read(self.agents.at(receipt.node, receipt.pid, receipt.thread), receipt.time_ns, receipt.thread)
             )
         seen_streams = {direction_of(send) for send in evidence.messages if send.number in readers}
         pids: defaultdict[str, set[int]] = defaultdict(set)
@@ -93,10 +103,10 @@ class Conversation:
             has_unseen_reads = send.connection and direction_of(send) not in seen_streams
             if has_unseen_reads and send.arrived_ns is not None and send.arrived_ns <= until_ns:
                 only_pid = min(pids[send.peer]) if len(pids[send.peer]) == 1 else 0
-                readers[send.number].append((self.agents.at(send.peer, only_pid, 0), send.arrived_ns))
+                readers[send.number].append(_Read(self.agents.at(send.peer, only_pid, 0), send.arrived_ns))
         return readers
 
-    def _add(self, send: Message, heading: str, readers: list[tuple[Agent, int]]) -> None:
+    def _add(self, send: Message, heading: str, readers: list[_Read]) -> None:
         sender = self.agents.at(send.node, send.pid, send.thread)
         handed_over_ns = send.time_ns - send.queued_for_ns
         contents = self._split(heading, send.content if send.content or heading else send.preview)
@@ -104,8 +114,8 @@ class Conversation:
             message = Sent(sender, handed_over_ns, content, send, shares_send=len(contents) > 1)
             self.messages.append(message)
             self.sent[sender].append(message)
-            for receiver, time_ns in readers:
-                message.deliveries.append(Delivery(message, receiver, time_ns))
+            for receiver, time_ns, thread in readers:
+                message.deliveries.append(Delivery(message, receiver, time_ns, thread))
                 self.received[receiver].append(message.deliveries[-1])
 
     def _split(self, heading: str, data: bytes) -> list[Content]:
@@ -134,7 +144,10 @@ class Conversation:
         """The next messages that the agent sent from then on, without a restart in between."""
         messages = self.sent[agent]
         begin = bisect_left(messages, time_ns - LOG_PRECISION_NS, key=lambda message: message.time_ns)
-        return [one for one in messages[begin : begin + limit] if not self.has_restarted(agent, time_ns, one.time_ns)]
+        starts_ns = self._starts_ns.get(agent.node, ())
+        since_ns = max((start_ns for start_ns in starts_ns if start_ns <= time_ns), default=-math.inf)
+        until_ns = min((start_ns for start_ns in starts_ns if start_ns > time_ns), default=math.inf)
+        return [one for one in messages[begin : begin + limit] if since_ns <= one.time_ns < until_ns]
 
     def has_restarted(self, agent: Agent, one_ns: int, other_ns: int) -> bool:
         return self.started_ns(agent, one_ns) != self.started_ns(agent, other_ns)

@@ -34,6 +34,8 @@ class Disks:
         """``last_ns``: for each node, the time of its last line. What happens to its disk later does not matter."""
         for one in self._maybe_forgotten(last_ns):
             yield from self._stored(one)
+        for vote, promise in self._omitted_votes().items():
+            yield from self._replacement(vote, promise)
         steps_ns = [one.time_ns for one in self._steps]
         first_ns = min(steps_ns or [message.time_ns for message in self._story.leads.messages], default=0)
         for undone in self._evidence.undone:
@@ -42,12 +44,38 @@ class Disks:
 
     def _maybe_forgotten(self, last_ns: dict[str, int]) -> list[Print]:
         """Steps of the violation, and votes that a promise leaves out, if their node has restarted after them."""
-        story = self._story
-        suspects = set(story.dispute.proof)
-        for promise in (one for one in self._steps if one.verb == "promised"):
-            if any(story.omits_vote(reply, promise) for reply in story.replies_to(promise)):
-                suspects.update(filter(None, [story.dispute.latest_vote(promise, promise.time_ns)]))
+        suspects = {*self._story.dispute.proof, *self._omitted_votes()}
         return [one for one in self._steps if one in suspects and self._restarts_after(one, last_ns)]
+
+    def _omitted_votes(self) -> dict[Print, Print]:
+        """Each vote that a reply leaves out, with the first such promise."""
+        story = self._story
+        omitted: dict[Print, Print] = {}
+        for promise in (one for one in self._steps if one.verb == "promised"):
+            vote = story.dispute.latest_vote(promise, promise.time_ns)
+            if vote and any(story.omits_vote(reply, promise) for reply in story.replies_to(promise)):
+                omitted.setdefault(vote, promise)
+        return omitted
+
+    def _replacement(self, vote: Print, promise: Print) -> Iterator[Event]:
+        """The first rename over the file with the vote, before the promise, after which that record is gone."""
+        files = self._files(vote.step.line.node)
+        writes = [call for call in files.calls(*self._period_of(vote)) if call.operation == "write"]
+        stored = min(self._naming(writes, [vote]), key=lambda write: abs(write.time_ns - vote.time_ns), default=None)
+        if stored is None:
+            return
+        for rename in files.calls(vote.time_ns, promise.time_ns):
+            if rename.operation != "rename" or rename.new_path != stored.path:
+                continue
+            steps = reversed(list(files.earlier_steps(rename)))
+            parts = [step for step in steps if isinstance(step, FileCall) and step.operation == "write"]
+            is_known = all(len(part.content) == part.size for part in parts)
+            if parts and is_known and stored.content not in b"".join(part.content for part in parts):
+                text = f"replaced {stored.path} with a new file, which lacks the bytes that it had written for its vote"
+                if beginning := self._payloads.quoted(parts[0]):
+                    text += f". The first write to it was{beginning}"
+                yield Event(rename.time_ns, vote.step.agent, text, "disk", is_key=True)
+                return
 
     def _restarts_after(self, one: Print, last_ns: dict[str, int]) -> bool:
         node = one.step.line.node

@@ -18,6 +18,7 @@ MAX_EXAMPLES = 60
 """So many steps of other instances help to find the layouts."""
 MAX_STEPS = 300
 NEAR_MESSAGES = 100
+"""How many messages next to a step help to find the layouts, besides those of the same burst."""
 SEARCHED_MESSAGES = 2000
 OWN_STEP_NS = 4 * REACTION_NS
 """A leader may ask the others first, and print its own step after a sync."""
@@ -97,8 +98,12 @@ class Pairing:
         return self._conversation.received_before(self._printer_of(one), one.time_ns, limit)
 
     def _request_example(self, one: Print) -> Example:
-        received = self._received_before(one, NEAR_MESSAGES)
-        sent = self._conversation.sent_after(self._printer_of(one), one.time_ns - OWN_STEP_NS, NEAR_MESSAGES)
+        """After a pause or a partition, an agent may read hundreds of messages before it handles the first."""
+        received = self._received_before(one, SEARCHED_MESSAGES)
+        burst = sum(received[0].time_ns - delivery.time_ns <= REACTION_NS for delivery in received)
+        received = received[: max(burst, NEAR_MESSAGES)]
+        sent = self._conversation.sent_after(self._printer_of(one), one.time_ns - OWN_STEP_NS, SEARCHED_MESSAGES)
+        sent = _until_soon_after(one, sent)
         return Example(self._marks(one), [near.content for near in received], [near.content for near in sent])
 
     def _asking_messages(self, steps: list[Print]) -> list[Sent]:
@@ -192,7 +197,8 @@ class Pairing:
         )
         own_votes = (vote for vote in votes if (vote.step.agent, vote.step.ballot) == (step.agent, step.ballot))
         vote = next(own_votes, None) if self._verb == "promised" else None
-        messages = [m for m in self._sent_since_request(one, NEAR_MESSAGES) if not vote or m.time_ns < vote.time_ns]
+        near = _until_soon_after(one, self._sent_since_request(one, SEARCHED_MESSAGES))
+        messages = [message for message in near if not vote or message.time_ns < vote.time_ns]
         messages.sort(key=lambda message: (message.time_ns < one.time_ns, abs(message.time_ns - one.time_ns)))
         return Example(self._marks(one)._replace(items=()), [message.content for message in messages])
 
@@ -209,6 +215,11 @@ class Pairing:
         marks = self._marks(one)._replace(items=())
         messages = self._sent_since_request(one, SEARCHED_MESSAGES)
         return [m for m in messages if any(layout.matches(m.content, marks) for layout in self._replies)]
+
+
+def _until_soon_after(one: Print, messages: list[Sent]) -> list[Sent]:
+    burst = sum(message.time_ns <= one.time_ns + REACTION_NS for message in messages)
+    return messages[: max(burst, NEAR_MESSAGES)]
 
 
 def _vote(one: Print) -> tuple[str, str, str]:

@@ -91,7 +91,14 @@ class Sentences:
             return f"{voters} {value}{ending}"
         first = proposal.copies[0]
         text = f"{self._names[first.sender]} proposed {value} at {seconds(first.time_ns)}."
-        return f"{text}{self._grounds(ballot, proposal)} {voters} it{ending}"
+        return f"{text}{self._grounds(ballot, proposal)} {voters} it{ending}{self._abstention(ballot, proposal)}"
+
+    def _abstention(self, ballot: Ballot, proposal: Proposal) -> str:
+        """A sentence if the proposer is an acceptor, and has learned the value without a vote in its own ballot."""
+        proposer = {one.step.agent for one in self._story.own_promises(ballot, proposal)}
+        learners = {one.step.agent for one in self._learners(proposal.value, self._dispute.prints[-1].time_ns)}
+        abstainers = (proposer & learners) - {vote.step.agent for vote in proposal.votes}
+        return "".join(f" {agent} itself printed no vote for this proposal." for agent in sorted(abstainers))
 
     def _quorum(self, proposal: Proposal) -> str:
         """The end of the sentence about the voters."""
@@ -107,32 +114,21 @@ class Sentences:
         return f"{ending} Without it, there is no quorum." if len(voters) == votes.quorum else ending
 
     def _grounds(self, ballot: Ballot, proposal: Proposal) -> str:
-        """The promises that the proposer had, as further sentences.
-
-        Those for other ballots are mentioned only if they can matter: the right ones are too few, or they have a value.
-        """
+        """The promises that the proposer had, as further sentences."""
         story = self._story
         if not proposal.promises:
             return " No promise was seen to reach it before." if any(map(story.replies_to, ballot.promises)) else ""
-        first = proposal.copies[0]
-        own = [one for one in ballot.promises if story.conversation.agents.printer_of(one) == first.sender]
-        own = [one for one in own if one.time_ns <= first.time_ns and story.cause_of(one).own]
         current = [reply for reply in proposal.promises if reply.step.step.ballot == ballot.name]
         stale = [reply for reply in proposal.promises if reply not in current]
-        if self._are_enough([*own, *(reply.step for reply in current)]):
-            stale = [reply for reply in stale if story.leads.values_in(reply.delivery.message)]
-        opening = "Besides its own, it" if own else "It"
+        opening = "Besides its own, it" if story.own_promises(ballot, proposal) else "It"
         received = self._replies(current, "promise", ballot.name) if current else "no promise for this ballot"
         text = f" {opening} had received {received}.{self._contents(current)}"
         if stale:
             also = "also " if current else ""
             text += f" It had {also}received {self._replies(stale, 'promise', ballot.name)}.{self._contents(stale)}"
+        if proposal is story.unsafe_proposal and stale and current:
+            text += _order_of(stale, current) + _doubt_about_time(proposal)
         return text
-
-    def _are_enough(self, promises: list[Print]) -> bool:
-        """Whether the other acceptors are too few for a quorum."""
-        votes = self._dispute.votes
-        return votes is not None and votes.acceptors - len({one.step.agent for one in promises}) < votes.quorum
 
     def _replies(self, replies: list[Reply], noun: str, usual_ballot: str) -> str:
         """Such as ``the promises of n1 (twice) and n2 (for ballot 3)``."""
@@ -159,7 +155,9 @@ class Sentences:
 
     def _with_ballot(self, value: str, promise: Print) -> str:
         vote = self._dispute.latest_vote(promise, promise.time_ns, value)
-        return f"{quoted(value)} (voted for in ballot {vote.step.ballot})" if vote else quoted(value)
+        if vote is None:
+            return f"{quoted(value)} (not voted for by its sender in this instance)"
+        return f"{quoted(value)} (voted for in ballot {vote.step.ballot})"
 
     def _senders_by_values(self, deliveries: list[Delivery]) -> dict[str, list[str]]:
         senders: defaultdict[str, set[str]] = defaultdict(set)
@@ -187,6 +185,9 @@ class Sentences:
     def _decision(self, decision: Decision) -> str:
         learned = decision.learned
         text = f"{learned.step.agent} {learned} at {seconds(learned.time_ns)}.{self._sources(decision)}"
+        if elsewhere := self._story.votes_elsewhere(learned):
+            instance = elsewhere[0].step.instance
+            text += f" Nobody had voted for that value in this instance, but {_agents(elsewhere)} had in instance {instance}."
         told = [one.learned for one in self._story.decisions if one.learned.step.value == learned.step.value]
         learners = self._learners(learned.step.value, self._dispute.prints[-1].time_ns)
         others = [one for one in learners if one.step.agent not in {named.step.agent for named in told}]
@@ -203,7 +204,8 @@ class Sentences:
         """What the learner had received, as further sentences."""
         learned = decision.learned
         if decision.votes:
-            return f" It had received {self._votes(decision.votes)}."
+            text = f" It had received {self._votes(decision.votes)}."
+            return text + _doubt_about_repeats(decision.votes) + self._own_vote(decision)
         if decision.votes_of_teller:
             teller = self._names[decision.leads[0].sender]
             return f" It had received that value from {teller}, which had received {self._votes(decision.votes_of_teller)}."
@@ -214,9 +216,43 @@ class Sentences:
             return (
                 f" It had received that value from {listed(sorted({self._names[one.sender] for one in with_value}))}."
             )
-        vote = self._dispute.latest_vote(learned, learned.time_ns)
-        own = f" Its own last vote was for {quoted(vote.step.value)} in ballot {vote.step.ballot}." if vote else ""
-        return f"{own} It is not known which message caused it to learn."
+        return f"{self._own_vote(decision)} It is not known which message caused it to learn."
+
+    def _own_vote(self, decision: Decision) -> str:
+        """A sentence about the learner's last vote, unless that is of the same ballot as all that it had received."""
+        vote = self._dispute.latest_vote(decision.learned, decision.learned.time_ns)
+        if vote is None or {reply.step.step.ballot for reply in decision.votes} == {vote.step.ballot}:
+            return ""
+        return f" Its own last vote was for {quoted(vote.step.value)} in ballot {vote.step.ballot}."
+
+
+def _order_of(stale: list[Reply], current: list[Reply]) -> str:
+    """A proposer that takes only one promise from each acceptor has acted on the first."""
+    first_stale_ns = {reply.step.step.agent: reply.delivery.time_ns for reply in reversed(stale)}
+    first_current = {reply.step.step.agent: reply for reply in reversed(current)}
+    preceded = [
+        reply.step
+        for agent, reply in first_current.items()
+        if agent in first_stale_ns and first_stale_ns[agent] < reply.delivery.time_ns
+    ]
+    return f" From {_agents(preceded)}, the promise for another ballot came first." if preceded else ""
+
+
+def _doubt_about_repeats(votes: list[Reply]) -> str:
+    """Repeated votes suggest that the learner has counted one twice, but it need not have handled all of its last read."""
+    has_repeats = len({reply.step for reply in votes}) < len(votes)
+    if has_repeats and len({reply.delivery.time_ns for reply in votes}) == 1:
+        return " They came at once, so it may have learned before it handled the repeats."
+    return ""
+
+
+def _doubt_about_time(proposal: Proposal) -> str:
+    """The harness sees only the send, which may follow the proposer's choice by some time, as with a Queue's feeder."""
+    sender = proposal.copies[0].send.thread
+    reader = proposal.promises[-1].delivery.thread
+    if sender and reader and sender != reader:
+        return " Another thread sent the proposal, so it may have been made before the last of these promises came."
+    return ""
 
 
 def _agents(prints: Iterable[Print]) -> str:

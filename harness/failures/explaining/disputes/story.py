@@ -12,6 +12,7 @@ from harness.failures.explaining.disputes.leads import Leads
 from harness.failures.explaining.disputes.pairing import Cause, Pairing
 from harness.failures.explaining.traffic import AT_ONCE_NS
 
+RULES_OF_PROPOSALS = ("vote/two-values", "vote/contradicts-quorum", "vote/unsafe-value", "promise/no-quorum")
 MAX_BALLOTS = 5
 """Those with votes. The ballots of the violation are told in any case."""
 MAX_DECISIONS = 6
@@ -94,6 +95,9 @@ class Story:
         self.decisions = [self._decision(one) for one in self._chosen_decisions()]
         self.ballots = self._chosen_ballots()
         self.proposals = [proposal for ballot in self.ballots for proposal in ballot.proposals]
+        for ballot in self.ballots:
+            for proposal in ballot.proposals:
+                proposal.promises = self._relevant_promises(ballot, proposal)
         self.followed = self._follow_leads()
         """The leads of the decisions, and of the steps and proposals that could not be paired."""
         if not self.proposals:
@@ -106,6 +110,15 @@ class Story:
         """Those that are left out, although they have begun in this very instance."""
         untold = (ballot for ballot in self._all_ballots.values() if ballot not in self.ballots)
         return sum(bool(ballot.proposals or ballot.promises[0].step.instance) for ballot in untold)
+
+    @property
+    def unsafe_proposal(self) -> Proposal | None:
+        """The one that the first broken rule forbids, if that is a rule for proposals."""
+        offence = self.dispute.offence
+        if offence is None or offence.rule not in RULES_OF_PROPOSALS:
+            return None
+        proof = set(self.dispute.proof)
+        return next((proposal for proposal in reversed(self.proposals) if proof.intersection(proposal.votes)), None)
 
     def cause_of(self, one: Print) -> Cause:
         return Cause() if one.verb == "learned" else self._pairings[one.verb].cause_of(one)
@@ -187,6 +200,28 @@ class Story:
         if not proposal.promises and not any(map(self.replies_to, ballot.promises)):
             proposal.leads = self.leads.before(first.sender, first.time_ns)
 
+    def own_promises(self, ballot: Ballot, proposal: Proposal) -> list[Print]:
+        """Those that the proposer had given to itself."""
+        first = proposal.copies[0]
+        own = [one for one in ballot.promises if self.conversation.agents.printer_of(one) == first.sender]
+        return [one for one in own if one.time_ns <= first.time_ns and self.cause_of(one).own]
+
+    def _relevant_promises(self, ballot: Ballot, proposal: Proposal) -> list[Reply]:
+        """Those for other ballots matter only if the proposal is unsafe, the right ones are too few, or they have a value."""
+        if not proposal.promises or proposal is self.unsafe_proposal:
+            return proposal.promises
+        current = [reply for reply in proposal.promises if reply.step.step.ballot == ballot.name]
+        if not current or not self._are_enough([*self.own_promises(ballot, proposal), *(one.step for one in current)]):
+            return proposal.promises
+        return [
+            reply for reply in proposal.promises if reply in current or self.leads.values_in(reply.delivery.message)
+        ]
+
+    def _are_enough(self, promises: list[Print]) -> bool:
+        """Whether the other acceptors are too few for a quorum."""
+        votes = self.dispute.votes
+        return votes is not None and votes.acceptors - len({one.step.agent for one in promises}) < votes.quorum
+
     def _is_of_same_incarnation(self, one: Sent, other: Sent) -> bool:
         return one.sender == other.sender and not self.conversation.has_restarted(
             one.sender, one.time_ns, other.time_ns
@@ -205,22 +240,46 @@ class Story:
         chosen = [*(one for one in self.dispute.proof if one in learned), *first_of_value.values()]
         return [one for one in learned if one in chosen[:MAX_DECISIONS]]
 
+    def votes_elsewhere(self, learned: Print) -> list[Print]:
+        """If nobody had voted for the learned value in this instance: the votes for it in the last other one."""
+        value = learned.step.value
+        if self.last_vote_for(learned) or not self.dispute.record.items_of(value):
+            return []
+        earlier = (one for one in self.dispute.all_prints if one.time_ns <= learned.time_ns)
+        votes = [one for one in earlier if one.verb == "accepted" and one.step.value == value]
+        return [vote for vote in votes if vote.step.instance == votes[-1].step.instance]
+
     def _decision(self, learned: Print) -> Decision:
         agent = self.conversation.agents.printer_of(learned)
         leads = self.leads.before(agent, learned.time_ns, learned.step.value)
         votes = self._replies_before(agent, learned.time_ns, "accepted")[-MAX_REPLIES:]
         reported = {reply.delivery for reply in votes}
-        if reported.isdisjoint(leads):
-            votes = []
-        leads = [lead for lead in leads if lead not in reported]
-        is_told = not votes and leads and learned.step.value in self.leads.values_in(leads[0].message)
-        votes_of_teller = self._votes_behind(leads[0].message, learned.step.value) if is_told else []
-        return Decision(learned, votes, leads, votes_of_teller)
+        others = [lead for lead in leads if lead not in reported]
+        if not reported.isdisjoint(leads):
+            return Decision(learned, self._deciding(votes, learned.step.value), others, [])
+        if leads and learned.step.value in self.leads.values_in(leads[0].message):
+            return Decision(learned, [], leads, self._votes_behind(leads[0].message, learned.step.value))
+        # Other messages have come since the votes, and any of them may be the cause too.
+        return Decision(learned, self._deciding(votes, learned.step.value), leads[:1] if votes else leads, [])
+
+    def _deciding(self, replies: list[Reply], value: str) -> list[Reply]:
+        """If one ballot has a quorum for the value among these votes, the other ballots only distract."""
+        by_ballot: defaultdict[str, list[Reply]] = defaultdict(list)
+        for reply in replies:
+            if reply.step.step.value == value:
+                by_ballot[reply.step.step.ballot].append(reply)
+        votes = self.dispute.votes
+        for alike in by_ballot.values():
+            if votes and len({reply.step.step.agent for reply in alike}) >= votes.quorum:
+                return alike
+        return replies
 
     def _votes_behind(self, message: Sent, value: str) -> list[Reply]:
         alike = (one for one in self.conversation.sent[message.sender] if one.content.kind == message.content.kind)
         first = next(one for one in alike if value in self.leads.values_in(one))
-        return self._replies_before(first.sender, first.time_ns, "accepted")[-MAX_REPLIES:]
+        votes = self._replies_before(first.sender, first.time_ns, "accepted")[-MAX_REPLIES:]
+        is_voted_for = any(one.verb == "accepted" and one.step.value == value for one in self.dispute.prints)
+        return self._deciding(votes, value) if is_voted_for else []
 
     # -- what cannot be paired
 
@@ -228,7 +287,9 @@ class Story:
         known = {message for proposal in self.proposals for message in proposal.copies}
         known |= {reply for one in self.dispute.prints if one.verb != "learned" for reply in self.replies_to(one)}
         has_messages = any(proposal.copies for proposal in self.proposals)
-        leads = [lead for decision in self.decisions if not decision.votes_of_teller for lead in decision.leads]
+        without_votes = [one for one in self.decisions if not one.votes and not one.votes_of_teller]
+        unexplained = [one for one in without_votes if not self.votes_elsewhere(one.learned)]
+        leads = [lead for decision in unexplained for lead in decision.leads]
         leads += [lead for proposal in self.proposals for lead in proposal.leads]
         for one in self.dispute.proof if not has_messages else ():
             if self.is_unexplained(one):

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from harness.checkers.consensus.record import quoted
 from harness.checkers.recording import listed
 from harness.failures.explaining.disputes.agent_names import AgentNames
-from harness.failures.explaining.disputes.conversation import Delivery, Sent
+from harness.failures.explaining.disputes.conversation import REACTION_NS, Delivery, Sent
 from harness.failures.explaining.disputes.dispute import Print
 from harness.failures.explaining.disputes.story import Proposal, Story
 from harness.failures.explaining.payloads import QUOTED_CHARACTERS, UNFOLDED_CHARACTERS, Payloads
@@ -19,7 +19,7 @@ from nemesis.plan import MILLISECOND
 
 MAX_CANDIDATES = 3
 MAX_OTHERS = 300
-RULES_OF_PROPOSALS = ("vote/two-values", "vote/contradicts-quorum", "vote/unsafe-value", "promise/no-quorum")
+MAX_LOG_LINES = 2
 
 
 class Timeline:
@@ -35,7 +35,7 @@ class Timeline:
     def shown(self, stacks: dict[Proposal, tuple[Frame, ...]]) -> list[Event]:
         proposals = [proposal for proposal in self._story.proposals if proposal.copies]
         events = [self._proposal_event(proposal, stacks.get(proposal, ())) for proposal in proposals]
-        return events + self._events(self.steps, list(self._deliveries))
+        return events + self._events(self.steps, list(self._deliveries)) + self._log_events()
 
     def others(self) -> list[Event]:
         """The instance's remaining steps and messages, also those that nobody has received."""
@@ -131,11 +131,21 @@ class Timeline:
         is_received = any(delivery in self._deliveries for one in proposal.copies for delivery in one.deliveries)
         if not is_received:
             text += f": {self._quoted(first)}"
-        offence = self._dispute.offence
-        is_key = bool(offence and offence.culprit in proposal.votes and offence.rule in RULES_OF_PROPOSALS)
-        is_key |= not self._key_deliveries.isdisjoint(proposal.leads)
+        is_key = proposal is self._story.unsafe_proposal or not self._key_deliveries.isdisjoint(proposal.leads)
         data = self._text(first, UNFOLDED_CHARACTERS)
         return Event(first.time_ns, self._names[first.sender], text, data=data, stack=stack, is_key=is_key)
+
+    def _log_events(self) -> list[Event]:
+        """What else the offender's process had just printed. That may name a state which no message shows."""
+        offence = self._dispute.offence
+        if offence is None or self._dispute.is_one_program:  # there, a line may be another agent's
+            return []
+        step = offence.culprit.step
+        step_texts = {one.step.line.text for one in self._dispute.all_prints}
+        recent = [line for line in self._dispute.record.logs.lines if 0 < step.time_ns - line.time_ns <= REACTION_NS]
+        own = [line for line in recent if (line.node, line.pid) == (step.line.node, step.line.pid)]
+        others = [line for line in own if line.text.strip() and line.text not in step_texts]
+        return [Event(line.time_ns, step.agent, f"printed {quoted(line.text)}") for line in others[-MAX_LOG_LINES:]]
 
     def _lost_event(self, message: Sent) -> Event:
         receiver = self._names[min(message.addressees)]

@@ -10,7 +10,7 @@ from harness.failures.explaining.decoding.framing import decode
 from harness.failures.explaining.disputes.agent_names import AgentNames
 from harness.failures.explaining.disputes.conversation import Conversation
 from harness.failures.explaining.disputes.disks import Disks
-from harness.failures.explaining.disputes.dispute import Dispute, prints_in
+from harness.failures.explaining.disputes.dispute import Dispute, Offence, prints_in
 from harness.failures.explaining.disputes.sentences import Sentences
 from harness.failures.explaining.disputes.story import Story
 from harness.failures.explaining.disputes.timeline import Timeline
@@ -75,12 +75,12 @@ class Script:
             self.observe(acceptor[0], write)
         self.say(acceptor[0], f"{name} accepted 7 {ballot} {value}")
 
-    def tell(self, votes=None):
-        """The summary and the lines."""
+    def tell(self, votes=None, rule=""):
+        """The summary and the lines. ``rule``: the one that the last step breaks."""
         declared = Declaration(dict.fromkeys(self.nodes, ""), **PATTERNS)
         record = ConsensusRecord(declared, Logs(self.directory), self.directory, 0)
         prints = prints_in(record, SECOND)
-        dispute = Dispute(record, "7", prints, prints[-1:], votes=votes)
+        dispute = Dispute(record, "7", prints, prints[-1:], Offence(prints[-1], rule, "") if rule else None, votes)
         evidence = Evidence(self.observations, until_ns=SECOND)
         story = Story(dispute, Conversation(dispute, evidence, SECOND))
         payloads = Payloads(evidence, dispute.values)
@@ -137,6 +137,62 @@ def test_stale_promise_is_mentioned_only_if_the_others_are_too_few(tmp_path, quo
     script.vote(P, A, "a", 12, "pear")
     summary, _ = script.tell(InstanceVotes(2, quorum, []))
     assert ("for ballot 11" in summary) == (quorum == 1)
+
+
+@pytest.mark.parametrize("sending_thread", [5, 6])
+def test_unsafe_proposal_has_its_stale_promises_although_the_others_are_enough(tmp_path, sending_thread):
+    script = Script(tmp_path, ("p", "a"))
+    script.deliver(P, A, "prepare 7 11")
+    script.say("a", "a promised 7 11")
+    script.observe("a", late := Message("p", 0, 12, b"promise 7 11", content=b"promise 7 11"))
+    script.deliver(P, A, "prepare 7 12")
+    script.say("a", "a promised 7 12")
+    script.observe("p", Receipt(late.number, 5, 5))
+    script.deliver(A, P, "promise 7 12")
+    script.vote(("p", sending_thread), A, "a", 12, "pear")
+    summary, _ = script.tell(InstanceVotes(1, 1, []), rule="vote/unsafe-value")
+    assert "From a, the promise for another ballot came first" in summary
+    assert ("Another thread" in summary) == (sending_thread == 6)
+
+
+@pytest.mark.parametrize("burst", [0, 99, 150])
+def test_vote_is_paired_however_many_messages_came_in_the_same_read(tmp_path, burst):
+    script = Script(tmp_path, ("p", "a"))
+    texts = [b"accept 7 11 apple", *[b"heartbeat"] * burst]
+    numbers = [script.observe("p", Message("a", 0, len(text), text, content=text)) for text in texts]
+    script.observations += [Receipt(number, 5, node="a", time_ns=script.now_ns) for number in numbers]
+    script.say("a", "a accepted 7 11 apple")
+    _, events = script.tell()
+    assert any("accept 7 11 apple" in event.text and "and accepted" in event.text for event in events)
+
+
+@pytest.mark.parametrize("instance", [6, 7])
+def test_value_of_another_instance_is_named_with_what_its_learner_printed(tmp_path, instance):
+    script = Script(tmp_path, ("a", "b"))
+    script.say("a", f"a accepted {instance} 11 apple")
+    script.say("a", "idle")
+    script.say("b", "installed a snapshot")
+    script.say("b", "b learned 7 apple")
+    summary, events = script.tell(rule="decision/no-quorum")
+    assert ("but a had in instance" in summary) == (instance == 6)
+    assert [event.text for event in events if "printed" in event.text] == ["printed `installed a snapshot`"]
+
+
+@pytest.mark.parametrize("keeps_vote", [False, True])
+def test_compaction_is_shown_only_if_it_has_dropped_the_omitted_vote(tmp_path, keeps_vote):
+    def write(path, data):
+        return FileCall("write", path, size=len(data), asked=len(data), preview=data, content=data)
+
+    script = Script(tmp_path, ("p", "a"))
+    script.promise(P, A, "a", 11)
+    script.vote(P, A, "a", 11, "apple", write("wal", b"vote 7 11 apple\n"))
+    script.observe("a", write("new", b"snapshot 7\nvote "))
+    script.observe("a", write("new", b"7 11 apple\n" if keeps_vote else b"8 11 plum\n"))
+    script.observe("a", FileCall("rename", "new", "wal"))
+    script.promise(P, A, "a", 12)
+    script.vote(P, A, "a", 12, "pear")
+    _, events = script.tell()
+    assert any("replaced wal" in event.text for event in events) == (not keeps_vote)
 
 
 def test_promise_after_the_proposal_is_told_apart(tmp_path):
