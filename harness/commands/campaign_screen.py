@@ -88,8 +88,10 @@ def _summary(result: CampaignResult) -> Iterator[Paragraph]:
     """Paragraphs without a text are not printed."""
     has_passed = result.verdict is Verdict.PASS
     yield Paragraph("tested", _tested(result), is_essential=True)
-    yield from survived(result)
-    yield Paragraph("assumed", result.fault_model, is_essential=True)
+    counts = list(survived(result))
+    yield from counts
+    # The counts are never shortened, and must not take the rows of the model in which they hold.
+    yield Paragraph("assumed", result.fault_model, is_essential=True, is_whole=bool(counts))
     if result.table:
         yield Paragraph("table", _table(result.table), is_filler=True)
         yield Paragraph("failed at", named_cells(result.table.failed_cells), is_filler=has_passed)

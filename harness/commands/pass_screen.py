@@ -59,7 +59,7 @@ def _print_passed_paxos(results: Results, sentence: str, warnings: Sequence[str]
     paragraphs = [
         *_warnings(results, warnings),
         *survived(results),
-        Paragraph("assumed", results.fault_model, is_essential=True),
+        Paragraph("assumed", results.fault_model, is_essential=True, is_whole=True),
         Paragraph("service", _service(results), is_essential=True),
         *_excuses(results, with_usual=False),
         *_log_warnings(results.warnings),

@@ -64,6 +64,7 @@ def result_screen(
     leading = leading_outcome(outcomes)
     at_fault = [] if leading.exit_code in (PASSED, EXIT_INTERRUPTED) else [leading]
     unlinked = [] if page else [outcome for outcome in outcomes if outcome not in at_fault]
+    assumed = _paragraph("assumed", outcomes[0].fault_model, columns, ROWS)
     # In the order of the screen. The empty ones are filled in below, the most important first, if they fit.
     sections: dict[str, list[Line]] = {
         "verdict": _verdict(leading, outcomes, columns),
@@ -75,7 +76,7 @@ def result_screen(
         "leader": [],
         "outages": [],
         "faults": [],
-        "assumed": [],
+        "assumed": assumed if leading.exit_code == PASSED else [],
         "report": _reports("report", at_fault),
         "commands": [line for outcome in at_fault for line in _commands(outcome, program)],
         "reports": [],
@@ -87,7 +88,7 @@ def result_screen(
         ("cause", _paragraph("cause", leading.cause, columns, CAUSE_ROWS)),
         ("leader", leader_table),
         ("warnings", _warnings(leading, outcomes, columns)),
-        ("assumed", _paragraph("assumed", outcomes[0].fault_model, columns, CAUSE_ROWS)),
+        ("assumed", assumed),
         ("reports", _reports("others" if at_fault else "reports", unlinked)),
         ("outages", _outages(outcomes, columns, PARAGRAPH_ROWS)),
         ("faults", _faults(outcomes, columns)),

@@ -122,9 +122,16 @@ def _of_learners(record: ConsensusRecord, faults: list[InjectedFault]) -> dict[s
     reached = {situations.DURING_ABSENCE: len(all_decided)}
     if declared.has_load and has_nodes:
         reached[situations.COMPETING] = _competing_values(record)
-    if len(set(record.learners.values())) > 1:
+    if _can_hand_over(record):
         reached[situations.HANDED_OVER] = _handed_over(record, faults)
     return reached | {situations.WITHOUT + node: len(instances) for node, instances in decided.items()}
+
+
+def _can_hand_over(record: ConsensusRecord) -> bool:
+    """The absence of a separate learner leaves no ballot unfinished, so only learners that take values count."""
+    nodes = set(record.learners.values())
+    takers = record.declared.takers
+    return len(nodes) > 1 and (not takers or not nodes.isdisjoint(takers))
 
 
 def _away(fault: InjectedFault) -> set[str]:

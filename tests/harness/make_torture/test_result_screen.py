@@ -121,3 +121,9 @@ def test_figures_are_those_of_the_run(tmp_path):
 
     assert f"all {results.counts['slots']:,} " in next(line for line in lines if line.startswith("✔ a part"))
     assert any(line.endswith(": power 1") for line in lines)
+
+
+def test_pass_keeps_its_fault_model_when_the_screen_is_full():
+    first, second, *_ = crowded_outcomes([0, 0, 0, 0])
+    first = replace(first, fault_model="a minority may crash " * 5 + "for good", survived="many ballots " * 30)
+    assert "for good" in " ".join(" ".join(lines_of([first, second])).split())

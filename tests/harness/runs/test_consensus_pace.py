@@ -111,4 +111,5 @@ def test_pass_without_a_rival_says_so_directly_below_the_verdict(capsys):
     print_campaign(result, [])
     _verdict, *below = capsys.readouterr().out.splitlines()
     assert " ".join(" ".join(below).split()).startswith(line)
+    assert result.fault_model in " ".join(" ".join(below).split())
     assert "No ballot ever had a rival" in result.report.read_text()

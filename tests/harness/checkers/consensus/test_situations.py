@@ -82,6 +82,13 @@ def test_instance_is_handed_over_if_others_learn_it_while_its_first_learner_is_a
     assert reached(record)[situations.HANDED_OVER] == expected
 
 
+@pytest.mark.parametrize(("taker", "is_missed"), [("n1", False), ("n2", True)])
+def test_hand_overs_are_not_expected_of_separate_learners(record, taker, is_missed):
+    record.declared |= {"roles": {"n1": "proposer", "n2": "learner", "n3": "learner"}, "takers": (taker,)}
+    record.decide(1, 0, "x", ("n2", "n3"))
+    assert ("first learner" in never_happened(reached(record), is_search=True)) == is_missed
+
+
 @pytest.mark.parametrize(
     ("numbers", "phrase"),
     [
