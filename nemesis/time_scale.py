@@ -39,11 +39,7 @@ class TimeScale:
 
     @property
     def duration_ns(self) -> int:
-        duration_ns = RUN_UNITS * self.unit_ns
-        if self.pace.calls_per_s:
-            affordable_ns = RUN_CALLS * SECOND // self.pace.calls_per_s
-            least_ns = max(RUN_UNITS * USUAL_UNIT_NS, SHORTEST_RUN_UNITS * self.unit_ns)
-            duration_ns = min(duration_ns, max(affordable_ns, least_ns))
+        duration_ns = self._affordable_ns(RUN_UNITS * self.unit_ns)
         return max(self.pace.start_ns + duration_ns, self.pace.script_ns + SECOND)
 
     @property
@@ -53,12 +49,23 @@ class TimeScale:
 
     @property
     def recovery_ns(self) -> int:
-        return self.pace.start_ns // SECOND * SECOND + RECOVERY_UNITS * self.unit_ns
+        recovery_ns = RECOVERY_UNITS * self.unit_ns
+        # Elections and retries may need all of that time, so it is shortened only if the latency has set the unit.
+        if self.unit_ns <= LATENCIES_PER_UNIT * self.pace.latency_ns:
+            recovery_ns = self._affordable_ns(recovery_ns)
+        return self.pace.start_ns // SECOND * SECOND + recovery_ns
 
     @property
     def timeout_ns(self) -> int:
         """How long a request may wait."""
         return TIMEOUT_UNITS * self.unit_ns
+
+    def _affordable_ns(self, wanted_ns: int) -> int:
+        if not self.pace.calls_per_s:
+            return wanted_ns
+        affordable_ns = RUN_CALLS * SECOND // self.pace.calls_per_s
+        least_ns = max(RUN_UNITS * USUAL_UNIT_NS, SHORTEST_RUN_UNITS * self.unit_ns)
+        return min(wanted_ns, max(affordable_ns, least_ns))
 
     def rate(self, values_per_unit: float) -> float:
         return round(values_per_unit * SECOND / self.unit_ns, 4)

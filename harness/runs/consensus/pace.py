@@ -39,6 +39,9 @@ GROWTH = 6
 LONGEST_ABSENCE_NS = 600 * SECOND
 MAX_CALLS = 60_000
 """A longer run is not started if it would cost more system calls than this."""
+SLOW_GAP_NS = SECOND
+"""From this gap on, even the first probe run takes minutes or hours, which a program that polls cannot afford."""
+COST_SAMPLE_NS = 30 * SECOND
 RETRY_WAIT_NS = 8 * SECOND
 
 
@@ -65,6 +68,16 @@ class Observed(NamedTuple):
     def has_ended(self) -> bool:
         return not note(self.case, ALIVE_NOTE) and bool(self.case.notes(FINISHED_NOTE))
 
+    @property
+    def calls_per_s(self) -> int:
+        return self.calls * SECOND // self.length_ns
+
+    @property
+    def latency_ns(self) -> int:
+        """The least of any value, because the others may have waited for the first election. 0 if none was learned."""
+        requests = self.record.requests
+        return min((one.learned_ns - one.time_ns for one in requests if one.learned_ns is not None), default=0)
+
     def can_afford(self, duration_ns: int) -> bool:
         """Whether a run of this length is cheap enough, even if it is as busy as this one."""
         return self.calls * duration_ns / self.length_ns <= MAX_CALLS
@@ -84,7 +97,7 @@ def measure_pace(calm: Observed, model: FaultModel, max_rate: float, run: Run) -
     record = calm.record
     if not calm.decided_ns:
         return Pace()
-    pace = Pace(start_ns=_rounded(calm.decided_ns[0]), latency_ns=_rounded(_least_latency_ns(record)))
+    pace = Pace(start_ns=_rounded(calm.decided_ns[0]), latency_ns=_rounded(calm.latency_ns))
     if not record.declared.has_load:
         pace = replace(pace, script_ns=_rounded(calm.decided_ns[:SCRIPT_INSTANCES][-1]), forked=_forked(calm, model))
     elif model.is_one_program:
@@ -94,13 +107,19 @@ def measure_pace(calm: Observed, model: FaultModel, max_rate: float, run: Run) -
         return pace
     pending = _absences(calm, model, pace)
     tests_retry = record.declared.has_load and "drop" in model.kinds and not model.is_one_program
+    if gap_ns >= SLOW_GAP_NS and _affordable_pauses(calm, gap_ns) <= len(pending):
+        sample = _cost_sample(calm, gap_ns, run)
+        pace = replace(pace, calls_per_s=_rounded(sample.calls_per_s))
+        affordable = _affordable_pauses(sample, gap_ns)
+        tests_retry = tests_retry and affordable > len(pending)
+        pending = pending[:affordable]
     while pending or tests_retry:
         probe = run(_probe_plan(calm.case.plan, model, pace, gap_ns, pending, tests_retry=tests_retry))
         if probe is None:
             break
         takeover_ns, pending = _takeover(probe, pending, gap_ns)
         pace = replace(pace, takeover_ns=max(pace.takeover_ns, _rounded(takeover_ns)))
-        pace = replace(pace, calls_per_s=_rounded(probe.calls * SECOND // probe.length_ns))
+        pace = replace(pace, calls_per_s=_rounded(probe.calls_per_s))
         pace = replace(pace, renames=pace.renames or _has_renamed(probe))
         if tests_retry:
             pace = replace(pace, retry_ns=_rounded(_retry_ns(probe)))
@@ -116,15 +135,23 @@ def measure_pace(calm: Observed, model: FaultModel, max_rate: float, run: Run) -
     return pace
 
 
+def _cost_sample(calm: Observed, gap_ns: int, run: Run) -> Observed:
+    """A run without faults that shows what a second costs. In a short one, most calls belong to the start."""
+    if calm.length_ns >= COST_SAMPLE_NS // 2:
+        return calm
+    plan = calm.case.plan
+    load = replace(plan.workload, rate=SECOND / gap_ns)
+    return run(replace(plan, duration_ns=COST_SAMPLE_NS, workload=load)) or calm
+
+
+def _affordable_pauses(calm: Observed, gap_ns: int) -> int:
+    affordable_ns = MAX_CALLS * SECOND // max(1, calm.calls_per_s)
+    return max(0, affordable_ns // gap_ns - CALM_GAPS) // (ABSENCE_GAPS + CALM_GAPS)
+
+
 def _rounded(number: int) -> int:
     """To two significant digits."""
     return round(max(0, number), 2 - len(str(max(0, number))))
-
-
-def _least_latency_ns(record: ConsensusRecord) -> int:
-    """The other values may have waited for the first election."""
-    waits_ns = (request.learned_ns - request.time_ns for request in record.requests if request.learned_ns is not None)
-    return min(waits_ns, default=0)
 
 
 def _has_renamed(probe: Observed) -> bool:

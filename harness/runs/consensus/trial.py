@@ -12,8 +12,10 @@ from harness.checkers.blackbox.facts import FINISHED_NOTE
 from harness.checkers.case import Case
 from harness.checkers.consensus import agreement, validity, votes
 from harness.checkers.consensus.record import quoted, record_of
+from harness.checkers.recording import seconds
 from harness.errors import UserError
 from harness.plugins.contract import Trial
+from harness.record.log_lines import last_lines
 from harness.record.results import Results, Verdict, is_disagreement
 from harness.record.rows import RecordedRun
 from harness.record.store import new_run_directory
@@ -33,6 +35,10 @@ SCRIPT_NS = 3 * SECOND
 LONGEST_SCRIPT_NS = 600 * SECOND
 LONGEST_LIFETIME_NS = 10 * SECOND
 RATE = 2.0
+OVERLOAD_VALUES = 4
+FIRST_VALUE_BUDGETS = 3
+"""The wait for the first value may cost as much as this many measurements, because there is no search without it."""
+CLIENT_LOG = "clients-0.log"
 MEASURING_SHARE = 0.3
 """After this share of the time limit, no measurement begins."""
 _SAFETY_CHECKS = (agreement.NAME, validity.NAME, votes.NAME)
@@ -77,8 +83,7 @@ class _Trial:
         self._must_be_checkable(calm)
         if not is_search:
             return Trial()
-        if makes_values:
-            calm = self._wait_for_script(calm)
+        calm = self._wait_for_script(calm) if makes_values else self._without_overload(calm)
         pace = measure_pace(calm, planned_fault_model(self._plan), self._system.max_rate, self._measure)
         return Trial(options={"pace": pace}, failed=self._failed)
 
@@ -93,13 +98,23 @@ class _Trial:
         settle_ns = GROWTH * plan.settle_ns
         if calm.record.values.compared or calm.has_ended or self._is_broken(calm):
             return calm
-        if not calm.can_afford(settle_ns) or self._has_crashed(calm):
+        if not calm.can_afford(settle_ns // FIRST_VALUE_BUDGETS) or self._has_crashed(calm):
             return calm
         requests = calm.record.requests
         if len({request.error for request in requests}) == 1 and requests[0].error:  # waiting would not mend the hook
             return calm
         slower = replace(plan, settle_ns=settle_ns, workload=replace(plan.workload, rate=plan.workload.rate / GROWTH))
         return self._measure(slower) or calm
+
+    def _without_overload(self, calm: Observed) -> Observed:
+        """If many values came while the fastest was decided, its latency may be that of duelling proposers."""
+        plan = calm.case.plan
+        values_in_flight = plan.workload.rate * calm.latency_ns / SECOND
+        if values_in_flight < OVERLOAD_VALUES or not calm.can_afford(2 * calm.latency_ns):
+            return calm
+        load = replace(plan.workload, rate=SECOND / (2 * calm.latency_ns))
+        lighter = self._measure(replace(plan, duration_ns=calm.latency_ns, workload=load))
+        return lighter if lighter and 0 < lighter.latency_ns < calm.latency_ns else calm
 
     def _wait_for_script(self, calm: Observed) -> Observed:
         """A program that makes its own values gets more time while it goes on deciding."""
@@ -146,13 +161,38 @@ class _Trial:
             del self._results[directory]  # it is kept
             name = named_system(self._plan).name
             if not calm.record.values.compared:
-                mistake += failed_calls_hint(directory)
+                hints = _early_exit_hint(calm) + self._client_hint(calm) + failed_calls_hint(directory)
+                mistake += hints or self._patience_hint(calm)
             output = directory / "logs"
             raise UserError(f"{name}: in a run without faults, {mistake}\n  The agents' output is in {output}")
+
+    def _patience_hint(self, calm: Observed) -> str:
+        has_errors = any(request.error for request in calm.record.requests)
+        if calm.record.decisions or has_errors or self._has_crashed(calm) or self._is_broken(calm):
+            return ""
+        return f"\n  If your program needs over {calm.length_ns // SECOND} s for its first value, raise recovery_s."
+
+    def _client_hint(self, calm: Observed) -> str:
+        if load_hook(self._system) != "submit_command" or not any(request.error for request in calm.record.requests):
+            return ""
+        hint = "\n  The program of submit_command() must keep reading its input. It does not get environment()."
+        if printed := last_lines(calm.case.run.directory / "logs" / CLIENT_LOG, 1):
+            hint += f" Its last line in {CLIENT_LOG} is {quoted(printed[0])}."
+        return hint
 
     def remove_runs(self) -> None:
         for directory in self._results:
             shutil.rmtree(directory, ignore_errors=True)
+
+
+def _early_exit_hint(calm: Observed) -> str:
+    if not calm.has_ended or calm.record.decisions:
+        return ""
+    exit_ns = calm.case.notes(FINISHED_NOTE)[-1].time_ns - calm.case.started_ns
+    return (
+        f"\n  The program had exited with code 0 by {seconds(max(0, exit_ns))}. If that is too early, let it wait for its "
+        "agents: daemon threads and goroutines end with main()."
+    )
 
 
 def _mistake(case: Case, results: Results) -> str:

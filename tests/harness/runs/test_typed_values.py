@@ -73,6 +73,20 @@ def test_restarted_nodes_get_values(backend):
     assert set(learned_in(result, "n1.2.log")) & set(learned_in(result, "n2.2.log"))
 
 
+def test_trial_quotes_a_client_program_that_fails():
+    client = 'submit_command(self, node, cluster):\n        return ["sh", "-c", "echo no such module; exit 1"]\n'
+    Path("typed.py").write_text(SYSTEM.partition("submit_line")[0] + client)
+    with pytest.raises(harness.UserError, match="no such module"):
+        harness.simulate("typed.py", runs=1)
+
+
+def test_trial_says_that_the_program_has_ended():
+    Path("agent.py").write_text("print('started')")
+    Path("typed.py").write_text(SYSTEM.partition("def submit_line")[0])
+    with pytest.raises(harness.UserError, match="exited with code 0"):
+        harness.simulate("typed.py", runs=1)
+
+
 def test_trial_names_the_address_that_was_never_reached():
     Path("agent.py").write_text(AGENT.replace('agent" + peer', 'agnet" + peer'))
     with pytest.raises(harness.UserError, match=r"n\d: send to the Unix socket .*agnet\d' failed .*refused"):
