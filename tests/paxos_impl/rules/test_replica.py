@@ -21,10 +21,11 @@ from paxos_impl.messages import (
     Reply,
     Resign,
 )
-from paxos_impl.replica import LEADING
+from paxos_impl.replica import LEADING, learner_of
 from paxos_impl.state.sessions import PLACES_IN_VALUE
 from tests.paxos_impl.agreement.one_node import CLIENT, OLD, of_type, proposed_slots, value
 from tests.paxos_impl.agreement.test_changing_members import change, readmission
+from tests.paxos_impl.rules.clocked_node import ClockedNode
 from tests.paxos_impl.rules.learning_node import LearningNode
 
 HEARTBEAT = Heartbeat(OLD, 7, 0, 0)
@@ -196,3 +197,9 @@ def test_candidate_with_a_higher_id_is_another_node_too():
     node.ask(2, Prepare((1, 2), 1))
     assert give_way.called
     assert node.agent.promised_other_node()
+
+
+@pytest.mark.parametrize("role", ["replica", "learner", "acceptor"])
+def test_learner_is_found_in_the_roles_that_have_one(role):
+    node = ClockedNode(role)
+    assert learner_of(node.agent) is (None if role == "acceptor" else node.learner)
