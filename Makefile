@@ -115,7 +115,7 @@ site: set-up ## build the manual as a site in build/site/html; fail on a broken 
 real-bugs: set-up ## reproduce a few known bugs of real systems that are installed (about two minutes)
 	@$(BIN)/torture matrix --systems --gate
 
-gate: set-up ## fail if your change breaks the built-in Paxos or makes it worse (five to ten minutes; options: BUDGET=1m BASE=COMMIT)
+gate: set-up ## fail if your change breaks the built-in Paxos or makes it worse (about four minutes; options: BUDGET=1m BASE=COMMIT)
 	@$(BIN)/torture gate --jobs $(JOBS) $(if $(BUDGET),--budget '$(BUDGET)') $(if $(BASE),--base '$(BASE)')
 
 baseline: set-up ## record the baseline that `make gate` falls back on, and what each test enters (ten minutes); commit the result
