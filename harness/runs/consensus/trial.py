@@ -42,6 +42,11 @@ CLIENT_LOG = "clients-0.log"
 MEASURING_SHARE = 0.3
 """After this share of the time limit, no measurement begins."""
 _SAFETY_CHECKS = (agreement.NAME, validity.NAME, votes.NAME)
+_LOAD_ADVICE = {
+    "": "No value was submitted. Unless the program makes its own, define submit(), submit_line() or submit_command().",
+    "submit": "submit() must send the value itself. To return a line for the standard input, define submit_line().",
+    "submit_line": "Check that the program accepts the line that submit_line() returns, and that the value is in it.",
+}
 
 
 def try_out(plan: Plan, backend: str, store: Path, limit_s: float = math.inf) -> Trial:
@@ -158,19 +163,22 @@ class _Trial:
     def _must_be_checkable(self, calm: Observed) -> None:
         directory = calm.case.run.directory
         if mistake := _mistake(calm.case, self._results[directory]):
-            del self._results[directory]  # it is kept
             name = named_system(self._plan).name
             if not calm.record.values.compared:
                 hints = _early_exit_hint(calm) + self._client_hint(calm) + failed_calls_hint(directory)
-                mistake += hints or self._patience_hint(calm)
+                mistake += hints or self._silence_hint(calm)
+            del self._results[directory]  # it is kept
             output = directory / "logs"
             raise UserError(f"{name}: in a run without faults, {mistake}\n  The agents' output is in {output}")
 
-    def _patience_hint(self, calm: Observed) -> str:
+    def _silence_hint(self, calm: Observed) -> str:
+        """The likely causes if nothing was learned, although nothing failed."""
         has_errors = any(request.error for request in calm.record.requests)
         if calm.record.decisions or has_errors or self._has_crashed(calm) or self._is_broken(calm):
             return ""
-        return f"\n  If your program needs over {calm.length_ns // SECOND} s for its first value, raise recovery_s."
+        patience = f"If your program needs over {calm.length_ns // SECOND} s for its first value, raise recovery_s."
+        lines = [_LOAD_ADVICE.get(load_hook(self._system)), patience]
+        return "".join(f"\n  {line}" for line in lines if line)
 
     def _client_hint(self, calm: Observed) -> str:
         if load_hook(self._system) != "submit_command" or not any(request.error for request in calm.record.requests):

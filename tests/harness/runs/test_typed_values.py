@@ -80,6 +80,13 @@ def test_trial_quotes_a_client_program_that_fails():
         harness.simulate("typed.py", runs=1)
 
 
+@pytest.mark.parametrize("name", ["submit", "keyboard"])
+def test_trial_suggests_submit_line_if_that_has_another_name(name):
+    Path("typed.py").write_text(SYSTEM.replace("submit_line", name))
+    with pytest.raises(harness.UserError, match="submit_line"):
+        harness.simulate("typed.py", runs=1)
+
+
 def test_trial_says_that_the_program_has_ended():
     Path("agent.py").write_text("print('started')")
     Path("typed.py").write_text(SYSTEM.partition("def submit_line")[0])
