@@ -109,7 +109,9 @@ def _draw_marks(panel: Axes, sheet: _Sheet, row: int) -> None:
         height = max(3.0, sheet.top_at(event.until_ns or event.time_ns) - y)
         for x in (sheet.xs[node] for node in event.nodes if node in sheet.xs):
             area = (x - sheet.lane_width / 2, y), sheet.lane_width, height
-            panel.add_patch(Rectangle(*area, facecolor=VERDICT_COLOURS["ERROR"], alpha=0.25, edgecolor="none"))
+            panel.add_patch(
+                Rectangle(*area, facecolor=VERDICT_COLOURS["ERROR"], alpha=0.25, edgecolor="none", zorder=1.2)
+            )
     if event.node not in sheet.xs:
         return
     x = sheet.xs[event.node]

@@ -31,6 +31,7 @@ class Sentences:
                 yield f"Ballot {ballot.name}, phase 1: {self._promises(ballot)}"
             for proposal in ballot.proposals:
                 yield f"Ballot {ballot.name}, phase 2: {self._proposal(ballot, proposal)}"
+                yield from self._stale_promises(ballot, proposal)
             yield from map(self._decision, decisions.pop(ballot.name, ()))
         yield from (self._broadcast(proposal) for proposal in story.proposals if not proposal.votes)
         yield from (self._decision(decision) for others in decisions.values() for decision in others)
@@ -119,16 +120,22 @@ class Sentences:
         if not proposal.promises:
             return " No promise was seen to reach it before." if any(map(story.replies_to, ballot.promises)) else ""
         current = [reply for reply in proposal.promises if reply.step.step.ballot == ballot.name]
-        stale = [reply for reply in proposal.promises if reply not in current]
         opening = "Besides its own, it" if story.own_promises(ballot, proposal) else "It"
         received = self._replies(current, "promise", ballot.name) if current else "no promise for this ballot"
-        text = f" {opening} had received {received}.{self._contents(current)}"
-        if stale:
-            also = "also " if current else ""
-            text += f" It had {also}received {self._replies(stale, 'promise', ballot.name)}.{self._contents(stale)}"
-        if proposal is story.unsafe_proposal and stale and current:
+        return f" {opening} had received {received}.{self._contents(current)}"
+
+    def _stale_promises(self, ballot: Ballot, proposal: Proposal) -> Iterator[str]:
+        current = [reply for reply in proposal.promises if reply.step.step.ballot == ballot.name]
+        stale = [reply for reply in proposal.promises if reply not in current]
+        if not stale:
+            return
+        proposer = self._names[proposal.copies[0].sender]
+        also = "also " if current else ""
+        text = f"Before that proposal, {proposer} had {also}received {self._replies(stale, 'promise', ballot.name)}."
+        text += self._contents(stale)
+        if current and proposal is self._story.unsafe_proposal:
             text += _order_of(stale, current) + _doubt_about_time(proposal)
-        return text
+        yield text
 
     def _replies(self, replies: list[Reply], noun: str, usual_ballot: str) -> str:
         """Such as ``the promises of n1 (twice) and n2 (for ballot 3)``."""
@@ -205,7 +212,9 @@ class Sentences:
         learned = decision.learned
         if decision.votes:
             text = f" It had received {self._votes(decision.votes)}."
-            return text + _doubt_about_repeats(decision.votes) + self._own_vote(decision)
+            if self._dispute.offence and self._dispute.offence.culprit is learned:
+                text += _doubt_about_repeats(decision.votes)
+            return text + self._own_vote(decision)
         if decision.votes_of_teller:
             teller = self._names[decision.leads[0].sender]
             return f" It had received that value from {teller}, which had received {self._votes(decision.votes_of_teller)}."
@@ -251,7 +260,7 @@ def _doubt_about_time(proposal: Proposal) -> str:
     sender = proposal.copies[0].send.thread
     reader = proposal.promises[-1].delivery.thread
     if sender and reader and sender != reader:
-        return " Another thread sent the proposal, so it may have been made before the last of these promises came."
+        return " Another thread sent the proposal, so it may have been made before the last promise came."
     return ""
 
 

@@ -207,15 +207,21 @@ class Story:
         return [one for one in own if one.time_ns <= first.time_ns and self.cause_of(one).own]
 
     def _relevant_promises(self, ballot: Ballot, proposal: Proposal) -> list[Reply]:
-        """Those for other ballots matter only if the proposal is unsafe, the right ones are too few, or they have a value."""
-        if not proposal.promises or proposal is self.unsafe_proposal:
-            return proposal.promises
+        """Leaves out those for other ballots, if the right ones are enough and they cannot have changed the value."""
         current = [reply for reply in proposal.promises if reply.step.step.ballot == ballot.name]
         if not current or not self._are_enough([*self.own_promises(ballot, proposal), *(one.step for one in current)]):
             return proposal.promises
-        return [
-            reply for reply in proposal.promises if reply in current or self.leads.values_in(reply.delivery.message)
-        ]
+        reports = {self._report(reply) for reply in current}
+        differing = [reply for reply in proposal.promises if self._report(reply) not in reports]
+        if proposal is not self.unsafe_proposal:
+            differing = [reply for reply in differing if self.leads.values_in(reply.delivery.message)]
+        return [reply for reply in proposal.promises if reply in current or reply in differing]
+
+    def _report(self, reply: Reply) -> tuple[str, str, tuple[str, ...]]:
+        """What a promise tells the proposer: the acceptor, the ballot of its last vote, and the values."""
+        vote = self.dispute.latest_vote(reply.step, reply.step.time_ns)
+        values = self.leads.values_in(reply.delivery.message)
+        return reply.step.step.agent, vote.step.ballot if vote else "", tuple(values)
 
     def _are_enough(self, promises: list[Print]) -> bool:
         """Whether the other acceptors are too few for a quorum."""

@@ -145,7 +145,8 @@ class Timeline:
         recent = [line for line in self._dispute.record.logs.lines if 0 < step.time_ns - line.time_ns <= REACTION_NS]
         own = [line for line in recent if (line.node, line.pid) == (step.line.node, step.line.pid)]
         others = [line for line in own if line.text.strip() and line.text not in step_texts]
-        return [Event(line.time_ns, step.agent, f"printed {quoted(line.text)}") for line in others[-MAX_LOG_LINES:]]
+        others = [line for line in others if self._payloads.is_public(line.text)]
+        return [Event(line.time_ns, step.agent, f"printed: {quoted(line.text)}") for line in others[-MAX_LOG_LINES:]]
 
     def _lost_event(self, message: Sent) -> Event:
         receiver = self._names[min(message.addressees)]

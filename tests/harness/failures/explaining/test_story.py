@@ -123,7 +123,8 @@ def test_repeated_and_stale_promises_are_named(tmp_path):
     script.observe("p", Receipt(late.number, 5))
     script.vote(P, A, "a", 12, "pear")
     summary, _ = script.tell()
-    assert "the promise of a (twice). It had also received the promise of b (for ballot 11)" in summary
+    assert "the promise of a (twice)." in summary
+    assert "p had also received the promise of b (for ballot 11)" in summary
 
 
 @pytest.mark.parametrize("quorum", [1, 2])
@@ -145,10 +146,11 @@ def test_unsafe_proposal_has_its_stale_promises_although_the_others_are_enough(t
     script.deliver(P, A, "prepare 7 11")
     script.say("a", "a promised 7 11")
     script.observe("a", late := Message("p", 0, 12, b"promise 7 11", content=b"promise 7 11"))
+    script.vote(P, A, "a", 11, "apple")
     script.deliver(P, A, "prepare 7 12")
     script.say("a", "a promised 7 12")
     script.observe("p", Receipt(late.number, 5, 5))
-    script.deliver(A, P, "promise 7 12")
+    script.deliver(A, P, "promise 7 12 11 apple")
     script.vote(("p", sending_thread), A, "a", 12, "pear")
     summary, _ = script.tell(InstanceVotes(1, 1, []), rule="vote/unsafe-value")
     assert "From a, the promise for another ballot came first" in summary
@@ -175,7 +177,7 @@ def test_value_of_another_instance_is_named_with_what_its_learner_printed(tmp_pa
     script.say("b", "b learned 7 apple")
     summary, events = script.tell(rule="decision/no-quorum")
     assert ("but a had in instance" in summary) == (instance == 6)
-    assert [event.text for event in events if "printed" in event.text] == ["printed `installed a snapshot`"]
+    assert [event.text for event in events if "printed" in event.text] == ["printed: `installed a snapshot`"]
 
 
 @pytest.mark.parametrize("keeps_vote", [False, True])
