@@ -230,6 +230,7 @@ def _trial(
     with suppress(OutOfTime), deadline(clock.work_left_s):
         result: Trial = call_within_deadline(trial, plan, named_backend(plan, backend), store, clock.search_left_s())
         return result
+    listener.note("the trial before the first run has used up the time limit; --duration does not shorten it")
     return Trial()
 
 
