@@ -40,6 +40,20 @@ class Sentences:
             yield f"The first broken rule is {offence.rule}, at {seconds(offence.culprit.time_ns)}: {offence.reason}."
         if offence and offence.rule == BROKEN_PROMISE and len(self._dispute.values) == 1:
             yield f"Up to here, the instance has no other value than {quoted(self._dispute.values[0])}, so nobody disagrees."
+        if offence and offence.rule != BROKEN_PROMISE:
+            yield from self._higher_promise(offence.culprit)
+
+    def _higher_promise(self, culprit: Print) -> Iterator[str]:
+        """A vote may break its acceptor's promise too, although it is reported for another rule."""
+        ballots = self._story.ballots
+        names = [ballot.name for ballot in ballots]
+        if culprit.verb != "accepted" or culprit.step.ballot not in names:
+            return
+        agent = culprit.step.agent
+        higher = [one for ballot in ballots[names.index(culprit.step.ballot) + 1 :] for one in ballot.promises]
+        earlier = [one for one in higher if one.step.agent == agent and one.time_ns < culprit.time_ns]
+        if earlier:
+            yield f"{agent} voted in ballot {culprit.step.ballot} after it had promised ballot {earlier[0].step.ballot}."
 
     # -- phase 1
 

@@ -197,6 +197,16 @@ def test_compaction_is_shown_only_if_it_has_dropped_the_omitted_vote(tmp_path, k
     assert any("replaced wal" in event.text for event in events) == (not keeps_vote)
 
 
+@pytest.mark.parametrize(("voter", "name"), [(A, "a"), (B, "b")])
+def test_vote_below_its_own_promise_is_named_under_any_rule(tmp_path, voter, name):
+    script = Script(tmp_path, ("p", "a", "b"))
+    script.promise(P, A, "a", 12)
+    script.vote(P, A, "a", 12, "pear")
+    script.vote(P, voter, name, 11, "apple")
+    summary, _ = script.tell(rule="vote/contradicts-quorum")
+    assert ("after it had promised ballot 12" in summary) == (voter == A)
+
+
 def test_promise_after_the_proposal_is_told_apart(tmp_path):
     script = Script(tmp_path, ("p", "a", "b"))
     script.promise(P, A, "a", 11)
