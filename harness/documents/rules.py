@@ -25,7 +25,7 @@ A [checker of your own](checkers.md) reports `NAME/violated`, unless it names it
 """
 _ANOMALIES_INTRO = """## Anomalies
 
-If a history is not linearizable, the first of these rules that applies is reported.
+If a history is not linearizable, one of these rules is reported, even if several apply.
 """
 _TRANSACTIONS_INTRO = """## Transactions
 

@@ -177,7 +177,7 @@ class Sentences:
     def _with_ballot(self, value: str, promise: Print) -> str:
         vote = self._dispute.latest_vote(promise, promise.time_ns, value)
         if vote is None:
-            return f"{quoted(value)} (not voted for by its sender in this instance)"
+            return f"{quoted(value)} (perhaps for another instance: its sender printed no vote for it in this one)"
         return f"{quoted(value)} (voted for in ballot {vote.step.ballot})"
 
     def _senders_by_values(self, deliveries: list[Delivery]) -> dict[str, list[str]]:
