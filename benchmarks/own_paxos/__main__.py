@@ -110,11 +110,18 @@ class _Meter:
     help="A factor on all timeouts; other programs than the one with a leader are left out.",
 )
 @click.option("--budget", type=int, help=f"Processor seconds for each [{BUDGET_S}; correct: {CORRECT_BUDGET_S}].")
-def main(group: str, seeds: tuple[int, ...], only: tuple[str, ...], slower: str, budget: int | None) -> None:
+@click.option("--learners-only", is_flag=True, help="Do not declare the acceptors' promises and votes.")
+def main(
+    group: str, seeds: tuple[int, ...], only: tuple[str, ...], slower: str, budget: int | None, learners_only: bool
+) -> None:
+    if learners_only and (slower != "1" or group == "correct"):
+        raise click.UsageError("--learners-only is for the groups with mistakes, at their usual speed")
     is_correct = group == "correct"
     budget = budget or (CORRECT_BUDGET_S if is_correct else BUDGET_S)
     subjects = [subject for subject in GROUPS[group] if not only or subject.bug in only]
     subjects = [subject for subject in subjects if slower == "1" or subject.is_scalable]
+    if learners_only:
+        subjects = [subject.with_learners_only() for subject in subjects]
     alarms = 0
     for seed in seeds:
         found = 0

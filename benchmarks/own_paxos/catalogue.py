@@ -20,6 +20,9 @@ class Subject(NamedTuple):
             return [f"--system={PROGRAMS / self.system}", f"--set=bug={self.bug}", *size]
         return [f"--system={PROGRAMS / _SCALED}", f"--set=bug={self.bug}", f"--set=slower={slower}", *size]
 
+    def with_learners_only(self) -> "Subject":
+        return self._replace(system=f"{Path(self.system).parent}/learners_only.py")
+
     @property
     def is_scalable(self) -> bool:
         return self.system == _LEADER
