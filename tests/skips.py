@@ -16,7 +16,7 @@ ALWAYS_ALLOWED = [
     ("test_open_files.py", "no IPv6"),
     ("test_store.py", "root may write everywhere"),
     ("test_compare.py", "no git repository"),
-    ("test_earlier_releases.py", "no history"),
+    ("test_earlier_releases.py|test_stored_files.py", "no history"),
     ("test_digest.py", "no other interpreter|lacks what the simulator needs"),
     ("test_cpython.py", "CPython's tests are not installed"),
     ("test_bundled_starts.py.*rabbitmq-boxes", "its own Erlang port mapper"),

@@ -140,6 +140,7 @@ def test_every_old_name_in_the_table_resolves() -> None:
         pytest.param("e597d581", marks=pytest.mark.slow),
         "15cb03db",
         "efa636d6",
+        "ddf44876",
     ],
 )
 def test_program_written_against_a_release_still_runs(release: str, tmp_path: Path) -> None:

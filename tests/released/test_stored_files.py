@@ -17,6 +17,10 @@ Since efa636d6 it also has a ``Consensus`` that prints its votes. In ``broken/``
     torture run --system my_paxos.py --backend virtual --faults kill,pause --duration 4s --rate 5 --seed 1 --store passed
     torture simulate --system broken/my_paxos.py --duration 5s --runs 4 --jobs 1 --fail-fast --shrink-for 0
         --no-explain --store failed
+
+Since ddf44876 it has a campaign of that ``Consensus`` that passed.
+
+    torture simulate --system my_paxos.py --duration 5s --runs 3 --jobs 1 --store searched
 """
 
 import json
@@ -30,6 +34,8 @@ import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.cli import main
+from harness.paxos.gate.sources import PACKAGES
+from harness.record.own_commit import PACKAGE_ROOT
 from harness.record.results import read_results
 from nemesis.plan import encode_plan, load_plan
 
@@ -39,13 +45,18 @@ PAXOS_FAILURE = "paxos/campaign/latest/failure-election-no-pre-vote-0"
 OWN_FAILURE = "own/campaign/latest/failure-durability-lost-write-0"
 CONSENSUS_RUN = "passed/latest"
 CONSENSUS_FAILURE = "failed/campaign/latest/failure-promise-broken-0"
+CONSENSUS_CAMPAIGN = "searched/campaign/latest"
 LOST_WRITE = "durability/lost-write"
 
 needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason=why_no_virtual_time() or "")
 
-with_consensus = pytest.mark.parametrize(
-    "stored", [ARCHIVES[0].with_name("efa636d6.tar.xz")], ids=["efa636d6"], indirect=True
-)
+
+def stored_by(*releases):
+    archives = [ARCHIVES[0].with_name(f"{release}.tar.xz") for release in releases]
+    return pytest.mark.parametrize("stored", archives, ids=releases, indirect=True)
+
+
+with_consensus = stored_by("efa636d6", "ddf44876")
 
 
 @pytest.fixture(params=ARCHIVES, ids=lambda archive: archive.name.partition(".")[0])
@@ -170,3 +181,36 @@ def test_consensus_run_gets_the_same_verdicts_and_a_report(run, stored, read):
 @with_consensus
 def test_consensus_plan_fails_in_the_same_way(torture):
     assert torture("replay", f"{CONSENSUS_FAILURE}/plan.json")["results"][0]["rule"] == "promise/broken"
+
+
+@pytest.mark.slow
+@needs_virtual_time
+@stored_by("ddf44876")
+def test_consensus_campaign_gets_a_report_and_continues(stored, torture, read):
+    assert read("report", CONSENSUS_CAMPAIGN)["warnings"] == []
+    options = ("--duration", "5s", "--runs", "1", "--jobs", "1", "--store", "searched")
+    assert torture("simulate", "--system", "my_paxos.py", "--continue", CONSENSUS_CAMPAIGN, *options)["failures"] == 0
+
+
+@pytest.mark.slow
+@needs_virtual_time
+@stored_by("ddf44876")
+def test_consensus_plans_make_the_same_system_calls_as_in_their_release(torture, tmp_path, monkeypatch):
+    """The stored digest holds only for one interpreter and processor, so the release itself replays the plans here."""
+    archive = subprocess.run(["git", "archive", "ddf44876", *PACKAGES], cwd=PACKAGE_ROOT, capture_output=True)
+    if archive.returncode:
+        pytest.skip("this clone has no history")
+    release = tmp_path / "release"
+    release.mkdir()
+    subprocess.run(["tar", "x"], input=archive.stdout, cwd=release, check=True)
+    code = tmp_path / "code"
+    monkeypatch.setenv("PYTHONPATH", str(code))  # the nodes inherit it, so it must not differ
+
+    def digests(tree):
+        code.unlink(missing_ok=True)
+        code.symlink_to(tree)
+        return [torture("replay", f"{run}/plan.json")["digest"] for run in (CONSENSUS_RUN, CONSENSUS_FAILURE)]
+
+    released = digests(release)
+    assert all(released)
+    assert digests(PACKAGE_ROOT) == released
