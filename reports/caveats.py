@@ -91,7 +91,8 @@ def caveats_of(outcome: Outcome) -> Caveats:
         counts = outcome.situation_counts
         is_search = not isinstance(outcome, Results)
         caveats = caveats._replace(
-            survived=survived(counts), never_happened=never_happened(counts, is_search=is_search)
+            survived=survived(counts),
+            never_happened=never_happened(counts, is_search=is_search, not_tried=outcome.not_tried),
         )
     usual = []
     for excuse in outcome.excused:

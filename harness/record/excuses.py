@@ -27,6 +27,7 @@ class Rule(NamedTuple):
 BROKEN_DEPENDENCY = "outage/broken-dependency"
 DATA_ELSEWHERE = "fault/data-elsewhere"
 ROLE_WITHOUT_STEPS = "unchecked/role"
+SUSPICIOUS_STEP = "vote/suspicious-step"
 UNCONFIRMED_IMAGE = "unconfirmed/crash-image"
 RULES = {
     "exit/expected": Rule(
@@ -108,6 +109,11 @@ RULES = {
     "state/learner-behind": Rule(
         "a healthy learner that [stops logging values](checkers.md#agreement) before the final heal",
         "two learners were compared, and what it has logged agrees",
+        is_warning=True,
+    ),
+    SUSPICIOUS_STEP: Rule(
+        "an acceptor that [goes below its own promise or vote](consensus-search.md#suspicious-steps)",
+        "it casts no vote below a promise, and no other rule about votes is broken",
         is_warning=True,
     ),
     "outage/lasting": Rule(

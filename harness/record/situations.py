@@ -1,32 +1,60 @@
 """The coverage points of a user's Paxos, and the words in which a verdict reports their counts.
 
-Many mistakes can show only in one of these situations. Reaching it does not prove that the mistake is absent, so the
-words claim only what was counted. A point that the program's lines cannot show has no count.
+A PASS lists the situations in which a certain mistake could have shown. The wider counts, such as ``SECOND_BALLOT``,
+only steer the search and choose the advice. A situation that the program's lines cannot show has no count.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+ADOPTED = "instances where a rival proposer had to adopt a value"
+DIFFERENT_REPORTS = "instances where the promises reported different values"
+VOTE_SHORT = "instances where a ballot stayed one vote short of a quorum"
+LOWER_BALLOT = "instances where a lower ballot came after a promise"
+LOWER_AFTER_RESTART = "instances where a lower ballot came after a restart"
+REPORT_AFTER_RESTART = "instances where only restarted acceptors knew a value"
 
 SECOND_BALLOT = "instances with a second ballot"
 AFTER_CHOICE = "instances with a ballot after a value was chosen"
 RIVAL_VALUES = "instances with votes for different values"
 AFTER_RIVAL_VALUES = "instances with a ballot after different votes"
 AFTER_RESTART = "instances with a rival ballot after an acceptor's restart"
+
 COMPETING = "values that competed with another proposer's"
 DURING_ABSENCE = "instances decided while an agent was away"
 HANDED_OVER = "instances finished while their first learner was away"
 WITHOUT = "instances decided without "
 """A node's name follows."""
 
-_OF_VOTES = {
-    SECOND_BALLOT: "a second ballot",
-    AFTER_CHOICE: "a ballot after a value was chosen",
-    RIVAL_VALUES: "votes for different values",
-    AFTER_RIVAL_VALUES: "a ballot after such votes",
-    AFTER_RESTART: "a rival ballot after an acceptor's restart",
+SUSPICIOUS_IN_INCARNATION = "suspicious steps within one incarnation"
+SUSPICIOUS_ACROSS_RESTART = "suspicious steps across a restart"
+"""These two are present only if they are above 0, since a correct program has none."""
+
+MISTAKES = {
+    ADOPTED: "ignores the accepted values",
+    DIFFERENT_REPORTS: "does not take the highest vote",
+    VOTE_SHORT: "learns from too few votes",
+    LOWER_BALLOT: "ignores its promises",
+    LOWER_AFTER_RESTART: "does not save its promises",
+    REPORT_AFTER_RESTART: "does not save its votes",
 }
-_NAMES = frozenset({*_OF_VOTES, COMPETING, DURING_ABSENCE, HANDED_OVER})
+"""A listed situation -> what a program does wrong, if it fails there."""
+_WIDER = (SECOND_BALLOT, AFTER_CHOICE, RIVAL_VALUES, AFTER_RIVAL_VALUES, AFTER_RESTART)
+_OF_VOTES = (*MISTAKES, *_WIDER, SUSPICIOUS_IN_INCARNATION, SUSPICIOUS_ACROSS_RESTART)
+_OF_LEARNERS = {
+    COMPETING: "a value competed with another proposer's",
+    DURING_ABSENCE: "a value was decided while an agent was away",
+    HANDED_OVER: "an instance ended without its first learner",
+}
+_NAMES = frozenset({*_OF_VOTES, *_OF_LEARNERS})
 
 Counts = Mapping[str, int]
+
+
+class SituationLine(NamedTuple):
+    situation: str
+    """In words, such as ``a lower ballot came after a promise``."""
+    times: int
 
 
 def paxos_situations(reached: Counts) -> dict[str, int]:
@@ -40,57 +68,75 @@ def steering_situations(counts: Counts) -> dict[str, int]:
     return {name: count for name, count in counts.items() if name in names}
 
 
+def situation_lines(counts: Counts) -> list[SituationLine]:
+    """What a PASS lists. Empty for another kind of system."""
+    return [SituationLine(_in_words(name), counts[name]) for name in _listed(counts)]
+
+
+def _listed(counts: Counts) -> list[str]:
+    """Results from before 0.10.0 have only the wider counts."""
+    for names in (MISTAKES, _WIDER, _OF_LEARNERS):
+        if listed := [name for name in names if name in counts]:
+            return listed
+    return []
+
+
+def _in_words(name: str) -> str:
+    return _OF_LEARNERS.get(name) or name.removeprefix("instances where ").removeprefix("instances with ")
+
+
 def survived(counts: Counts) -> str:
-    """The counts in one sentence; "" for another kind of system."""
-    if SECOND_BALLOT in counts:
-        first, *others = (name for name in _OF_VOTES if name in counts)
-        parts = [f"{counts[name]:,} with {_OF_VOTES[name]}" for name in others]
-        return ", ".join([_counted(counts[first], first), *parts])
-    return ", ".join(
-        _counted(counts[name], name) for name in (COMPETING, DURING_ABSENCE, HANDED_OVER) if name in counts
-    )
+    """The lines in one sentence."""
+    return ", ".join(f"{times:,} × {situation}" for situation, times in situation_lines(counts))
 
 
-def _counted(count: int, name: str) -> str:
-    plural, _, rest = name.partition(" ")
-    if count == 1:
-        return f"1 {plural.removesuffix('s')} {rest.replace('their', 'its')}"
-    return f"{count:,} {name}"
+def never_happened(counts: Counts, *, is_search: bool, not_tried: Sequence[str] = ()) -> str:
+    """What a PASS has not tested, and what to change. It is empty only if no count is 0, or for another kind of system.
 
-
-def never_happened(counts: Counts, *, is_search: bool) -> str:
-    """Why a PASS is worth little, and what to change; "" if ballots had rivals, and for another kind of system."""
+    ``not_tried``: the kinds of fault in the fault model that never took effect.
+    """
     if DURING_ABSENCE not in counts:
         return ""
+    gaps = list(_gaps(counts))
+    advice = list(_obstacles(counts, not_tried)) if is_search else []
+    if gaps and not advice:
+        advice = ["Search for longer." if is_search else "`torture simulate` searches for that."]
+    sentences = [*gaps, *_missing_patterns(counts), *advice]
+    return " ".join(sentences or (f"There were no {name}." for name, count in counts.items() if not count))
+
+
+def _missing_patterns(counts: Counts) -> Iterator[str]:
     if SECOND_BALLOT not in counts:
-        sentences = [
-            "Only the learners were checked, and few mistakes reach them.",
-            "Let the acceptors print their promises and votes, and declare `promised` and `accepted`.",
-        ]
-        return " ".join([*sentences, *(_missed_by_learners(counts) if is_search else ())])
-    if not counts[SECOND_BALLOT]:
-        gap = "No ballot ever had a rival, so phase 1 was not tested."
-    elif not counts[AFTER_CHOICE]:
-        gap = "No ballot followed a chosen value, so a proposer that ignores accepted values could pass."
-    else:
-        return ""
-    if not is_search:
-        return f"{gap} `torture simulate` searches for that."
-    return f"{gap} {next(_obstacles(counts), 'Search for longer.')}"
+        yield "Only the learners were checked, and few mistakes reach them."
+        yield "Let the acceptors print their promises and votes, and declare `promised` and `accepted`."
+    elif ADOPTED in counts and LOWER_BALLOT not in counts:
+        yield "No promise was checked: let the acceptors print them, and declare `promised`."
 
 
-def _missed_by_learners(counts: Counts) -> Iterator[str]:
-    yield from _obstacles(counts)
-    if counts.get(HANDED_OVER) == 0:
-        yield "No instance was finished while its first learner was away."
+def _gaps(counts: Counts) -> Iterator[str]:
+    if counts.get(SECOND_BALLOT) == 0:
+        yield "No ballot ever had a rival, so phase 1 was not tested."
+    elif mistakes := [mistake for name, mistake in MISTAKES.items() if counts.get(name) == 0]:
+        yield f"Some situations never happened, so a program could pass that {_alternatives(mistakes)}."
+    elif counts.get(AFTER_CHOICE) == 0:
+        yield "No ballot followed a chosen value."
 
 
-def _obstacles(counts: Counts) -> Iterator[str]:
+def _alternatives(phrases: Sequence[str]) -> str:
+    *others, last = phrases
+    return f"{', '.join(others)}, or {last}" if others else last
+
+
+def _obstacles(counts: Counts, not_tried: Sequence[str]) -> Iterator[str]:
     never_replaced = [name.removeprefix(WITHOUT) for name in counts if name.startswith(WITHOUT) and not counts[name]]
     if never_replaced:
         nodes = " or ".join(sorted(never_replaced))
         yield f"Nothing was decided without {nodes}: let another proposer take over, or search for longer."
-    elif counts.get(COMPETING) == 0:
-        yield "No two proposers had values at the same time: give values to several of them."
     elif not counts[DURING_ABSENCE]:
         yield "Nothing was decided while an agent was away: let the program run for longer."
+    if counts.get(COMPETING) == 0:
+        yield "No two proposers had values at the same time: give values to several of them."
+    if counts.get(HANDED_OVER) == 0 and SECOND_BALLOT not in counts:
+        yield "No instance was finished while its first learner was away."
+    if "kill" in not_tried:
+        yield "No kill was tried: search for longer."

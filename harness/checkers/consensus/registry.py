@@ -10,9 +10,11 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.consensus import agreement, liveness, validity, votes
 from harness.checkers.consensus.misreadings import without_misreadings
 from harness.checkers.consensus.record import record_of
+from harness.checkers.consensus.suspicious_steps import descents_in
 from harness.checkers.coverage import all_of
 from harness.checkers.recorded import availability
 from harness.checkers.registry import entries, guarded, run_all
+from harness.record.excuses import in_one_run
 from harness.record.results import CHECK_PREFIX, CheckResult, Verdict, Violation
 from harness.systems.consensus import CATCH_UP, NOTE, PROGRESS
 
@@ -23,7 +25,9 @@ LOG_INVARIANTS = "invariants"
 def check_consensus(case: Case) -> list[CheckResult]:
     checkers = [
         (complete_record.NAME, complete_record.ABOUT, _check_record),
-        *entries((agreement, validity, votes, assertions)),
+        *entries((agreement, validity)),
+        (votes.NAME, votes.ABOUT, _check_votes),
+        *entries((assertions,)),
         (crashes.NAME, crashes.ABOUT, _check_crashes),
         (PROGRESS, liveness.ABOUT_PROGRESS, liveness.check_progress),
         (CATCH_UP, liveness.ABOUT_CATCH_UP, liveness.check_catch_up),
@@ -48,6 +52,15 @@ def disputed_instance(violation: Violation) -> str:
     if violation.rule.startswith((CATCH_UP, PROGRESS)):
         return ""
     return str(violation.details.get("instance", ""))
+
+
+def _check_votes(case: Case) -> CheckResult:
+    """A suspicious step is worth a warning only if it has broken no rule."""
+    result = votes.check(case)
+    if result.verdict is not Verdict.PASS:
+        return result
+    warnings = (descent.as_warning() for descent in descents_in(case))
+    return replace(result, excused=in_one_run([*result.excused, *warnings]))
 
 
 def _check_crashes(case: Case) -> CheckResult:

@@ -8,9 +8,14 @@ from operator import attrgetter
 from harness.checkers.blackbox.facts import node_of, note
 from harness.checkers.case import Case
 from harness.checkers.consensus.ballots import Ballot, Reading, readings
+from harness.checkers.consensus.exposures import Electorate, count_exposures
+from harness.checkers.consensus.proposers import proposers_of
 from harness.checkers.consensus.record import ConsensusRecord, Step, record_of
+from harness.checkers.consensus.suspicious_steps import descents_in
 from harness.checkers.recording import InjectedFault, Recording
 from harness.record import situations
+from harness.record.arrivals import Arrivals
+from harness.record.periods import Period
 from harness.record.rows import NO_NODE
 from harness.systems.consensus import NOTE
 from nemesis.faults import Trait, has_trait
@@ -29,34 +34,79 @@ def counts(case: Case) -> dict[str, dict[str, int]]:
     record = record_of(case)
     reached = _of_learners(record, absences(case))
     if record.declared.accepted:
-        reached |= _of_votes(record)
+        reached |= _of_votes(case, record) | _suspicious_steps(case)
     return {"reached": reached}
 
 
 # -- from promises and votes
 
 
-def _of_votes(record: ConsensusRecord) -> dict[str, int]:
+def _of_votes(case: Case, record: ConsensusRecord) -> dict[str, int]:
     promises = record.steps("promised")
     votes = record.steps("accepted")
     acceptors = record.agents_like(promises + votes)
-    quorum = record.declared.vote_quorum or majority_size(max(len(acceptors), record.declared.acceptors))
-    names = [situations.SECOND_BALLOT, situations.AFTER_CHOICE, situations.RIVAL_VALUES, situations.AFTER_RIVAL_VALUES]
-    if _may_restart(record, set(acceptors.values())):
-        names.append(situations.AFTER_RESTART)
+    silent = [f"silent {number}" for number in range(len(acceptors), record.declared.acceptors)]
+    quorum = record.declared.vote_quorum or majority_size(len(acceptors) + len(silent))
+    restarting = {acceptor: node for acceptor, node in acceptors.items() if _may_restart(record, node)}
+    electorate = Electorate([*acceptors, *silent], quorum, _downtimes(case, restarting))
+    reading, *_ = readings({step.ballot for step in promises + votes})
     reached = count_ballot_situations(promises, votes, quorum)
+    proposers = _proposers(case, record, promises, votes) if reached[situations.SECOND_BALLOT] else {}
+    reached += count_exposures(promises, votes, reading, electorate, proposers)
+    names = _possible_situations(bool(record.declared.promised), bool(restarting), quorum)
     return {name: reached[name] for name in names}
 
 
-def _may_restart(record: ConsensusRecord, nodes: set[str]) -> bool:
+def _possible_situations(has_promises: bool, has_restarts: bool, quorum: int) -> list[str]:
+    is_possible = {
+        situations.SECOND_BALLOT: True,
+        situations.AFTER_CHOICE: True,
+        situations.RIVAL_VALUES: True,
+        situations.AFTER_RIVAL_VALUES: True,
+        situations.AFTER_RESTART: has_restarts,
+        situations.ADOPTED: True,
+        situations.DIFFERENT_REPORTS: True,
+        situations.VOTE_SHORT: quorum > 1,
+        situations.LOWER_BALLOT: has_promises,
+        situations.LOWER_AFTER_RESTART: has_promises and has_restarts,
+        situations.REPORT_AFTER_RESTART: has_restarts,
+    }
+    return [name for name in is_possible if is_possible[name]]
+
+
+def _may_restart(record: ConsensusRecord, node: str) -> bool:
     restarts = record.declared.restarts
-    if isinstance(restarts, bool):
-        return restarts
-    return any(record.declared.roles[node] in restarts for node in nodes)
+    return restarts if isinstance(restarts, bool) else record.declared.roles[node] in restarts
+
+
+def _downtimes(case: Case, acceptors: dict[str, str]) -> dict[str, list[Period]]:
+    """``acceptors``: agent -> node."""
+    crashes = [fault for fault in Recording(case).faults if has_trait(fault.kind, Trait.RESTARTS)]
+    return {
+        acceptor: [(fault.start_ns, fault.end_ns) for fault in crashes if node in _away(fault)]
+        for acceptor, node in acceptors.items()
+    }
+
+
+def _proposers(case: Case, record: ConsensusRecord, promises: list[Step], votes: list[Step]) -> dict[str, str]:
+    """Ballot -> its node. A node that never proposes a value of its own is left out, since it is no rival."""
+    nodes = record.declared.roles
+    arrivals = Arrivals(case.run.directory, case.started_ns)
+    proposers = proposers_of(promises + votes, arrivals.last_sender, nodes, record.declared.takers or nodes)
+    first_votes = {vote.value: vote for vote in reversed(votes)}
+    with_own_values = {proposers.get(vote.ballot) for vote in first_votes.values()}
+    return {ballot: node for ballot, node in proposers.items() if node in with_own_values}
+
+
+def _suspicious_steps(case: Case) -> Counter[str]:
+    return Counter(
+        situations.SUSPICIOUS_ACROSS_RESTART if descent.is_across_restart else situations.SUSPICIOUS_IN_INCARNATION
+        for descent in descents_in(case)
+    )
 
 
 def count_ballot_situations(promises: list[Step], votes: list[Step], quorum: int) -> Counter[str]:
-    """A promise for all instances is no ballot in any of them until it has a vote there."""
+    """The wider counts. A promise for all instances is no ballot in any of them until it has a vote there."""
     reading, *_ = readings({step.ballot for step in promises + votes})
     promises_in: dict[str, list[Step]] = defaultdict(list)
     votes_in: dict[str, list[Step]] = defaultdict(list)

@@ -105,5 +105,5 @@ def test_weak_pass_says_what_never_happened(numbers, phrase):
 def test_other_passes_have_no_such_line():
     found = {situations.DURING_ABSENCE: 5, situations.SECOND_BALLOT: 1, situations.AFTER_CHOICE: 1}
     assert not never_happened(found, is_search=True)
-    assert survived(found) == "1 instance with a second ballot, 1 with a ballot after a value was chosen"
+    assert survived(found) == "1 × a second ballot, 1 × a ballot after a value was chosen"
     assert not never_happened({}, is_search=True) + survived({})
