@@ -10,9 +10,14 @@ import yaml
 
 from harness.record.own_commit import PACKAGE_ROOT
 
-PROGRAMS = ("bin/make", ".venv/bin/torture", ".ci/install-programs", ".ci/find-replay-shrink", ".ci/test-on")
-SAMPLED = (" --ids=A01,B02", " JOURNEYS=slow and not nightly")
-"""The arguments that ``.ci/run`` passes to its commands only when it runs all parts."""
+PROGRAMS = (
+    "bin/make",
+    ".venv/bin/torture",
+    ".venv/bin/python",
+    ".ci/install-programs",
+    ".ci/find-replay-shrink",
+    ".ci/test-on",
+)
 RECORDER = """#!/bin/sh
 echo "${0##*/} $*" >>calls
 case "$*" in *"${FAILING:-nothing}"*) exit 4 ;; esac
@@ -21,14 +26,14 @@ case "$*" in *"${FAILING:-nothing}"*) exit 4 ;; esac
 
 @pytest.fixture
 def shell(tmp_path):
-    for folder in ("bin", ".venv/bin", ".ci", "build", "store/gate"):
+    for folder in ("bin", ".venv/bin", ".ci", "build/selection", "store/gate"):
         (tmp_path / folder).mkdir(parents=True)
     for program in PROGRAMS:
         (tmp_path / program).write_text(RECORDER)
         (tmp_path / program).chmod(0o755)
-    (tmp_path / ".venv/bin/python").write_text("#!/bin/sh\necho A01,B02\n")
-    (tmp_path / ".venv/bin/python").chmod(0o755)
     shutil.copy(PACKAGE_ROOT / ".ci/run", tmp_path / ".ci")
+    (tmp_path / "build/selection/planted-bugs.txt").write_text("all\n")
+    (tmp_path / "build/selection/summary.txt").write_text("what was left out\n")
     (tmp_path / "store/gate/summary.md").write_text("the summary\n")
 
     def run(script, exit_code=0, **variables):
@@ -40,23 +45,60 @@ def shell(tmp_path):
     return run
 
 
-def test_hosted_jobs_together_run_every_check_once(shell):
+def hosted_parts():
     workflow = yaml.safe_load((PACKAGE_ROOT / ".github/workflows/ci.yml").read_text())
-    jobs = [shell(f".ci/run {part}") for part in workflow["jobs"]["checks"]["strategy"]["matrix"]["part"]]
+    return workflow["jobs"]["checks"]["strategy"]["matrix"]["part"]
+
+
+def test_hosted_jobs_together_run_every_check_once(shell):
+    jobs = [shell(f".ci/run {part}") for part in hosted_parts()]
     set_up = set.intersection(*jobs)
-    whole = shell(".ci/run") - set_up
-    assert all(any(call.endswith(option) for call in whole) for option in SAMPLED)
-    unsampled = [re.sub("|".join(SAMPLED), "", call) for call in whole]
-    assert sorted(call for job in jobs for call in job - set_up) == sorted(unsampled)
+    hosted = sorted(call for job in jobs for call in job - set_up if "selection" not in call)
+    assert hosted == sorted(call for call in shell(".ci/run") - set_up if "selection" not in call)
 
 
-def test_unknown_part_runs_nothing(shell):
-    assert shell(".ci/run tests", exit_code=2) == set()
+def test_hosted_jobs_have_every_shard():
+    shards = [part.removeprefix("costly ") for part in hosted_parts() if part.startswith("costly")]
+    assert shards
+    assert shards == [f"{number}/{len(shards)}" for number in range(1, len(shards) + 1)]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "option", "listed"),
+    [
+        ("", "--base ", "chosen"),
+        ("costly", "--shard 1/1", "shard-1-of-1"),
+        ("costly 2/6", "--shard 2/6", "shard-2-of-6"),
+    ],
+)
+def test_costly_tests_are_listed_and_run(arguments, option, listed, shell):
+    calls = shell(f".ci/run {arguments}")
+    assert {f"python -m tools.selection {option}", f"make test-listed LIST=build/selection/{listed}.txt"} <= calls
+
+
+def test_whole_run_leaves_out_unreached_planted_bugs_and_ends_by_saying_so(shell, tmp_path):
+    (tmp_path / "build/selection/planted-bugs.txt").write_text("none\n")
+    matrix = "torture matrix --gate --jobs 2"
+    assert matrix not in shell(".ci/run >printed")
+    assert (tmp_path / "printed").read_text().endswith("what was left out\n")
+    assert matrix in shell(".ci/run planted-bugs")
+
+
+@pytest.mark.parametrize("arguments", ["tests", "slow 1/2", "costly 1/2 2/2", "''"])
+def test_unknown_part_runs_nothing(arguments, shell):
+    assert shell(f".ci/run {arguments}", exit_code=2) == set()
 
 
 @pytest.mark.parametrize(
     ("part", "failing"),
-    [("check", "site"), ("slow", "test-slow"), ("systems", "--systems"), ("planted-bugs", "--jobs")],
+    [
+        ("check", "site"),
+        ("slow", "test-slow"),
+        ("costly", "test-listed"),
+        ("costly", "tools.selection"),
+        ("systems", "--systems"),
+        ("planted-bugs", "--jobs"),
+    ],
 )
 def test_failed_command_fails_its_part_and_the_whole(part, failing, shell):
     shell(f".ci/run {part}", exit_code=4, FAILING=failing)

@@ -23,7 +23,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [check, test, slow, systems, journeys, planted-bugs, gate]
+        part:
+          [check, test, slow, systems, journeys, planted-bugs, gate,
+           costly 1/6, costly 2/6, costly 3/6, costly 4/6, costly 5/6, costly 6/6]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
@@ -38,7 +40,7 @@ jobs:
         if: failure()
         uses: actions/upload-artifact@v6
         with:
-          name: store-${{ matrix.part }}
+          name: store-${{ strategy.job-index }}
           path: |
             store/**
             !store/**/data/**

@@ -6,7 +6,6 @@ from tests.journeys.tutorial import GATE
 
 
 @pytest.mark.slow
-@pytest.mark.sampled
 def test_gate_fails_a_longer_timeout_and_passes_the_built_in_paxos(user_in_clone):
     outcomes = GATE.follow(user_in_clone, {"make gate": "--old-file set-up JOBS=2 BUDGET=20s"})
     assert outcomes["torture gate"].exit_code == 4

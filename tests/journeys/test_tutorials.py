@@ -38,7 +38,7 @@ def test_missing_sync_of_a_three_node_server_is_found_explained_and_fixed(user):
     assert "✔ PASS" in fixing.follow(user)["torture retest"].text
 
 
-@pytest.mark.nightly
+@pytest.mark.slow
 @pytest.mark.usefixtures("virtual_time")
 def test_own_paxos_from_a_broken_promise_to_the_gate(user):
     user.run("git config --global user.name Ada")
