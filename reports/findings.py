@@ -81,11 +81,12 @@ def description(finding: Finding, after: Explanation | None = None) -> str:
 
     ``after``: the explanation that comes before this text, whose violation is not repeated.
     """
+    other_rules = f"Its runs also broke {', '.join(finding.other_rules)}" if finding.other_rules else ""
     if finding.status != NEW:
-        return finding.summary
+        return _joined([finding.summary, other_rules]) if other_rules else finding.summary
     if finding.state in (FIXED, NOT_CONFIRMED):
         return f"{_builds(finding)}. {finding.retest}".strip()
-    sentences = _violation_and_faults(finding, after)
+    sentences = [*_violation_and_faults(finding, after), other_rules]
     if finding.variations:
         rate = f"{finding.variations_failed} of {count(finding.variations, 'variation')}"
         sentences.append(f"A plan of {count(finding.faults, 'fault')} fails {rate}")
@@ -97,6 +98,10 @@ def description(finding: Finding, after: Explanation | None = None) -> str:
         sentences.append(f'It resembles the known "{finding.resembles}", but was not shown to have the same cause')
     if finding.state != NEW:
         sentences.append(_builds(finding))
+    return _joined(sentences)
+
+
+def _joined(sentences: Sequence[str]) -> str:
     return " ".join(f"{sentence.rstrip('.')}." for sentence in sentences if sentence)
 
 

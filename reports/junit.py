@@ -7,7 +7,7 @@ A case is named after the test, its backend and the check, not after the seed: b
 whether a failure is new. The seed is a property of the suite.
 """
 
-from harness.record.results import CheckResult, Results, Verdict, Violation, worst
+from harness.record.results import CheckResult, Results, Verdict, Violation, checks_by_severity, limited, worst
 from reports.junit_document import Case, CaseOutcome, junit_document
 from reports.model import RunModel
 from reports.wording import shown
@@ -28,7 +28,7 @@ def junit_xml(model: RunModel) -> str:
     """The run as JUnit XML. A run without results becomes a single test case with an error."""
     results = model.results
     name = shown(model.name, 80) + (f".{results.world}" if results else "")
-    cases = [Case(name, shown(check.name, 120), _outcome(check)) for check in model.checks]
+    cases = [Case(name, shown(check.name, 120), _outcome(check)) for check in checks_by_severity(model.checks)]
     tested = [check.verdict for check in model.checks if not check.not_tested]
     if not cases or model.verdict is not worst(tested):
         cases.append(Case(name, "run", _outcome_of_run(results)))
@@ -62,10 +62,11 @@ def _outcome(check: CheckResult) -> CaseOutcome | None:
 
 def _text(check: CheckResult) -> str:
     lines = [shown(check.summary, 500)]
-    for violation in check.violations[:MAX_VIOLATIONS]:
+    listed = limited(check.violations, MAX_VIOLATIONS)
+    for violation in listed:
         lines.append(f"{shown(violation.rule, 120)}: {shown(violation.sentence, 500)}")
         lines += [f"  because {shown(reason, 300)}" for reason in violation.because[:12]]
-    left_out = len(check.violations) - MAX_VIOLATIONS
+    left_out = len(check.violations) - len(listed)
     if left_out > 0:
         lines.append(f"and {left_out:,} more, in results.json")
     return "\n".join(lines)

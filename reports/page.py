@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
+from harness.record.safety import safety_first
 from harness.record.service_level import ServiceLevel
 from nemesis.faults.verify import VERIFY
 from reports import line_coverage, sites, wording
@@ -168,7 +169,7 @@ def _violations_by_rule(model: RunModel) -> list[_ViolatedRule]:
     if model.shrink:
         first_rule = model.shrink.rule
     violated = [_ViolatedRule(check, rule, group) for (check, rule), group in groups.items()]
-    return sorted(violated, key=lambda group: group.rule != first_rule)
+    return sorted(safety_first(violated), key=lambda group: group.rule != first_rule)
 
 
 def _findings(

@@ -10,7 +10,7 @@ from typing import Any
 
 from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
-from harness.record.results import CheckResult, FaultResult, Results, Verdict, Violation
+from harness.record.results import CheckResult, FaultResult, Results, Verdict, limited
 from reports import failure
 from reports.caveats import Caveats, ExcuseRow, caveats_of
 from reports.evidence import evidence_text
@@ -54,12 +54,13 @@ def github_annotations(model: RunModel) -> str:
     results = model.results
     if results is None:
         return workflow_command("error", "not checked", "results.json is missing or damaged: the run was not checked")
-    lines = []
+    firsts = limited(results.violations, 0)  # the limit below must cut the repetitions
+    repetitions = [violation for violation in results.violations if not any(violation is first for first in firsts)]
+    lines = [workflow_command("error", violation.rule, violation.sentence) for violation in (*firsts, *repetitions)]
     for check in results.checks:
-        if check.verdict is Verdict.FAIL:
-            violations = check.violations or (Violation(check.name, check.summary),)
-            lines += [workflow_command("error", violation.rule, violation.sentence) for violation in violations]
-        elif check.verdict is not Verdict.PASS and not _had_no_input(check):
+        if check.verdict is Verdict.FAIL and not check.violations:
+            lines.append(workflow_command("error", check.name, check.summary))
+        elif check.verdict not in (Verdict.PASS, Verdict.FAIL) and not _had_no_input(check):
             level = "error" if check.verdict is Verdict.ERROR else "warning"
             lines.append(workflow_command(level, check.name, check.summary))
     if not lines and results.verdict is not Verdict.PASS:

@@ -25,6 +25,7 @@ from harness.campaigns.ledger import Ledger
 from harness.campaigns.memory import CampaignMemory
 from harness.campaigns.retester import Retester, on_todays_system, without_drawn_settings
 from harness.campaigns.shrink_budget import ShrinkBudget
+from harness.campaigns.sightings import Sightings
 from harness.campaigns.store import CampaignStore
 from harness.campaigns.tally import CampaignResult, CampaignState
 from harness.campaigns.tasks import Task
@@ -167,10 +168,21 @@ class _Campaign:
         ledger = self._ledger
         _announce_changes(ledger, earlier.build, self._observer)
         stores = [campaign.absolute().parent.parent for campaign in (ledger.store.directory, earlier.directory)]
+        sightings = Sightings(ledger.triage.grouping.symptoms())
         retester = Retester(
-            ledger.runner, self._jobs, cluster, ledger.store.scratch, today, self._observer.retesting, stores
+            ledger.runner,
+            self._jobs,
+            cluster,
+            ledger.store.scratch,
+            today,
+            self._observer.retesting,
+            stores,
+            sightings.note,
         )
-        _retest_inherited(ledger, retester, known, self._observer)
+        try:
+            _retest_inherited(ledger, retester, known, self._observer)
+        finally:
+            ledger.add_sightings(sightings.rows)
 
     def search(
         self, tasks: Iterator[Task], hang_s: float, progress: Progress | None, *, repeat_all: bool, fail_fast: bool
@@ -288,7 +300,7 @@ def _explain_mismatch(ledger: Ledger) -> None:
 
 
 def _explain_first_failure(runner: Runner, result: CampaignResult, observer: Observer) -> None:
-    """Find the faults that the most frequent failure needs, and put them into its sentence."""
+    """Find the faults that the first cluster's failure needs, and put them into its sentence."""
     if not result.clusters or not can_find_causes(runner, Path(result.clusters[0].directory)):
         return
     cluster = result.clusters[0]

@@ -43,6 +43,7 @@ from harness.failures.reproducing.runner import Runner, discard_record
 from harness.findings.finding import NOT_SHRUNK
 from harness.findings.grouping import Group
 from harness.record.results import Verdict
+from harness.record.safety import is_safety_rule
 from harness.record.store import read_environment
 from harness.workers.deadline import OutOfTime
 from harness.workers.interrupt import deferred_interrupts
@@ -137,7 +138,7 @@ class Coordinator:
         finished = self._pool.finished()
         for call, outcome in finished:
             if isinstance(call, Group):
-                self._triage.finish(call, outcome)
+                self._add_shrunk(call, outcome)
             elif isinstance(call, ExplainJob):
                 self._finish_explanation(call, outcome)
             elif isinstance(call, CrashJob):
@@ -297,8 +298,12 @@ class Coordinator:
                 self._triage.postpone(group)
                 return
             group.finding.sentence += NOT_SHRUNK + (str(error) or type(error).__name__)
+        self._add_shrunk(group, shrunk)
+
+    def _add_shrunk(self, group: Group[FailedTask], shrunk: Shrunk | None) -> None:
         with deferred_interrupts():
             self._triage.finish(group, shrunk)
+            self._ledger.add_sightings(shrunk.sightings if shrunk else ())
 
     def _finish_explanation(self, job: ExplainJob, outcome: ExplainOutcome | None) -> None:
         assert self._explainer is not None
@@ -411,9 +416,12 @@ class Coordinator:
 
     def _compare(self, call: _Runs, row: RunRow) -> None:
         (task,) = call.tasks
-        discard_record(row.directory)
         self._state.repeating -= 1
-        self._state.processor_s += row.processor_s
+        if row.digest != call.digest and is_safety_rule(row.rule) and not self._runner.in_memory:
+            self._ledger.add(task, row)  # it is another run than the first, and its record is as valid
+        else:
+            discard_record(row.directory)
+            self._state.processor_s += row.processor_s
         met_limit = row.undecided == Verdict.INCONCLUSIVE and not row.digest
         if row.undecided == Verdict.ERROR or met_limit:  # neither says anything about the program's determinism
             return

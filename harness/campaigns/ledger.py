@@ -15,6 +15,7 @@ from harness.campaigns.crash_images.backlog import LOG, Backlog
 from harness.campaigns.crash_images.job import CrashJob, Outcome
 from harness.campaigns.history import History
 from harness.campaigns.memory import CampaignMemory
+from harness.campaigns.sightings import task_of
 from harness.campaigns.store import CampaignStore
 from harness.campaigns.tally import CampaignResult, CampaignState, FailureCluster
 from harness.campaigns.tasks import RunRow, Task
@@ -26,6 +27,7 @@ from harness.findings.finding import Finding
 from harness.record.campaign_database import RESULT
 from harness.record.campaign_verdict import FINISHED, RUNNING
 from harness.record.excuses import MAX_INCIDENTS, ROLE_WITHOUT_STEPS, UNCONFIRMED_IMAGE, Excuse, Incident
+from harness.record.safety import safety_first
 from harness.record.search_files import EPISODES
 from harness.record.situations import steering_situations
 from harness.workers.interrupt import deferred_interrupts
@@ -84,6 +86,10 @@ class Ledger:
                 self.memory.add_yield(row.plan.faults[0].scenario, row.calls, steering_situations(row.situation_counts))
             self.skip_seed(task)
             return bool(row.rule) and self.triage.add(task, row)
+
+    def add_sightings(self, rows: Sequence[RunRow]) -> None:
+        for row in rows:
+            self.add(task_of(row), row)
 
     def add_crash_tests(self, job: CrashJob, outcomes: Sequence[Outcome]) -> None:
         """The caller adds their failed runs."""
@@ -227,10 +233,10 @@ class Ledger:
         )
 
     def _clusters(self, counts: Counter[str]) -> list[FailureCluster]:
-        return [
+        return safety_first(
             FailureCluster(group, count, self.state.first[group].row, str(self.store.first[group]))
             for group, count in counts.most_common()
-        ]
+        )
 
 
 def _titles(findings: Sequence[Finding]) -> set[tuple[str, str]]:

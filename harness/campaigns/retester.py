@@ -67,6 +67,8 @@ class Retester:
     today: Plan
     progress: Callable[[Finding, int, int], None]
     stores: Sequence[Path] = ()
+    on_other_failure: Callable[[Plan, Attempt], None] | None = None
+    """Gets each variation that has another symptom than its finding's."""
 
     def retest(self, finding: Finding, others: Sequence[Signature], limit_s: float) -> tuple[PlanRetest, bool]:
         """Returns the worst outcome of the finding's plans, and whether there was time for all of them."""
@@ -101,7 +103,14 @@ class Retester:
             most = RUNS_OF_FIXED
         tactics = self.runner.tactics()
         keep = partial(_keep_for_shrinking, finding)
-        retest = Retest(str(path), plan, others, keep, missed_before=missed_by_failing_run(plan, path))
+        retest = Retest(
+            str(path),
+            plan,
+            others,
+            keep,
+            missed_before=missed_by_failing_run(plan, path),
+            on_other_failure=self.on_other_failure,
+        )
 
         def progress(so_far: PlanRetest) -> None:
             self.progress(finding, so_far.variations, retest.expected_runs(most))

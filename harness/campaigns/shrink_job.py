@@ -10,6 +10,9 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from harness.campaigns.sightings import Sightings
+from harness.campaigns.tasks import RunRow
+from harness.errors import UserError
 from harness.failures.reproducing.causes import suspected_cause
 from harness.failures.reproducing.plan_size import size_of
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
@@ -21,6 +24,7 @@ from harness.failures.reproducing.shrinking.shrinker import BUDGET, Shrinker
 from harness.files import write_atomically
 from harness.findings.signature import Cause, Signature
 from harness.ipc import processor_time
+from harness.record.safety import is_safety_rule
 from harness.temporary import PREFIX, TemporaryDirectory
 from harness.workers.own_process import call_in_own_process
 from harness.workers.transfer import archived
@@ -42,6 +46,8 @@ class ShrinkJob(msgspec.Struct, frozen=True):
     """
     best_plan: str = ""
     """The file in which the job saves each improvement, and from which it resumes. A distant worker may lack it."""
+    seen: tuple[Symptom, ...] = ()
+    """The symptoms of the campaign's findings."""
 
     @property
     def older_findings(self) -> list[Signature]:
@@ -59,6 +65,8 @@ class Shrunk(msgspec.Struct, frozen=True):
     archive: bytes
     """The record of the result's run; empty if there is none."""
     processor_s: float = 0.0
+    sightings: tuple[RunRow, ...] = ()
+    """The candidates that broke a rule of safety while a crash or a stall was being shrunk."""
 
 
 def run_shrink_job(job: ShrinkJob, runner: Runner, parent: Path | None = None) -> Shrunk:
@@ -70,7 +78,11 @@ def run_shrink_job(job: ShrinkJob, runner: Runner, parent: Path | None = None) -
     began_processor_s = processor_time.used_s()
     with TemporaryDirectory(parent, "torture-shrink-" if parent else PREFIX) as scratch:
         plan, start = _starting_point(job, runner, scratch)
-        runs = ShrinkRuns(runner, clock=ShrinkClock(job.seconds - (time.monotonic() - began_s)), scratch=scratch)
+        clock = ShrinkClock(job.seconds - (time.monotonic() - began_s))
+        sightings = Sightings(job.seen)
+        # The variations of an unsafe run break all kinds of rule, through the same bug.
+        on_attempt = None if is_safety_rule(job.symptom.rule) else sightings.note
+        runs = ShrinkRuns(runner, clock=clock, scratch=scratch, on_attempt=on_attempt)
         shrinker = Shrinker(
             plan,
             BUDGET if runner.in_memory else sys.maxsize,
@@ -88,7 +100,8 @@ def run_shrink_job(job: ShrinkJob, runner: Runner, parent: Path | None = None) -
         archive = archived(Path(last.directory)) if last.directory else b""
         cause = suspected_cause(result.plan, last)
         processor_s = processor_time.used_s() - began_processor_s
-        return Shrunk(replace(result, wall_s=time.monotonic() - began_s), cause, archive, processor_s)
+        result = replace(result, wall_s=time.monotonic() - began_s)
+        return Shrunk(result, cause, archive, processor_s, tuple(sightings.rows))
 
 
 def _starting_point(job: ShrinkJob, runner: Runner, scratch: Path) -> tuple[Plan, Attempt | None]:
@@ -104,6 +117,8 @@ def _starting_point(job: ShrinkJob, runner: Runner, scratch: Path) -> tuple[Plan
         if failure := attempt.showing(job.symptom):
             return plan, failure
         discard_record(attempt.directory)
+        if plan is job.plan and attempt.rule and is_safety_rule(job.symptom.rule) and not is_safety_rule(attempt.rule):
+            raise UserError(f"its plan now breaks only {attempt.rule}")
     return job.plan, job.recorded
 
 

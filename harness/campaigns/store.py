@@ -21,12 +21,13 @@ from harness.campaigns.tasks import RunRow, Task, unpack
 from harness.campaigns.views import SCRATCH
 from harness.errors import HarnessFault, UserError, writing_to
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
-from harness.failures.reproducing.shrinking.output import write_shrunk, write_shrunk_run
+from harness.failures.reproducing.shrinking.output import SHRUNK_TEST, write_shrunk, write_shrunk_run
 from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.files import is_disk_full, sync_path, sync_tree
-from harness.findings.finding import SYMPTOM_FILE, Finding, moved_to
+from harness.findings.finding import BEST_PLAN, SYMPTOM_FILE, Finding, moved_to
+from harness.record import explanation
 from harness.record.campaign_database import ROWS, STARTING, CampaignDatabase, remove_false_starts
-from harness.record.results import SHRUNK_RUN, read_results, write_results
+from harness.record.results import SHRUNK_PLAN, SHRUNK_RUN, read_results, write_results
 from harness.record.store import LATEST, environment, link_latest, new_run_directory, write_environment, write_plan
 from harness.workers.deadline import OutOfTime
 from harness.workers.interrupt import deferred_interrupts
@@ -41,6 +42,7 @@ NEW_PARENTS = 3
 """A campaign may have added names to store/campaign, to the store, and to the directory that holds it."""
 DISKS = "data"
 """The nodes' disks in a run. They can be large, and a replay makes them again, so they are neither synced nor copied."""
+FILES_OF_FINDING = (SHRUNK_RUN, SHRUNK_PLAN, BEST_PLAN, SYMPTOM_FILE, SHRUNK_TEST, explanation.FILE)
 
 
 class CampaignStore:
@@ -58,6 +60,9 @@ class CampaignStore:
         self._problems: dict[str, str] = {}
         self._counts: Counter[str] = Counter()
         self._kept: set[Path] = set()
+        self._digests: dict[Path, str] = {}
+        """Runs with the same rule and seed may have different plans."""
+        self._kept_for: dict[Path, Symptom] = {}
         self._inherited: set[Path] = set()
         self._unwritten: dict[Path, Callable[[], object]] = {}
         self._unsynced: set[Path] = set()
@@ -177,24 +182,50 @@ class CampaignStore:
             discard_record(row.directory)
 
     def keep(self, task: Task, row: RunRow, symptom: Symptom | None = None) -> Path:
-        """Keep the run, if that has not been done yet, and return its directory. ``symptom``: what it is kept for."""
+        """Keep the run, if that has not been done yet, and return its directory. ``symptom``: what it is kept for.
+
+        Each further symptom of a run gets a copy, which will hold its own shrunk plan and explanation.
+        """
+        kept = self._place(row, row.rule)
+        self._keep_once(kept, row, partial(self._keep_run, task, row, kept))
+        if symptom is None or row.attempt is None or len(row.attempt.symptoms) <= 1:
+            return kept
+        if self._kept_for.get(kept, symptom) != symptom:
+            original = kept
+            kept = self._place(row, symptom.rule, symptom)
+            self._keep_once(kept, row, partial(_copy_record, original, kept))
+        self._kept_for[kept] = symptom
+        path = kept / SYMPTOM_FILE
+        self._write(path, partial(path.write_bytes, msgspec.json.encode(symptom)))
+        return kept
+
+    def awaits_record(self, row: RunRow) -> bool:
+        """Whether the run is to be kept, but could not be moved yet."""
+        return self._place(row, row.rule) in self._unwritten
+
+    def _place(self, row: RunRow, rule: str, symptom: Symptom | None = None) -> Path:
         label = row.undecided.lower() or "excused"
-        if row.rule:
-            label = "failure-" + re.sub(r"[^\w.-]", "-", row.rule)[:120]
+        if rule:
+            label = "failure-" + re.sub(r"[^\w.-]", "-", rule)[:120]
         if row.crash_test:  # it has the seed of the run that it came from
             label += f"-test{row.crash_test}"
-        kept = self.directory / f"{label}-{row.seed}"
-        while kept in self._inherited:
-            kept = kept.with_name(f"{kept.name}.again")
+
+        def is_taken(place: Path) -> bool:
+            has_other_symptom = symptom is not None and self._kept_for.get(place, symptom) != symptom
+            return place in self._inherited or self._digests.get(place, row.digest) != row.digest or has_other_symptom
+
+        place = self.directory / f"{label}-{row.seed}"
+        while is_taken(place):
+            place = place.with_name(f"{place.name}.again")
+        return place
+
+    def _keep_once(self, kept: Path, row: RunRow, write: Callable[[], object]) -> None:
         if str(kept) in self._released:
             self._released.remove(str(kept))
         elif kept not in self._kept:
-            self._write(kept, partial(self._keep_run, task, row, kept))
+            self._write(kept, write)
         self._kept.add(kept)
-        if symptom is not None and row.attempt is not None and len(row.attempt.symptoms) > 1:
-            path = kept / SYMPTOM_FILE
-            self._write(path, partial(path.write_bytes, msgspec.json.encode(symptom)))
-        return kept
+        self._digests[kept] = row.digest
 
     def keep_shrunk(self, run: Path, result: ShrinkResult, archive: bytes) -> str:
         """Store a shrunk plan beside the run that it came from. Returns its file, or "" if it could not be written."""
@@ -274,12 +305,18 @@ class CampaignStore:
             self._problems[name] = error.strerror or str(error)
 
 
-def _copy_run(run: Path, copy: Path) -> None:
+def _copy_record(run: Path, copy: Path) -> None:
+    """Copy the run without what was made for its finding."""
+    shutil.rmtree(copy, ignore_errors=True)  # an earlier try may have left a part
+    _copy_run(run, copy, *FILES_OF_FINDING)
+
+
+def _copy_run(run: Path, copy: Path, *left_out: str) -> None:
     """The nodes' disks and unreadable files are left out. The pages are too: their commands name the old directory."""
     is_unwanted = shutil.ignore_patterns(DISKS, "report.html", "*.tmp")
 
     def ignored(parent: str, names: list[str]) -> set[str]:
-        unwanted = is_unwanted(parent, names)
+        unwanted = is_unwanted(parent, names) | set(left_out if Path(parent) == run else ())
         return unwanted | {name for name in names if name not in unwanted and not _is_readable(Path(parent, name))}
 
     shutil.copytree(run, copy, symlinks=True, ignore=ignored)

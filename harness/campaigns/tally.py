@@ -17,6 +17,7 @@ from harness.record.campaign_verdict import FINISHED, campaign_sentence, campaig
 from harness.record.excuses import Excuse, added_up
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict, Violation
+from harness.record.safety import safety_first
 from harness.record.strategy_totals import StrategyTotals
 from harness.runs.result import RunResult
 from nemesis.storm.table.summary import TableSummary
@@ -50,7 +51,7 @@ class CampaignResult(msgspec.Struct):
     wall_s: float
     interrupted: bool
     clusters: list[FailureCluster]
-    """The failures by rule, the most frequent first.
+    """The failures by rule: those of safety first, and then the most frequent.
 
     Each has ``rule``, ``count`` and the ``directory`` of its first run.
     """
@@ -142,7 +143,10 @@ class CampaignResult(msgspec.Struct):
     @property
     def violations(self) -> list[Violation]:
         """The first violation of each rule."""
-        return [Violation(one.rule, one.first.sentence, one.first.violated_ns) for one in self.clusters]
+        first = {one.rule: Violation(one.rule, one.first.sentence, one.first.violated_ns) for one in self.clusters}
+        for finding in self.findings:
+            first.setdefault(finding.rule, Violation(finding.rule, finding.sentence))
+        return safety_first(first.values())
 
     @property
     def report(self) -> Path:

@@ -74,7 +74,7 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     strategy: str
     seed: int
     rule: str
-    """The rule of the first violation; empty if there is none."""
+    """The rule of the first violation, or of the first one of safety; empty if there is none."""
     sentence: str
     violated_ns: int
     events: int
@@ -118,6 +118,8 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     situation_counts: dict[str, int] = {}
     """How often it reached each situation of a user's Paxos."""
     calls: int = 0
+    other_rules: tuple[str, ...] = ()
+    """The rules of its other violations."""
 
     def stored(self) -> RunRow:
         return replace(
@@ -220,6 +222,7 @@ def row_of(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
         fault_model=attempt.fault_model,
         situation_counts=paxos_situations(attempt.reached),
         calls=attempt.calls,
+        other_rules=tuple(rule for rule in attempt.rules if rule != attempt.rule),
     )
 
 

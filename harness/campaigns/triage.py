@@ -19,12 +19,13 @@ from harness.campaigns.store import CampaignStore
 from harness.campaigns.tasks import RunRow, Task, undecided_row
 from harness.failures.reproducing.causes import SHORT_PLAN, signature_of, suspected_cause
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
-from harness.findings.finding import BEST_PLAN, KNOWN, NEW, Finding
+from harness.findings.finding import BEST_PLAN, NEW, Finding
 from harness.findings.grouping import Group, Grouping, Member
 from harness.findings.known import Known
 from harness.findings.signature import Signature
-from harness.findings.symptoms import Failure, is_same, is_specific
+from harness.findings.symptoms import Failure, is_damage, is_same, is_specific
 from harness.record.results import Verdict
+from harness.record.safety import is_safety_rule
 from nemesis.plan import Plan, load_plan
 from nemesis.reproducer import Symptom
 
@@ -83,7 +84,7 @@ class Triage:
             best = Path(group.finding.directory, BEST_PLAN)
             has_best = group.is_open and group.finding.directory and best.is_file()
             group.finding.best_plan = str(best) if has_best else ""
-        return sorted(self.grouping.findings(), key=lambda one: (one.status == KNOWN, self._is_minor(one)))
+        return self.grouping.findings()
 
     def _is_minor(self, finding: Finding) -> bool:
         return finding.rule.startswith(self._minor_rules)
@@ -101,19 +102,25 @@ class Triage:
             task = Task(plan.strategy, plan.seed, plan=replace(plan, reproducer=None))
             run = FailedTask(task, undecided_row(task, Verdict.FAIL, finding.sentence))
             failure = Failure(finding.symptoms[0], finding.sentence)
-            first = Member(failure, finding.cause or finding.suspects, run, finding.count)
+            first = Member(failure, finding.cause or finding.suspects, run, finding.count, finding.other_rules)
         self.grouping.inherit(finding, signatures, first)
         self._inherited.add(self.grouping.groups[-1])
 
     def add(self, task: Task, row: RunRow) -> bool:
-        """Sort a failed run by each of its symptoms, up to the first unexplained one. Returns whether that is new."""
+        """Sort a failed run by each violation of safety, and by its other symptoms up to the first unexplained one.
+
+        Returns whether one of them is new.
+        """
         run = FailedTask(replace(task, memory=b""), replace(row, learned=b"", images=b""))
         plan = run.plan()
         attempt = row.attempt or Attempt(row.rule, row.sentence)
         is_spare = False  # whether the record stays on the disk, in case the run becomes the first of another group
-        counted: list[Group[FailedTask] | None] = []
+        is_new = False
+        counted: list[Group[FailedTask]] = []
         for member in self._members(run, plan, attempt):
-            if self.grouping.explanation(member) in counted:  # a run counts once for each finding
+            explaining = self.grouping.explanation(member)
+            if explaining in counted:  # a run counts once for each finding
+                explaining.finding.add_rules(member.rules)
                 continue
             if not counted and not row.crash_test:  # a crash test has ended no run
                 self._blame.add(member.failure.symptom, member.before, plan)
@@ -123,25 +130,32 @@ class Triage:
             self._has_met_known |= bool(group.finding.resembles)
             if group.first is member:
                 self._keep(group)
-                if group.is_open:
-                    return not self._is_repeat(group) and not group.finding.resembles
-            if group.is_open:
-                is_spare = self._runner.deterministic and len(group.waiting) <= SPARE_RECORDS
+                is_new |= group.is_open and not self._is_repeat(group) and not group.finding.resembles
+            elif group.is_open:
+                is_spare |= self._runner.deterministic and len(group.waiting) <= SPARE_RECORDS
+            if group.is_open and not is_safety_rule(member.failure.symptom.rule):
                 break
-        if not is_spare:
+        if not is_spare and not self._store.awaits_record(row):
             discard_record(row.directory)
-        return False
+        return is_new
 
     def _members(self, run: FailedTask, plan: Plan, attempt: Attempt) -> list[Member[FailedTask]]:
-        """The run's failures: the explained ones, then unfamiliar symptoms, which a likely duplicate must not hide."""
+        """The run's failures, those of safety first.
+
+        Explained ones come before unfamiliar symptoms, and these before likely duplicates, which must not hide them.
+        """
         members = [
             Member(failure, suspected_cause(plan, attempt.showing(failure.symptom) or attempt), run)
             for failure in attempt.symptoms or attempt.failures[:1]
         ]
+        own_rules = {member.failure.symptom.rule for member in members}
+        origin = next((member for member in members if is_damage(member.failure.symptom)), members[0])
+        origin.other_rules = tuple(rule for rule in (run.row.rule, *run.row.other_rules) if rule not in own_rules)
 
-        def rank(member: Member[FailedTask]) -> tuple[bool, bool]:
+        def rank(member: Member[FailedTask]) -> tuple[bool, bool, bool]:
+            symptom = member.failure.symptom
             is_unexplained = self.grouping.explanation(member) is None
-            return is_unexplained, self.grouping.has_seen(member.failure.symptom)
+            return not is_safety_rule(symptom.rule), is_unexplained, self.grouping.has_seen(symptom)
 
         return sorted(members, key=rank)
 
@@ -155,7 +169,7 @@ class Triage:
         if not self._runner.deterministic:
             return None
         waiting = [group for group in self.grouping.groups if group.is_open and group not in self.shrinking]
-        for group in sorted(waiting, key=lambda group: (self._is_repeat(group), self._is_minor(group.finding))):
+        for group in sorted(waiting, key=self._turn):
             is_repeat = self._is_repeat(group)
             decides_verdict = bool(group.finding.resembles) and not is_repeat
             if group.finding.rule.startswith("harness/") or (only_for_verdict and not decides_verdict):
@@ -173,6 +187,9 @@ class Triage:
                 self.shrinking[group] = seconds
                 return group, self._job(group, seconds)
         return None
+
+    def _turn(self, group: Group[FailedTask]) -> tuple[bool, bool]:
+        return self._is_repeat(group), not is_safety_rule(group.finding.rule)
 
     def unsettled(self, elapsed_s: float, urgent_digests: Collection[str] = ()) -> set[str]:
         """The directories of the kept runs that are being shrunk, or may yet be.
@@ -258,7 +275,8 @@ class Triage:
             before = suspected_cause(run.plan(), recorded, earlier_episodes=1)
             ruled_out = tuple(one for one in signatures if not one.may_explain(symptom, before))
         best_plan = Path(group.finding.directory, BEST_PLAN).absolute()
-        return ShrinkJob(run.plan(), recorded, symptom, seconds, signatures, ruled_out, str(best_plan))
+        seen = tuple(self.grouping.symptoms())
+        return ShrinkJob(run.plan(), recorded, symptom, seconds, signatures, ruled_out, str(best_plan), seen)
 
     def _keep(self, group: Group[FailedTask]) -> None:
         assert group.first is not None

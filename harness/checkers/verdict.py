@@ -34,6 +34,7 @@ from harness.record.results import (
     FaultResult,
     Results,
     Verdict,
+    checks_by_severity,
     leading_violation,
     worst,
 )
@@ -200,8 +201,8 @@ def sentence(
     excuse = voiding(excuse for check in worst_checks for excuse in check.excused)
     if verdict is Verdict.INCONCLUSIVE and excuse and not interrupted:  # it is why the other checks saw too little
         return f"{excuse.example[0].upper()}{excuse.example[1:]}."
-    first = worst_checks[0]
-    others = "" if len(worst_checks) == 1 else f" ({', '.join(check.name for check in worst_checks[1:])} too)"
+    first, *rest = checks_by_severity(worst_checks)
+    others = f" ({', '.join(check.name for check in rest)} too)" if rest else ""
     begin = {
         Verdict.FAIL: f"{first.name} violated",
         Verdict.ERROR: f"the check {first.name} ended with an error",

@@ -10,7 +10,7 @@ from harness.commands.output import MARKS, MAX_SENTENCE, print_headline, print_s
 from harness.commands.wrapping import terminal_columns, wrapped
 from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
-from harness.record.results import CheckResult, Results, Verdict
+from harness.record.results import CheckResult, Results, Verdict, checks_by_severity, limited
 from reports import failure
 from reports.caveats import Caveats, ExcuseRow, caveats_of
 from reports.explanation import MORE, NOTE, explanation_lines
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
 PIPED_NAME_COLUMNS = 24
 MAX_EXAMPLE = 320
+MAX_JSON_VIOLATIONS = 5
 
 
 def summary(results: Results, directory: Path) -> dict[str, Any]:
@@ -47,8 +48,8 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
         "refused_calls": results.refused_calls,
         "violations": [
             {"check": check.name, "rule": violation.rule, "sentence": violation.sentence}
-            for check in results.checks
-            for violation in check.violations[:5]
+            for check in checks_by_severity(results.checks)
+            for violation in limited(check.violations, MAX_JSON_VIOLATIONS)
         ],
         "log_warnings": results.warnings.under_faults,
         "counts": results.counts,

@@ -1,6 +1,7 @@
 """A finding as a campaign reports and stores it."""
 
 import shlex
+from collections.abc import Iterable
 from pathlib import Path
 
 import msgspec
@@ -8,6 +9,7 @@ from msgspec.structs import replace
 
 from harness.findings.signature import Cause
 from harness.record.explanation import Explanation, find_explanation
+from harness.record.safety import is_safety_rule
 from nemesis.reproducer import Symptom
 
 NEW = "new"
@@ -77,6 +79,12 @@ class Finding(msgspec.Struct):
     """The file of the smallest failing plan so far, if shrinking has not finished."""
     steps: tuple[str, ...] = ()
     """If the shrunk plan has a script: its calls with their results, and the faults between them, as numbered lines."""
+    other_rules: tuple[str, ...] = ()
+    """Further rules of safety that its runs broke, probably through the same bug."""
+
+    def add_rules(self, rules: Iterable[str]) -> None:
+        further = (rule for rule in rules if rule != self.rule and is_safety_rule(rule))
+        self.other_rules = tuple(dict.fromkeys((*self.other_rules, *further)))
 
     @property
     def label(self) -> str:

@@ -27,6 +27,7 @@ from harness.findings.symptoms import (
     is_same_mistake,
     title,
 )
+from harness.record.safety import safety_first
 from nemesis.reproducer import Symptom
 
 MAX_WAITING = 200
@@ -44,6 +45,12 @@ class Member(Generic[Run]):
     run: Run
     count: int = 1
     """How many failures it stands for; more than one only beyond ``MAX_WAITING``."""
+    other_rules: tuple[str, ...] = ()
+    """The rules that its run broke as a consequence."""
+
+    @property
+    def rules(self) -> tuple[str, ...]:
+        return (self.failure.symptom.rule, *self.other_rules)
 
 
 @dataclass(eq=False)
@@ -80,12 +87,15 @@ class Grouping(Generic[Run]):
     def add(self, member: Member[Run]) -> Group[Run]:
         group = self.explanation(member) or self._open_group(member)
         group.finding.count += member.count
+        group.finding.add_rules(member.rules)
         if group.first is None:
             group.first = member
             group.finding.sentence = member.failure.sentence
             group.finding.suspects = member.before
         elif len(group.waiting) >= MAX_WAITING:
-            group.waiting[-1].count += member.count
+            last = group.waiting[-1]
+            last.count += member.count
+            last.other_rules = tuple(dict.fromkeys((*last.other_rules, *member.rules)))
         elif group.is_open:
             group.waiting.append(member)
         return group
@@ -104,8 +114,12 @@ class Grouping(Generic[Run]):
     def _resembled(self, symptom: Symptom) -> str:
         return next((one.name for one in self._known if one.signature.has_symptom(symptom)), "")
 
+    def symptoms(self) -> list[Symptom]:
+        """Those of all findings, including the known ones."""
+        return [symptom for group in self.groups for symptom in group.finding.symptoms]
+
     def has_seen(self, symptom: Symptom) -> bool:
-        return any(is_same(one, symptom) for group in self.groups for one in group.finding.symptoms)
+        return any(is_same(one, symptom) for one in self.symptoms())
 
     def is_likely_duplicate(self, member: Member[Run]) -> bool:
         signatures = (one for group in self.groups for one in group.signatures)
@@ -142,6 +156,8 @@ class Grouping(Generic[Run]):
         group.is_open = False
         group.first.before = signature.cause
         group.finding.count = group.first.count
+        group.finding.other_rules = ()
+        group.finding.add_rules(group.first.rules)
         if self.explanation(group.first):
             self.groups.remove(group)
             members.insert(0, group.first)
@@ -161,10 +177,11 @@ class Grouping(Generic[Run]):
             if signature.explains(other.first.failure.symptom, other.first.before):
                 self.groups.remove(other)
                 group.finding.count += other.finding.count
+                group.finding.add_rules((other.finding.rule, *other.finding.other_rules))
                 group.signatures += other.signatures
 
     def findings(self) -> list[Finding]:
-        """New findings first.
+        """New findings first, and among them those of safety.
 
         Failures without a cause are listed with a new finding of their symptom, never a known one.
         """
@@ -183,15 +200,14 @@ class Grouping(Generic[Run]):
                 continue
             listed = same[0]
             listed.count += finding.count
+            listed.add_rules((finding.rule, *finding.other_rules))
             listed.other_plans += finding.other_plans
             if has_cause:
                 listed.other_plans += (finding.plan,)
             else:
                 listed.unsorted += finding.count
         known = [group.finding for group in self.groups if group.finding.status == KNOWN and group.finding.count]
-        return sorted(
-            [*new, *known], key=lambda one: (one.status == KNOWN, is_independent_of_faults(one.symptoms[0]), -one.count)
-        )
+        return [*_in_order(new), *_in_order(known)]
 
     def absent(self) -> list[str]:
         """The names of the known findings that no run has shown."""
@@ -204,6 +220,10 @@ def is_recurrence(earlier: Finding, finding: Finding) -> bool:
         return False
     have_causes = earlier.variations_failed > 1 and finding.variations_failed > 1
     return not (have_causes and _are_distinct(earlier, finding))
+
+
+def _in_order(findings: Sequence[Finding]) -> list[Finding]:
+    return safety_first(sorted(findings, key=lambda one: (is_independent_of_faults(one.symptoms[0]), -one.count)))
 
 
 def _may_be_one_bug(finding: Finding, symptom: Symptom) -> bool:

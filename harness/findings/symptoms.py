@@ -19,6 +19,7 @@ from harness.findings.former_spelling import former_crash, former_message, witho
 from harness.findings.masking import collapsed, masked
 from harness.record.log_lines import Logs
 from harness.record.results import Violation, times_ns
+from harness.record.safety import is_safety_rule
 from nemesis.plan import SECOND
 from nemesis.reproducer import Spelling, Symptom
 
@@ -83,20 +84,26 @@ class Failure(msgspec.Struct, frozen=True):
 def failures_in(violations: Sequence[Violation], directory: Path, started_ns: int) -> tuple[Failure, ...]:
     """Return the first failure for each symptom, the earliest first. Consequences of an earlier one are left out.
 
-    An outage comes last. It is dated from its start, but it is certain only much later, and slow to reproduce.
+    Violations of safety come before the others, and an outage comes last. It is dated from its start, but it is
+    certain only much later, and slow to reproduce.
     """
     has_crashed = any(one.rule.startswith("crash/") for one in violations)
     has_ended = any(one.rule == LATE_EXIT for one in violations)
     logs = Logs(directory) if has_crashed or has_ended else None
     # After a crash, the report that the node has ended adds nothing.
     relevant = [one for one in violations if not (has_crashed and one.rule == LATE_EXIT)]
-    if any(one.rule == TWO_VALUES for one in violations):
-        lesser_rules = (*_LIVENESS_RULES, "validity/not-submitted")
-        relevant = [one for one in relevant if not is_early_warning(one) and one.rule not in lesser_rules]
+    if disputed := [one.details.get("instance") for one in violations if one.rule == TWO_VALUES]:
+        relevant = [one for one in relevant if not _goes_with_disagreement(one, disputed)]
     if any(one.rule == "progress/stalled" for one in violations):  # a learner cannot catch up without progress
         relevant = [one for one in relevant if one.rule != "catch-up/learner-behind"]
     distinct = _without_consequences([_failure(one, logs, started_ns) for one in relevant])
-    return tuple(sorted(distinct, key=lambda one: one.symptom.kind == OUTAGE))
+    return tuple(sorted(distinct, key=lambda one: (not is_safety_rule(one.symptom.rule), one.symptom.kind == OUTAGE)))
+
+
+def _goes_with_disagreement(violation: Violation, disputed_instances: Sequence[object]) -> bool:
+    if violation.rule.startswith("validity/") and violation.anomaly:
+        return violation.details.get("instance") in disputed_instances
+    return is_early_warning(violation) or violation.rule in _LIVENESS_RULES
 
 
 def is_early_warning(found: Violation | Symptom) -> bool:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from harness.make_torture.leader_costs import Cost, Miss
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Verdict
+from harness.record.safety import is_safety_rule
 from harness.record.store import LATEST
 from reports.wording import count
 
@@ -58,6 +59,8 @@ class Outcome:
     survived: str = ""
     never_happened: str = ""
     """See ``Caveats`` for both."""
+    is_unsafe: bool = False
+    """Whether its ``sentence`` is about a violation of safety."""
 
 
 def worst_exit_code(codes: Sequence[int]) -> int:
@@ -65,9 +68,10 @@ def worst_exit_code(codes: Sequence[int]) -> int:
 
 
 def leading_outcome(outcomes: Sequence[Outcome]) -> Outcome:
-    """The first of the worst outcomes."""
+    """The first of the worst outcomes. A violation of safety is worse than a crash or a stall."""
     exit_code = worst_exit_code([outcome.exit_code for outcome in outcomes])
-    return next(outcome for outcome in outcomes if outcome.exit_code == exit_code)
+    worst = [outcome for outcome in outcomes if outcome.exit_code == exit_code]
+    return min(worst, key=lambda outcome: not outcome.is_unsafe)
 
 
 def _measured_ns(results: Results) -> int:
@@ -98,6 +102,7 @@ def outcome_of_run(title: str, run: RunResult) -> Outcome:
 
     if failed := failure.summarize_failure(results):
         outcome.sentence = failure.statement(failed.leading)
+        outcome.is_unsafe = is_safety_rule(failed.leading.rule)
         rules = [violation.rule for violation in (failed.leading, *results.violations)]
         outcome.broken = _broken_rules(rules)
         if agreement is not None and agreement.violations:
@@ -130,7 +135,7 @@ def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
     if checks := caveats.not_checked:
         outcome.warnings.append(f"no run checked {checks}")
     if campaign.failures:
-        rules = _broken_rules(cluster.rule for cluster in campaign.clusters)
+        rules = _broken_rules(violation.rule for violation in campaign.violations)
         outcome.broken = f"{count(campaign.failures, 'run')} {rules}"
     else:
         outcome.agreed = campaign.slots or None
@@ -138,6 +143,7 @@ def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
     finding = next((finding for finding in campaign.findings if finding.status == NEW), None)
     if finding is not None:
         outcome.sentence = without_faults(finding.sentence)
+        outcome.is_unsafe = is_safety_rule(finding.rule)
         outcome.cause = _cause(finding.explanation)
         if finding.directory:
             outcome.commands = list(dict.fromkeys([_replay(Path(finding.directory)), finding.command]))

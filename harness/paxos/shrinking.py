@@ -118,7 +118,8 @@ class SimulatorTactics:
         if not run.violations:
             return Attempt("", "", begun=begun)
         first = run.violations[0]
-        violations = first_of_each_rule([first])
+        crashes = [violation for violation in run.violations if violation.rule.startswith("crash/")]
+        violations = first_of_each_rule([first, *(crash for crash in crashes[:1] if crash.time_ns < first.time_ns)])
         return Attempt(first.rule, first.sentence, first.time_ns, run.healed_ns, invoked, begun, violations)
 
     def variation(self, plan: Plan, number: int) -> Plan:

@@ -3,7 +3,7 @@
 from collections import Counter
 from typing import Any
 
-from harness.record.excuses import BROKEN_DEPENDENCY, UNCONFIRMED_IMAGE
+from harness.record.excuses import BROKEN_DEPENDENCY, UNCONFIRMED_IMAGE, WITHHELD
 
 RUNNING = "running"
 KILLED = "killed"
@@ -20,7 +20,8 @@ def campaign_verdict(campaign: Any) -> str:
     if campaign.trouble or "ERROR" in undecided:
         return "ERROR"
     mostly_inconclusive = 2 * undecided.get("INCONCLUSIVE", 0) >= campaign.runs
-    return "INCONCLUSIVE" if campaign.interrupted or mostly_inconclusive or _unconfirmed(campaign) else "PASS"
+    is_in_doubt = _unconfirmed(campaign) or _withheld_rules(campaign)
+    return "INCONCLUSIVE" if campaign.interrupted or mostly_inconclusive or is_in_doubt else "PASS"
 
 
 def campaign_sentence(campaign: Any) -> str:
@@ -35,8 +36,12 @@ def campaign_sentence(campaign: Any) -> str:
         prefix = "interrupted: " if campaign.phase == FINISHED else f"{campaign.phase}: "
     if campaign.findings or campaign.earlier_findings:
         prefix += f"{_counted_findings(campaign)}; "
+    withheld = ", ".join(_withheld_rules(campaign))
+    doubt = withheld and f"a violation of {withheld} was seen, but could not be counted"
     if campaign.failures:
-        return f"{prefix}{campaign.failures:,} of {runs} broke a rule{others}"
+        return f"{prefix}{campaign.failures:,} of {runs} broke a rule{doubt and f'; {doubt}'}{others}"
+    if doubt:
+        return f"{prefix}{runs}; {doubt}{others}"
     if images := _unconfirmed(campaign):
         tests = "a crash test" if images == 1 else f"{images:,} crash tests"
         return f"{prefix}{runs}; {tests} broke a rule, but no plan has repeated that{others}"
@@ -51,6 +56,10 @@ def campaign_sentence(campaign: Any) -> str:
 
 def _unconfirmed(campaign: Any) -> int:
     return sum(excuse.count for excuse in campaign.excused if excuse.rule == UNCONFIRMED_IMAGE)
+
+
+def _withheld_rules(campaign: Any) -> list[str]:
+    return [incident.symptom for excuse in campaign.excused if excuse.rule == WITHHELD for incident in excuse.incidents]
 
 
 def _counted_findings(campaign: Any) -> str:

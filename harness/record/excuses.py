@@ -29,6 +29,7 @@ DATA_ELSEWHERE = "fault/data-elsewhere"
 ROLE_WITHOUT_STEPS = "unchecked/role"
 SUSPICIOUS_STEP = "vote/suspicious-step"
 UNCONFIRMED_IMAGE = "unconfirmed/crash-image"
+WITHHELD = "unconfirmed/violation"
 RULES = {
     "exit/expected": Rule(
         "an exit or a panic",
@@ -202,6 +203,13 @@ RULES = {
     UNCONFIRMED_IMAGE: Rule(
         "a violation in a [crash test](../internals/search.md#crash-images)",
         "a full run with the same crash did not fail, in up to six tries. The whole campaign is then inconclusive",
+        is_inconclusive=True,
+        is_warning=True,
+    ),
+    WITHHELD: Rule(
+        "a violation in a run whose record cannot be trusted",
+        "a pattern has [misread some lines](checkers.md#how-lines-are-read), the record is incomplete, or the run was "
+        "aborted. The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,
     ),

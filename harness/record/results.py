@@ -17,6 +17,7 @@ from harness.files import write_atomically
 from harness.record.excuses import Excuse
 from harness.record.log_warnings import LogWarnings
 from harness.record.outage_causes import METRICS_SCHEMA
+from harness.record.safety import is_safety_rule, safety_first
 from harness.record.situations import paxos_situations
 
 SCHEMA_VERSION = 1
@@ -121,18 +122,41 @@ def is_disagreement(violation: Violation) -> bool:
 def leading_violation(checks: Iterable[CheckResult]) -> Violation | None:
     """The violation that a summary starts with.
 
-    It is a disagreement, if there is one. Otherwise it is the first violation of a check, preferably one that names an
-    anomaly, and a crash before it takes its place.
+    It is a disagreement, or else another violation of safety, preferably one that names an anomaly. Otherwise it is
+    the first violation of a check, and a crash before it takes its place.
     """
     failed = [check.violations for check in checks if check.violations]
     if disagreement := next(filter(is_disagreement, chain(*failed)), None):
         return disagreement
-    firsts = [violations[0] for violations in failed]
+    firsts = [safety_first(violations)[0] for violations in failed]
+    firsts = [violation for violation in firsts if is_safety_rule(violation.rule)] or firsts
     leading = min(firsts, key=lambda violation: not violation.anomaly, default=None)
     if leading is None:
         return None
     crashes = (one for one in firsts if one.rule.startswith("crash/") and one.anomaly)
     return next((crash for crash in crashes if crash.time_ns < leading.time_ns), leading)
+
+
+def limited(violations: Iterable[Violation], limit: int) -> list[Violation]:
+    """The first ``limit`` violations, and after them the first of each further kind."""
+    kept: list[Violation] = []
+    kinds = set()
+    for violation in violations:
+        invariant = violation.details.get("pattern") or violation.details.get("assertion")
+        kind = (violation.rule, violation.anomaly, str(invariant))
+        if len(kept) < limit or kind not in kinds:
+            kept.append(violation)
+            kinds.add(kind)
+    return kept
+
+
+def checks_by_severity(checks: Iterable[CheckResult]) -> list[CheckResult]:
+    """The same order, except that checks with only crashes and stalls follow any violation of safety."""
+    checks = list(checks)
+    unsafe = [check for check in checks if any(is_safety_rule(one.rule) for one in check.violations)]
+    if not unsafe:
+        return checks
+    return sorted(checks, key=lambda check: bool(check.violations) and check not in unsafe)
 
 
 class FaultResult(msgspec.Struct, frozen=True):
@@ -218,7 +242,8 @@ class Results(msgspec.Struct, frozen=True):
 
     @property
     def violations(self) -> list[Violation]:
-        return [violation for check in self.checks for violation in check.violations]
+        """Those of safety come first."""
+        return safety_first(violation for check in self.checks for violation in check.violations)
 
 
 RERUNS = "reruns.json"

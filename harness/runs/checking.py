@@ -11,7 +11,9 @@ from msgspec.structs import replace
 
 from harness.backends.registry import recorded_backend
 from harness.checkers.verdict import assemble, files_in
+from harness.checkers.withholding import withheld
 from harness.errors import UserError
+from harness.record.excuses import in_one_run
 from harness.record.results import (
     EXIT_CODES,
     EXIT_INTERRUPTED,
@@ -95,17 +97,21 @@ def move_run(source: Path, directory: Path) -> None:
 def _without_failures(results: Results, why: str) -> Results:
     """Make the verdict INCONCLUSIVE.
 
-    An aborted run may lack rows and did not follow its plan, so its violations are void.
+    An aborted run may lack rows and did not follow its plan, so its violations are withheld.
     """
     checks = tuple(
-        replace(one, verdict=Verdict.INCONCLUSIVE, summary=f"not counted, because {why}: {one.summary}", violations=())
-        if one.verdict is Verdict.FAIL
-        else one
+        withheld(one, f"not counted, because {why}: {one.summary}", why) if one.verdict is Verdict.FAIL else one
         for one in results.checks
     )
     exit_code = EXIT_INTERRUPTED if results.interrupted else EXIT_CODES[Verdict.INCONCLUSIVE]
+    excused = in_one_run(excuse for check in checks for excuse in check.excused)
     return replace(
-        results, checks=checks, verdict=Verdict.INCONCLUSIVE, exit_code=exit_code, sentence=f"No verdict: {why}."
+        results,
+        checks=checks,
+        verdict=Verdict.INCONCLUSIVE,
+        exit_code=exit_code,
+        sentence=f"No verdict: {why}.",
+        excused=excused,
     )
 
 

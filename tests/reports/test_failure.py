@@ -52,16 +52,16 @@ def test_panic_and_its_fault_are_said_once(tmp_path, capsys, medium):
     assert f"torture shrink {tmp_path}" in text.splitlines()[-1]
 
 
-def test_unrelated_violation_keeps_its_sentence_and_the_earlier_one_leads(tmp_path):
+def test_unrelated_violation_keeps_its_sentence_and_safety_leads(tmp_path):
     run = panicked(tmp_path)
     run.op(5, "n1", "write", "old")
     run.op(6, "n1", "write", "new")
     run.op(7, "n2", "read", result="old")
     results = run.results()
     failed = summarize_failure(results)
-    assert results.sentence.startswith("Panic")
-    assert failed.leading.rule == "crash/panic"
-    assert "Stale read" in [violation.anomaly for violation in failed.unrelated]
+    assert results.sentence.startswith("Stale read")
+    assert failed.leading.anomaly == "Stale read"
+    assert "Panic" in [violation.anomaly for violation in failed.unrelated]
     assert "recovery/node-ended" in failed.folded_rules
 
 

@@ -144,10 +144,12 @@ class _Tester:
     def _is_explained(self, failure: Reported) -> bool:
         return any(earlier.explains(failure) for earlier in self._job.reported)
 
-    def _keep_failure(self, symptom: Symptom, directory: Path) -> None:
+    def _keep_failure(self, symptoms: list[Symptom], directory: Path) -> None:
         situation = self._test.found.situation
-        self._outcome.reported = Reported(symptom, situation.context, situation.files)
-        if self._is_explained(self._outcome.reported):
+        failures = [Reported(symptom, situation.context, situation.files) for symptom in symptoms]
+        unexplained = [failure for failure in failures if not self._is_explained(failure)]
+        self._outcome.reported = (unexplained or failures)[0]
+        if not unexplained:
             return
         plan = load_plan(directory / "plan.json")
         sentence = f"{self._test.variant.way} at `{situation.step}`: {check_run(directory).sentence}"
@@ -187,7 +189,7 @@ class _Tester:
             violations = [one for result in failed for one in result.violations]
             symptoms = failures_in(violations, directory, record.started_ns)
             if symptoms:
-                self._keep_failure(symptoms[0].symptom, directory)
+                self._keep_failure([failure.symptom for failure in symptoms], directory)
             return Attempt(
                 rule="",
                 sentence="" if worst.verdict is Verdict.PASS else f"{worst.name}: {worst.verdict}",

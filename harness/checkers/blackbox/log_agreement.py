@@ -45,7 +45,8 @@ from harness.checkers.printed_steps import (
     why_misread,
 )
 from harness.checkers.recording import Recording, listed, seconds, shortened
-from harness.record.excuses import Excuse
+from harness.checkers.withholding import withholding_excuse
+from harness.record.excuses import WITHHELD, Excuse, in_one_run
 from harness.record.line_matches import swallows_another
 from harness.record.log_lines import LONGEST_WHOLE_LINE, LogLine
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
@@ -121,7 +122,8 @@ class _Check:
     def _conclude(self) -> CheckResult:
         stats: dict[str, Any] = {"matched_lines": dict(self._matched), "compared": self._compared}
         if self._gaps and not self._violations:
-            return CheckResult(NAME, Verdict.INCONCLUSIVE, self._gaps[0], stats=stats, about=ABOUT)
+            withheld = in_one_run(excuse for excuse in self._excused if excuse.rule == WITHHELD)
+            return CheckResult(NAME, Verdict.INCONCLUSIVE, self._gaps[0], stats=stats, about=ABOUT, excused=withheld)
         parts = self._tested + self._untested
         if self._compared:
             coverage = Coverage(self._compared, self._instances, "instances")
@@ -191,6 +193,8 @@ class _Check:
         certain = [key for key, lines in sides.items() if doubtful.isdisjoint(lines)]
         if not certain and (ambiguity := why_ambiguous(f"the pattern {name!r}", steps)):
             self._gaps.append(ambiguity)
+            conflict = f"two lines of the pattern {name!r} have different values for one key"
+            self._excused.append(withholding_excuse("agreement/two-values", conflict, ambiguity))
         return certain[: MAX_VIOLATIONS + 1]
 
     def _lags(self, name: str, learned: LoggedValues) -> list[str]:

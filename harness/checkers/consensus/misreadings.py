@@ -1,4 +1,7 @@
-"""If a pattern has missed steps or misread them, the checks that rely on it neither pass nor fail."""
+"""If a pattern has missed steps or misread them, the checks that rely on it neither pass nor fail.
+
+A violation that they have found is withheld, which keeps a search from passing.
+"""
 
 from collections.abc import Iterator
 
@@ -8,42 +11,56 @@ from harness.checkers.case import Case
 from harness.checkers.consensus import agreement, validity, votes
 from harness.checkers.consensus.record import ConsensusRecord, record_of
 from harness.checkers.printed_steps import stops_short, why_ambiguous, why_empty, why_misread
+from harness.checkers.withholding import withholding_excuses, without_violations
 from harness.record.line_matches import swallows_another
 from harness.record.results import CheckResult, Verdict
 from harness.systems.consensus import CATCH_UP, PATTERNS, PROGRESS
 
-_ON_PATTERNS = (agreement.NAME, validity.NAME, votes.NAME, PROGRESS, CATCH_UP)
+_PATTERNS_OF = {
+    agreement.NAME: ("learned",),
+    validity.NAME: ("learned", "submitted"),
+    votes.NAME: ("learned", "promised", "accepted", "submitted"),
+    PROGRESS: PATTERNS,
+    CATCH_UP: PATTERNS,
+}
+"""The patterns on which a violation of each check may rest."""
 
 
 def without_misreadings(case: Case, results: list[CheckResult]) -> list[CheckResult]:
     """``agreement`` says what is wrong. A disagreement between two lines that were read well still counts."""
-    verdicts = {result.verdict for result in results if result.name in _ON_PATTERNS and not result.not_tested}
+    verdicts = {result.verdict for result in results if result.name in _PATTERNS_OF and not result.not_tested}
     if Verdict.ERROR in verdicts:
         return results
     record = record_of(case)
-    why = next(filter(None, _mistakes(record)), "")
-    if not why and verdicts != {Verdict.PASS}:
-        why = next(filter(None, (why_ambiguous(f"`{name}`", record.printed(name)) for name in PATTERNS)), "")
-    if not why:
-        return results
-    revised = []
-    for result in results:
-        if result.name == agreement.NAME and not _has_certain_conflict(record):
-            result = _inconclusive(result, why)
-        elif result.name in _ON_PATTERNS[1:] and result.verdict is Verdict.FAIL:
-            result = _inconclusive(result, "not counted, because a pattern has misread some lines")
-        revised.append(result)
-    return revised
+    mistakes = _mistakes(record, has_passed=verdicts == {Verdict.PASS})
+    return [_revised(result, record, mistakes) for result in results] if mistakes else results
 
 
-def _inconclusive(result: CheckResult, why: str) -> CheckResult:
-    return replace(result, verdict=Verdict.INCONCLUSIVE, summary=why, violations=(), coverage=None)
+def _revised(result: CheckResult, record: ConsensusRecord, mistakes: dict[str, str]) -> CheckResult:
+    why = next((mistakes[name] for name in _PATTERNS_OF.get(result.name, ()) if name in mistakes), "")
+    if result.name == agreement.NAME:
+        if result.violations and (not why or _has_certain_conflict(record)):
+            return result
+        why = summary = why or next(iter(mistakes.values()))
+    elif why and result.verdict is Verdict.FAIL:
+        summary = "not counted, because a pattern has misread some lines"
+    else:
+        return result
+    return without_violations(replace(result, coverage=None), summary, withholding_excuses(result.violations, why))
 
 
-def _mistakes(record: ConsensusRecord) -> Iterator[str]:
+def _mistakes(record: ConsensusRecord, *, has_passed: bool) -> dict[str, str]:
+    """The name of a pattern -> what it has misread."""
+    mistakes = {}
     for name in PATTERNS:
-        if record.pattern(name).pattern:
-            yield from _mistakes_of(record, name)
+        if not record.pattern(name).pattern:
+            continue
+        why = next(filter(None, _mistakes_of(record, name)), "")
+        if not why and not has_passed:
+            why = why_ambiguous(f"`{name}`", record.printed(name))
+        if why:
+            mistakes[name] = why
+    return mistakes
 
 
 def _mistakes_of(record: ConsensusRecord, name: str) -> Iterator[str]:

@@ -36,10 +36,11 @@ from harness.checkers.linearizability.specified.model import SpecifiedModel
 from harness.checkers.model import KNOWN
 from harness.checkers.recorded.guarded import Guarded
 from harness.checkers.recording import Recording
+from harness.checkers.withholding import withheld
 from harness.errors import UserError
 from harness.own_files import is_own_file
 from harness.record.excuses import Excuse, in_one_run
-from harness.record.results import RANK, CheckResult, Coverage, Verdict
+from harness.record.results import RANK, CheckResult, Coverage
 from harness.workloads.guarded import GUARDED, group_of
 from harness.workloads.multi_op import ModelOperation, as_operation
 
@@ -128,8 +129,8 @@ def check_history(case: Case, history: History, model: Model) -> CheckResult:
     details |= weaker_levels(history, model)
     checked = to_check_result(result, history, model, details)
     if case.problems["history"]:
-        text = f"the record is incomplete ({case.problems['history'][0]}); in the recorded part: {result.sentence}"
-        return replace(checked, verdict=Verdict.INCONCLUSIVE, summary=text, violations=())
+        why = f"the record is incomplete ({case.problems['history'][0]})"
+        return withheld(checked, f"{why}; in the recorded part: {result.sentence}", why)
     (violation,) = checked.violations
     operations = tuple(op | {"seq": case.operations[op["index"]].seq} for op in violation.operations)
     violation = replace(violation, time_ns=violation.time_ns + began_ns, operations=operations)

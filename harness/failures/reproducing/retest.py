@@ -20,7 +20,9 @@ from harness.failures.reproducing.trials import Trials, missed_faults
 from harness.findings.finding import STEP_IS_GONE
 from harness.findings.signature import Signature
 from harness.findings.symptoms import Failure, are_wrong_data, is_similar, title
+from harness.record.excuses import WITHHELD
 from harness.record.results import EXIT_CODES, Verdict, worst
+from harness.record.safety import is_safety_rule
 from nemesis.plan import Plan
 from nemesis.reproducer import Reproducer, Symptom
 from nemesis.triggers import FAULT, event_of
@@ -92,6 +94,7 @@ class Retest:
 
     ``changes`` compares the runs with the failing one; without it, the caller must know that the build has changed.
     ``missed_before``: the indexes of the faults that the failing run did not reach. No variation has to reach them.
+    ``on_other_failure`` gets each run with a failure that is neither the plan's bug nor known.
     """
 
     def __init__(
@@ -102,6 +105,7 @@ class Retest:
         keep: Callable[[Plan, Attempt], str],
         changes: Changes | None = None,
         missed_before: Collection[int] = (),
+        on_other_failure: Callable[[Plan, Attempt], None] | None = None,
     ) -> None:
         self.result = PlanRetest(name, tested=changes.tested if changes else None)
         # A site that is gone is an error in a fault that the user wrote. A ``scenario`` marks the fault as generated,
@@ -115,7 +119,10 @@ class Retest:
         self._known = known
         self._keep = keep
         self._changes = changes
-        self._failure = ""
+        self._on_other_failure = on_other_failure
+        self._examples: dict[str, Failure] = {}
+        """Rule -> its first failure, for the plan's bug, each other violation of safety, and one other failure."""
+        self._withheld = ""
         self._errors: list[str] = []
         self._passed = Runs()
         """The runs that count towards a pass."""
@@ -172,7 +179,7 @@ class Retest:
             return result
         result.sentence = f"Interrupted: {self._tally()}"
         if result.failed_otherwise:
-            result.sentence += f" {result.failed_otherwise} failed in another way."
+            result.sentence += f" {result.failed_otherwise} failed in another way. {self._failures()}"
         return result
 
     # -- choosing the runs
@@ -211,14 +218,15 @@ class Retest:
         result.runs += 1
         result.variations += pack.begun_episodes(attempt) if attempt.rule else len(pack.episodes)
         same = [one for one in attempt.failures if self._is_the_bug(one.symptom)]
-        others = [one for one in attempt.failures if not self._is_known(plan, attempt, one)]
+        others = [one for one in attempt.failures if one not in same and not self._is_known(plan, attempt, one)]
+        if others and self._on_other_failure is not None:
+            self._on_other_failure(plan, attempt)
+        if same or others:
+            self._note_examples(plan, attempt, same, others)
+        self._withheld = self._withheld or next((one.example for one in attempt.excused if one.rule == WITHHELD), "")
         if same:
-            if not result.failed:  # this replaces an example of another failure
-                self._keep_example(plan, attempt, same[0])
             result.failed += 1
         elif others:
-            if not result.failed and not result.failed_otherwise:
-                self._keep_example(plan, attempt, others[0])
             result.failed_otherwise += 1
         elif attempt.verdict is Verdict.ERROR:
             self._errors.append(attempt.sentence)
@@ -248,9 +256,22 @@ class Retest:
         for what in missed:
             self.result.not_reached[what] = self.result.not_reached.get(what, 0) + 1
 
-    def _keep_example(self, plan: Plan, attempt: Attempt, failure: Failure) -> None:
-        self._failure = failure.sentence
-        self.result.run = self._keep(plan, attempt)
+    def _note_examples(self, plan: Plan, attempt: Attempt, same: list[Failure], others: list[Failure]) -> None:
+        """The kept run shows a violation of safety, or else the plan's bug, or else the first other failure."""
+        unsafe_before = {rule: one for rule, one in self._examples.items() if is_safety_rule(rule)}
+        unsafe = [one for one in (*same[:1], *others) if is_safety_rule(one.symptom.rule)]
+        is_first_of_bug = bool(same) and not self.result.failed
+        if not self._examples or (not unsafe_before and (unsafe or is_first_of_bug)):
+            self.result.run = self._keep(plan, attempt)
+        if is_first_of_bug:
+            self._examples = {same[0].symptom.rule: same[0]} | unsafe_before
+        for failure in unsafe if unsafe or self._examples else others[:1]:
+            self._examples.setdefault(failure.symptom.rule, failure)
+
+    def _failures(self) -> str:
+        in_order = sorted(self._examples, key=lambda rule: not is_safety_rule(rule))
+        *earlier, last = (self._examples[rule].sentence for rule in in_order)
+        return " ".join([*(f"{sentence.rstrip('.')}." for sentence in earlier), last])
 
     def _is_the_bug(self, symptom: Symptom) -> bool:
         """Without a recorded symptom, any failure is."""
@@ -292,12 +313,14 @@ class Retest:
         result = self.result
         variations = count(result.variations, "variation")
         if result.failed:
-            return Verdict.FAIL, f"{result.failed} of {variations} failed. {self._failure}"
-        if self._errors:
+            return Verdict.FAIL, f"{result.failed} of {variations} failed. {self._failures()}"
+        if self._errors and not any(map(is_safety_rule, self._examples)):
             return Verdict.ERROR, f"{len(self._errors)} of {variations} ended in an error. {self._errors[0]}"
         if result.failed_otherwise:
             text = f"{title(self._measured.symptoms[0])} did not recur, but {result.failed_otherwise} of {variations}"
-            return Verdict.INCONCLUSIVE, f"{text} failed in another way. {self._failure}"
+            return Verdict.INCONCLUSIVE, f"{text} failed in another way. {self._failures()}"
+        if self._withheld:
+            return Verdict.INCONCLUSIVE, f"{self._tally()} But {self._withheld}."
         if odds.is_enough(self._measured, self._passed, HIGHEST_CHANCE):
             return self._passing_conclusion()
         text = self._tally()

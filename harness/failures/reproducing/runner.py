@@ -89,7 +89,7 @@ class Attempt(msgspec.Struct, frozen=True):
     by_role: dict[str, int] | None = None
     """Number of effective faults, keyed by "<fault kind> <node role>". None if the roles are not known."""
     symptoms: tuple[Failure, ...] = ()
-    """The distinct failures, the earliest first. Empty if the runner tells failures apart by their rule alone."""
+    """The distinct failures, those of safety first. Empty if the runner tells failures apart by their rule alone."""
     final_cut_ns: int | None = 0
     """When the final power cut began; None if it never did, and 0 if that is unknown."""
     unchecked: str = ""

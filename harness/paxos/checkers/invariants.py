@@ -15,11 +15,13 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.checkers.case import MAX_VIOLATIONS, SEEN, Case
+from harness.checkers.case import MAX_VIOLATIONS, SEEN, TRUNCATED, Case
 from harness.checkers.coverage import all_of
+from harness.checkers.withholding import withheld
 from harness.paxos.oracles.all_oracles import OnlineOracles
-from harness.record.results import CheckResult, Verdict, Violation
+from harness.record.results import CheckResult, Verdict, Violation, limited
 from harness.record.rows import AgentEvent
+from harness.record.safety import safety_first
 from nemesis.plan import changes_members
 
 NAME = "invariants"
@@ -43,18 +45,18 @@ def check(case: Case) -> CheckResult:
     situations = _replay(case, events, oracles)
     stats = {"events": len(events), "judged_until_ns": until_ns, "situations": situations}
 
-    by_oracles = oracles.violations[:MAX_VIOLATIONS]
+    by_oracles = limited(oracles.violations, MAX_VIOLATIONS)
     notes = [row.evidence for row in case.faults if not row.is_planned and row.kind == SEEN]
     by_simulator = msgspec.convert(notes, list[Violation])
     problems = case.problems["trace"]
     # If a trace is missing or damaged (not just at its size limit), promises and votes seem to disappear.
-    has_gaps = any("truncated at its size limit" not in problem for problem in problems)
+    has_gaps = any(TRUNCATED not in problem for problem in problems)
     if by_simulator or (by_oracles and not has_gaps):
-        violations = tuple(sorted((*by_oracles, *by_simulator), key=lambda violation: violation.time_ns))
+        violations = tuple(safety_first(sorted((*by_oracles, *by_simulator), key=lambda one: one.time_ns)))
         return CheckResult(NAME, Verdict.FAIL, violations[0].sentence, violations, stats, ABOUT)
     if problems:
-        stats["suspicions"] = [violation.rule for violation in by_oracles]
-        return CheckResult(NAME, Verdict.INCONCLUSIVE, f"the trace is incomplete ({problems[0]})", (), stats, ABOUT)
+        why = f"the trace is incomplete ({problems[0]})"
+        return withheld(CheckResult(NAME, Verdict.FAIL, why, tuple(by_oracles), stats, ABOUT), why, why)
     summary = f"{len(events)} events obey every rule that can be checked in a record"
     coverage = all_of(len(events), "traced events")
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage)

@@ -23,7 +23,7 @@ Handler = Callable[[int, int, int, Any, int, Any, Any], None]
 
 NO_BALLOT: Ballot = (-1, -1)
 MAX_VIOLATIONS = 50
-"""Violations kept per run. Later ones are mostly consequences of the first."""
+"""Violations kept per run, besides the first of each rule. Later ones are mostly consequences of the first."""
 
 
 class Oracle(Protocol):
@@ -51,7 +51,7 @@ class Sink:
         values: tuple[Any, ...] = (),
         **details: Any,
     ) -> None:
-        if len(self.violations) < MAX_VIOLATIONS:
+        if len(self.violations) < MAX_VIOLATIONS or all(kept.rule != rule for kept in self.violations):
             names = tuple(map(self.name, agents))
             shown = tuple(map(brief, values))
             self.violations.append(

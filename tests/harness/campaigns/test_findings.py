@@ -126,7 +126,7 @@ def test_known_failure_does_not_hide_a_later_one_in_the_same_run(tmp_path, known
 def test_likely_duplicate_does_not_hide_an_unfamiliar_symptom_in_the_same_run(tmp_path, known):
     episodes = ["clock_jump partition disk_full"]
     result = campaign(tmp_path, "clock", "full", episodes=episodes, known=[known.clock])
-    assert [(one.status, one.sentence) for one in result.findings] == [("new", "full")]
+    assert [(one.status, one.sentence) for one in result.findings] == [("new", "full"), ("known", "clock")]
 
 
 def test_allowances_for_shrinking_add_up_to_half_of_the_workers_time():

@@ -11,6 +11,8 @@ from harness.files import write_atomically
 from harness.record.results import SHRINK_FACTS, SHRUNK_PLAN, SHRUNK_RUN, ShrinkFacts
 from nemesis.plan import Plan, encode_plan
 
+SHRUNK_TEST = "test_shrunk.py"
+
 
 def write_shrunk_plan(plan: Plan, directory: Path) -> Path:
     """Write the plan atomically, since it is rewritten after every improvement."""
@@ -21,7 +23,7 @@ def write_shrunk_plan(plan: Plan, directory: Path) -> Path:
 def write_shrunk(result: ShrinkResult, directory: Path) -> tuple[Path, Path]:
     """Store the plan and the test in ``directory``; returns their paths."""
     plan_path = write_shrunk_plan(result.plan, directory)
-    test_path = directory / "test_shrunk.py"
+    test_path = directory / SHRUNK_TEST
     test_path.write_text(regression_test(result, plan_path.name), encoding="utf-8")
     return plan_path, test_path
 

@@ -30,7 +30,9 @@ class ShrinkRuns:
         jobs: int = 1,
         scratch: Path | None = None,
         isolated: bool = False,
+        on_attempt: Callable[[Plan, Attempt], None] | None = None,
     ) -> None:
+        self._on_attempt = on_attempt
         self.runner = runner
         self.tactics = tactics or runner.tactics()
         self.clock = clock or ShrinkClock(None)
@@ -76,7 +78,9 @@ class ShrinkRuns:
         if plans:
             batches = math.ceil(len(plans) / self._trials.jobs)
             self.clock.note_batch(longest(plans), (time.monotonic() - began_s) / batches)
-        for attempt in attempts:
+        for plan, attempt in zip(plans, attempts, strict=True):
+            if self._on_attempt is not None:
+                self._on_attempt(plan, attempt)
             self.consecutive_errors = self.consecutive_errors + 1 if attempt.verdict is Verdict.ERROR else 0
         return attempts
 

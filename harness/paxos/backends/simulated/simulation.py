@@ -28,6 +28,7 @@ from harness.paxos.checkers import end_of_run
 from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
 from harness.record.results import Violation
 from harness.record.rows import UNPLANNED, FaultEvent
+from harness.record.safety import safety_first
 from harness.record.unstarted import Unstarted
 from nemesis.plan import SECOND, Plan, longest_operation_ns
 
@@ -124,7 +125,7 @@ class Simulation:
             remark = "the disks of a majority were lost, so nothing could be chosen any more"
         return SimulatedRun(
             plan=self.plan,
-            violations=violations + self.endings,
+            violations=safety_first(violations + self.endings),
             digest=observer.digest.hexdigest(),
             steps=self.steps + self.cluster.network.decisions,
             commands=observer.commands,

@@ -1,0 +1,40 @@
+"""Tells violations of safety from crashes and stalls. They come first in every list, and no limit on a list drops one."""
+
+from collections.abc import Iterable
+from typing import Protocol, TypeVar
+
+_CRASHES = ("crash/", "protocol/node-ended")
+_STALLS = (
+    "catch-up/",
+    "checksum/overdue",
+    "election/",
+    "eventually/",
+    "leader/deaf",
+    "linearizability/watcher-behind",
+    "liveness/",
+    "members/not-filled",
+    "progress/",
+    "proposal/not-repeated",
+    "protocol/never-succeeded",
+    "recovery/",
+    "stable/held-up",
+)
+_UNFINISHED_RUNS = ("harness/", "record/")
+
+
+class HasRule(Protocol):
+    @property
+    def rule(self) -> str: ...
+
+
+Found = TypeVar("Found", bound=HasRule)
+
+
+def is_safety_rule(rule: str) -> bool:
+    """Every rule is one unless it is listed above, and so are those of a user's own checker."""
+    return bool(rule) and not rule.startswith(_CRASHES + _STALLS + _UNFINISHED_RUNS)
+
+
+def safety_first(found: Iterable[Found]) -> list[Found]:
+    """Otherwise the order stays as it is."""
+    return sorted(found, key=lambda one: not is_safety_rule(one.rule))
