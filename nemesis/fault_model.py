@@ -8,6 +8,10 @@ from nemesis.draws import sample, stream
 from nemesis.exclusions import ruled_out
 
 USUAL_KINDS = frozenset({"kill", "power", "pause", "stutter", "drop", "partition", "duplicate", "delay", "reorder"})
+UDP = "UDP"
+TCP = "TCP"
+UNIX = "Unix sockets"
+_IN_NODE = "queues, pipes or Unix sockets within a node"
 _MESSAGE_FATES = {"reorder": "late", "drop": "lost", "duplicate": "duplicated"}
 
 
@@ -73,7 +77,7 @@ class FaultModel(msgspec.Struct, frozen=True):
         return quorums
 
     def in_words(self) -> str:
-        return f"{self._crashes()}{self._limits()}; {self._messages()}"
+        return f"{self._crashes()}{self._limits()}; {describe_messages(self.kinds)}"
 
     def _limits(self) -> str:
         limits = [f"{most} {role}".strip() for role, most in self.max_down.items() if most < len(self.roles[role])]
@@ -93,11 +97,19 @@ class FaultModel(msgspec.Struct, frozen=True):
             return f"{' and '.join(restarting)} nodes restart, the others crash for good"
         return "a minority may crash for good"
 
-    def _messages(self) -> str:
-        fates = [fate for kind, fate in _MESSAGE_FATES.items() if kind in self.kinds]
-        if not fates:
-            return "messages arrive on time"
-        *others, last = fates
-        listed = f"{', '.join(others)} or {last}" if others else last
-        only_udp = "" if fates == ["late"] else " (on TCP and Queues only late)"
-        return f"messages may be {listed}{only_udp}"
+
+def describe_messages(kinds: Collection[str], transports: Collection[str] | None = None) -> str:
+    """What these kinds of fault do to messages. ``transports``: those that were seen in use, if that is known."""
+    fates = [fate for kind, fate in _MESSAGE_FATES.items() if kind in kinds]
+    if not fates:
+        return "messages arrive on time"
+    *others, last = fates
+    on_udp = f"messages may be {', '.join(others)} or {last}" if others else f"messages may be {last}"
+    if transports is None:
+        return on_udp if fates == ["late"] else f"{on_udp} (on TCP, Unix sockets and Queues only late)"
+    reliable = " and ".join(name for name in transports if name != UDP)
+    if UDP not in transports:
+        return f"messages are only late, never lost or duplicated ({reliable or _IN_NODE})"
+    if reliable and fates != ["late"]:
+        return f"{on_udp} on UDP, but are only late on {reliable}"
+    return f"{on_udp} ({' and '.join(transports)})"

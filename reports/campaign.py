@@ -13,6 +13,7 @@ from harness.record.campaign_verdict import FINISHED, KILLED, RUNNING, campaign_
 from harness.record.excuses import Excuse
 from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
+from harness.record.scope import Scope
 from harness.record.strategy_totals import StrategyTotals as Strategy
 from nemesis.faults import KINDS, TARGET_CLASSES
 from nemesis.faults.verify import VERIFY
@@ -100,6 +101,7 @@ class Campaign(msgspec.Struct, frozen=True):
     fault_model: str = ""
     situation_counts: dict[str, int] = {}
     digest: str = ""
+    scope: Scope | None = None
 
     @property
     def verdict(self) -> str:

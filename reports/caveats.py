@@ -5,7 +5,8 @@ from typing import NamedTuple, Protocol
 
 from harness.record.excuses import KNOWN, MAX_INCIDENTS, Excuse, Incident
 from harness.record.results import CHECK_PREFIX, Results
-from harness.record.situations import never_happened, survived
+from harness.record.scope import Scope
+from harness.record.situations import SituationLine, never_happened, situation_lines
 from nemesis.narrative import noun
 from nemesis.steps import TIMED_RUNS
 from reports.wording import count, joined
@@ -27,6 +28,7 @@ VARIANT_WORDS = {
     "partition/one_way": "one direction cut",
     "partition/holes": "random links cut",
 }
+NEVER = "NEVER"
 NO_REQUESTS = "not measured: there were no requests to time, as with a single decree or without `submit`"
 """Why a run of your own Paxos has no latency and availability."""
 LIMITS_OF_STEPS = (
@@ -48,6 +50,8 @@ class Outcome(Protocol):
     def not_tried(self) -> Sequence[str]: ...
     @property
     def situation_counts(self) -> Mapping[str, int]: ...
+    @property
+    def scope(self) -> Scope | None: ...
 
 
 class ExcuseRow(NamedTuple):
@@ -74,10 +78,12 @@ class Caveats(NamedTuple):
     """``routine`` in plain words."""
     not_checked: str = ""
     """The checks that a PASS says nothing about."""
-    survived: str = ""
+    situations: Sequence[SituationLine] = ()
     """For the PASS of a user's Paxos: how often the situations that matter occurred."""
     never_happened: str = ""
     """Why that PASS is worth little, and what to change. It belongs directly below the verdict, and is never cut."""
+    sizes: str = ""
+    """The sizes that its cluster had, and how to try a larger one."""
 
 
 def caveats_of(outcome: Outcome) -> Caveats:
@@ -91,8 +97,9 @@ def caveats_of(outcome: Outcome) -> Caveats:
         counts = outcome.situation_counts
         is_search = not isinstance(outcome, Results)
         caveats = caveats._replace(
-            survived=survived(counts),
+            situations=situation_lines(counts),
             never_happened=never_happened(counts, is_search=is_search, not_tried=outcome.not_tried),
+            sizes=_sizes(outcome.scope, is_search=is_search) if outcome.scope else "",
         )
     usual = []
     for excuse in outcome.excused:
@@ -105,6 +112,29 @@ def caveats_of(outcome: Outcome) -> Caveats:
         else:
             caveats.excused.extend(_rows(excuse))
     return caveats._replace(usual="; ".join(usual))
+
+
+def _sizes(scope: Scope, *, is_search: bool) -> str:
+    if len(scope.sizes) > 1:
+        tried = ", ".join(f"{size} in {count(runs, 'run')}" for size, runs in sorted(scope.sizes.items()))
+    else:
+        tried = "".join(scope.sizes)
+    return f"only {tried}; {scope.size_advice}" if scope.size_advice and is_search else tried
+
+
+def situation_rows(lines: Sequence[SituationLine]) -> list[tuple[str, str]]:
+    """A label and a text for each line of a terminal. The situations that never happened come last."""
+    width = max((len(f"{line.times:,}") for line in lines), default=0)
+    rows: list[tuple[str, str]] = []
+    for situation, times in sorted(lines, key=lambda line: not line.times):
+        label = "" if rows else "survived"
+        rows.append((label if times else NEVER, f"{times:>{width},} × {situation}"))
+    return rows
+
+
+def situations_as_json(outcome: Outcome) -> list[dict[str, str | int | bool]]:
+    lines = situation_lines(outcome.situation_counts)
+    return [{"situation": situation, "count": times, "never": not times} for situation, times in lines]
 
 
 def faults_not_tried(outcome: Outcome) -> list[str]:

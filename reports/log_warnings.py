@@ -18,6 +18,15 @@ def terminal_lines(warnings: LogWarnings) -> list[str]:
     return lines
 
 
+def logged_errors(warnings: LogWarnings) -> str:
+    """The most notable one, and how many there are."""
+    errors = warnings.notable
+    if not errors:
+        return ""
+    number = f"{len(errors):,} kinds of error, such as" if errors[1:] else f"{errors[0].count:,} ×"
+    return f"{number} {errors[0].message}"
+
+
 def frequency(warning: LogWarning) -> str:
     runs = f" in {count(warning.runs, 'run')}" if warning.runs > 1 else ""
     return f"{warning.count:,} ×{runs}"

@@ -111,8 +111,13 @@ def _blocks(model: RunModel) -> Iterator[str]:
 def caveat_blocks(caveats: Caveats) -> Iterator[str]:
     if caveats.never_happened:
         yield f"**Warning:** {prose(caveats.never_happened, 2000)}"
-    if caveats.survived:
-        yield f"**Survived:** {caveats.survived}"
+    if caveats.situations:
+        lines = (
+            f"- {times:,} × {situation}{'' if times else ': **never**'}" for situation, times in caveats.situations
+        )
+        yield "**Survived:**\n\n" + "\n".join(lines)
+    if caveats.sizes:
+        yield f"**Cluster:** {prose(caveats.sizes, 600)}"
     for row in caveats.warnings:
         yield f"**Warning:** {_excuse(row)}"
     if caveats.refused:

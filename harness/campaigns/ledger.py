@@ -193,6 +193,7 @@ class Ledger:
             commands=state.commands,
             slots=state.slots,
             fault_model=state.fault_model,
+            scope=state.scope,
             situation_counts=dict(state.situation_counts),
             failures=state.failures,
             reruns=state.reruns,

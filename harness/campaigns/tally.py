@@ -18,6 +18,7 @@ from harness.record.excuses import Excuse, added_up
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict, Violation
 from harness.record.safety import safety_first
+from harness.record.scope import Scope
 from harness.record.strategy_totals import StrategyTotals
 from harness.runs.result import RunResult
 from nemesis.storm.table.summary import TableSummary
@@ -120,6 +121,8 @@ class CampaignResult(msgspec.Struct):
     """For your own Paxos: the faults that it is assumed to tolerate."""
     situation_counts: dict[str, int] = {}
     """For your own Paxos: a situation, such as `instances with a second ballot` -> how often it occurred."""
+    scope: Scope | None = None
+    """For your own Paxos: its ``transports``, and the ``sizes`` of its cluster, each with its number of runs."""
 
     @property
     def verdict(self) -> Verdict:
@@ -175,6 +178,7 @@ class CampaignState:
         self.commands = 0
         self.slots = 0
         self.fault_model = ""
+        self.scope: Scope | None = None
         self.situation_counts: Counter[str] = Counter()
         self.failures = 0
         self.reruns = 0
@@ -239,7 +243,9 @@ class CampaignState:
         self.events += row.events
         self.commands += row.commands
         self.slots += row.slots
-        self.fault_model = self.fault_model or row.fault_model
+        if row.scope:
+            self.scope = self.scope.merged(row.scope) if self.scope else row.scope
+        self.fault_model = self.scope.fault_model if self.scope else self.fault_model or row.fault_model
         self.situation_counts.update(row.situation_counts)
         self.by_strategy[row.strategy] += 1
         self.strategy_totals.setdefault(row.strategy, StrategyTotals(row.strategy)).add(row)

@@ -31,6 +31,7 @@ from harness.ipc import processor_time
 from harness.record.excuses import Excuse, from_seed
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import Verdict
+from harness.record.scope import Scope
 from harness.record.situations import paxos_situations
 from harness.temporary import TemporaryDirectory
 from harness.workers.own_process import call_in_own_process
@@ -120,6 +121,7 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     calls: int = 0
     other_rules: tuple[str, ...] = ()
     """The rules of its other violations."""
+    scope: Scope | None = None
 
     def stored(self) -> RunRow:
         return replace(
@@ -141,6 +143,7 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
             refused_calls=(),
             slots=0,
             fault_model="",
+            scope=None,
             situation_counts={},
             calls=0,
             images=b"",
@@ -220,6 +223,7 @@ def row_of(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
         refused_calls=attempt.refused_calls,
         slots=attempt.slots,
         fault_model=attempt.fault_model,
+        scope=attempt.scope,
         situation_counts=paxos_situations(attempt.reached),
         calls=attempt.calls,
         other_rules=tuple(rule for rule in attempt.rules if rule != attempt.rule),

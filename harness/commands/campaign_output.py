@@ -21,7 +21,7 @@ from harness.commands.wrapping import terminal_columns, wrapped, wrapped_step
 from harness.findings.finding import NEW, NOT_CONFIRMED, STEP_IS_GONE, Finding
 from harness.record.results import Verdict
 from nemesis.strategies.names import descriptive
-from reports.caveats import caveats_of
+from reports.caveats import caveats_of, situations_as_json
 from reports.explanation import abridged
 from reports.findings import current_explanation, current_steps, description, headline, missing_explanation
 from reports.wording import count, printed, shown
@@ -54,6 +54,8 @@ def campaign_summary(result: CampaignResult) -> dict[str, Any]:
         "slots": result.slots,
         "fault_model": result.fault_model,
         "situation_counts": result.situation_counts,
+        "survived": situations_as_json(result),
+        "scope": result.scope,
         "never_happened": caveats_of(result).never_happened,
         "absent": result.absent,
         "not_tried": result.not_tried,

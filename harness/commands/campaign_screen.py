@@ -9,10 +9,9 @@ from itertools import groupby
 from pathlib import Path
 
 from harness.campaigns.tally import CampaignResult
-from harness.commands.one_screen import Paragraph, print_ranked, rows_at
+from harness.commands.one_screen import Paragraph, print_ranked, print_whole, rows_at
 from harness.commands.pass_screen import (
     MAX_FINDINGS,
-    PASS_ROWS,
     abbreviated,
     fault_names,
     print_never_happened,
@@ -29,9 +28,12 @@ from reports.caveats import caveats_of, faults_not_tried
 from reports.fault_table import named_cells, named_steps
 from reports.findings import description, headline
 from reports.line_coverage import summary_line
+from reports.log_warnings import logged_errors
 from reports.sites import reached
 from reports.wording import count, joined, span
 
+PASS_ROWS = 12
+"""The PASS of a user's Paxos takes as many rows as it needs."""
 MAX_VERDICT_ROWS = 3
 LAST_ROWS = 3
 """The two paths and the next command."""
@@ -47,15 +49,22 @@ def print_passed_campaign(result: CampaignResult, warnings: Sequence[str], colum
     """Leaves room for ``LAST_ROWS`` and ``more_rows``."""
     verdict_rows = print_pass(result.sentence, columns, rows_at(columns, MAX_VERDICT_ROWS))
     rows = rows_at(columns, PASS_ROWS - LAST_ROWS - more_rows) - verdict_rows
-    rows -= print_never_happened(result, columns)
+    print_never_happened(result, columns)
     undecided = [f"{count(group.count, 'run')} without a verdict: {group.first.sentence}" for group in result.undecided]
     paragraphs = [*_warnings(result, [*warnings, *undecided]), *_old_findings(result), *_summary(result)]
-    print_ranked(paragraphs, rows, columns)
+    _print(result, paragraphs, rows, columns)
 
 
 def print_summary(result: CampaignResult, warnings: Sequence[str], columns: int) -> None:
     """For a campaign that has not passed. It belongs below the findings."""
-    print_ranked([*_warnings(result, warnings), *_summary(result)], rows_at(columns, ROWS_BELOW_FINDINGS), columns)
+    _print(result, [*_warnings(result, warnings), *_summary(result)], rows_at(columns, ROWS_BELOW_FINDINGS), columns)
+
+
+def _print(result: CampaignResult, paragraphs: Sequence[Paragraph], rows: int, columns: int) -> None:
+    if result.fault_model:
+        print_whole(paragraphs, columns)
+    else:
+        print_ranked(paragraphs, rows, columns)
 
 
 def _warnings(result: CampaignResult, others: Sequence[str]) -> Iterator[Paragraph]:
@@ -88,23 +97,21 @@ def _summary(result: CampaignResult) -> Iterator[Paragraph]:
     """Paragraphs without a text are not printed."""
     has_passed = result.verdict is Verdict.PASS
     yield Paragraph("tested", _tested(result), is_essential=True)
-    counts = list(survived(result))
-    yield from counts
-    # The counts are never shortened, and must not take the rows of the model in which they hold.
-    yield Paragraph("assumed", result.fault_model, is_essential=True, is_whole=bool(counts))
+    yield from survived(result)
+    yield Paragraph("assumed", result.fault_model)
     if result.table:
         yield Paragraph("table", _table(result.table), is_filler=True)
         yield Paragraph("failed at", named_cells(result.table.failed_cells), is_filler=has_passed)
     yield Paragraph("line coverage", summary_line(Path(result.directory)), is_filler=True)
     yield Paragraph("excused", _excused(result))
-    yield Paragraph("in the logs", _logged_errors(result), "yellow")
+    yield Paragraph("in the logs", logged_errors(result.log_warnings), "yellow")
     if has_passed:
         yield Paragraph("left out", _largest_gap(result), is_essential=True)
         action, _, _measurement = result.advice.partition("; ")
         yield Paragraph("to find more", "" if caveats_of(result).never_happened else action)
     else:
         yield Paragraph("not tested", "; ".join(result.untested))
-    yield Paragraph("time", _time(result), is_filler=True)
+    yield Paragraph("time", _time(result), is_filler=not result.fault_model)
 
 
 def _tested(result: CampaignResult) -> str:
@@ -138,14 +145,6 @@ def _excused(result: CampaignResult) -> str:
     return f"{text}, and {count(len(others), 'other kind')}" if others else text
 
 
-def _logged_errors(result: CampaignResult) -> str:
-    errors = result.log_warnings.notable
-    if not errors:
-        return ""
-    number = f"{len(errors):,} kinds of error, such as" if errors[1:] else f"{errors[0].count:,} ×"
-    return f"{number} {errors[0].message}"
-
-
 def _time(result: CampaignResult) -> str:
     text = span(result.wall_s * 1e9)
     if result.runs:  # a run reports its processor time at its end
@@ -156,22 +155,26 @@ def _time(result: CampaignResult) -> str:
 
 
 def _largest_gap(result: CampaignResult) -> str:
+    if result.fault_model:
+        return "; ".join([*_skipped(result), "faults beyond that model, and what clients read"])
     gaps = list(_gaps(result))
     return f"{gaps[0]}; more in the report" if gaps[1:] else "".join(gaps)
 
 
-def _gaps(result: CampaignResult) -> Iterator[str]:
-    """What the campaign did not test, the most important first."""
+def _skipped(result: CampaignResult) -> Iterator[str]:
     if TIMED_RUNS in result.not_tried:
         yield "all that needs a clock, such as liveness and leases, so only safety was checked"
     if checks := caveats_of(result).not_checked:
         yield f"no run checked {checks}"
     yield from result.untested
+
+
+def _gaps(result: CampaignResult) -> Iterator[str]:
+    """What the campaign did not test, the most important first."""
+    yield from _skipped(result)
     untried = _untried_faults(result)
     if main := [kind for kind in _main_faults(result) if kind in untried]:
         yield f"no {joined(fault_names(main), 'or')} took effect"
-    if result.fault_model:
-        yield "faults beyond that model, and what clients read"
     search = reached(Path(result.directory))
     if search and search.avoided:
         features = [feature for feature, _runs in search.avoided]
@@ -190,9 +193,9 @@ def _gaps(result: CampaignResult) -> Iterator[str]:
 
 
 def _main_faults(result: CampaignResult) -> tuple[str, ...]:
-    """A fault model may rule out all but kills. In an application, the faults at requests matter more."""
+    """In an application, the faults at requests matter more."""
     is_application = result.table is not None and result.table.request_steps > 0
-    return ("kill",) if result.fault_model or is_application else MAIN_FAULTS
+    return ("kill",) if is_application else MAIN_FAULTS
 
 
 def _untried_faults(result: CampaignResult) -> list[str]:

@@ -26,8 +26,6 @@ class Paragraph(NamedTuple):
     """If so, it is printed even if the screen then overflows."""
     is_filler: bool = False
     """If so, ``print_ranked`` gives it only the rows that no other paragraph needs."""
-    is_whole: bool = False
-    """If so, ``print_ranked`` never shortens it."""
 
 
 def rows_at(columns: int, rows: int) -> int:
@@ -61,7 +59,6 @@ def print_ranked(paragraphs: Sequence[Paragraph], rows: int, columns: int) -> No
     margin = max(len(_label(paragraph, 0)) for paragraph in paragraphs) + 1
     heights = {paragraph: int(paragraph.is_essential) for paragraph in paragraphs}
     needed = {paragraph: _height(paragraph, columns, margin) for paragraph in paragraphs}
-    heights |= {paragraph: needed[paragraph] for paragraph in paragraphs if paragraph.is_whole}
 
     def add_row_to_each(chosen: Sequence[Paragraph]) -> None:
         for paragraph in chosen:
@@ -80,6 +77,14 @@ def print_ranked(paragraphs: Sequence[Paragraph], rows: int, columns: int) -> No
     for paragraph, height in heights.items():
         if height:
             _print(paragraph, height, columns, margin)
+
+
+def print_whole(paragraphs: Sequence[Paragraph], columns: int) -> None:
+    """Like ``print_ranked``, but it takes as many rows as it needs, and leaves out the fillers."""
+    paragraphs = [paragraph for paragraph in paragraphs if paragraph.text and not paragraph.is_filler]
+    margin = max(len(_label(paragraph, 0)) for paragraph in paragraphs) + 1
+    for paragraph in paragraphs:
+        _print(paragraph, _height(paragraph, columns, margin), columns, margin)
 
 
 def _label(paragraph: Paragraph, margin: int) -> str:

@@ -9,7 +9,7 @@ from pathlib import Path
 from harness.checkers import not_tested
 from harness.checkers.recorded import availability
 from harness.checkers.verdict import mention_of_model
-from harness.commands.one_screen import ROWS, Paragraph, first_lines, print_fitted, print_ranked, rows_at
+from harness.commands.one_screen import ROWS, Paragraph, first_lines, print_fitted, print_whole, rows_at
 from harness.commands.output import MARKS, MAX_SENTENCE, print_styled
 from harness.commands.wrapping import wrapped_to
 from harness.record.log_warnings import LogWarnings
@@ -17,7 +17,7 @@ from harness.record.results import CHECK_PREFIX, CheckResult, Results, Verdict
 from nemesis.faults import KINDS
 from nemesis.narrative import noun, plain_noun
 from reports import log_warnings
-from reports.caveats import NO_REQUESTS, VARIANT_WORDS, Outcome, caveats_of, faults_not_tried
+from reports.caveats import NEVER, NO_REQUESTS, VARIANT_WORDS, Outcome, caveats_of, faults_not_tried, situation_rows
 from reports.line_coverage import summary_line
 from reports.sites import reached
 from reports.wording import count, joined, printed, share, span
@@ -26,8 +26,6 @@ BOOKKEEPING_CHECKS = ("record", "set-up", "evidence")
 MAIN_CHECKS = ("agreement", "durability", "linearizability", "crashes", "recovery", "liveness", "availability")
 MAX_CHECKS = 10
 """If there are more, only the main ones get a line, and those that could not check everything."""
-PASS_ROWS = 12
-"""For the PASS of a campaign, and of a run of your own Paxos."""
 MAX_NAMES = 5
 MAX_EXCUSES = 3
 MAX_FINDINGS = 5
@@ -50,26 +48,25 @@ def print_passed_run(results: Results, directory: Path, warnings: Sequence[str],
         *_coverage(directory),
     ]
     rows = rows_at(columns, ROWS - 3) - print_pass(sentence, columns)
-    rows -= print_never_happened(results, columns)
     print_fitted(paragraphs, rows, columns)
 
 
 def _print_passed_paxos(results: Results, sentence: str, warnings: Sequence[str], columns: int) -> None:
-    """The same lines as for a campaign, without a line for each check. Essential ones are never cut."""
+    """The same lines as for a campaign, without a line for each check. None is cut."""
     paragraphs = [
         *_warnings(results, warnings),
         *survived(results),
-        Paragraph("assumed", results.fault_model, is_essential=True, is_whole=True),
-        Paragraph("service", _service(results), is_essential=True),
+        Paragraph("assumed", results.fault_model),
+        Paragraph("service", _service(results)),
         *_excuses(results, with_usual=False),
         *_log_warnings(results.warnings),
-        Paragraph("not checked", _not_checked(results), is_essential=True),
+        Paragraph("not checked", _not_checked(results)),
         *_unavailable_faults(results),
-        Paragraph("left out", _left_out(results), is_essential=True),
+        Paragraph("left out", _left_out(results)),
     ]
-    rows = rows_at(columns, PASS_ROWS - 3) - print_pass(sentence, columns)
-    rows -= print_never_happened(results, columns)
-    print_ranked([paragraph._replace(is_whole=paragraph.is_essential) for paragraph in paragraphs], rows, columns)
+    print_pass(sentence, columns)
+    print_never_happened(results, columns)
+    print_whole(paragraphs, columns)
 
 
 def _not_checked(results: Results) -> str:
@@ -96,19 +93,16 @@ def print_pass(sentence: str, columns: int, most_rows: int = ROWS) -> int:
     return len(lines)
 
 
-def print_never_happened(outcome: Outcome, columns: int) -> int:
-    """Print it in full, and return how many rows it took."""
-    text = caveats_of(outcome).never_happened
-    if not text:
-        return 0
-    lines = wrapped_to(columns, "  ", printed(text, MAX_SENTENCE))
-    print_styled(lines, fg="yellow")
-    return len(lines.splitlines())
+def print_never_happened(outcome: Outcome, columns: int) -> None:
+    if text := caveats_of(outcome).never_happened:
+        print_styled(wrapped_to(columns, "  ", printed(text, MAX_SENTENCE)), fg="yellow")
 
 
 def survived(outcome: Outcome) -> Iterator[Paragraph]:
-    if text := caveats_of(outcome).survived:
-        yield Paragraph("survived", text, is_essential=True, is_whole=True)
+    caveats = caveats_of(outcome)
+    for label, text in situation_rows(caveats.situations):
+        yield Paragraph(label, text, "yellow" if label == NEVER else None)
+    yield Paragraph("cluster", caveats.sizes)
 
 
 def abbreviated(names: Sequence[str], limit: int = MAX_NAMES) -> str:

@@ -12,7 +12,7 @@ from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, Results, Verdict, checks_by_severity, limited
 from reports import failure
-from reports.caveats import Caveats, ExcuseRow, caveats_of
+from reports.caveats import Caveats, ExcuseRow, caveats_of, situation_rows, situations_as_json
 from reports.explanation import MORE, NOTE, explanation_lines
 from reports.line_coverage import summary_line
 from reports.log_warnings import terminal_lines
@@ -43,6 +43,8 @@ def summary(results: Results, directory: Path) -> dict[str, Any]:
         "not_tested": results.not_tested,
         "not_tried": results.not_tried,
         "situation_counts": results.situation_counts,
+        "survived": situations_as_json(results),
+        "scope": results.scope,
         "never_happened": caveats_of(results).never_happened,
         "excused": results.excused,
         "refused_calls": results.refused_calls,
@@ -136,8 +138,10 @@ def print_limits(caveats: Caveats) -> None:
     """The warnings, and what the harness did not do. They belong directly below the verdict."""
     if caveats.never_happened:
         print_styled(wrapped("  ", printed(caveats.never_happened, MAX_SENTENCE)), fg="yellow")
-    if caveats.survived:
-        print_note(f"survived: {caveats.survived}")
+    for label, text in situation_rows(caveats.situations):
+        click.echo(f"  {label:<9}{text}")
+    if caveats.sizes:
+        print_note(f"cluster: {caveats.sizes}")
     for row in caveats.warnings:
         text = printed(f"{row.example} ({row.frequency} {row.rule})", MAX_SENTENCE)
         print_styled(wrapped("  WARNING  ", text), fg="yellow", bold=True)

@@ -9,9 +9,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from harness.make_torture.leader_costs import Cost, Miss
+from harness.record.log_warnings import LogWarnings
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Verdict
 from harness.record.safety import is_safety_rule
+from harness.record.situations import SituationLine
 from harness.record.store import LATEST
+from reports.log_warnings import logged_errors
 from reports.wording import count
 
 if TYPE_CHECKING:
@@ -56,9 +59,10 @@ class Outcome:
     leader_costs: dict[str, Cost | Miss] = field(default_factory=dict)
     fault_model: str = ""
     """What the search of a user's Paxos has assumed."""
-    survived: str = ""
+    situations: Sequence[SituationLine] = ()
+    sizes: str = ""
     never_happened: str = ""
-    """See ``Caveats`` for both."""
+    """See ``Caveats`` for these three."""
     is_unsafe: bool = False
     """Whether its ``sentence`` is about a violation of safety."""
 
@@ -93,7 +97,7 @@ def outcome_of_run(title: str, run: RunResult) -> Outcome:
         load_ns=_measured_ns(results),
         faults=[fault.kind for fault in results.faults if fault.landed],
         report=_report_in(run.directory),
-        warnings=_excuse_warnings(results),
+        warnings=[*_excuse_warnings(results), *_log_warnings(results.fault_model, results.warnings)],
         run=run.directory,
     )
     agreement = next((check for check in results.checks if check.name == "agreement"), None)
@@ -129,8 +133,10 @@ def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
         warnings=[*_excuse_warnings(campaign), *(f"not deterministic: {text}" for text in campaign.mismatches)],
     )
     caveats = caveats_of(campaign)
-    outcome.survived = caveats.survived
+    outcome.situations = caveats.situations
+    outcome.sizes = caveats.sizes
     outcome.never_happened = caveats.never_happened
+    outcome.warnings += _log_warnings(campaign.fault_model, campaign.log_warnings)
     outcome.warnings += [f"not tested: {gap}" for gap in campaign.untested]
     if checks := caveats.not_checked:
         outcome.warnings.append(f"no run checked {checks}")
@@ -178,6 +184,12 @@ def _excuse_warnings(result: Results | CampaignResult) -> list[str]:
     from reports.caveats import caveats_of
 
     return [f"{row.example} ({row.frequency} {row.rule})" for row in caveats_of(result).warnings]
+
+
+def _log_warnings(fault_model: str, warnings: LogWarnings) -> list[str]:
+    """Only for a user's Paxos, whose screen has room for them."""
+    errors = logged_errors(warnings)
+    return [f"in the logs: {errors}"] if errors and fault_model else []
 
 
 def _report_in(directory: Path) -> Path | None:

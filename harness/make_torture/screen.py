@@ -1,7 +1,8 @@
 """The result of `make torture`, laid out for one screen.
 
-The verdict, what a search has survived, the table of the parts, the page and the next commands always appear. The other
-sections are added in the order of their importance, as far as they fit; the reports have them all.
+The verdict, the table of the parts, the page and the next commands always appear. The other sections are added in the
+order of their importance, as far as they fit; the reports have them all. The situations and warnings of a user's Paxos
+are never cut, so its screen may be longer.
 """
 
 import math
@@ -17,6 +18,7 @@ from harness.make_torture.leader_costs import LEADER_FAULTS, Cost, Miss
 from harness.make_torture.outcome import ERROR, FAILED, INCONCLUSIVE, PASSED, Outcome, leading_outcome
 from harness.record.outage_causes import LABELS
 from harness.record.results import EXIT_INTERRUPTED, EXIT_USAGE
+from reports.caveats import NEVER, situation_rows
 from reports.wording import count, printed, share, shown, span
 
 COLUMNS = 80
@@ -65,14 +67,17 @@ def result_screen(
     at_fault = [] if leading.exit_code in (PASSED, EXIT_INTERRUPTED) else [leading]
     unlinked = [] if page else [outcome for outcome in outcomes if outcome not in at_fault]
     assumed = _paragraph("assumed", outcomes[0].fault_model, columns, ROWS)
+    warnings = _warnings(leading, outcomes)
+    is_own_paxos = bool(outcomes[0].fault_model)
     # In the order of the screen. The empty ones are filled in below, the most important first, if they fit.
     sections: dict[str, list[Line]] = {
         "verdict": _verdict(leading, outcomes, columns),
         "never happened": _never_happened(outcomes[0], columns) if leading.exit_code == PASSED else [],
         "cause": [],
+        "all warnings": _all_warnings(warnings, columns) if is_own_paxos else [],
         "warnings": [],
         "table": [Line(""), *_table(outcomes, columns), Line("")],
-        "survived": _paragraph("survived", outcomes[0].survived, columns, ROWS),
+        "survived": _survived(outcomes[0], columns),
         "leader": [],
         "outages": [],
         "faults": [],
@@ -83,11 +88,12 @@ def result_screen(
         "page": [_labelled("page", shown(str(page), MAX_SENTENCE))] if page else [],
         "repeat": [_labelled("repeat", repeat)],
     }
+    rows = ROWS + sum(len(sections[name]) for name in ("never happened", "all warnings", "survived"))
     leader_table = _leader_table(outcomes)
     for name, lines in (
         ("cause", _paragraph("cause", leading.cause, columns, CAUSE_ROWS)),
         ("leader", leader_table),
-        ("warnings", _warnings(leading, outcomes, columns)),
+        ("warnings", [] if is_own_paxos else _first_warning(warnings, columns)),
         ("assumed", assumed),
         ("reports", _reports("others" if at_fault else "reports", unlinked)),
         ("outages", _outages(outcomes, columns, PARAGRAPH_ROWS)),
@@ -96,7 +102,7 @@ def result_screen(
         ("outages", _outages(outcomes, columns, PARAGRAPH_ROWS + 1)),
     ):
         extended = sections | {name: lines}
-        if sum(_rows(line, columns) for line in chain(*extended.values())) <= ROWS:
+        if sum(_rows(line, columns) for line in chain(*extended.values())) <= rows:
             sections = extended
     return list(chain(*sections.values()))
 
@@ -138,6 +144,14 @@ def _never_happened(search: Outcome, columns: int) -> list[Line]:
     if not search.never_happened:
         return []
     return [Line(row, "yellow") for row in _wrapped("  ", search.never_happened, columns, ROWS)]
+
+
+def _survived(search: Outcome, columns: int) -> list[Line]:
+    lines = [
+        _labelled(label, text)._replace(colour="yellow" if label == NEVER else None)
+        for label, text in situation_rows(search.situations)
+    ]
+    return [*lines, *_paragraph("cluster", search.sizes, columns, ROWS)]
 
 
 def _table(outcomes: Sequence[Outcome], columns: int) -> list[Line]:
@@ -252,7 +266,7 @@ def _filled(heading: str, items: Sequence[str], columns: int) -> list[str]:
     return rows
 
 
-def _warnings(leading: Outcome, outcomes: Sequence[Outcome], columns: int) -> list[Line]:
+def _warnings(leading: Outcome, outcomes: Sequence[Outcome]) -> list[str]:
     """A part that could not start has no report, so its reason counts as a warning unless the verdict gives it."""
     unstarted = [outcome for outcome in outcomes if outcome.exit_code == EXIT_USAGE]
     warnings = [f"{outcome.title}: {outcome.sentence}" for outcome in unstarted if outcome.sentence != leading.sentence]
@@ -263,6 +277,15 @@ def _warnings(leading: Outcome, outcomes: Sequence[Outcome], columns: int) -> li
         for kind, cost in outcome.leader_costs.items()
         if isinstance(cost, Miss) and outcome.exit_code == PASSED
     ]
+    return warnings
+
+
+def _all_warnings(warnings: Sequence[str], columns: int) -> list[Line]:
+    lines = (line for warning in warnings for line in _paragraph("warning", warning, columns, ROWS))
+    return [line._replace(colour="yellow") for line in lines]
+
+
+def _first_warning(warnings: Sequence[str], columns: int) -> list[Line]:
     if not warnings:
         return []
     number = f"(1 of {len(warnings)}) " if warnings[1:] else ""

@@ -18,6 +18,7 @@ from harness.record.excuses import Excuse
 from harness.record.log_warnings import LogWarnings
 from harness.record.outage_causes import METRICS_SCHEMA
 from harness.record.safety import is_safety_rule, safety_first
+from harness.record.scope import Scope
 from harness.record.situations import paxos_situations
 
 SCHEMA_VERSION = 1
@@ -234,6 +235,12 @@ class Results(msgspec.Struct, frozen=True):
     def fault_model(self) -> str:
         """For your own Paxos: the faults that it is assumed to tolerate, in words. Otherwise empty."""
         return next((check.stats["fault_model"] for check in self.checks if "fault_model" in check.stats), "")
+
+    @property
+    def scope(self) -> Scope | None:
+        """For your own Paxos: its ``transports`` and the ``sizes`` of its cluster."""
+        stored = next((check.stats["scope"] for check in self.checks if "scope" in check.stats), None)
+        return None if stored is None else msgspec.convert(stored, Scope)
 
     @property
     def has_no_requests(self) -> bool:

@@ -85,11 +85,6 @@ def _in_words(name: str) -> str:
     return _OF_LEARNERS.get(name) or name.removeprefix("instances where ").removeprefix("instances with ")
 
 
-def survived(counts: Counts) -> str:
-    """The lines in one sentence."""
-    return ", ".join(f"{times:,} × {situation}" for situation, times in situation_lines(counts))
-
-
 def never_happened(counts: Counts, *, is_search: bool, not_tried: Sequence[str] = ()) -> str:
     """What a PASS has not tested, and what to change. It is empty only if no count is 0, or for another kind of system.
 

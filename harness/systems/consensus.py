@@ -64,7 +64,7 @@ class Consensus(System):
     """How many nodes of a role may be down or recovering at once, such as ``1`` or ``{"replica": 1}``. Set it if they
     recover from their peers. By default, all that restart, except for those that ``quorum_sizes`` keeps up."""
     lossy_links: ClassVar[bool] = True
-    """Whether packets may be lost or duplicated. TCP turns a loss into a delay, and Queues never lose a message."""
+    """Whether UDP may lose and duplicate messages. TCP, Unix sockets and Queues only ever delay them."""
     shared_localhost: ClassVar[bool] = True
     """Whether 127.0.0.1 and Unix sockets also reach the other nodes, as if all agents ran on one machine."""
     waived: ClassVar[tuple[str, ...]] = ()

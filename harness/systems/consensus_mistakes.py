@@ -6,7 +6,8 @@ import re
 from collections.abc import Iterator
 
 from harness.systems.consensus import CATCH_UP, LOAD_HOOKS, PATTERNS, PROGRESS, Consensus, defines, load_hook
-from harness.systems.hooks import client_roles, own_members, referenced_names, roles_of
+from harness.systems.declared import ALL_NODES
+from harness.systems.hooks import client_roles, default_nodes, other_sizes, own_members, referenced_names, roles_of
 from nemesis.faults import KINDS
 from nemesis.suggest import did_you_mean
 
@@ -24,7 +25,7 @@ _PARAMETERS = {
 }
 _NEED_CLIENTS = (
     *("workload", "client_command", "consistency", "digest", "leader", "replace"),
-    *("trusted", "services", "actions", "cluster_sizes"),
+    *("trusted", "services", "actions"),
 )
 _SYNONYMS = {"decided": "learned", "chosen": "learned", "voted": "accepted", "propose": "submit"}
 _ALL_RESTART = "; if all nodes restart, write restarts = True"
@@ -38,6 +39,7 @@ def consensus_mistakes(system: Consensus) -> Iterator[str]:
     yield from _patterns(system)
     yield from _names(system)
     yield from _max_down(system)
+    yield from _cluster_sizes(system)
     yield from _load(system)
 
 
@@ -139,6 +141,32 @@ def _max_down(system: Consensus) -> Iterator[str]:
         if role not in roles:
             allowed = f"it can name {', '.join(roles)}" if roles else "the class has no roles; write a plain number"
             yield f"max_down names {role!r}{did_you_mean(str(role), roles)}, but {allowed}"
+
+
+def _cluster_sizes(system: Consensus) -> Iterator[str]:
+    """The sizes count all nodes, and change the first role. A declared number would hold for only one of them."""
+    sizes = other_sizes(system)
+    if not sizes:
+        return
+    first_role, *other_roles = roles_of(system) or [ALL_NODES]
+    others = sum(roles_of(system)[role] for role in other_roles)
+    usual = default_nodes(system)
+    if usual == 1:
+        yield "cluster_sizes would start several copies of your one program; choose its size with `settings` instead"
+    if other_roles and min(sizes) <= others:
+        yield (
+            f"cluster_sizes counts the nodes of all roles, and resizes the role {first_role!r}; "
+            f"for two more of those, write cluster_sizes = ({usual}, {usual + 2})"
+        )
+    if min(sizes) == 1:
+        yield "cluster_sizes cannot list 1, because a single learner has nobody to agree with"
+    numbers = {
+        "acceptors": system.acceptors,
+        "vote_quorum": system.vote_quorum,
+        "quorum_sizes": system.quorum_sizes.get(first_role) or system.quorum_sizes.get(ALL_NODES),
+    }
+    for name in (name for name, number in numbers.items() if number):
+        yield f"{name} holds for only one of the cluster_sizes; leave it out for majorities, or write a class for each size"
 
 
 def _load(system: Consensus) -> Iterator[str]:

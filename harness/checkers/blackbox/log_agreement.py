@@ -74,6 +74,11 @@ def check(case: Case) -> CheckResult | None:
     return _Check(case, is_whole_run=True).result()
 
 
+def check_beside_learners(case: Case) -> CheckResult | None:
+    """Like ``check``, if another check compares the learners. A pattern may then have keys that only one node logs."""
+    return _Check(case, is_whole_run=True, are_learners_compared=True).result()
+
+
 def check_excerpt(case: Case) -> CheckResult | None:
     """Like ``check``, for a part of a run. There, a pattern may find nothing to compare, and a learner may lag."""
     return _Check(case, is_whole_run=False).result()
@@ -82,8 +87,9 @@ def check_excerpt(case: Case) -> CheckResult | None:
 class _Check:
     """Collects the outcome of each *invariant*: a pattern, or the digests."""
 
-    def __init__(self, case: Case, *, is_whole_run: bool) -> None:
+    def __init__(self, case: Case, *, is_whole_run: bool, are_learners_compared: bool = False) -> None:
         self._case = case
+        self._are_learners_compared = are_learners_compared
         self._is_whole_run = is_whole_run
         self._run = Recording(case)
         self._settings = declared(case)
@@ -102,12 +108,16 @@ class _Check:
         """The reasons why the check cannot pass."""
         self._steps: dict[str, list[Printed]] = {}
         """The matches of each pattern."""
+        self._unshared: list[tuple[str, str, LoggedValues]] = []
+        """The patterns, with their names, of which no two learners have logged the same key."""
 
     def result(self) -> CheckResult | None:
         settings = self._settings
         for name, pattern in settings.agreement.items():
             compare = self._compare_values if has_value(pattern) else self._compare_claims
             compare(name, pattern)
+        for unshared in self._unshared:
+            self._accept_if_own_keys(*unshared)
         for name, pattern in settings.never_decreases.items():
             self._compare_numbers(name, pattern, across_restarts=True)
         for name, pattern in settings.never_decreases_until_restart.items():
@@ -170,10 +180,18 @@ class _Check:
         self._compared += len(learned.compared)
         if learned.compared:
             self._tested.append(", ".join([f"{name}: {len(learned.compared):,} compared", *self._lags(name, learned)]))
+        elif learned.known:
+            self._unshared.append((name, pattern, learned))
+
+    def _accept_if_own_keys(self, name: str, pattern: str, learned: LoggedValues) -> None:
+        """A node's vote in a term is compared only with its other lines. That must not be all the evidence."""
+        is_smallest_size = self._is_one_node and 1 in self._settings.cluster_sizes
+        if self._are_learners_compared or (self._compared and _key_names_its_node(self._steps[pattern], pattern)):
+            self._tested.append(f"{name}: {len(learned.first):,} keys, each logged by one node")
         elif len(learned.known) > 1:
             why = f"no two learners logged the same {name}; if only one may, remove the pattern's group `value`"
             self._nothing_checked(why, by_design=False)
-        elif learned.known:
+        else:
             (learner,) = learned.known
             why = f"only {with_role(learner, self._roles)} logged {name!r}, so no two learners were compared"
             if not is_smallest_size:
@@ -264,6 +282,17 @@ class _Check:
         )
         violation = self._run.violation(text, before, line, rule="agreement/two-values", anomaly="Divergence")
         return replace(violation, values=(old, new), details={"pattern": name, "key": key})
+
+
+def _key_names_its_node(steps: list[Printed], pattern: str) -> bool:
+    """Whether one part of the key is the same in all lines of a node, and differs between nodes."""
+    nodes = {step.line.node for step in steps}
+    parts = groups(re.compile(pattern), "key")
+    for part in parts if parts[1:] else ():
+        pairs = {(step.line.node, step.match[part]) for step in steps}
+        if len(pairs) == len(nodes) == len({text for _, text in pairs}):
+            return True
+    return False
 
 
 def contrasted(one: str, other: str, limit: int) -> tuple[str, str]:

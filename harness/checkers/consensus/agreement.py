@@ -9,11 +9,13 @@ from collections import Counter
 from difflib import get_close_matches
 from itertools import islice
 
+from msgspec import to_builtins
 from msgspec.structs import replace
 
 from harness.checkers.blackbox.log_agreement import contrasted
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.consensus.record import MAX_SHOWN_CHARACTERS, ConsensusRecord, Step, quoted, record_of
+from harness.checkers.consensus.scope import scope_of
 from harness.checkers.printed_steps import cut_line_excuse
 from harness.checkers.recording import Recording, listed, seconds, shortened
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
@@ -36,7 +38,9 @@ def check(case: Case) -> CheckResult:
         for instance, other in islice(values.conflicts.items(), MAX_VIOLATIONS)
     ]
     compared = len(values.compared)
-    stats = {"slots": len(values.first), "compared": compared, "fault_model": record.declared.fault_model}
+    scope = scope_of(case)
+    fault_model = record.declared.fault_model if scope.transports is None else scope.fault_model
+    stats = {"slots": len(values.first), "compared": compared, "fault_model": fault_model, "scope": to_builtins(scope)}
     if not violations and not compared:
         why = _why_not_compared(record)
         if case.plan.strategy:  # a generated plan comes after a trial of the patterns

@@ -35,7 +35,7 @@ def check_consensus(case: Case) -> list[CheckResult]:
     if case.calls:
         checkers += entries((availability,))
     results = without_misreadings(case, run_all(checkers, case))
-    if invariants := guarded(LOG_INVARIANTS, log_agreement.ABOUT, log_agreement.check, case):
+    if invariants := guarded(LOG_INVARIANTS, log_agreement.ABOUT, log_agreement.check_beside_learners, case):
         results.append(replace(invariants, name=LOG_INVARIANTS))
     return [*results, *user_checkers.check_all(case, taken=[result.name for result in results])]
 

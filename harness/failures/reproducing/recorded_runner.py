@@ -146,6 +146,7 @@ class RecordedRunner:
             by_role=next((check.stats["by_role"] for check in results.checks if "by_role" in check.stats), None),
             slots=agreement.get("compared", 0),
             fault_model=agreement.get("fault_model", ""),
+            scope=results.scope,
             untested=tuple(f"{kind}: {why}" for kind, why in results.not_tested.items()),
             backend_processor_s=results.environment.get("processor_s", 0.0),
             calls=results.environment.get("calls", 0),

@@ -21,6 +21,7 @@ from harness.plugins.registry import plugin_deployed_as
 from harness.record.excuses import Excuse
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import Results, Verdict, Violation
+from harness.record.scope import Scope
 from nemesis.plan import Plan
 from nemesis.reproducer import SourceLine, Symptom
 
@@ -116,6 +117,7 @@ class Attempt(msgspec.Struct, frozen=True):
     """The run's system calls, in virtual time."""
     fault_model: str = ""
     """The faults that the system is assumed to tolerate, if a check states them."""
+    scope: Scope | None = None
 
     @property
     def failures(self) -> tuple[Failure, ...]:

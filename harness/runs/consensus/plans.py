@@ -8,7 +8,7 @@ from harness.errors import UserError
 from harness.runs.consensus.fault_model import planned_fault_model
 from harness.runs.system_plan import PlanOptions
 from harness.systems.consensus import PLUGIN, Consensus
-from harness.systems.hooks import client_roles, own_members, roles_of
+from harness.systems.hooks import client_roles, node_roles, other_sizes, own_members, roles_of
 from harness.systems.resolve import named_system, system_of
 from nemesis import noise
 from nemesis.draws import choice, stream
@@ -51,6 +51,8 @@ def with_faults(plan: Plan, asked: PlanOptions) -> Plan:
     kinds = asked.kinds
     if kinds == ():
         return replace(plan, duration_ns=asked.duration_ns or CALM_NS)
+    if asked.pace is not None and asked.nodes is None:  # the trial measures the usual size
+        plan = _with_varied_size(plan)
     model = planned_fault_model(plan)
     if kinds:
         model = replace(model, kinds=frozenset(kinds))
@@ -59,6 +61,17 @@ def with_faults(plan: Plan, asked: PlanOptions) -> Plan:
         raise UserError(f"--faults {','.join(kinds)}: this system has no agent that may get them ({model.in_words()})")
     ends_ns = [(fault.at_ns or 0) + fault.duration_ns for fault in plan.faults]
     return replace(plan, strategy=STRATEGY, duration_ns=max([plan.duration_ns, *ends_ns]))
+
+
+def _with_varied_size(plan: Plan) -> Plan:
+    """The sizes take turns. Their order shifts from round to round, so that each size meets each scenario."""
+    sizes = (plan.cluster.nodes, *other_sizes(system_of(plan)))
+    turn = 0
+    rest = abs(plan.seed) if sizes[1:] else 0
+    while rest:
+        rest, digit = divmod(rest, len(sizes))
+        turn += digit
+    return replace(plan, cluster=replace(plan.cluster, nodes=sizes[turn % len(sizes)]))
 
 
 def _real_time_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:
@@ -97,7 +110,8 @@ def _with_patience(plan: Plan, scale: TimeScale) -> Plan:
 def _with_competing_load(plan: Plan, clients: int | None, rate: float) -> Plan:
     """Every node that takes values gets one at the same moment, from the first election on."""
     system = system_of(plan)
-    takers = sum(roles_of(system)[role] for role in client_roles(system)) or plan.cluster.nodes
+    roles = node_roles(system, plan.cluster.nodes)
+    takers = sum(role in client_roles(system) for role in roles) or plan.cluster.nodes
     load = replace(plan.workload, clients=clients or max(2, takers), rate=rate)
     # Every node gets a value anyway, and `validity` can check a refusal only if the value goes nowhere else.
     load = replace(load, warms_up=False, offers_again=False)

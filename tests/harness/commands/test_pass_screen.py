@@ -16,9 +16,10 @@ from harness.commands.one_screen import ROWS
 from harness.commands.run_output import print_verdict
 from harness.findings.finding import KNOWN, Finding
 from harness.record.excuses import RULES, Excuse
+from harness.record.log_warnings import LogWarning, LogWarnings
 from harness.record.results import CheckResult, Verdict
 from harness.record.search_files import SITES
-from harness.record.situations import COMPETING, DURING_ABSENCE
+from harness.record.situations import COMPETING, DURING_ABSENCE, MISTAKES, SECOND_BALLOT, situation_lines
 from nemesis.faults import KINDS
 from nemesis.storm.memory import Memory
 from reports.caveats import NO_REQUESTS, caveats_of
@@ -79,7 +80,6 @@ def test_any_passing_campaign_fits_twelve_lines(screen, capsys, is_piped):
         varied = replace(
             plain,
             system=words(draw),
-            fault_model=words(draw),
             advice=words(draw),
             situations={words(draw): 0},
             untested=tuple(words(draw) for _ in range(draw.randint(0, 9))),
@@ -97,7 +97,7 @@ def test_any_passing_campaign_fits_twelve_lines(screen, capsys, is_piped):
         assert len(lines) <= 12
         assert max(map(len, lines)) <= COLUMNS
         assert text.count("WARNING") == 1 + bool(varied.mismatches) + bool(varied.voided)
-        assert all(phrase in text for phrase in ("no write succeeded", "77 instances", "assumed", "left out"))
+        assert all(phrase in text for phrase in ("no write succeeded", "77 slots", "left out"))
         assert lines[-1].split()[:4] == ["next", "torture", "simulate", "--continue"]
 
 
@@ -128,9 +128,23 @@ def test_pass_of_own_paxos_never_cuts_what_qualifies_it(screen, results, tmp_pat
     warnings = [f"trouble number {number}." for number in range(30)]
     text = " ".join(screen(print_verdict, own, tmp_path, warnings).split())
     qualified = caveats_of(own)
-    assert qualified.never_happened and qualified.survived
+    assert qualified.never_happened
+    assert text.count("NEVER 0 ×") == 2
     assert f"the learners agreed. {qualified.never_happened}" in text
-    assert all(part in text for part in (qualified.survived, WARNING.example, NO_REQUESTS, *warnings))
+    assert all(part in text for part in (WARNING.example, NO_REQUESTS, *warnings))
+
+
+def test_search_of_own_paxos_has_a_line_for_each_situation_and_cuts_no_warning(screen):
+    counts = {name: number * 500 for number, name in enumerate(MISTAKES)} | {SECOND_BALLOT: 9, DURING_ABSENCE: 9}
+    logged = LogWarnings((LogWarning("ValueError: " + "and so on " * 15 + "stored", "exception", "", 0, "n1", 0),))
+    result = CampaignResult(5, 900, 400, 0, 1, 2.0, False, [], {}, "store", log_warnings=logged, excused=(WARNING,))
+    result = replace(result, fault_model="agents crash", situation_counts=counts, untested=("this", "and that"))
+    text = screen(print_campaign, result, [])
+    for situation, times in situation_lines(counts):
+        (line,) = (line for line in text.splitlines() if line.endswith(f"{times:,} × {situation}"))
+        assert ("NEVER" in line) == (not times)
+    parts = (WARNING.example, logged.notable[0].message, "this; and that", caveats_of(result).never_happened)
+    assert all(part in " ".join(text.split()) for part in parts)
 
 
 def test_own_paxos_without_requests_gets_no_warning_about_its_history(results, tmp_path):

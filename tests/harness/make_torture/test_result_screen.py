@@ -12,6 +12,7 @@ from harness.make_torture.outcome import Outcome, outcome_of_run
 from harness.make_torture.parts import PARTS
 from harness.make_torture.screen import STATUSES, result_screen
 from harness.paxos.simulated_run import write_simulated_run
+from harness.record.situations import SituationLine
 from harness.runs.result import RunResult
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan
@@ -123,7 +124,11 @@ def test_figures_are_those_of_the_run(tmp_path):
     assert any(line.endswith(": power 1") for line in lines)
 
 
-def test_pass_keeps_its_fault_model_when_the_screen_is_full():
+def test_pass_of_own_paxos_keeps_all_that_qualifies_it_when_the_screen_is_full():
     first, second, *_ = crowded_outcomes([0, 0, 0, 0])
-    first = replace(first, fault_model="a minority may crash " * 5 + "for good", survived="many ballots " * 30)
-    assert "for good" in " ".join(" ".join(lines_of([first, second])).split())
+    situations = [SituationLine("nothing happened", 0), SituationLine("much happened", 12)]
+    warnings = [f"trouble number {number}" + " and so on" * 20 + " to the end" for number in range(9)]
+    model = "a minority may crash " * 5 + "for good"
+    lines = lines_of([replace(first, fault_model=model, situations=situations, warnings=warnings), second])
+    assert {"survived 12 × much happened", "NEVER     0 × nothing happened"} <= set(lines)
+    assert all(part in " ".join(" ".join(lines).split()) for part in (model, *warnings))

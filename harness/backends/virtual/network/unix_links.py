@@ -4,6 +4,7 @@ import select
 
 from harness.backends.unix_relay.lanes import Action
 from harness.backends.virtual.network.links import Network
+from nemesis.fault_model import UNIX
 
 
 class UnixLinks:
@@ -35,6 +36,6 @@ class UnixLinks:
             return False
         now_ns = self._scheduler.now
         if data:
-            self._network.record_message(now_ns, now_ns + min(delays_ns), sender, receiver, data)
+            self._network.record_message(now_ns, now_ns + min(delays_ns), sender, receiver, data, UNIX)
         self.after(min(delays_ns), on_arrival)
         return True

@@ -19,6 +19,7 @@ from tests.harness.checkers.blackbox.recordings import NODES, Run
 PATTERNS = r"agreement = {'entry': r'^applied (?P<key>\d+): (?P<value>.*)\n', 'leader': r'leads term (?P<key>\d+)'}"
 ENTRY = r"agreement = {'entry': r'applied (?P<key>\d+): (?P<value>.*)'}"
 AGENTS = ENTRY.replace("applied", r"(?P<agent>\w+) applied")
+RAFT = ENTRY.replace("{", r"{'vote': r'(?P<key_node>\d+) votes in (?P<key_term>\d+) for (?P<value>\d+)', ")
 LEADER = r"agreement = {'leader': r'leads term (?P<key>\d+)'}"
 DIGEST = "def digest(self, node, cluster): ..."
 
@@ -123,6 +124,10 @@ def test_lagging_node_gets_time_to_converge_and_digest_order_is_ignored() -> Non
         (PATTERNS, 3, ["leads term 1"], "INCONCLUSIVE"),
         (PATTERNS, 3, ["applied 1: a", "applied 1: a"], "INCONCLUSIVE"),
         (LEADER, 3, ["leads term 1"], "PASS"),
+        (RAFT, 3, ["applied 1: a\n1 votes in 7 for 2", "applied 1: a\n2 votes in 7 for 3"], "PASS"),
+        (RAFT, 3, ["applied 1: a\n1 votes in 7 for 2\n1 votes in 7 for 3", "applied 1: a"], "FAIL"),
+        (RAFT, 3, ["applied 1: a\n1 votes in 7 for 2", "applied 2: a\n2 votes in 7 for 3"], "INCONCLUSIVE"),
+        (RAFT, 3, ["applied 1: a\n1 votes in 7 for 2\n3 votes in 8 for 2", "applied 1: a"], "INCONCLUSIVE"),
         (LEADER, 1, ["leads term 1"], "not tested"),
         (LEADER, 1, [], "not tested"),
         (DIGEST, 1, [], "not tested"),

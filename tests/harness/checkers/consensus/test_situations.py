@@ -4,7 +4,7 @@ import pytest
 
 from harness.checkers.consensus.situations import count_ballot_situations, counts
 from harness.record import situations
-from harness.record.situations import never_happened, survived
+from harness.record.situations import never_happened, situation_lines
 from tests.harness.checkers.consensus.paxos_variants import Model, Variant
 from tests.harness.checkers.consensus.test_checks import NODES, VOTES, Record
 
@@ -102,8 +102,22 @@ def test_weak_pass_says_what_never_happened(numbers, phrase):
     assert never_happened(found, is_search=True).startswith(phrase)
 
 
-def test_other_passes_have_no_such_line():
-    found = {situations.DURING_ABSENCE: 5, situations.SECOND_BALLOT: 1, situations.AFTER_CHOICE: 1}
-    assert not never_happened(found, is_search=True)
-    assert survived(found) == "1 × a second ballot, 1 × a ballot after a value was chosen"
-    assert not never_happened({}, is_search=True) + survived({})
+def test_pass_warns_if_and_only_if_a_count_is_zero():
+    names = [*situations.MISTAKES, *OF_VOTES, situations.COMPETING, situations.DURING_ABSENCE, situations.HANDED_OVER]
+    full = dict.fromkeys([*names, situations.WITHOUT + "n1"], 4)
+    for is_search in (False, True):
+        assert not never_happened(full, is_search=is_search)
+        assert all(never_happened(full | {name: 0}, is_search=is_search) for name in full)
+    for name, mistake in situations.MISTAKES.items():
+        assert mistake in never_happened(full | {name: 0}, is_search=True)
+    assert "No kill" in never_happened(full, is_search=True, not_tried=("kill",))
+
+
+def test_earlier_results_list_their_own_counts():
+    found = {situations.DURING_ABSENCE: 5, situations.SECOND_BALLOT: 3, situations.AFTER_CHOICE: 1}
+    assert situation_lines(found) == [("a second ballot", 3), ("a ballot after a value was chosen", 1)]
+
+
+def test_other_systems_have_no_situations():
+    assert not never_happened({}, is_search=True, not_tried=("kill",))
+    assert not situation_lines({})

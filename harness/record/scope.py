@@ -1,0 +1,34 @@
+"""What the runs of a user's Paxos have really used: its transports, and the sizes of its cluster."""
+
+from collections import Counter
+
+import msgspec
+from msgspec.structs import replace
+
+from nemesis.fault_model import describe_messages
+
+
+class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
+    crashes: str
+    """That half of the fault model, in words."""
+    kinds: tuple[str, ...] = ()
+    """The kinds of fault in the model."""
+    transports: tuple[str, ...] | None = None
+    """Those that carried a message between agents. None in real time, which does not observe them."""
+    sizes: dict[str, int] = {}
+    """A cluster in words, such as ``3 nodes`` -> how many runs had it."""
+    size_advice: str = ""
+    """How to try five acceptors. Empty if a run had that many."""
+
+    @property
+    def fault_model(self) -> str:
+        return f"{self.crashes}; {describe_messages(self.kinds, self.transports)}"
+
+    def merged(self, other: "Scope") -> "Scope":
+        observed = [scope.transports for scope in (self, other) if scope.transports is not None]
+        return replace(
+            self,
+            transports=tuple(sorted(set().union(*observed))) if observed else None,
+            sizes=dict(Counter(self.sizes) + Counter(other.sizes)),
+            size_advice=self.size_advice if other.size_advice else "",
+        )
