@@ -121,6 +121,11 @@ class History:
         self.unwritten.clear()
         self._appended_bytes += len(data)
 
+    def sync(self) -> None:
+        """Make the entries and the parting snapshot survive a power cut. Raises OSError."""
+        self.files.sync(FILE_NAME)
+        self.files.sync_directory()
+
     def forget_after(self, slot: int) -> None:
         self.results = {at: entry for at, entry in self.results.items() if at <= slot}
         self.states = {at: entry for at, entry in self.states.items() if at <= slot}

@@ -274,6 +274,11 @@ class CheckingLearner(LibraryLearner):
         self.snapshots.cancel()
         if not is_clean or self._recovered_slot is None:
             return
+        self._record_clean_stop()
+        with suppress(OSError):
+            self.history.sync()
+
+    def _record_clean_stop(self) -> None:
         if self.is_outvoted() or self.is_state_outvoted():
             self.forget_disputed()
             return
