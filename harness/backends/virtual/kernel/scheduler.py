@@ -12,7 +12,7 @@ import heapq
 import random
 import select
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from harness.backends.virtual.kernel.tracee import Process, Thread, Waiting
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
@@ -45,6 +45,20 @@ _TIME: Final = 0
 """The index of a timer's time."""
 
 
+class ActivityInterface(Protocol):
+    """Implemented in ``tracer/activity.py``."""
+
+    def call_begins(self, thread: Thread, first_argument: int) -> None: ...
+
+    def call_returns(self, thread: Thread, first_argument: int, second_argument: int, result: Any) -> None: ...
+
+    def sent(self, thread: Thread) -> None: ...
+
+    def waits(self, thread: Thread) -> None: ...
+
+    def cluster_waits(self) -> None: ...
+
+
 class Scheduler:
     def __init__(self, seed: int) -> None:
         self.seed = seed
@@ -68,6 +82,8 @@ class Scheduler:
         self.on_ready: dict[int, Callable[[int], None]] = {}
         """The handlers of epoll events, keyed by the tracer's file descriptor."""
         self.on_polling: Callable[[Thread], None] = lambda thread: None
+        self.activity: ActivityInterface | None = None
+        """Set if the checks need the order of the nodes' actions."""
         self._timers: list[_Timer] = []
         """A heap. The serial number makes timers with the same time fire in the order of their creation."""
         self._serial = 0
@@ -100,7 +116,7 @@ class Scheduler:
             self.events.append((node, kind))
             self.causes[node, kind] = self.running
 
-    def run(self, until_ns: int) -> None:
+    def run(self, until_ns: int) -> None:  # noqa: C901
         """Run threads and timers until that time, or until there is a watched event.
 
         This loop runs once per turn, so it uses local variables and is not split into methods.
@@ -111,6 +127,7 @@ class Scheduler:
         draw = self._draw
         poll = self.ready.poll
         on_ready = self.on_ready
+        activity = self.activity
         pop = heapq.heappop
         self._drop_stale_timers()
         self._resume_suspended()
@@ -125,6 +142,8 @@ class Scheduler:
                 if not runnable:
                     continue  # an action may have made another descriptor ready
             skip_poll = False
+            if activity is not None and not runnable:
+                activity.cluster_waits()
             if runnable and not (timers and timers[0][_TIME] <= self.now):
                 # 2. Unless a timer is due, give a random thread a turn.
                 chosen = int(draw() * len(runnable)) if len(runnable) > 1 else 0
@@ -178,6 +197,8 @@ class Scheduler:
         thread.waits = True
         thread.deadline, thread.deadline_is_wall = deadline, wall
         thread.wait_count += 1
+        if self.activity is not None:
+            self.activity.waits(thread)
         if deadline is not None and (time_ns := thread.machine.clock.time_of_reading(deadline, wall)) < FOREVER_NS:
             self._serial += 1
             heapq.heappush(self._timers, (time_ns, self._serial, None, (thread, thread.wait_count)))
@@ -205,9 +226,11 @@ class Scheduler:
         deadline = thread.machine.monotonic() + duration_ns
         if wakes_monitor and duration_ns and thread is not thread.process.monitor:
             self.wake_monitor(thread.process)
+        thread.is_delayed = True
         while thread.machine.monotonic() < deadline:
             self.block(thread, deadline, wakes_monitor=wakes_monitor)
             yield
+        thread.is_delayed = False
 
     def back_off(self, thread: Thread) -> Waiting:
         """Delay a spinning thread, exponentially longer for each round."""

@@ -214,10 +214,10 @@ class Thread:
     """A thread's scheduling state, and access to its memory and registers. Creating one adds it to its process."""
 
     __slots__ = (
-        "alive", "calls", "connected", "coroutine", "deadline", "deadline_is_wall", "futex", "held", "machine",
-        "notification", "process", "registers", "retry_until", "sent_on", "short_sleeps", "signal", "signalled",
-        "spin_address", "spin_length", "spin_traps", "spins", "syscall", "tid", "wait_count", "waits", "waker",
-        "yield_streak",
+        "alive", "calls", "connected", "coroutine", "deadline", "deadline_is_wall", "futex", "held", "is_delayed",
+        "machine", "notification", "process", "registers", "retry_until", "sent_on", "short_sleeps", "signal",
+        "signalled", "spin_address", "spin_length", "spin_traps", "spins", "syscall", "tid", "wait_count", "waits",
+        "waker", "yield_streak",
     )  # fmt: skip
 
     def __init__(self, tid: int, process: Process) -> None:
@@ -241,6 +241,8 @@ class Thread:
         self.signal = 0
         """The signal to deliver when the thread leaves its ptrace stop."""
         self.waits = False
+        self.is_delayed = False
+        """Whether it waits for the disk or because of a fault, and not by its own choice."""
         self.wait_count = 0
         """Counts the thread's waits, so that the timer of an earlier wait cannot end a later one."""
         self.deadline: int | None = None

@@ -88,6 +88,8 @@ def complete_deferred(thread: Thread) -> int:
             thread.syscall = _WRITE
             arguments = (fd_or_futex, DATA + offset, length)
             _complete_write(thread, fd_or_futex, pages.shared[offset : offset + length])
+            if scheduler.activity is not None:
+                scheduler.activity.sent(thread)
             result = length
             offset += length
         if supervisor.print_call is not None:

@@ -60,11 +60,11 @@ class LateThreads:
         command = operation & futexes.COMMAND_MASK if thread.syscall == _FUTEX else None
         if thread.syscall in _WRITES:
             self._may_oversleep_ns.pop(thread, None)
-        elif command in _WAKES and result and _has_woken_receiver(thread) and self._applies_to(thread):
+        elif command in _WAKES and result and has_woken_receiver(thread) and self._applies_to(thread):
             self._may_oversleep_ns.pop(thread, None)
             yield from self._after_send(thread)
         elif command in _WAITS and has_waited and result == 0:
-            if not _has_short_timeout(thread) and self._applies_to(thread):
+            if not has_short_timeout(thread) and self._applies_to(thread):
                 yield from self._after_wake_up(thread)
         elif thread.syscall in _SLEEPS and has_waited and self._applies_to(thread):
             yield from self._after_sleep(thread)
@@ -94,7 +94,7 @@ class LateThreads:
         elif hold.sender is thread and not hold.is_handing_over:
             yield from _pause(hold)
             others = (other for other in thread.process.threads if other.futex is not None)
-            hold.is_handing_over = any(map(_has_short_timeout, others))
+            hold.is_handing_over = any(map(has_short_timeout, others))
             if not hold.is_handing_over:
                 yield from _serve(hold)
 
@@ -127,12 +127,12 @@ def _serve(hold: _Hold) -> Waiting:
     hold.expires_ns = 0
 
 
-def _has_woken_receiver(thread: Thread) -> bool:
+def has_woken_receiver(thread: Thread) -> bool:
     woken = (other for other in thread.machine.scheduler.runnable if other.waker is thread)
-    return any(other.syscall == _FUTEX and not _has_short_timeout(other) for other in woken)
+    return any(other.syscall == _FUTEX and not has_short_timeout(other) for other in woken)
 
 
-def _has_short_timeout(thread: Thread) -> bool:
+def has_short_timeout(thread: Thread) -> bool:
     """Whether its latest wait may be one for the interpreter lock. All of the process would wait with it."""
     if thread.deadline is None:
         return False

@@ -139,6 +139,7 @@ class ThreadRunner:
         words = self.pages.words
         events = scheduler.events
         log = self.log.rows.append
+        activity = scheduler.activity if machine.is_node else None
         clock = machine.clock
         pack_response = RESPONSE.pack_into
         unpack = NOTIFICATION.unpack
@@ -218,6 +219,8 @@ class ThreadRunner:
                 began_ns = scheduler.now
                 self._spin_traps.note_call(thread)
                 self._pollers.before_call(thread, (a, b, c))
+            if activity is not None:
+                activity.call_begins(thread, a)
             wait_count = thread.wait_count
             try:
                 result = process.handlers.get(number, refuse)(thread, a, b, c, d, e, f)
@@ -233,6 +236,8 @@ class ThreadRunner:
                 return
 
             # Record it.
+            if activity is not None:
+                activity.call_returns(thread, a, b, result)
             if machine.observer is not None:
                 machine.observer.call_returns(thread, (a, b, c, d, e, f), result)
             if supervisor.print_call is not None:

@@ -1,0 +1,148 @@
+"""Records the file of ``harness/record/activity.py``. It only looks at the tracer's state, so a run is the same without it."""
+
+from pathlib import Path
+
+from harness.backends.virtual.calls import futexes
+from harness.backends.virtual.disk.node_disk import DiskFile
+from harness.backends.virtual.kernel.descriptors import PlainFile, Result
+from harness.backends.virtual.kernel.machine import Machine
+from harness.backends.virtual.kernel.streams import KernelSocket, Stream
+from harness.backends.virtual.kernel.tracee import Process, Thread, signed
+from harness.backends.virtual.kernel.x86_64 import NUMBERS
+from harness.backends.virtual.network.links import InetSocket
+from harness.backends.virtual.tracer.late_threads import has_short_timeout, has_woken_receiver
+from harness.record.activity import FILE, ROW, Act
+
+
+def _numbers(names: str) -> frozenset[int]:
+    return frozenset(NUMBERS[name] for name in names.split())
+
+
+_WRITES = _numbers("write writev pwrite64 pwritev pwritev2 sendto sendmsg sendmmsg sendfile")
+_READS = _numbers("read readv recvfrom recvmsg recvmmsg")
+_SYNCS = _numbers("fsync fdatasync sync syncfs msync")
+_SLEEPS = _numbers("nanosleep clock_nanosleep")
+_SELECTS = _numbers("select pselect6")
+_EPOLL_WAITS = _numbers("epoll_wait epoll_pwait")
+_FUTEX = NUMBERS["futex"]
+_WAKES = (futexes.WAKE, futexes.WAKE_BITSET, futexes.WAKE_OP)
+_WAITS = (Act.WAIT, Act.TIMED_WAIT, Act.SLEEP)
+_LOCAL_CHANNELS = (Stream, KernelSocket)
+_WHOLE_PROCESS = 0
+
+
+class ActivityRecorder:
+    def __init__(self, directory: Path) -> None:
+        self._file = (directory / FILE).open("wb")
+        self._last_rows: dict[Process, tuple[int, Act]] = {}
+        self._followed: dict[Thread, Act] = {}
+        """The threads that have printed or received -> what they did last."""
+        self._selected: dict[Thread, int] = {}
+        """The threads that are in ``select`` -> its number of descriptors."""
+        self._active: set[Process] = set()
+        self._active_nodes: set[Machine] = set()
+        """These have done something since their last rest."""
+        self._may_rest: dict[Process, None] = {}
+
+    def printed(self, thread: Thread) -> None:
+        if thread.machine.is_node:
+            self._followed[thread] = Act.PRINT
+            self._last_rows.pop(thread.process, None)  # each line needs its row
+            self._add(thread, Act.PRINT)
+
+    def call_begins(self, thread: Thread, first_argument: int) -> None:
+        if thread.syscall in _SELECTS:
+            self._selected[thread] = first_argument
+        elif thread.syscall in _SYNCS:
+            self._add(thread, Act.SYNC)
+
+    def call_returns(self, thread: Thread, first_argument: int, second_argument: int, result: Result) -> None:
+        number = thread.syscall
+        if type(result) is int and result <= 0:
+            return
+        if number in _WRITES:
+            self._wrote(thread, signed(first_argument))
+        elif number in _READS:
+            file = thread.process.files.get(signed(first_argument))
+            if isinstance(file, InetSocket) or type(file) in _LOCAL_CHANNELS:
+                self._add(thread, Act.RECEIVE)
+        elif number == _FUTEX:
+            if second_argument & futexes.COMMAND_MASK in _WAKES and has_woken_receiver(thread):
+                self._add(thread, Act.WAKE)
+        elif number in _EPOLL_WAITS and thread.process.shortcuts:  # the read that follows may bypass the tracer
+            self._add(thread, Act.RECEIVE)
+
+    def sent(self, thread: Thread) -> None:
+        self._add(thread, Act.SEND)
+
+    def _wrote(self, thread: Thread, fd: int) -> None:
+        file = thread.process.files.get(fd)
+        if isinstance(file, InetSocket):
+            self._add(thread, Act.SEND)
+        elif type(file) in _LOCAL_CHANNELS:
+            self._add(thread, Act.PASS)
+        elif isinstance(file, DiskFile | PlainFile) and file.log_tap is None:
+            self._add(thread, Act.STORE)
+
+    def waits(self, thread: Thread) -> None:
+        if not thread.machine.is_node or not _is_idle(thread):
+            return
+        self._may_rest[thread.process] = None
+        if thread in self._followed and (act := self._kind_of_wait(thread)) != self._followed[thread]:
+            self._add(thread, act)
+
+    def _kind_of_wait(self, thread: Thread) -> Act:
+        if thread.deadline is None:
+            return Act.WAIT
+        selects_nothing = thread.syscall in _SELECTS and not self._selected.get(thread)
+        if thread.syscall in _SLEEPS or selects_nothing or has_short_timeout(thread):
+            return Act.SLEEP
+        return Act.TIMED_WAIT
+
+    def cluster_waits(self) -> None:
+        """No thread can run, so each that had something to read has been woken."""
+        if not self._may_rest:
+            return
+        for process in self._may_rest:
+            if process in self._active and _is_at_rest(process):
+                self._active.remove(process)
+                self._write(process, _WHOLE_PROCESS, Act.REST)
+        for process in self._may_rest:
+            machine = process.machine
+            if machine in self._active_nodes and process.threads and all(map(_is_at_rest, machine.processes)):
+                self._active_nodes.remove(machine)
+                self._write(process, _WHOLE_PROCESS, Act.NODE_REST)
+        self._may_rest.clear()
+
+    def ended(self, process: Process, code: int) -> None:
+        if process.machine.is_node and not process.from_hook:
+            self._write(process, _WHOLE_PROCESS, Act.CRASH if code else Act.EXIT)
+        self._active.discard(process)
+        self._last_rows.pop(process, None)
+
+    def close(self) -> None:
+        self._file.close()
+
+    def _add(self, thread: Thread, act: Act) -> None:
+        process = thread.process
+        if self._last_rows.get(process) == (thread.tid, act) or process.from_hook or not thread.machine.is_node:
+            return
+        if thread in self._followed or act is Act.RECEIVE:
+            self._followed[thread] = act
+        if act not in _WAITS:
+            self._active.add(process)
+            self._active_nodes.add(thread.machine)
+        self._write(process, thread.tid, act)
+
+    def _write(self, process: Process, tid: int, act: Act) -> None:
+        machine = process.machine
+        self._last_rows[process] = (tid, act)
+        self._file.write(ROW.pack(machine.scheduler.now, machine.number, process.pid, tid, act))
+
+
+def _is_idle(thread: Thread) -> bool:
+    return thread.waits and not thread.is_delayed and thread.syscall not in _WRITES
+
+
+def _is_at_rest(process: Process) -> bool:
+    return all(map(_is_idle, process.threads))
