@@ -27,6 +27,7 @@ class Rule(NamedTuple):
 BROKEN_DEPENDENCY = "outage/broken-dependency"
 DATA_ELSEWHERE = "fault/data-elsewhere"
 ROLE_WITHOUT_STEPS = "unchecked/role"
+STEP_IN_DOUBT = "unchecked/step-in-doubt"
 SUSPICIOUS_STEP = "vote/suspicious-step"
 UNCONFIRMED_IMAGE = "unconfirmed/crash-image"
 WITHHELD = "unconfirmed/violation"
@@ -231,6 +232,10 @@ RULES = {
     "unchecked/cut-line": Rule(
         "a last line of output that has no newline, and seems to break a rule",
         "the program did not exit with code 0, so the line may have been cut off, and the whole line could be correct",
+    ),
+    STEP_IN_DOUBT: Rule(
+        "a promise, a vote or a decision whose line seems to break a rule",
+        "a line [may be late, or a crash may have lost a step or its line](consensus.md#what-the-lines-can-show)",
     ),
     "unknown/operation": Rule(
         "an operation that may or may not have taken effect",

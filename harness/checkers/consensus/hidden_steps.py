@@ -5,42 +5,54 @@ A crash can hide only a step that could have preceded it:
 * A step that the acceptor prints later was not hidden, because the line comes before the reply.
 * A promise was not hidden if the acceptor later takes a new step in a lower ballot.
 * A vote cannot precede the submission of its value, or the first promise of its ballot.
+
+The first two do not hold if the acceptor has gone on while its lines were waiting in a queue or a buffer.
 """
 
 import math
 from collections import defaultdict
+from collections.abc import Mapping
 
 from harness.checkers.consensus.ballots import Ballot, Reading
-from harness.checkers.consensus.doubts import Doubts
+from harness.checkers.consensus.doubts import Doubts, Gap
 from harness.checkers.consensus.record import Step
 
 ALL_INSTANCES = ""
 
-_FirstTimes = dict[Ballot, dict[str, int]]
-"""Ballot -> acceptor -> when it first printed the step."""
+_FirstSteps = dict[Ballot, dict[str, Step]]
+"""Ballot -> acceptor -> its first line of the step."""
 
 
 class HiddenSteps:
-    def __init__(self, quorum: int, reading: Reading, doubts: Doubts, promises: list[Step], votes: list[Step]) -> None:
+    def __init__(
+        self,
+        quorum: int,
+        reading: Reading,
+        doubts: Doubts,
+        submitted_ns: Mapping[str, float],
+        promises: list[Step],
+        votes: list[Step],
+    ) -> None:
+        """``submitted_ns``: a value -> the earliest time of its submission, if that is known."""
         self._quorum = quorum
         self._reading = reading
         self._doubts = doubts
+        self._submitted_ns = submitted_ns
         self._is_promise_for_all = any(promise.instance == ALL_INSTANCES for promise in promises)
-        self._promised = self._first_times(promises)
-        self._voted = self._first_times(votes)
-        self._last_new_step_ns: dict[tuple[str, str], dict[Ballot, int]] = defaultdict(dict)
-        """For each acceptor, scope and ballot: when the acceptor last printed a promise or vote that was no repeat."""
-        for instance, ballots in (*self._promised.items(), *self._voted.items()):
-            for ballot, times_ns in ballots.items():
-                for acceptor, time_ns in times_ns.items():
+        self._promised = self._first_steps(promises)
+        self._last_new_step_ns: dict[tuple[str, str], dict[Ballot, float]] = defaultdict(dict)
+        """For each acceptor, scope and ballot: when the acceptor last took a step that was no repeat."""
+        for instance, ballots in (*self._promised.items(), *self._first_steps(votes).items()):
+            for ballot, steps in ballots.items():
+                for acceptor, step in steps.items():
                     last_ns = self._last_new_step_ns[acceptor, self._scope(instance)]
-                    last_ns[ballot] = max(time_ns, last_ns.get(ballot, time_ns))
+                    last_ns[ballot] = max(step.time_ns, last_ns.get(ballot, -math.inf))
 
-    def _first_times(self, steps: list[Step]) -> dict[str, _FirstTimes]:
-        times: dict[str, _FirstTimes] = defaultdict(dict)
+    def _first_steps(self, steps: list[Step]) -> dict[str, _FirstSteps]:
+        firsts: dict[str, _FirstSteps] = defaultdict(dict)
         for step in steps:
-            times[step.instance].setdefault(self._reading[step.ballot], {}).setdefault(step.agent, step.time_ns)
-        return times
+            firsts[step.instance].setdefault(self._reading[step.ballot], {}).setdefault(step.agent, step)
+        return firsts
 
     def _scope(self, instance: str) -> str:
         """The instances that a promise covers: only this one, or all of them."""
@@ -48,35 +60,56 @@ class HiddenSteps:
 
     def may_have_promised(self, acceptor: str, vote: Step) -> bool:
         """Whether the acceptor may have promised the ballot of this vote before it, without printing that."""
+        gaps = self._gaps(acceptor, vote)
+        if not gaps:
+            return False
+        if any(gap.has_replied for gap in gaps):
+            return True
         ballot = self._reading[vote.ballot]
         scope = self._scope(vote.instance)
-        promised_ns = self._promised[scope].get(ballot, {})
-        if acceptor in promised_ns or not self._doubts.may_have_crashed(acceptor, vote.time_ns):
+        promises = self._promised[scope].get(ballot, {})
+        if acceptor in promises:
             return False
         steps_ns = self._last_new_step_ns[acceptor, scope]
         possible_ns = max((time_ns for lower, time_ns in steps_ns.items() if lower < ballot), default=-math.inf)
-        requested_ns = min([vote.time_ns, *promised_ns.values()])
-        return self._doubts.may_have_hidden(acceptor, vote.time_ns, possible_ns, requested_ns)
+        requested_ns = min(step.time_ns for step in (vote, *promises.values()))
+        return _is_any_open(gaps, possible_ns, requested_ns)
 
-    def may_have_voted(self, acceptor: str, vote: Step | None, decision: Step) -> bool:
+    def may_have_voted(self, acceptor: str, vote: Step | None, decision: Step, *, prints_it_later: bool) -> bool:
         """Whether it may have joined this vote before the decision, without printing that. None: nobody printed one."""
-        if not self._doubts.may_have_crashed(acceptor, decision.time_ns):
+        gaps = [gap for gap in self._gaps(acceptor, decision) if gap.has_replied or not prints_it_later]
+        if not gaps:
             return False
         possible_ns = -math.inf
         requested_ns = decision.time_ns
         if vote is not None:
             possible_ns = self._phase_2_possible_ns(vote)
             requested_ns = min(vote.time_ns, decision.time_ns)
-        if (submitted_ns := self._doubts.submitted_ns.get(decision.value)) is not None:
-            requested_ns = min(requested_ns, submitted_ns)
-            possible_ns = max(possible_ns, requested_ns)
-        return self._doubts.may_have_hidden(acceptor, decision.time_ns, possible_ns, requested_ns)
+        if (submitted_ns := self._submitted_ns.get(decision.value)) is not None:
+            return _is_any_open(gaps, max(possible_ns, min(requested_ns, submitted_ns)), submitted_ns)
+        return _is_any_open(gaps, possible_ns, requested_ns)
+
+    def may_be_repeat(self, vote: Step, promise: Step) -> bool:
+        """Whether the acceptor may have cast the vote before the promise, and have lost that line in a crash."""
+        gaps = [gap for gap in self._doubts.gaps(vote.agent) if gap.until_ns <= promise.time_ns]
+        possible_ns = max(self._phase_2_possible_ns(vote), self._submitted_ns.get(vote.value, -math.inf))
+        return _is_any_open(gaps, possible_ns, requested_ns=vote.time_ns)
+
+    def _gaps(self, acceptor: str, step: Step) -> list[Gap]:
+        """Those that can have had an effect on this step."""
+        return [gap for gap in self._doubts.gaps(acceptor) if gap.known_ns <= step.time_ns]
 
     def _phase_2_possible_ns(self, vote: Step) -> float:
         """Phase 1 needs a promise from each quorum. The lowest ballot may skip that phase."""
         ballot = self._reading[vote.ballot]
         ballots = self._promised[self._scope(vote.instance)]
-        promised_ns = ballots.get(ballot, {})
-        if len(promised_ns) < self._quorum or ballot == min(ballots):
+        promises = ballots.get(ballot, {})
+        if len(promises) < self._quorum or ballot == min(ballots):
             return -math.inf
-        return min(vote.time_ns, *promised_ns.values())
+        repeated = (gap.known_ns for acceptor in promises for gap in self._gaps(acceptor, vote) if gap.has_replied)
+        return min(*map(self._doubts.earliest_ns, (vote, *promises.values())), *repeated)
+
+
+def _is_any_open(gaps: list[Gap], possible_ns: float, requested_ns: float) -> bool:
+    """The step was impossible before ``possible_ns``. From ``requested_ns`` on, other lines show a request for it."""
+    return any(gap.until_ns >= (max(possible_ns, requested_ns) if gap.needs_request else possible_ns) for gap in gaps)

@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from harness.checkers.case import Case
 from harness.checkers.consensus.ballots import Reading, readings
-from harness.checkers.consensus.doubts import doubts_in
 from harness.checkers.consensus.hidden_steps import ALL_INSTANCES
+from harness.checkers.consensus.order import doubts_in
 from harness.checkers.consensus.record import Step, quoted, record_of
 from harness.checkers.recording import seconds
 from harness.record.excuses import SUSPICIOUS_STEP, Excuse, notable
@@ -44,10 +44,10 @@ def descents_in(case: Case) -> list[Descent]:
     votes = record.steps("accepted")
     if not descents(promises, votes, lambda earlier, later: True):  # as in most runs, which then need no doubts
         return []
-    doubts = doubts_in(case, record, record.agents_like(promises + votes), promises + votes)
+    doubts = doubts_in(case, record.agents_like(promises + votes), promises + votes)
 
     def precedes(earlier: Step, later: Step) -> bool:
-        return not doubts.may_be_lost(earlier) and doubts.margin_end_ns(earlier.agent, earlier.time_ns) < later.time_ns
+        return not doubts.may_be_lost(earlier) and doubts.precedes(earlier, later)
 
     return descents(promises, votes, precedes)
 

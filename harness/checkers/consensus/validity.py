@@ -2,16 +2,22 @@
 
 Rules
 -----
-* validity/not-submitted: a learned value, or each of its `items`, was submitted and not refused, unless it is a `no_op`.
+* validity/not-submitted: a learned value, or each of its `items`, was submitted earlier and not refused, unless it is
+  a `no_op`.
 """
+
+import math
+from itertools import islice
 
 from msgspec.structs import replace
 
 from harness.checkers.case import Case, conclude
 from harness.checkers.consensus.agreement import no_match
 from harness.checkers.consensus.record import Step, quoted, record_of
+from harness.checkers.consensus.submissions import Submissions
 from harness.checkers.coverage import all_of
 from harness.checkers.recording import Recording, seconds
+from harness.record.excuses import STEP_IN_DOUBT, Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 
 NAME = "validity"
@@ -26,22 +32,29 @@ def check(case: Case) -> CheckResult:
         return CheckResult(NAME, Verdict.PASS, why, about=ABOUT, coverage=Coverage(0, 0, "values", why=why))
     if record.decisions and not record.requests and not record.declared.has_load:
         return CheckResult(NAME, Verdict.INCONCLUSIVE, no_match(record, "submitted"), about=ABOUT)
-    submitted = {request.value for request in record.requests if not request.is_refused}
-    submitted |= {step.value for step in record.steps("submitted")}
-    refused = {request.value for request in record.requests if request.is_refused}
-    learned: dict[str, Step] = {}
-    for step in record.decisions:
-        for item in record.items_of(step.value):
-            learned.setdefault(item, step)
-    invented = [item for item in learned if item not in submitted]
-    violations = [_violation(case, item, learned[item], was_refused=item in refused) for item in invented[:1]]
-    coverage = all_of(len(learned), "learned values")
-    return conclude(NAME, ABOUT, case, (), violations, "each learned value was submitted", None, coverage)
+    learned = [(item, step) for step in record.decisions for item in record.items_of(step.value)]
+    submissions = Submissions(case)
+    early = [(item, step) for item, step in learned if not submissions.is_recorded_before(item, step)]
+    invented = ((item, step) for item, step in early if not submissions.may_precede(item, step))
+    violations = [_violation(case, item, step, submissions) for item, step in islice(invented, 1)]
+    excused = [_excuse(list(dict(early)), submissions)] if early and not violations else []
+    coverage = all_of(len(dict(learned)), "learned values")
+    return conclude(NAME, ABOUT, case, (), violations, "each learned value was submitted", None, coverage, excused)
 
 
-def _violation(case: Case, item: str, step: Step, *, was_refused: bool) -> Violation:
+def _excuse(items: list[str], submissions: Submissions) -> Excuse:
+    text = f"{quoted(items[0])} was learned before any line had submitted it, but {submissions.reason()}"
+    return Excuse(STEP_IN_DOUBT, text, count=len(items))
+
+
+def _violation(case: Case, item: str, step: Step, submissions: Submissions) -> Violation:
     where = f" in instance {step.instance}" if step.instance else ""
-    why = "its submission was refused" if was_refused else "nobody submitted it (if it fills a gap, set no_op)"
+    if math.isfinite(submitted_ns := submissions.recorded_ns(item)):
+        why = f"it was not submitted until {seconds(int(submitted_ns))}"
+    elif any(request.value == item for request in record_of(case).requests):
+        why = "its submission was refused"
+    else:
+        why = "nobody submitted it (if it fills a gap, set no_op)"
     text = f"{step.agent} learned {quoted(item)}{where} at {seconds(step.time_ns)}, but {why}"
     violation = Recording(case).violation(text, step.line, rule=RULE, anomaly="Invented value")
     return replace(violation, details={"instance": step.instance})

@@ -1,7 +1,7 @@
 """Votes: the acceptors' promises and votes leave no way for two values to be chosen.
 
 The rules do not count the promises of a ballot, so they allow one promise for all instances, a first ballot without
-promises, and flexible quorums. ``doubts.py`` says what a crash may hide.
+promises, and flexible quorums. ``doubts.py`` says what the lines leave open.
 
 Rules
 -----
@@ -14,6 +14,7 @@ Rules
 """
 
 import math
+from functools import cached_property
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -21,11 +22,14 @@ from msgspec.structs import replace
 from harness.checkers.case import Case, conclude
 from harness.checkers.consensus.agreement import no_match
 from harness.checkers.consensus.ballots import readings
-from harness.checkers.consensus.doubts import doubts_in
+from harness.checkers.consensus.doubts import Doubts
+from harness.checkers.consensus.order import doubts_in
 from harness.checkers.consensus.record import ConsensusRecord, Step, quoted, record_of
-from harness.checkers.consensus.voting import Breach, Voting
+from harness.checkers.consensus.submissions import Submissions
+from harness.checkers.consensus.voting import Breach, Voting, first_of_each_rule
 from harness.checkers.coverage import all_of
 from harness.checkers.recording import Recording
+from harness.record.excuses import STEP_IN_DOUBT, Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from nemesis.targets import majority_size
 
@@ -44,23 +48,63 @@ def check(case: Case) -> CheckResult:
     acceptors = record.agents_like(promises + votes)
     if why := _why_uncheckable(record, promises, votes, acceptors):
         return CheckResult(NAME, Verdict.INCONCLUSIVE, why, about=ABOUT)
-    acceptors, quorum = _electorate(record, acceptors, votes)
-    doubts = doubts_in(case, record, acceptors, promises + votes)
+    election = _Election(case, acceptors, promises, votes)
     decisions = record.decisions if record.has_numbered_instances else []
-    votings = [
-        Voting(list(acceptors), quorum, reading, doubts, promises, votes)
-        for reading in readings({step.ballot for step in promises + votes})
-    ]
-    # If the rules hold in any order of the ballots, that order proves the run safe.
-    breaches = min((voting.first_breaches(decisions) for voting in votings), key=len)
+    voting, apparent = election.count(votes, decisions, is_literal=True)
+    breaches = election.count(votes, decisions)[1] if apparent else []
     run = Recording(case)
-    violations = [_violation(run, breach) for breach in breaches]
-    instances = votings[0].instances.values()
+    violations = [_violation(run, breach) for breach in first_of_each_rule(breaches)]
+    excused = [election.excuse(apparent)] if apparent and not breaches else []
+    instances = voting.instances.values()
     ballots = sum(map(len, instances))
     contested = sum(len({tally.first.value for tally in tallies.values()}) > 1 for tallies in instances)
     stats = {"promises": len(promises), "votes": len(votes), "contested": contested}
     summary = f"{len(promises):,} promises and {len(votes):,} votes; instances with rival values: {contested:,}"
-    return conclude(NAME, ABOUT, case, (), violations, summary, stats, all_of(ballots, "ballots"))
+    return conclude(NAME, ABOUT, case, (), violations, summary, stats, all_of(ballots, "ballots"), excused)
+
+
+class _Election:
+    def __init__(self, case: Case, seen: dict[str, str], promises: list[Step], votes: list[Step]) -> None:
+        self._case = case
+        self._promises = promises
+        self._steps = promises + votes
+        self.acceptors, self.quorum = _electorate(record_of(case), seen, votes)
+
+    @cached_property
+    def _doubts(self) -> Doubts:
+        return doubts_in(self._case, self.acceptors, self._steps)
+
+    def count(
+        self, votes: list[Step], decisions: list[Step], *, is_literal: bool = False
+    ) -> tuple[Voting, list[Breach]]:
+        """``is_literal``: take each line at its word. That is cheap, and finds all that can be a breach."""
+        doubts = Doubts(record_of(self._case)) if is_literal else self._doubts
+        submitted_ns = {} if is_literal else _submission_times(self._case, votes + decisions)
+        votings = (
+            Voting(list(self.acceptors), self.quorum, reading, doubts, submitted_ns, self._promises, votes)
+            for reading in readings({step.ballot for step in self._steps})
+        )
+        # If the rules hold in any order of the ballots, that order proves the run safe.
+        counts = [(voting, voting.breaches(decisions)) for voting in votings]
+        return min(counts, key=lambda count: len(first_of_each_rule(count[1])))
+
+    def excuse(self, breaches: list[Breach]) -> Excuse:
+        first = breaches[0]
+        reason = self._doubts.reason([step for step in first.steps if step in self._steps])
+        text = f"the lines of instance {first.steps[-1].instance} seem to break {first.rule}, but {reason}"
+        return Excuse(STEP_IN_DOUBT, text, count=len({breach.steps[-1] for breach in breaches}))
+
+
+def _submission_times(case: Case, steps: list[Step]) -> dict[str, float]:
+    """A batch exists once its last item has been submitted."""
+    record = record_of(case)
+    submissions = Submissions(case)
+    times_ns = {}
+    for value in {step.value for step in steps}:
+        items_ns = map(submissions.earliest_ns, record.items_of(value))
+        if known_ns := [time_ns for time_ns in items_ns if time_ns != math.inf]:
+            times_ns[value] = max(known_ns)
+    return times_ns
 
 
 class InstanceVotes(NamedTuple):
@@ -81,16 +125,11 @@ def votes_in(case: Case, instance: str, until_ns: float = math.inf) -> InstanceV
     acceptors = record.agents_like(promises + votes)
     if not votes or _why_uncheckable(record, promises, votes, acceptors):
         return None
-    acceptors, quorum = _electorate(record, acceptors, votes)
-    doubts = doubts_in(case, record, acceptors, promises + votes)
+    election = _Election(case, acceptors, promises, votes)
     own_votes = [step for step in votes if step.instance == instance and step.time_ns <= until_ns]
     decisions = [step for step in record.decisions if step.instance == instance and record.has_numbered_instances]
-    votings = [
-        Voting(list(acceptors), quorum, reading, doubts, promises, own_votes)
-        for reading in readings({step.ballot for step in promises + votes})
-    ]
-    breaches = min((voting.first_breaches(decisions) for voting in votings), key=len)
-    return InstanceVotes(len(acceptors), quorum, breaches)
+    _, breaches = election.count(own_votes, decisions)
+    return InstanceVotes(len(election.acceptors), election.quorum, first_of_each_rule(breaches))
 
 
 def _electorate(record: ConsensusRecord, seen: dict[str, str], votes: list[Step]) -> tuple[dict[str, str], int]:

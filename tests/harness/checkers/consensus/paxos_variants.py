@@ -5,7 +5,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 
 from harness.checkers.consensus.ballots import readings
-from harness.checkers.consensus.doubts import VIRTUAL_MARGIN_NS, Doubts
+from harness.checkers.consensus.doubts import Doubts, Gap
 from harness.checkers.consensus.record import Step
 from harness.checkers.consensus.voting import Voting
 from harness.record.log_lines import LogLine
@@ -40,6 +40,23 @@ class Crash(Exception):
     pass
 
 
+class KnownCrashes(Doubts):
+    """A crash can lose or hide only a step of its own moment."""
+
+    def __init__(self, crashes_ns, idle_crashes_ns):
+        self.crashes_ns = crashes_ns
+        self.idle_gaps = [Gap(time_ns, time_ns, needs_request=True) for time_ns in idle_crashes_ns]
+
+    def may_be_lost(self, step):
+        return step.time_ns in self.crashes_ns[step.agent]
+
+    def precedes(self, first, second):
+        return first.time_ns < second.time_ns
+
+    def gaps(self, agent):
+        return self.idle_gaps + [Gap(time_ns, time_ns) for time_ns in self.crashes_ns[agent]]
+
+
 class Model:
     """Messages arrive in any order, twice or never. An acceptor may crash between a print and a store."""
 
@@ -64,7 +81,7 @@ class Model:
             self.step()
 
     def step(self):
-        self.now_ns += self.rng.choice((1, 3 * VIRTUAL_MARGIN_NS))
+        self.now_ns += self.rng.choice((1, 1000))
         if not self.messages or self.rng.random() < 0.1:
             proposer = self.rng.choice(PROPOSERS)
             self.rounds[proposer] += 1
@@ -151,13 +168,10 @@ class Model:
     def broken_rules(self, idle_crashes_ns=(), knows_submissions=False):
         """``idle_crashes_ns``: when all acceptors also restarted, while they were storing nothing."""
         promises, votes = self.printed["promised"], self.printed["accepted"]
-        crashes_ns = {acceptor: [*idle_crashes_ns, *self.crashes_ns[acceptor]] for acceptor in self.acceptors}
-        doubts = Doubts(VIRTUAL_MARGIN_NS, crashes_ns)
-        doubts.idle_crashes_ns = {acceptor: set(idle_crashes_ns) for acceptor in self.acceptors}
-        doubts.submitted_ns = self.proposed_ns if knows_submissions else {}
+        doubts = KnownCrashes(self.crashes_ns, idle_crashes_ns)
+        submitted_ns = self.proposed_ns if knows_submissions else {}
         votings = [
-            Voting(self.acceptors, self.variant.vote_quorum, reading, doubts, promises, votes)
+            Voting(self.acceptors, self.variant.vote_quorum, reading, doubts, submitted_ns, promises, votes)
             for reading in readings({step.ballot for step in promises + votes})
         ]
-        breaches = min((voting.first_breaches(self.printed["learned"]) for voting in votings), key=len)
-        return {breach.rule for breach in breaches}
+        return min(({breach.rule for breach in one.breaches(self.printed["learned"])} for one in votings), key=len)

@@ -246,11 +246,14 @@ def test_received_value_is_lost_unless_its_agent_dies(record):
     assert record.outcome("progress") is Verdict.PASS
 
 
-@pytest.mark.parametrize(("paused", "expected"), [("n1", Verdict.PASS), ("n2", "promise/broken")])
-def test_promise_may_be_lost_only_if_its_acceptor_had_no_time_to_store_it(record, paused, expected):
+@pytest.mark.parametrize(
+    ("paused", "pause_s", "expected"),
+    [("n1", 1.001, Verdict.PASS), ("n1", 1.1, "promise/broken"), ("n2", 1.001, "promise/broken")],
+)
+def test_promise_may_be_lost_only_if_its_acceptor_had_no_time_to_store_it(record, paused, pause_s, expected):
     record.declared |= VOTES
     record.log(1, "promised 2")
-    record.fault("pause", paused, 1.001, 2)
+    record.fault("pause", paused, pause_s, 2)
     record.fault("power", "n1", 2, 2.1)
     record.log(3, "accepted 0 1 x", incarnation=2)
     assert record.outcome("votes") == expected

@@ -6,7 +6,6 @@ from itertools import pairwise
 import pytest
 
 from harness.checkers.consensus.ballots import readings
-from harness.checkers.consensus.doubts import VIRTUAL_MARGIN_NS, Doubts
 from tests.harness.checkers.consensus.paxos_variants import Model, Variant
 
 
@@ -51,7 +50,7 @@ def test_earlier_restarts_excuse_nothing(mistake):
         model = Model(Variant(mistake=mistake, one_promise_for_all=bool(seed % 2)), seed)
         rules = model.broken_rules()
         failing += bool(rules)
-        assert model.broken_rules([-9 * VIRTUAL_MARGIN_NS, -2 * VIRTUAL_MARGIN_NS]) == rules, seed
+        assert model.broken_rules([-9, -2]) == rules, seed
     assert failing
 
 
@@ -69,9 +68,3 @@ def test_some_reading_keeps_the_order_of_ballots(spelling):
 def test_ballots_may_be_fractions():
     texts = ["-1", "17.05", "17.125", "17.2"]
     assert rises_in_some_reading(texts)
-
-
-def test_pause_extends_the_margin_only_if_it_begins_within_it():
-    doubts = Doubts(10, holds={"a": [(105, 200)]})
-    assert doubts.margin_end_ns("a", 100) == 205
-    assert doubts.margin_end_ns("a", 90) == 100

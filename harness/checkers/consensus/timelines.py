@@ -1,0 +1,156 @@
+"""Finds what a thread, a process or a node did before or after a row of the recorded activity.
+
+A *moment* is the number of a row, so moments are in order even where times are equal.
+"""
+
+import math
+import sys
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterable
+from functools import cached_property
+
+from harness.record.activity import Act, Activity
+from harness.record.log_lines import LogLine
+
+BEGINNING = -1
+NEVER = sys.maxsize
+ENDS = (Act.EXIT, Act.CRASH)
+OUTPUTS = (Act.SEND, Act.PASS, Act.WAKE)
+NEXT_INPUT = (Act.RECEIVE, Act.WAIT, Act.TIMED_WAIT)
+"""A thread that does one of these has dealt with its last input."""
+ROUNDING_NS = 1000
+"""How far the time of a line may be rounded down."""
+
+
+class Timeline:
+    def __init__(self) -> None:
+        self.moments: dict[int, list[int]] = defaultdict(list)
+        """By the kind of act."""
+
+    def first(self, acts: Iterable[Act], after: int) -> int:
+        first = NEVER
+        for act in acts:
+            moments = self.moments[act]
+            if (position := bisect_right(moments, after)) < len(moments):
+                first = min(first, moments[position])
+        return first
+
+    def last(self, acts: Iterable[Act], before: int) -> int:
+        last = BEGINNING
+        for act in acts:
+            if position := bisect_left(self.moments[act], before):
+                last = max(last, self.moments[act][position - 1])
+        return last
+
+    def has(self, acts: Iterable[Act], after: int = BEGINNING, before: int = NEVER) -> bool:
+        return self.first(acts, after) < before
+
+    @property
+    def sends(self) -> tuple[Act, ...]:
+        """How it sends its messages. Beside a network, pipes carry only such things as lines and wake-ups."""
+        return (Act.SEND,) if self.moments[Act.SEND] else (Act.PASS,)
+
+
+class Thread(Timeline):
+    def __init__(self, process: "Process") -> None:
+        super().__init__()
+        self.process = process
+
+    def turns_away(self, after: int) -> int:
+        """When it is done with what it was doing: it turns to its next input, or it has ended."""
+        if (next_input := self.first(NEXT_INPUT, after)) != NEVER:
+            return next_input
+        last = self.last(Act, NEVER)
+        has_ended = last != self.last((Act.SLEEP,), NEVER) and self.process.has((Act.REST,), last)
+        return last if has_ended else NEVER
+
+
+class Process(Timeline):
+    def __init__(self, life: "Life", start: int) -> None:
+        super().__init__()
+        self.life = life
+        self.start = start
+        self.end = NEVER
+        self.threads: list[Thread] = []
+
+    @cached_property
+    def storers(self) -> set[Thread]:
+        """The threads that write or sync files, other than at its start."""
+        first_input = self.first((Act.RECEIVE,), BEGINNING)
+        return {thread for thread in self.threads if thread.has((Act.STORE, Act.SYNC), first_input)}
+
+
+class Life(Timeline):
+    """A node, from its first process until it has none."""
+
+    def __init__(self, node: int, start: int) -> None:
+        super().__init__()
+        self.node = node
+        self.start = start
+        self.end = NEVER
+        self.processes: list[Process] = []
+
+
+class Timelines:
+    def __init__(self, rows: list[Activity], started_ns: int) -> None:
+        self._rows = rows
+        self._started_ns = started_ns
+        self.lives: dict[int, list[Life]] = defaultdict(list)
+        """By the number of the node."""
+        self._processes: dict[int, Process] = {}
+        self._threads: dict[int, Thread] = {}
+        for moment, (_, node, pid, tid, act) in enumerate(rows):
+            process = self._processes.get(pid) or self._add_process(node, pid, moment)
+            process.moments[act].append(moment)
+            process.life.moments[act].append(moment)
+            if tid:
+                (self._threads.get(tid) or self._add_thread(process, tid)).moments[act].append(moment)
+            elif act in ENDS:
+                process.end = moment
+                if all(other.end != NEVER for other in process.life.processes):
+                    process.life.end = moment
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the activity was recorded up to the end of the run."""
+        return bool(self._rows) and all(process.end != NEVER for process in self._processes.values())
+
+    def _add_process(self, node: int, pid: int, moment: int) -> Process:
+        lives = self.lives[node]
+        if not lives or lives[-1].end != NEVER:
+            lives.append(Life(node, moment))
+        process = self._processes[pid] = Process(lives[-1], moment)
+        lives[-1].processes.append(process)
+        return process
+
+    def _add_thread(self, process: Process, tid: int) -> Thread:
+        thread = self._threads[tid] = Thread(process)
+        process.threads.append(thread)
+        return thread
+
+    def time_ns(self, moment: int) -> float:
+        """Since the start of the load, and rounded down as far as the time of a line can be."""
+        if moment == BEGINNING:
+            return -math.inf
+        if moment == NEVER:
+            return math.inf
+        return self._rows[moment].time_ns - self._started_ns - ROUNDING_NS
+
+    def thread_at(self, moment: int) -> Thread:
+        return self._threads[self._rows[moment].thread]
+
+    def moment_of(self, line: LogLine) -> int | None:
+        """The write that has printed the line. A line without a newline has the time of its process's end."""
+        process = self._processes.get(line.pid)
+        if process is None:
+            return None
+        prints = process.moments[Act.PRINT]
+        position = bisect_right(prints, float(line.time_ns), key=self.time_ns)
+        return prints[position - 1] if position else None
+
+    def restart_after(self, process: Process) -> int:
+        """When its node next starts a process."""
+        processes = (one for life in self.lives[process.life.node] for one in life.processes)
+        started = (one.start for one in processes if one.start > process.end and one.start != one.end)
+        return min(started, default=NEVER)
