@@ -111,9 +111,18 @@ class _Meter:
 )
 @click.option("--budget", type=int, help=f"Processor seconds for each [{BUDGET_S}; correct: {CORRECT_BUDGET_S}].")
 @click.option("--learners-only", is_flag=True, help="Do not declare the acceptors' promises and votes.")
+@click.option("--queued-lines", is_flag=True, help="Send all that the programs print through a queue.")
 def main(
-    group: str, seeds: tuple[int, ...], only: tuple[str, ...], slower: str, budget: int | None, learners_only: bool
+    group: str,
+    seeds: tuple[int, ...],
+    only: tuple[str, ...],
+    slower: str,
+    budget: int | None,
+    learners_only: bool,
+    queued_lines: bool,
 ) -> None:
+    if queued_lines and (slower != "1" or learners_only):
+        raise click.UsageError("--queued-lines goes with neither --slower nor --learners-only")
     if learners_only and (slower != "1" or group == "correct"):
         raise click.UsageError("--learners-only is for the groups with mistakes, at their usual speed")
     is_correct = group == "correct"
@@ -122,11 +131,13 @@ def main(
     subjects = [subject for subject in subjects if slower == "1" or subject.is_scalable]
     if learners_only:
         subjects = [subject.with_learners_only() for subject in subjects]
+    if queued_lines:
+        subjects = [subject.with_queued_lines() for subject in subjects]
     alarms = 0
     for seed in seeds:
         found = 0
         for subject in subjects:
-            name = f"{Path(subject.system).parent}-{subject.bug}"
+            name = f"{Path(subject.system).parent}-{subject.bug}{'-queued' if queued_lines else ''}"
             store = ROOT / f"store/own-paxos/{name}-{slower}-{seed}"
             searched = search([*subject.options(slower), f"--seed={seed}"], store, budget)
             click.echo(f"{name:28}{searched}")

@@ -23,6 +23,9 @@ class Subject(NamedTuple):
     def with_learners_only(self) -> "Subject":
         return self._replace(system=f"{Path(self.system).parent}/learners_only.py")
 
+    def with_queued_lines(self) -> "Subject":
+        return self._replace(system=self.system.replace("/system.py", "/queued_lines.py"))
+
     @property
     def is_scalable(self) -> bool:
         return self.system == _LEADER
