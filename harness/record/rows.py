@@ -308,9 +308,36 @@ def read_rows(path: Path, row: type[Row]) -> tuple[list[Row], TornTail | None]:
             return rows, TornTail(str(path), offset, len(rest))
         if zlib.crc32(payload) != crc:
             return rows, TornTail(str(path), offset, len(rest), damaged=True)
-        rows.extend(decoder.decode(payload))
+        try:
+            rows.extend(decoder.decode(payload))
+        except msgspec.ValidationError:
+            if row is not AgentEvent:
+                raise
+            rows.extend(decoder.decode(_with_typed_commands(payload)))
         offset += _HEAD.size + length
     return rows, None
+
+
+def _with_typed_commands(payload: memoryview) -> bytes:
+    """A broken Paxos can log anything as a command. That is evidence against it, and no damage to the record."""
+    position = AgentEvent.__struct_fields__.index("value")
+    events = msgspec.msgpack.decode(payload, type=list[list[Any]])
+    for event in events:
+        value = event[position] if len(event) > position else None
+        if value is not None:
+            commands = value if isinstance(value, list) else [value]
+            event[position] = list(map(_typed_command, commands))
+    return _encode(events)
+
+
+def _typed_command(logged: Any) -> Command:
+    """An ill-typed text becomes a description of what was logged. If more is wrong, the whole command does."""
+    match logged:
+        case [int(client), int(seq), int(session), f, key, *rest]:
+            f, key = (text if isinstance(text, str) else f"<ill-typed: {text!r}>" for text in (f, key))
+            return Command(int(client), int(seq), int(session), f, key, *rest[:2])
+        case _:
+            return Command(client=-1, seq=-1, session=-1, f=f"<ill-typed: {logged!r}>", key="")
 
 
 class RecordedRun:
