@@ -12,13 +12,19 @@ It handles the fields ``from_ns``, ``wait_ns``, ``within_ns``, ``until``, ``leas
   which it is advanced.
 * A ``verify`` step is active until its verification is over. It is not a fault, so its rows in the record are notes.
 * A fault with ``until: verified`` lasts until a verification of all nodes is over, which runs while it is active.
+* The faults of an ``episode`` are armed stage by stage, and may wait for printed steps; see ``episodes/``.
 """
 
 from collections.abc import Mapping
 from typing import Protocol, cast, runtime_checkable
 
+from msgspec.structs import replace
+
 from nemesis import aliases, halted_nodes
 from nemesis.draws import stream
+from nemesis.episodes.ballots import Declared
+from nemesis.episodes.stages import Stages
+from nemesis.episodes.steps import STEP, PrintedStep, PrintedStepHost
 from nemesis.faults import Fault
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY
@@ -34,6 +40,8 @@ REPORT_DELAY_NS = 150 * MILLISECOND
 """Clients report with a delay, so a success reported this soon after a fault began may predate the fault."""
 LOOK_AHEAD_NS = 400 * MILLISECOND
 """Frequent polling for the leader starts this long before a fault."""
+ANY_ROLE = "replica"
+"""A replica matches a trigger on any role."""
 
 # A fault's *window* is the time in which its trigger can fire. These are the actions that open and close it.
 BIND = 0  # bind the aliases to nodes
@@ -98,10 +106,19 @@ class ChainedScheduler(Scheduler):
         self._disk_errors = halted_nodes.DiskErrors()
         self.waited_ns: dict[int, int] = {}
         """Fault -> how long it took until its ``until`` fired."""
+        self.stages: Stages | None = None
+        """Set by ``follow_steps``."""
         for index, fault in enumerate(plan.faults):
-            if fault.from_ns is not None:
+            if fault.episode:
+                self._triggers.forget(index)
+            elif fault.from_ns is not None:
                 self._triggers.forget(index)
                 self._open_window(index, fault, fault.from_ns)
+
+    def follow_steps(self, declared: Declared) -> None:
+        """Call this before the nodes start, if the plan has episodes."""
+        cast(PrintedStepHost, self.backend).follow_steps(declared.patterns)
+        self.stages = Stages(self.plan, declared, self.nodes, self._triggers, self._end_triggers)
 
     @property
     def watched_kinds(self) -> frozenset[str]:
@@ -110,6 +127,8 @@ class ChainedScheduler(Scheduler):
         own = {"leader"} if self._follows_leader else set()
         if self.restarts_halted_nodes:
             own.add(halted_nodes.EVENT)
+        if self.stages is not None and not self.stages.are_over:
+            own.add(STEP)
         return (super().watched_kinds | self._end_triggers.watched_kinds | own) - {FAILOVER, SERVED}
 
     def next_time_ns(self) -> int | None:
@@ -119,6 +138,20 @@ class ChainedScheduler(Scheduler):
         if self._needs_samples():
             times.append(self._next_sample_ns)
         return min((time_ns for time_ns in times if time_ns is not None), default=None)
+
+    def is_finished(self) -> bool:
+        """Whether a plan with episodes has nothing left to begin or to end."""
+        is_waiting = self._triggers.waiting() or self._end_triggers.waiting() or self.next_time_ns() is not None
+        return self.stages is not None and self.stages.are_over and not is_waiting
+
+    def drop_unreached_episodes(self) -> None:
+        """Call this at the end of the load. The generated episodes at the end of the plan that never came are no part of it."""
+        unreached = self.stages.unreached() if self.stages else set()
+        faults = list(self.plan.faults)
+        while len(faults) - 1 in unreached and faults[-1].scenario:
+            faults.pop()
+        if len(faults) < len(self.plan.faults):
+            self.plan = replace(self.plan, faults=tuple(faults))
 
     def scheduled(self) -> frozenset[int]:
         """The faults that will begin, or be armed, at a later time."""
@@ -139,6 +172,8 @@ class ChainedScheduler(Scheduler):
         """Call this when the load begins. The first leader was elected before events were watched, so it is queried."""
         self._leader = self.backend.leader() if self._follows_leader else None
         self._set_leader_polling(refresh=True)
+        if self.stages is not None:
+            self.stages.start()
 
     def advance(self, now_ns: int) -> None:
         for due in self._windows.pop_due(now_ns):
@@ -153,9 +188,36 @@ class ChainedScheduler(Scheduler):
         if self._needs_samples() and now_ns >= self._next_sample_ns:
             self._sample(now_ns)
         super().advance(now_ns)
+        self._end_finished_episode()
         self._set_leader_polling()
 
     def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
+        if kind != STEP:
+            self._observe_event(agent, role, kind, slot, now_ns)
+            self._end_finished_episode()
+        elif self.stages is not None and not self.healed:
+            for step, events in self.stages.new_steps(self._active):
+                self._observe_step(step, events, now_ns)
+                self._end_finished_episode()
+
+    def _observe_step(self, step: PrintedStep, events: list[str], now_ns: int) -> None:
+        """Faults end first, so that no event of a step can end a fault which that step begins."""
+        node = step.party.node
+        for event in events:
+            for index in self._end_triggers.observe(node, ANY_ROLE, event, slot=0):
+                self._end_soon(index, now_ns)
+        fired = [index for event in events for index in self._triggers.observe(node, ANY_ROLE, event, slot=0)]
+        self._fire(fired, step, now_ns)
+
+    def _fire(self, faults: list[int], cause: PrintedStep, now_ns: int) -> None:
+        super()._fire(self.stages.aim(faults, cause) if self.stages else faults, cause, now_ns)
+
+    def _end_finished_episode(self) -> None:
+        if self.stages is not None and not self.healed:
+            for index in self.stages.end_if_finished(self._active, self._triggered_by):
+                self._end(index)
+
+    def _observe_event(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
         kinds = [kind]
         if kind == "leader":
             if self._leader not in (None, agent):
@@ -253,6 +315,8 @@ class ChainedScheduler(Scheduler):
     def _fault(self, index: int) -> Fault:
         """The fault with node names in place of its aliases."""
         fault = self.plan.faults[index]
+        if self.stages is not None and fault.episode:
+            return self.stages.aimed.get(index, fault)
         if fault.from_ns is None:
             return fault
         self._bind_aliases(fault.from_ns)  # in case the fault's `at_ns` is before its `from_ns`
@@ -285,8 +349,7 @@ class ChainedScheduler(Scheduler):
         elif index in self._active:
             self._await_end(index, now_ns)
         if event_node is not None:
-            # A replica matches a trigger on any role.
-            self.observe(event_node, role="replica", kind=FAULT + planned.name, slot=0, now_ns=now_ns)
+            self._observe_event(event_node, ANY_ROLE, FAULT + planned.name, slot=0, now_ns=now_ns)
 
     def _event_node(self, index: int, trigger_node: int | None) -> int:
         """The node to which the event ``fault:NAME`` belongs: a target, preferably the one that fired the trigger."""
@@ -411,4 +474,4 @@ class ChainedScheduler(Scheduler):
             self._windows.cancel(ARM_END, index)
         if active is not None and active.fault.name and not self._is_healing:
             event = FAULT + active.fault.name + ENDED
-            self.observe(next(iter(active.targets), 0), "replica", event, slot=0, now_ns=self.backend.now_ns())
+            self._observe_event(next(iter(active.targets), 0), ANY_ROLE, event, slot=0, now_ns=self.backend.now_ns())

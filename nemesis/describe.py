@@ -100,6 +100,8 @@ def _parameter_in_words(name: str, value: Parameter) -> str:
         return f"{human_ns(abs(int(value)))} {'back' if int(value) < 0 else 'ahead'}"
     if name == "calls":
         return {THIS_CALL: "for one call", SHORT_WRITE: "as a short write"}.get(str(value), "")
+    if name == "in_flight":
+        return {"lost": "with the messages in flight", "held": "its messages arrived later"}.get(str(value), "")
     if name == "way":
         return {"in": "only incoming", "out": "only outgoing", WITHIN: "between its own processes"}[str(value)]
     template = _PARAMETER_PHRASES.get(name, name.removesuffix("_ns").replace("_", " ") + " {}")
@@ -115,6 +117,8 @@ def _when(fault: Fault) -> str:
         when = f"when {fault.trigger}"
     if fault.trigger is not None and fault.from_ns:
         when += f" (counted from {human_ns(fault.from_ns + fault.wait_ns)})"
+    if fault.episode:
+        when += f" in episode {fault.episode}" + (f" ({fault.scenario})" if fault.scenario else "")
     if fault.while_forming:
         when += " while the cluster forms"
     return when
@@ -138,6 +142,8 @@ def _in_words(target: str) -> str:
     kind, _, name = target.partition(":")
     if kind == "role":
         return f"one {name}"
+    if kind == "step":
+        return "the step's " + name.replace(",", " and ")
     if kind == "agent":
         return name.replace(",", ", ")
     return f"{_TARGETS[kind]} except {name}" if name else _TARGETS[kind]

@@ -1,6 +1,6 @@
 """The faults that a consensus program claims to tolerate."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 
 import msgspec
 
@@ -13,6 +13,11 @@ TCP = "TCP"
 UNIX = "Unix sockets"
 _IN_NODE = "queues, pipes or Unix sockets within a node"
 _MESSAGE_FATES = {"reorder": "late", "drop": "lost", "duplicate": "duplicated"}
+
+
+def named_nodes(nodes: Iterable[str]) -> str:
+    """The target that means these nodes."""
+    return "agent:" + ",".join(sorted(nodes))
 
 
 def allowed_kinds(excluded: Collection[str]) -> frozenset[str]:
@@ -34,6 +39,8 @@ class FaultModel(msgspec.Struct, frozen=True):
     has_declared_quorum: bool = False
     max_down: dict[str, int] = {}
     """Role -> how many of its nodes may be down or recovering at once. The other roles have no limit."""
+    in_flight: tuple[str, ...] = ()
+    """What a partition may do to the messages on their way: ``lost``, ``held`` or both."""
 
     @property
     def nodes(self) -> list[str]:
@@ -70,11 +77,15 @@ class FaultModel(msgspec.Struct, frozen=True):
 
     def serving_quorums(self) -> list[tuple[list[str], int]]:
         """The nodes of each role, and how many a request needs. Two learners stay alive only to be compared."""
-        quorums = []
-        for role, nodes in self.roles.items():
-            is_pair = len(nodes) == 2 and len(self.roles) > 1
-            quorums.append((list(nodes), 1 if is_pair else self.needed[role]))
-        return quorums
+        return [(list(nodes), self._serving(role)) for role, nodes in self.roles.items()]
+
+    def _serving(self, role: str) -> int:
+        is_pair = len(self.roles[role]) == 2 and len(self.roles) > 1
+        return 1 if is_pair else self.needed[role]
+
+    def may_be_absent(self, role: str) -> int:
+        """How many of its nodes the others can go on without."""
+        return max(0, len(self.roles[role]) - self._serving(role))
 
     def in_words(self) -> str:
         return f"{self._crashes()}{self._limits()}; {describe_messages(self.kinds)}"

@@ -45,6 +45,7 @@ _OMITTED_IF_UNUSED = (
     "workload.paced",
     "workload.keeps_rate",
     "workload.offers_again",
+    "workload.slows_down",
     "workload.waits",
     "timing.adaptive",
     "steps",

@@ -253,6 +253,8 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     offers_again: bool = False
     """With a ``Consensus``: a refused value goes to the next node. It is set for you, except in a search."""
+    slows_down: float = 0.0
+    """With a ``Consensus``: values come at least this share of the elapsed time apart, so that a long wait is cheap."""
 
 
 class Network(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -438,6 +440,13 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
     New plans set it.
     """
+    poll_ns: int = 0
+    """With a `Consensus`: how often the harness looks at an idle run, whose load then sleeps between values. 0: 50 ms."""
+    max_calls: int = 0
+    """With a `Consensus`: the load ends once it has cost this many system calls. 0: no limit.
+
+    A recovery that takes longer than the system's `recovery_s` may cost as many. If it needs more, it is inconclusive.
+    """
 
 
 class Pace(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -448,7 +457,7 @@ class Pace(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     latency_ns: int = 0
     """How soon a value is learned without faults."""
     takeover_ns: int = 0
-    """How long the others took to go on without a paused agent, if they needed a timeout for that."""
+    """The longest time that the others took to decide a new value without one agent."""
     retry_ns: int = 0
     """How soon a value was learned after its proposer's messages had been lost."""
     script_ns: int = 0
@@ -456,9 +465,15 @@ class Pace(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     forked: int = 0
     """How many agents a single node has forked."""
     calls_per_s: int = 0
-    """How many system calls a second of virtual time has cost."""
+    """How many system calls a second of virtual time has cost. Only older plans have it."""
     renames: bool = False
     """Whether the program has renamed a file under load, as it may when it compacts its log."""
+    reaction_ns: int = 0
+    """How soon an agent prints its step after a message has arrived."""
+    removal: str = ""
+    """The first of `partition`, `pause` and `kill` after which the others went on."""
+    waited_ns: int = 0
+    """If they never did, and a longer wait would have cost too much: how long the trial waited."""
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -607,6 +622,8 @@ def fault_key(plan: Plan, index: int) -> str:
 
 
 def _key(fault: Fault) -> str:
+    if fault.episode:
+        return f"{fault.kind}@episode {fault.episode}.{fault.stage}"
     if fault.trigger is None:
         return f"{fault.kind}@{fault.at_ns}"
     if fault.from_ns is not None:

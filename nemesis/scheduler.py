@@ -24,6 +24,7 @@ from typing import Literal
 
 from nemesis.aim import CALL, StepHost
 from nemesis.draws import Draw, stream
+from nemesis.episodes.steps import Party, PrintedStep
 from nemesis.evidence import LEADER, MISSED
 from nemesis.faults import KINDS, Fault, Trait, fault_params, has_trait, ignores_target, steps_of
 from nemesis.faults.steps import Active, Nodes
@@ -135,13 +136,16 @@ class Scheduler:
         """
         if self.healed:
             return
-        for index in self._triggers.observe(agent, role, kind, slot):
+        self._fire(self._triggers.observe(agent, role, kind, slot), PrintedStep(kind, Party(agent)), now_ns)
+
+    def _fire(self, faults: list[int], cause: PrintedStep, now_ns: int) -> None:
+        for index in faults:
             after_ns = self.plan.faults[index].after_ns
             if after_ns:
-                self._triggered_by[index] = agent
+                self._triggered_by[index] = cause.party.node
                 self._due.add(now_ns + after_ns, BEGIN, index)
             else:
-                self._begin(index, now_ns, agent)
+                self._begin(index, now_ns, cause.party.node)
 
     def heal_all(self, broken: frozenset[int] = frozenset()) -> None:
         """Heal all faults; none starts afterwards. May be called again.

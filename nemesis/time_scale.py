@@ -1,8 +1,9 @@
 """Derives the times of a search from the measured pace of a consensus program.
 
-All of them are multiples of one *unit*: the time for which a message can be late before the program reacts.
+Most are multiples of one *unit*: the time for which a message can be late before the program reacts.
 """
 
+from nemesis.describe import human_ns
 from nemesis.plan import MILLISECOND, SECOND, Pace
 
 USUAL_UNIT_NS = 200 * MILLISECOND
@@ -11,12 +12,17 @@ LEAST_UNIT_NS = 40 * MILLISECOND
 UNITS_PER_TAKEOVER = 3.5
 LATENCIES_PER_UNIT = 2
 RUN_UNITS = 100
-SHORTEST_RUN_UNITS = 30
 FIRST_RUN_SHARE = 0.4
-RUN_CALLS = 40_000
-"""A slow program that is busy while it waits gets shorter runs, which cost about this many system calls."""
 RECOVERY_UNITS = 100
 TIMEOUT_UNITS = 10
+PATIENCE_UNITS = 14
+"""Four takeovers, since an election may need several attempts."""
+LEAST_REACTION_NS = MILLISECOND // 2
+SPREAD_REACTIONS = 6
+PATIENT_NS = 120 * SECOND
+"""A program that has not reacted for so long is not merely slow."""
+POLLS_PER_RUN = 40
+LEAST_POLL_NS = 50 * MILLISECOND
 
 
 class TimeScale:
@@ -24,23 +30,33 @@ class TimeScale:
         self.pace = pace
         # A lost value may need a second timeout, so half of its latency may be the truth.
         retry_ns = min(pace.retry_ns, max(USUAL_UNIT_NS, pace.retry_ns // 2))
-        reaction_ns = int(pace.takeover_ns / UNITS_PER_TAKEOVER) or retry_ns or USUAL_UNIT_NS
-        unit_ns = max(reaction_ns, LEAST_UNIT_NS, LATENCIES_PER_UNIT * pace.latency_ns)
+        timeout_ns = max(int(pace.takeover_ns / UNITS_PER_TAKEOVER), retry_ns) or USUAL_UNIT_NS
+        unit_ns = max(timeout_ns, LEAST_UNIT_NS, LATENCIES_PER_UNIT * pace.latency_ns)
         self.unit_ns = unit_ns // MILLISECOND * MILLISECOND
 
     @property
-    def has_leader(self) -> bool:
-        """Whether the others wait for one agent, and so get a rival ballot only in its absence."""
-        return bool(self.pace.takeover_ns)
+    def patience_ns(self) -> int:
+        """The longest wait for the others to act."""
+        return PATIENCE_UNITS * self.unit_ns
 
     @property
-    def takeover_ns(self) -> int:
-        return int(self.unit_ns * UNITS_PER_TAKEOVER)
+    def reaction_ns(self) -> int:
+        """Each message takes at least this long, so that a leader's own vote comes first."""
+        return max(LEAST_REACTION_NS, self.pace.reaction_ns)
+
+    @property
+    def spread_ns(self) -> int:
+        """The copies of a broadcast arrive within this time, so that a cut can fall between them."""
+        return min(SPREAD_REACTIONS * self.reaction_ns, max(self.reaction_ns, self.unit_ns // 4))
+
+    @property
+    def flight_ns(self) -> int:
+        """By then, all that was on its way has arrived, and so have the replies."""
+        return 2 * (2 * self.reaction_ns + self.spread_ns)
 
     @property
     def duration_ns(self) -> int:
-        duration_ns = self._affordable_ns(RUN_UNITS * self.unit_ns)
-        return max(self.pace.start_ns + duration_ns, self.pace.script_ns + SECOND)
+        return max(self.pace.start_ns + RUN_UNITS * self.unit_ns, self.pace.script_ns + SECOND)
 
     @property
     def first_run_ns(self) -> int:
@@ -48,24 +64,33 @@ class TimeScale:
         return self.pace.start_ns + int(FIRST_RUN_SHARE * (self.duration_ns - self.pace.start_ns))
 
     @property
+    def poll_ns(self) -> int:
+        return max(1, RUN_UNITS * self.unit_ns // POLLS_PER_RUN // LEAST_POLL_NS) * LEAST_POLL_NS
+
+    @property
     def recovery_ns(self) -> int:
-        recovery_ns = RECOVERY_UNITS * self.unit_ns
-        # Elections and retries may need all of that time, so it is shortened only if the latency has set the unit.
-        if self.unit_ns <= LATENCIES_PER_UNIT * self.pace.latency_ns:
-            recovery_ns = self._affordable_ns(recovery_ns)
-        return self.pace.start_ns // SECOND * SECOND + recovery_ns
+        """If cost has ended the trial's wait early, the program may be slower than it has seen."""
+        unseen_ns = PATIENT_NS if 0 < self.pace.waited_ns < PATIENT_NS else 0
+        return self.pace.start_ns // SECOND * SECOND + max(RECOVERY_UNITS * self.unit_ns, unseen_ns)
 
     @property
     def timeout_ns(self) -> int:
         """How long a request may wait."""
         return TIMEOUT_UNITS * self.unit_ns
 
-    def _affordable_ns(self, wanted_ns: int) -> int:
-        if not self.pace.calls_per_s:
-            return wanted_ns
-        affordable_ns = RUN_CALLS * SECOND // self.pace.calls_per_s
-        least_ns = max(RUN_UNITS * USUAL_UNIT_NS, SHORTEST_RUN_UNITS * self.unit_ns)
-        return min(wanted_ns, max(affordable_ns, least_ns))
-
     def rate(self, values_per_unit: float) -> float:
         return round(values_per_unit * SECOND / self.unit_ns, 4)
+
+
+def pace_in_words(pace: Pace) -> str:
+    if not pace.start_ns:
+        return f"not measured, so the search waits up to {human_ns(TimeScale(pace).patience_ns)} for the agents"
+    parts = [f"a value takes {human_ns(pace.latency_ns)}" if pace.latency_ns else "no latency was measured"]
+    if pace.retry_ns:
+        parts.append(f"{human_ns(pace.retry_ns)} if a message is lost")
+    if pace.takeover_ns:
+        up_to = "up to" if pace.latency_ns else "a decision takes up to"
+        how = {"pause": "paused", "kill": "killed"}.get(pace.removal, "cut off")
+        return ", ".join([*parts, f"{up_to} {human_ns(pace.takeover_ns)} if an agent is {how}"])
+    missing = f"no takeover within {human_ns(pace.waited_ns)}" if pace.waited_ns else "no takeover was measured"
+    return f"{', '.join(parts)}; {missing}"

@@ -5,7 +5,7 @@ Grammar (words are separated by spaces; parts in brackets are optional)::
     trigger = [which] [who] what ["slot" NUMBER] ["in a life"]
     which   = "first" | "1st" | "2nd" | "3rd" | "4th" …          default: first
     who     = "any" | "agent" NAME | "role" NAME | a Paxos role  default: any
-    what    = a kind of event, see WATCHABLE; said:NAME; fault:NAME; or a site, see sites.py
+    what    = a kind of event, see WATCHABLE; said:NAME; fault:NAME; step:NAME, see episodes/; or a site, see sites.py
 
     first leader                     the first time any node becomes leader
     2nd acceptor promised            the second promise given by acceptors, all of them counted together
@@ -31,8 +31,9 @@ from itertools import pairwise
 import msgspec
 from msgspec.structs import replace
 
+from nemesis.episodes import steps
 from nemesis.sites import BEFORE, PREFIXES, site_problem
-from nemesis.suggest import did_you_mean
+from nemesis.suggest import did_you_mean, unknown_name
 
 ROLES = ("replica", "proposer", "acceptor", "learner")
 
@@ -169,20 +170,28 @@ def parse_trigger(text: str) -> Trigger:
         raise TriggerError(f"trigger {text!r}: names no event; allowed: {', '.join(WATCHABLE)}")
     _check_prefixes(head, text)
     kind = words.pop()
-    if kind not in (*WATCHABLE, FAILOVER, SERVED, VERIFIED) and not kind.startswith((SAID, FAULT, *PREFIXES)):
-        raise TriggerError(
-            f"trigger {text!r}: unknown event {kind!r}{did_you_mean(kind, WATCHABLE)}; allowed: {', '.join(WATCHABLE)}"
-            f", or a word that begins with {', '.join((SAID, FAULT, *PREFIXES))}"
-        )
+    _check_event(kind, text)
     nth = _pop_ordinal(words)
     if nth < 1:
         raise TriggerError(f"trigger {text!r}: counting starts at 1st")
     return _with_nodes(Trigger(kind, nth, slot=slot, in_a_life=in_a_life), words, text)
 
 
+def _check_event(kind: str, text: str) -> None:
+    if steps.is_step(kind):
+        allowed = [steps.STEP + event for event in steps.EVENTS]
+        if kind not in allowed:
+            raise TriggerError(f"trigger {text!r}: {unknown_name('step', kind, allowed)}")
+    elif kind not in (*WATCHABLE, FAILOVER, SERVED, VERIFIED) and not kind.startswith((SAID, FAULT, *PREFIXES)):
+        raise TriggerError(
+            f"trigger {text!r}: unknown event {kind!r}{did_you_mean(kind, WATCHABLE)}; allowed: {', '.join(WATCHABLE)}"
+            f", or a word that begins with {', '.join((SAID, FAULT, steps.STEP, *PREFIXES))}"
+        )
+
+
 def _check_prefixes(head: str, text: str) -> None:
     """A misspelt prefix would make the last word of its site look like the event."""
-    known = [SAID, FAULT, *(prefix for prefix in PREFIXES if prefix != BEFORE)]
+    known = [SAID, FAULT, steps.STEP, *(prefix for prefix in PREFIXES if prefix != BEFORE)]
     for before, word in pairwise(["", *head.split()]):
         name, colon, _ = word.partition(":")
         if colon and name + colon not in known and before not in ("agent", "role"):

@@ -12,6 +12,8 @@ from nemesis.calls import KINDS_WITH_OWN_LOAD, call_problems
 from nemesis.children import is_child, selector_problem
 from nemesis.dates import date_ns
 from nemesis.describe import human_ns
+from nemesis.episodes.steps import is_step
+from nemesis.episodes.validation import episode_problems
 from nemesis.faults import (
     ALL_CLIENTS,
     KINDS,
@@ -60,7 +62,7 @@ _MAY_BE_ZERO = (
     *("workload.operations", "workload.rate", "network.", "disk."),
 )
 """Prefixes of the settings that may be 0. Other numbers must be positive."""
-_FRACTIONS = ("workload.bound", "workload.malformed", "virtual.split_share")
+_FRACTIONS = ("workload.slows_down", "workload.bound", "workload.malformed", "virtual.split_share")
 _MAXIMA = {
     "cluster.nodes": MAX_NODES,
     "virtual.processors": 64,
@@ -112,6 +114,7 @@ def problems(plan: Plan, members: Members, functions: Iterable[str]) -> Iterator
     yield from _storm(plan)
     yield from _steps(plan, members)
     yield from _calls(plan, members)
+    yield from episode_problems(plan)
     for index, fault in enumerate(plan.faults):
         where = f"faults[{index}]"
         with_names = _without_aliases(fault, members)
@@ -447,7 +450,7 @@ def _target(where: str, fault: Fault, members: Members, has_own_roles: bool) -> 
         for agent in name.split(","):
             if agent not in dict(members):
                 yield _unknown_node(where, agent, members)
-    elif fault.target not in simple:
+    elif fault.target not in simple and not is_step(fault.target):
         yield f"{where}: {unknown_name('target', fault.target, simple)}, role:ROLE, agent:NAME"
     elif fault.target == "it" and fault.trigger is None:
         yield (

@@ -26,7 +26,11 @@ def vary(faults: Sequence[Fault], draw: random.Random, strength: float = 1.0) ->
     """Return the faults with other details. With ``strength`` 0 they are unchanged."""
     details = _Details(draw, strength)
     pace = details.factor()
-    return tuple(details.varied(_at_pace(fault, pace)) for fault in faults)
+    varied = (details.varied(_at_pace(fault, pace)) for fault in faults)
+    # The faults of a stage must keep their common trigger.
+    return tuple(
+        replace(new, trigger=old.trigger) if old.episode else new for old, new in zip(faults, varied, strict=True)
+    )
 
 
 def variation(plan: Plan, number: int, strength: float = 1.0) -> Plan:

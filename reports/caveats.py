@@ -84,6 +84,7 @@ class Caveats(NamedTuple):
     """Why that PASS is worth little, and what to change. It belongs directly below the verdict, and is never cut."""
     sizes: str = ""
     """The sizes that its cluster had, and how to try a larger one."""
+    pace: str = ""
 
 
 def caveats_of(outcome: Outcome) -> Caveats:
@@ -100,6 +101,7 @@ def caveats_of(outcome: Outcome) -> Caveats:
             situations=situation_lines(counts),
             never_happened=never_happened(counts, is_search=is_search, not_tried=outcome.not_tried),
             sizes=_sizes(outcome.scope, is_search=is_search) if outcome.scope else "",
+            pace=outcome.scope.pace if outcome.scope else "",
         )
     usual = []
     for excuse in outcome.excused:

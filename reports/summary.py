@@ -118,6 +118,8 @@ def caveat_blocks(caveats: Caveats) -> Iterator[str]:
         yield "**Survived:**\n\n" + "\n".join(lines)
     if caveats.sizes:
         yield f"**Cluster:** {prose(caveats.sizes, 600)}"
+    if caveats.pace:
+        yield f"**Pace:** {prose(caveats.pace, 600)}"
     for row in caveats.warnings:
         yield f"**Warning:** {_excuse(row)}"
     if caveats.refused:

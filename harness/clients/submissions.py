@@ -2,7 +2,7 @@
 
 It records only what it has submitted. The learners' output shows later what became of each value. The harness sends
 these commands: ``prepare`` (call ``setup`` and ``ready``), ``start``, ``avoid NODE``, ``restarted NODE``, ``probe`` (go on
-with one value at a time), ``stop`` and ``finish``.
+with one value at a time), ``quiet`` (sleep until a value is due), ``stop`` and ``finish``.
 
 An *offer* is one call that gives a value to a node. Each has an ``invoke`` row, and a second row if the call raised. Only
 ``Refused`` says that the value was not taken. After any other error, even of the connection, it may have been.
@@ -43,6 +43,7 @@ FIRST_VALUE = 1_000_001
 KEY = "1"
 """The key for a client's ``write``."""
 TICK_S = 0.1
+QUIET_TICK_S = 3600.0
 MAX_THREADS = 1000
 READY = "ready"
 
@@ -167,6 +168,8 @@ class _Load:
         self._turns = count(plan.seed)
         self._probe_s = probe_interval_s(plan.workload)
         self._is_probing = False
+        self._started_s = 0.0
+        self.tick_s = TICK_S
         self.due_s = math.inf
         self.state = "starting"
 
@@ -176,7 +179,10 @@ class _Load:
                 threading.Thread(target=self._prepare, daemon=True).start()
             case ["start" | "probe"] if load_hook(self._system):
                 self._is_probing = command == "probe"
+                self._started_s = time.monotonic() if self._workload.slows_down else 0
                 self.due_s = time.monotonic() + TICK_S / 10
+            case ["quiet"]:
+                self.tick_s = QUIET_TICK_S
             case ["stop"]:
                 self.due_s = math.inf
             case ["avoid", number]:
@@ -214,6 +220,8 @@ class _Load:
         for _ in range(burst):
             self._submit_to_next_node()
         mean_s = self._probe_s if self._is_probing else self._workload.clients / self._workload.rate
+        if self._workload.slows_down:
+            mean_s = max(mean_s, self._workload.slows_down * (self.due_s - self._started_s))
         self.due_s += mean_s * (0.5 + self._draw())
 
     def _burst(self) -> int:
@@ -254,7 +262,7 @@ def run_submissions(connection: SeqQueue, plan_text: bytes, cluster: Cluster, di
             connection.put(msgspec.msgpack.encode(report))
             reported = report
         with suppress(queue.Empty):
-            wait_s = min(TICK_S, max(0, load.due_s - time.monotonic()))
+            wait_s = min(load.tick_s, max(0, load.due_s - time.monotonic()))
             command, command_number = msgspec.msgpack.decode(connection.get(timeout=wait_s))
             load.execute(command)
         load.submit_due()

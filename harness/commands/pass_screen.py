@@ -103,6 +103,7 @@ def survived(outcome: Outcome) -> Iterator[Paragraph]:
     for label, text in situation_rows(caveats.situations):
         yield Paragraph(label, text, "yellow" if label == NEVER else None)
     yield Paragraph("cluster", caveats.sizes)
+    yield Paragraph("pace", caveats.pace)
 
 
 def abbreviated(names: Sequence[str], limit: int = MAX_NAMES) -> str:

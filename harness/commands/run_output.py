@@ -142,6 +142,8 @@ def print_limits(caveats: Caveats) -> None:
         click.echo(f"  {label:<9}{text}")
     if caveats.sizes:
         print_note(f"cluster: {caveats.sizes}")
+    if caveats.pace:
+        print_note(f"pace: {caveats.pace}")
     for row in caveats.warnings:
         text = printed(f"{row.example} ({row.frequency} {row.rule})", MAX_SENTENCE)
         print_styled(wrapped("  WARNING  ", text), fg="yellow", bold=True)

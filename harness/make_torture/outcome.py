@@ -61,6 +61,7 @@ class Outcome:
     """What the search of a user's Paxos has assumed."""
     situations: Sequence[SituationLine] = ()
     sizes: str = ""
+    pace: str = ""
     never_happened: str = ""
     """See ``Caveats`` for these three."""
     is_unsafe: bool = False
@@ -135,6 +136,7 @@ def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
     caveats = caveats_of(campaign)
     outcome.situations = caveats.situations
     outcome.sizes = caveats.sizes
+    outcome.pace = caveats.pace
     outcome.never_happened = caveats.never_happened
     outcome.warnings += _log_warnings(campaign.fault_model, campaign.log_warnings)
     outcome.warnings += [f"not tested: {gap}" for gap in campaign.untested]

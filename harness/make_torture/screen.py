@@ -151,7 +151,8 @@ def _survived(search: Outcome, columns: int) -> list[Line]:
         _labelled(label, text)._replace(colour="yellow" if label == NEVER else None)
         for label, text in situation_rows(search.situations)
     ]
-    return [*lines, *_paragraph("cluster", search.sizes, columns, ROWS)]
+    lines += _paragraph("cluster", search.sizes, columns, ROWS)
+    return [*lines, *_paragraph("pace", search.pace, columns, ROWS)]
 
 
 def _table(outcomes: Sequence[Outcome], columns: int) -> list[Line]:

@@ -19,6 +19,8 @@ class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
     """A cluster in words, such as ``3 nodes`` -> how many runs had it."""
     size_advice: str = ""
     """How to try five acceptors. Empty if a run had that many."""
+    pace: str = ""
+    """What the trial has measured, in words. Empty outside a search."""
 
     @property
     def fault_model(self) -> str:
@@ -29,6 +31,7 @@ class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
         return replace(
             self,
             transports=tuple(sorted(set().union(*observed))) if observed else None,
+            pace=self.pace or other.pace,
             sizes=dict(Counter(self.sizes) + Counter(other.sizes)),
             size_advice=self.size_advice if other.size_advice else "",
         )

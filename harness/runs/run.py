@@ -436,6 +436,7 @@ class Run:
         try:
             fault_phase.run(self.step, self._procedure.should_end_early)
         finally:
+            scheduler.drop_unreached_episodes()
             self._save_plan(fault_phase.executed_plan())
 
     def _save_plan(self, executed: Plan) -> None:

@@ -88,6 +88,8 @@ def check_supported(plan: Plan, unsupported: Mapping[str, str]) -> None:
     for index, fault in enumerate(plan.faults):
         if fault.while_forming and not sees_code:
             raise UserError(f"faults[{index}]: while_forming needs virtual time; use torture simulate --system")
+        if fault.episode and not sees_code:
+            raise UserError(f"faults[{index}]: an episode needs virtual time; use torture simulate --system")
         if fault.params.get("way") == WITHIN and not sees_code:
             raise UserError(f"faults[{index}]: {WITHIN_NEEDS_VIRTUAL_TIME}")
         for event in (event_of(fault.trigger), event_of(fault.until)):

@@ -86,10 +86,12 @@ TARGETS: dict[str, str] = {
     "it": "the node that fired the trigger",
     "role:proposer": "one random node with that role (also acceptor, learner, replica, or one of a system's `roles`)",
     "agent:NAME": "that node, or several: agent:r0,r2",
+    "step:proposer": "in an episode: the agents that its trigger's step concerns, such as step:proposer,voter",
 }
 
 TARGET_CLASSES = (
-    "one", "minority", "majority", "all", "leader", "leaders", "follower", "others", "it", "role", "agent", "cluster",
+    "one", "minority", "majority", "all", "leader", "leaders", "follower", "others", "it", "role", "agent", "step",
+    "cluster",
 )  # fmt: skip
 """Results of ``target_class``: the targets without names, and ``cluster`` for partitions of the whole cluster."""
 

@@ -75,6 +75,13 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
 
     Its time or trigger counts from the nodes' first start. In virtual time only.
     """
+    episode: int = 0
+    """With a `Consensus`: the number of the fault's episode. Episodes run one after the other, each in one instance.
+
+    Their triggers and targets may name the program's steps, such as `step:vote` and `step:proposer`. In virtual time only.
+    """
+    stage: int = 0
+    """The faults of an episode that have the same stage share a trigger. It is armed when the stage before has fired."""
 
 
 class ParameterSpec(msgspec.Struct, frozen=True):

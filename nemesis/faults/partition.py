@@ -2,11 +2,12 @@
 
 from collections.abc import Mapping, Sequence
 from itertools import permutations, product
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, sample
+from nemesis.episodes.steps import PROCESSES
 from nemesis.faults.fault import Fault, ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import CLIENTS, Link, OnLinks, OnMessages
@@ -17,15 +18,41 @@ from nemesis.targets import majority_size, minority_size, voters
 
 CUT_LINKS = "cut_links"
 """In the evidence of a shape that has no sides: for each node, the nodes that its messages do not reach."""
+IN_FLIGHT = "in_flight"
+ARRIVE = "arrive"
+LOST = "lost"
+HELD = "held"
 
 
 class Cut(OnMessages):
     effect = "dropped"
     stage = 1
 
+    def configure(self, params: dict[str, Parameter], key: str) -> None:
+        in_flight = params.get(IN_FLIGHT, ARRIVE)
+        self.acts_on_arrival = in_flight != ARRIVE
+        self.holds = in_flight == HELD
+        self.inside = {int(pid) for pid in str(params.get(PROCESSES, "")).split(",") if pid}
+        """Within one node: the processes that are cut off."""
+        self._direction = params["direction"] if params.get("shape") == "one_way" else ""
+
     def apply(self, copies: list[int], now_ns: int) -> list[int]:
+        if self.acts_on_arrival:
+            return copies
         self.count_effect()
         return []
+
+    def stops(self, sender_pid: int, receiver_pid: int) -> bool:
+        """Whether a message that has reached the end of this link goes no further."""
+        if not self.acts_on_arrival or not self.inside:
+            return self.acts_on_arrival
+        leaves = sender_pid in self.inside
+        crosses = leaves != (receiver_pid in self.inside)
+        return crosses and self._direction != ("deaf" if leaves else "mute")
+
+    def count_stopped(self, *, is_held: bool) -> None:
+        self.tally.affected += 1
+        self.tally.effects["delayed" if is_held else "dropped"] += 1
 
     @classmethod
     def whole_cluster(cls, params: Mapping[str, Parameter]) -> bool:
@@ -42,6 +69,8 @@ class Cut(OnMessages):
         draw: Draw,
         clients: bool,
     ) -> tuple[list[Link], list[list[int]]]:
+        if params.get(PROCESSES):
+            return [(target, target) for target in targets], []
         if params["shape"] == "holes":
             return holes(agents, float(params["share"]), draw), []
         shape = str(params["shape"])
@@ -51,6 +80,8 @@ class Cut(OnMessages):
 
 class _Steps(OnLinks):
     def describe_links(self, active: Active, nodes: Nodes, links: list[Link]) -> Evidence:
+        if active.params.get(PROCESSES):
+            return {"process": active.params[PROCESSES]}
         if active.params["shape"] not in ("ring", "holes"):
             return {}
         name_of = {view.id: view.name for view in nodes.backend.agents()}
@@ -58,6 +89,9 @@ class _Steps(OnLinks):
         for source, target in sorted(links):
             cut.setdefault(name_of[source], []).append(name_of[target])
         return {CUT_LINKS: cut}
+
+    def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
+        return super().took_effect(targets, evidence) or bool(evidence.get("delayed"))
 
     def disables(self, active: Active, nodes: Nodes) -> list[int]:
         return active.targets
@@ -89,6 +123,14 @@ KIND = Kind(
             about="with shape one_way. deaf: the target receives nothing; mute: its messages are dropped",
         ),
         "share": ParameterSpec(0.3, 0.0, 1.0, about="with shape holes: the fraction of links that are cut"),
+        IN_FLIGHT: ParameterSpec(
+            ARRIVE,
+            choices=(ARRIVE, LOST, HELD),
+            about=(
+                "in an episode: what becomes of the messages that are on their way. lost: like all later ones; "
+                "held: no message is lost, and all arrive when the partition ends"
+            ),
+        ),
     },
     on_messages=Cut,
     steps=_Steps(Cut),

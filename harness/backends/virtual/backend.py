@@ -57,6 +57,7 @@ from harness.systems.resolve import system_of, system_used
 from harness.systems.secret_values import secrets_of
 from harness.systems.system import Cluster
 from harness.systems.trusted import trust_in
+from nemesis.episodes.steps import PrintedStep
 from nemesis.faults import Parameter
 from nemesis.faults.messages import CLIENTS
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
@@ -87,6 +88,7 @@ class VirtualBackend:
         self.events: deque[WatchedEvent] = deque()
         self._watched: frozenset[str] = frozenset()
         """The kinds of event that triggers wait for."""
+        self._printed_steps: list[PrintedStep] = []
 
         self._tracer: Tracer | None = None
         self._simulation = simulation = remote_simulation(self._call)
@@ -155,6 +157,7 @@ class VirtualBackend:
         self.sites_seen = simulation.sites_seen
         self.steps_seen = simulation.steps_seen
         self.reseed = simulation.reseed
+        self.follow_steps = simulation.follow_steps
         self.services_used_by = simulation.services_used_by
         self.request_has_overlapped = simulation.request_has_overlapped
         self.requests_seen = simulation.requests_seen
@@ -278,6 +281,7 @@ class VirtualBackend:
         reply = self._tracer.reply
         self._tracer_ns = reply.now_ns
         self._calls_answered += 1
+        self._printed_steps += reply.steps
         for node, kind in reply.events:
             if kind != PROCESS_ENDED:
                 self._add_event(node, kind)
@@ -388,7 +392,8 @@ class VirtualBackend:
         return self._step(self._simulation.run_with_images, longest_ns)
 
     def _step(self, run: Callable[[int, frozenset[str]], Result], longest_ns: int) -> Result:
-        next_poll_ns = self._tracer_ns - self._tracer_ns % GRID_NS + GRID_NS
+        grid_ns = (self._load_started and self.plan.virtual.poll_ns) or GRID_NS
+        next_poll_ns = self._tracer_ns - self._tracer_ns % grid_ns + grid_ns
         until_ns = min(self._tracer_ns + longest_ns, next_poll_ns)
         stop_ns = self._inspection.stop_at_ns
         if self._load_started and stop_ns is not None:
@@ -437,6 +442,10 @@ class VirtualBackend:
     def watch(self, kinds: Iterable[str]) -> None:
         self._watched = frozenset(kinds)
         self._code.watch(self._watched)
+
+    def take_steps(self) -> list[PrintedStep]:
+        steps, self._printed_steps = self._printed_steps, []
+        return steps
 
     def survey_code(self, skip: Collection[str] | None) -> None:
         """Record when each node first runs each line of the system's own code, except those in ``skip``.

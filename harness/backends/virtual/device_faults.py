@@ -40,7 +40,7 @@ class DeviceFaults:
 
     def remove_links(self, fault: int) -> Evidence:
         self._link_faults.discard(fault)
-        return self._simulation.network.links.remove(fault)
+        return self._simulation.network.remove_links(fault)
 
     def disk_fault(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter], seed: int) -> Evidence:
         if why := unsupported_kinds().get(kind):

@@ -19,6 +19,7 @@ from harness.backends.restored_files import Restoration
 from harness.backends.virtual.questions import CoverageHit
 from harness.record.observations import Watch
 from harness.systems.containers.images.root import Root
+from nemesis.episodes.steps import PrintedStep
 from nemesis.plan_data import Virtual
 from nemesis.trust import Trust
 
@@ -172,6 +173,7 @@ class Reply(NamedTuple):
     logged: tuple[tuple[int, str], ...] = ()
     """The node and name of each of the system's ``log_events``, even if no trigger waits for it."""
     accidents: tuple[Accident, ...] = ()
+    steps: tuple[PrintedStep, ...] = ()
 
 
 # -- errors with which the tracer ends a run

@@ -64,7 +64,6 @@ class RemoteImaging(Remote[Imaging]):
 
 class RemoteLinks(Remote[Links]):
     add = forwarded(Links.add)
-    remove = forwarded(Links.remove)
     so_far = forwarded(Links.so_far)
 
 
@@ -74,6 +73,7 @@ class RemoteNetwork(Remote[Network]):
         self.links = RemoteLinks(send, _links)
 
     configure = forwarded(Network.configure)
+    remove_links = forwarded(Network.remove_links)
 
 
 class RemoteSimulation(Remote[Simulation]):
@@ -89,6 +89,7 @@ class RemoteSimulation(Remote[Simulation]):
     run_with_images = forwarded(Simulation.run_with_images)
     start_clock = forwarded(Simulation.start_clock)
     reseed = forwarded(Simulation.reseed)
+    follow_steps = forwarded(Simulation.follow_steps)
     freeze = forwarded(Simulation.freeze)
     finish = forwarded(Simulation.finish)
 

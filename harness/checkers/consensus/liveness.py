@@ -34,6 +34,7 @@ from nemesis.plan import SECOND, Plan
 ABOUT_PROGRESS = "After the faults, and beside a dead minority, new values are learned."
 ABOUT_CATCH_UP = "After the faults, each living learner learns what the others have learned."
 TCP_NOTE = "listens_on_tcp"
+TOO_COSTLY_NOTE = "recovery_too_costly"
 AFTER_LAST_MESSAGE_NS = 3 * SECOND
 """The agents get at least this time after the last message that a fault may have held up."""
 PROBES_FOR_EACH_NODE = 2
@@ -283,6 +284,11 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
     violations = [replace(violation, sentence=violation.sentence + advice) for violation in overdue]
     if debts and not violations:
         why = "the agents were still working off a backlog when the run ended; lower max_rate, or raise recovery_s"
+        if waited_ns := note(case, TOO_COSTLY_NOTE).get("waited_ns"):
+            why = (
+                f"the agents had not recovered after {seconds(waited_ns)}, and a longer wait costs too much to simulate; "
+                "set recovery_s to the time that they may take"
+            )
         return CheckResult(name, Verdict.INCONCLUSIVE, why, about=about)
     if violations and (excuse := _caused_by_harness(case)):
         return CheckResult(name, Verdict.INCONCLUSIVE, excuse.example, about=about, excused=(excuse,))

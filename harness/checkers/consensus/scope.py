@@ -6,6 +6,7 @@ from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
 from harness.checkers.consensus.record import ConsensusRecord, record_of
 from harness.record.scope import Scope
+from nemesis.time_scale import pace_in_words
 
 ENOUGH_ACCEPTORS = 5
 """With fewer, a proposer's own vote and one more are a quorum, which hides mistakes in counting."""
@@ -22,6 +23,7 @@ def scope_of(case: Case) -> Scope:
         transports=None if transports is None else tuple(transports),
         sizes={_cluster_in_words(record): 1},
         size_advice=_size_advice(record),
+        pace="" if case.plan.pace is None else pace_in_words(case.plan.pace),
     )
 
 

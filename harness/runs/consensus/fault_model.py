@@ -1,5 +1,6 @@
 """Derives the faults that a ``Consensus`` system must tolerate from its declarations."""
 
+from collections.abc import Collection
 from typing import cast
 
 from harness.runs.opened_files import planned_cluster
@@ -10,6 +11,7 @@ from harness.systems.resolve import system_of
 from harness.systems.system import Cluster
 from nemesis.fault_model import FaultModel, allowed_kinds
 from nemesis.faults import KINDS_ON_CHILD
+from nemesis.faults.partition import HELD, LOST
 from nemesis.plan import Plan
 from nemesis.targets import majority_size
 
@@ -30,7 +32,13 @@ def fault_model(system: Consensus, cluster: Cluster) -> FaultModel:
         likely_learners=tuple(node.name for node in cluster.nodes if _is_likely_learner(system, node.role)),
         has_declared_quorum=bool(system.quorum_sizes),
         max_down=_max_down(system, roles),
+        in_flight=() if "partition" in system.excluded_faults else in_flight_within(allowed_kinds(excluded)),
     )
+
+
+def in_flight_within(kinds: Collection[str]) -> tuple[str, ...]:
+    """A partition that holds its messages only delays them, so links that lose nothing may have it too."""
+    return tuple(fate for fate, kind in ((LOST, "partition"), (HELD, "delay")) if kind in kinds)
 
 
 def _max_down(system: Consensus, roles: dict[str, tuple[str, ...]]) -> dict[str, int]:

@@ -1,20 +1,25 @@
 """Generates the plans of a ``Consensus`` system."""
 
-from typing import Any
+import re
+from collections.abc import Mapping
+from typing import Any, cast
 
 from msgspec.structs import replace
 
 from harness.errors import UserError
-from harness.runs.consensus.fault_model import planned_fault_model
+from harness.record.situations import SUSPICIOUS_ACROSS_RESTART, SUSPICIOUS_IN_INCARNATION
+from harness.runs.consensus.fault_model import in_flight_within, planned_fault_model
 from harness.runs.system_plan import PlanOptions
 from harness.systems.consensus import PLUGIN, Consensus
 from harness.systems.hooks import client_roles, node_roles, other_sizes, own_members, roles_of
 from harness.systems.resolve import named_system, system_of
 from nemesis import noise
 from nemesis.draws import choice, stream
+from nemesis.episodes.scenarios import FORGETFUL_VOTER, LATE_REQUEST, MISSED_PROMISE, Printed, Scenario
 from nemesis.fault_model import FaultModel
 from nemesis.faults import KINDS
-from nemesis.plan import SECOND, Pace, Plan
+from nemesis.plan import MILLISECOND, SECOND, Pace, Plan
+from nemesis.steering import Yield
 from nemesis.time_scale import TimeScale
 
 STRATEGY = "noise"
@@ -22,6 +27,13 @@ RATE = 20.0
 """Values a second in real time, and in plans that you write."""
 REAL_TIME_NS = 30 * SECOND
 CALM_NS = 5 * SECOND
+CALM_POLL_NS = 500 * MILLISECOND
+RUN_CALLS = 40_000
+"""The load of a search's run ends when it has cost this many system calls, unless you have set its duration."""
+_AIMS = {
+    SUSPICIOUS_IN_INCARNATION: (MISSED_PROMISE, LATE_REQUEST),
+    SUSPICIOUS_ACROSS_RESTART: (LATE_REQUEST, FORGETFUL_VOTER),
+}
 
 
 def with_consensus_defaults(plan: Plan, system: Consensus, clients: int | None, rate: float | None) -> Plan:
@@ -50,12 +62,15 @@ def with_faults(plan: Plan, asked: PlanOptions) -> Plan:
     """``asked.kinds`` replace those of the fault model. Raises UserError if none of them can be injected."""
     kinds = asked.kinds
     if kinds == ():
-        return replace(plan, duration_ns=asked.duration_ns or CALM_NS)
+        virtual = replace(plan.virtual, poll_ns=CALM_POLL_NS if asked.virtual else 0)
+        return replace(plan, duration_ns=asked.duration_ns or CALM_NS, virtual=virtual)
     if asked.pace is not None and asked.nodes is None:  # the trial measures the usual size
         plan = _with_varied_size(plan)
     model = planned_fault_model(plan)
     if kinds:
-        model = replace(model, kinds=frozenset(kinds))
+        model = replace(
+            model, kinds=frozenset(kinds), in_flight=in_flight_within(kinds) if "partition" in kinds else ()
+        )
     plan = _search_plan(plan, model, asked) if asked.virtual else _real_time_plan(plan, model, asked)
     if kinds and not plan.faults:
         raise UserError(f"--faults {','.join(kinds)}: this system has no agent that may get them ({model.in_words()})")
@@ -83,16 +98,31 @@ def _real_time_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:
 def _search_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:
     """All times come from the measured pace, unless the user has set them."""
     scale = TimeScale(asked.pace or Pace())
-    plan = _with_patience(replace(plan, pace=asked.pace), scale)
+    plan = _with_patience(replace(plan, pace=scale.pace), scale)
     plan = replace(plan, settle_ns=asked.settle_ns or plan.settle_ns)
     arm = noise.choose_arm(model, scale, plan.seed, asked.yields)
     duration_ns = asked.duration_ns or (scale.duration_ns if plan.seed else scale.first_run_ns)
-    faults = noise.search_faults(model, scale, arm, plan.seed, duration_ns, plan.settle_ns)
-    plan = replace(plan, duration_ns=duration_ns, faults=faults)
+    run = noise.Run(plan.seed, duration_ns, plan.settle_ns, _printed(plan), _aims(asked.yields))
+    faults = noise.search_faults(model, scale, arm, run)
+    virtual = replace(plan.virtual, poll_ns=scale.poll_ns, max_calls=0 if asked.duration_ns else RUN_CALLS)
+    plan = replace(plan, duration_ns=duration_ns, faults=faults, virtual=virtual)
     if not faults:
         return plan
     rate = scale.rate(choice(stream(f"{plan.seed}/rate"), arm.scenario.loads))
     return _with_competing_load(plan, asked.clients, asked.rate or min(rate, system_of(plan).max_rate))
+
+
+def _printed(plan: Plan) -> Printed:
+    system = cast(Consensus, system_of(plan))
+    has_instance = "instance" in re.compile(system.promised).groupindex or system.single_decree
+    has_promises = bool(system.promised and system.accepted)
+    return Printed(bool(system.accepted), has_promises, has_promises and has_instance)
+
+
+def _aims(yields: Mapping[str, Yield]) -> list[Scenario]:
+    """The scenarios that turn the suspicious steps of earlier runs into violations."""
+    seen = {name for one in yields.values() for name, count in one.situations.items() if count}
+    return [scenario for name, aims in _AIMS.items() if name in seen for scenario in aims]
 
 
 def _with_patience(plan: Plan, scale: TimeScale) -> Plan:

@@ -7,7 +7,7 @@ everything, or have had the time to. There are no final reads and no final power
 import time
 from collections import Counter
 from contextlib import suppress
-from typing import cast
+from typing import Protocol, cast
 
 import msgspec
 import psutil
@@ -15,7 +15,7 @@ import psutil
 from harness.backends.contract import BlackBoxBackend
 from harness.checkers.blackbox.facts import FINISHED_NOTE
 from harness.checkers.case import Case
-from harness.checkers.consensus.liveness import TCP_NOTE, Liveness, probing_ns
+from harness.checkers.consensus.liveness import TCP_NOTE, TOO_COSTLY_NOTE, Liveness, probing_ns
 from harness.checkers.consensus.lives import ALIVE_NOTE
 from harness.checkers.consensus.record import REDIRECTED_NOTE, record_of
 from harness.clients.submissions import READY
@@ -32,11 +32,14 @@ from harness.systems.hooks import client_nodes, client_roles
 from harness.systems.resolve import system_of
 from nemesis.chained_scheduler import GRID_NS
 from nemesis.deadline import Deadline
+from nemesis.episodes.ballots import Declared
+from nemesis.episodes.steps import ACCEPTED, LEARNED, PROMISED, pattern_for
 from nemesis.faults import KINDS
 from nemesis.faults.children import children_of
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.port import Evidence
+from nemesis.triggers import event_of
 
 MAX_BUSY_NS = 3 * SECOND
 """How long the start of a role may keep its processes busy. One that polls never falls idle."""
@@ -47,6 +50,10 @@ MAX_RECOVERIES = 5
 TOTALS_S = 1.0
 TOTALS_SHARE = 0.02
 """The progress display reads all logs, and may take this share of the time."""
+
+
+class CountsCalls(Protocol):
+    def calls_so_far(self) -> int: ...
 
 
 class ConsensusProcedure:
@@ -66,6 +73,7 @@ class ConsensusProcedure:
         """The nodes that are down for good."""
         self._probing_ns = probing_ns(run.plan, len(client_nodes(self._system, self._cluster)))
         self._polled_grid = 0
+        self._calls_before_load = 0
         self._logs: Logs | None = None
         self._next_totals_s = 0.0
 
@@ -83,6 +91,9 @@ class ConsensusProcedure:
             if KINDS[fault.kind].device == "clients" or fault.kind == VERIFY or fault.while_forming:
                 what = "while_forming" if fault.while_forming else fault.kind
                 raise UserError(f"faults[{index}]: {what} needs the clients of a System; a Consensus cannot have it")
+            for event in map(event_of, (fault.trigger, fault.until)):
+                if (pattern := pattern_for(event)) and not getattr(system, pattern):
+                    raise UserError(f"faults[{index}]: {event} needs the pattern `{pattern}` in the system file")
 
     def should_record(self, kind: str, names: tuple[str, ...], evidence: Evidence) -> bool:
         if kind == "exit" and evidence.get("code") == 0 and not evidence.get("bug"):
@@ -100,6 +111,8 @@ class ConsensusProcedure:
         self._note_declaration()
         lifecycle.declare(self._model.serving_quorums())
         lifecycle.start_backend()
+        if any(fault.episode for fault in run.plan.faults):
+            run.scheduler.follow_steps(self._declared_steps())
         lifecycle.start_clients(consensus.PLUGIN)
         *earlier, last = self._stages()
         for stage in earlier:
@@ -114,6 +127,20 @@ class ConsensusProcedure:
         lifecycle.end_first_boot()
         if run.plan.workload.warms_up and load_hook(self._system) and not self._system.single_decree:
             self._warm_up()
+        if run.is_deterministic and run.plan.virtual.poll_ns:
+            self._backend.send_to_clients("quiet")
+        self._calls_before_load = self._calls()
+
+    def _declared_steps(self) -> Declared:
+        system = self._system
+        patterns = {kind: pattern for kind in (LEARNED, PROMISED, ACCEPTED) if (pattern := getattr(system, kind))}
+        roles = tuple(system.learner_roles)
+        return Declared(self._model, patterns, system.acceptors, system.vote_quorum, roles, system.single_decree)
+
+    def _calls(self) -> int:
+        """The system calls so far, if the plan limits them."""
+        is_limited = self._run.is_deterministic and self._run.plan.virtual.max_calls
+        return cast(CountsCalls, self._backend).calls_so_far() if is_limited else 0
 
     def _note_declaration(self) -> None:
         run, system = self._run, self._system
@@ -173,13 +200,19 @@ class ConsensusProcedure:
     # -- the faults
 
     def should_end_early(self) -> bool:
-        """Whether all programs have ended. It acts only on the grid, whose times are the same in every replay."""
-        grid = self._backend.record_ns() // GRID_NS
+        """Whether the episodes are over, all programs have ended, or the load has cost enough.
+
+        It looks at the last two only on the grid, whose times are the same in every replay.
+        """
+        virtual = self._run.plan.virtual
+        if self._run.scheduler.is_finished():
+            return True
+        grid = self._backend.record_ns() // (virtual.poll_ns or GRID_NS)
         if grid == self._polled_grid:
             return False
         self._polled_grid = grid
         self._avoid_dead_nodes()
-        return len(self._gone) == len(self._run.names)
+        return len(self._gone) == len(self._run.names) or self._calls() - self._calls_before_load > virtual.max_calls
 
     def _avoid_dead_nodes(self) -> None:
         for number in sorted(self._run.scheduler.nodes.gone() - self._gone):
@@ -206,11 +239,18 @@ class ConsensusProcedure:
             run.note(TCP_NOTE, (), {})
         deadline = Deadline(self._backend, run.plan.settle_ns)
         waited_ns = 0
+        affordable_ns = int(self._system.recovery_s * SECOND) + self._probing_ns
+        calls_before = self._calls()
         while waited_ns < MAX_RECOVERIES * run.plan.settle_ns + run.plan.duration_ns + self._probing_ns:
             pause_ns = min(max(FIRST_POLL_NS, waited_ns), run.plan.settle_ns // 4)
             run.sleep(pause_ns)
             waited_ns += pause_ns
             if self._has_settled(waited_ns, deadline):
+                break
+            if waited_ns <= affordable_ns:
+                calls_before = self._calls()
+            elif self._calls() - calls_before > run.plan.virtual.max_calls:
+                run.note(TOO_COSTLY_NOTE, (), {"waited_ns": waited_ns})
                 break
         if starvation := deadline.starvation():
             run.note("settled", (), starvation)

@@ -22,7 +22,7 @@ from harness.record.store import new_run_directory
 from harness.record.unmasked_checks import has_unmasked_checks
 from harness.runs.consensus.failed_calls import failed_calls_hint
 from harness.runs.consensus.fault_model import planned_fault_model
-from harness.runs.consensus.pace import GROWTH, SCRIPT_INSTANCES, Observed, measure_pace
+from harness.runs.consensus.pace import SCRIPT_INSTANCES, Observed, measure_pace
 from harness.runs.consensus.plans import STRATEGY
 from harness.runs.execute import execute
 from harness.systems.consensus import load_hook
@@ -35,6 +35,8 @@ SCRIPT_NS = 3 * SECOND
 LONGEST_SCRIPT_NS = 600 * SECOND
 LONGEST_LIFETIME_NS = 10 * SECOND
 RATE = 2.0
+GROWTH = 6
+"""A run that was too short is followed by one that is this much longer."""
 OVERLOAD_VALUES = 4
 FIRST_VALUE_BUDGETS = 3
 """The wait for the first value may cost as much as this many measurements, because there is no search without it."""

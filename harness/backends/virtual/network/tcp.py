@@ -176,6 +176,7 @@ class TcpSocket(InetSocket):
     # -- what the program does
 
     def listen(self, thread: Thread, fd: int, backlog: int) -> int:
+        self.user_pid = thread.process.pid
         if self.state not in (NEW, LISTENING):
             return -errno.EINVAL
         if self.state == NEW:
@@ -515,6 +516,14 @@ class TcpSocket(InetSocket):
         self.close_end()
         self.unbind()
 
+    def pids(self) -> tuple[int, int]:
+        """The processes at both ends. Until a connection is accepted, its other end is the listener's."""
+        peer = self.peer
+        if peer is None:
+            listeners = self.network.find(self.target, self.kind, self.remote) if self.remote else []
+            return self.user_pid, listeners[0].user_pid if listeners else 0
+        return self.user_pid, peer.user_pid
+
     def peer_transmitter(self) -> Transmitter | None:
         return self.peer.transmitter if self.peer else None
 
@@ -606,6 +615,7 @@ class TcpSocket(InetSocket):
         self.peer = peer = self._new_peer(listener.family, ACCEPTING)
         peer.tap = self.network.new_tap(peer, True)
         peer._listener = listener
+        peer.user_pid = listener.user_pid
         peer.local = address
         peer.remote = source
         peer._connect_returned = True
@@ -660,6 +670,7 @@ class TcpSocket(InetSocket):
             self.network.failed_calls.note(self.machine.name, "connect", self.remote, error)
 
     def _note_owner(self, thread: Thread) -> None:
+        self.user_pid = thread.process.pid
         if not thread.process.from_hook:
             self.network.contacts.add(thread.process.program, self, self.machine.scheduler.now)
 

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import errno
 from collections import deque
+from collections.abc import Callable
+from functools import partial
 from typing import Protocol
 
 from harness.backends.virtual.kernel.machine import Machine
+from harness.backends.virtual.network.arrivals import Message, WireRow
 from harness.backends.virtual.network.links import CLOSE, Network
 from harness.backends.virtual.network.severing import Severing
 from harness.backends.virtual.network.tcp_segments import FIN, RESET, Segment
@@ -32,6 +35,7 @@ class _Socket(Protocol):
     def keepalive_gives_up_after_ns(self) -> float: ...
     def fail(self, error: int) -> None: ...
     def linux_state(self) -> int: ...
+    def pids(self) -> tuple[int, int]: ...
     def peer_transmitter(self) -> Transmitter | None: ...
 
 
@@ -57,6 +61,8 @@ class Transmitter:
         """The fault that has broken the connection, so no more data arrives."""
         self.is_silenced = False
         """Every packet of the connection is lost, as behind a firewall that has forgotten it."""
+        self._has_gap = False
+        """A segment in flight was lost for good, so no later one can be received."""
 
     def is_idle(self) -> bool:
         return not (self.unsent or self._holds or self._withheld)
@@ -93,10 +99,27 @@ class Transmitter:
     def _deliver_on_loopback(self, sent_ns: int, arrives_ns: int, segment: Segment) -> None:
         machine = self._socket.machine
         self.last_arrival_ns = max(self.last_arrival_ns, arrives_ns)
+        row = None
         if type(segment) is bytes:
-            self._socket.network.record_message(sent_ns, self.last_arrival_ns, machine, machine, segment)
+            row = self._socket.network.record_message(sent_ns, self.last_arrival_ns, machine, machine, segment)
         self._late_segments += 1
-        machine.scheduler.at(self.last_arrival_ns, self._arrive_late, segment)
+        self._arrive_at(self.last_arrival_ns, self._arrive_late, segment, row)
+
+    def _arrive_at(
+        self, time_ns: int, arrive: Callable[[Segment], None], segment: Segment, row: WireRow | None
+    ) -> None:
+        sock = self._socket
+        arrivals = sock.network.arrivals
+        if arrivals is None:
+            sock.machine.scheduler.at(time_ns, arrive, segment)
+            return
+        own_pid, peer_pid = sock.pids()
+        source, target = arrivals.party(sock.machine.number, own_pid), arrivals.party(sock.target.number, peer_pid)
+        arrivals.send(time_ns, Message(source, target, partial(arrive, segment), row, is_lost=self._is_lost))
+
+    def _is_lost(self, was_dropped: bool) -> bool:
+        self._has_gap |= was_dropped and self.powered_off
+        return self._has_gap
 
     def _arrive_late(self, segment: Segment) -> None:
         self._late_segments -= 1
@@ -158,22 +181,22 @@ class Transmitter:
 
     def _deliver(self, sent_ns: int, arrives_ns: int, segment: Segment) -> None:
         sock = self._socket
-        scheduler = sock.machine.scheduler
         network = sock.network
         arrives_ns = max(self.last_arrival_ns, arrives_ns)
         rest = segment
+        row = None
         if type(segment) is bytes:
             # Split only messages to nodes: a client that mishandles short reads would cause a false violation.
             may_split = network.split_share and sock.target.number != CLIENTS
             split = network.split(len(segment)) if may_split else None
             if split:
                 first_bytes, gap_ns = split
-                scheduler.at(arrives_ns, sock.arrive, segment[:first_bytes])
+                self._arrive_at(arrives_ns, sock.arrive, segment[:first_bytes], None)
                 arrives_ns += gap_ns
                 rest = segment[first_bytes:]
-            network.record_message(sent_ns, arrives_ns, sock.machine, sock.target, segment)
+            row = network.record_message(sent_ns, arrives_ns, sock.machine, sock.target, segment)
         self.last_arrival_ns = arrives_ns
-        scheduler.at(arrives_ns, sock.arrive, rest)
+        self._arrive_at(arrives_ns, sock.arrive, rest, row)
 
     def _joins_withholding(self, segment: Segment) -> bool:
         """Only data starts it, so that new connections can still be opened."""

@@ -3,7 +3,9 @@
 import select
 
 from harness.backends.unix_relay.lanes import Action
+from harness.backends.virtual.network.arrivals import Message
 from harness.backends.virtual.network.links import Network
+from nemesis.episodes.steps import Party
 from nemesis.fault_model import UNIX
 
 
@@ -35,7 +37,10 @@ class UnixLinks:
         if not delays_ns:
             return False
         now_ns = self._scheduler.now
-        if data:
-            self._network.record_message(now_ns, now_ns + min(delays_ns), sender, receiver, data, UNIX)
-        self.after(min(delays_ns), on_arrival)
+        arrives_ns = now_ns + min(delays_ns)
+        row = self._network.record_message(now_ns, arrives_ns, sender, receiver, data, UNIX) if data else None
+        if self._network.arrivals is None:
+            self._scheduler.at(arrives_ns, on_arrival)
+        else:
+            self._network.arrivals.send(arrives_ns, Message(Party(source), Party(target), on_arrival, row))
         return True

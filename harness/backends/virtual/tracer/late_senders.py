@@ -9,6 +9,8 @@ queues of Python's ``multiprocessing``. Nobody could overtake it there. Such a t
 * When it wakes up. A Queue has a feeder thread for each sender, which wakes up when it has a message.
 * If it writes to several queues, also right after it has released the lock, so between the messages of a broadcast.
 
+A partition between processes holds the same threads at the same places, until it ends.
+
 The first write to a pipe shows its lock: the semaphore that is taken at that moment, and that the thread releases next.
 """
 
@@ -27,8 +29,10 @@ from harness.backends.virtual.kernel.streams import KernelSocket, Stream, kernel
 from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
 from harness.backends.virtual.tracer.late_threads import draw_delay_ns
+from harness.backends.virtual.tracer.pipe_traffic import PipeTraffic
 
 _SENDS = frozenset(NUMBERS[name] for name in ("write", "writev", "sendto", "sendmsg"))
+_READS = frozenset(NUMBERS[name] for name in ("read", "readv"))
 _FUTEX = NUMBERS["futex"]
 _CREDENTIALS = struct.Struct("iII")
 
@@ -51,6 +55,7 @@ class LateSenders:
 
     def __init__(self) -> None:
         self._senders: defaultdict[Thread, _Sender] = defaultdict(_Sender)
+        self._pipes = PipeTraffic()
 
     def before_call(self, thread: Thread, first_argument: int, second_argument: int) -> Waiting:
         sender = self._senders[thread]
@@ -58,6 +63,8 @@ class LateSenders:
             if signed(second_argument) == futexes.WAKE:
                 _learn_lock(sender, released=first_argument)
             return
+        if thread.syscall in _READS:
+            self._pipes.note_read(thread, signed(first_argument))
         pipe = _pipe_to_other_agent(thread, signed(first_argument)) if thread.syscall in _SENDS else None
         if sender.new_pipe is not None and sender.new_pipe is not pipe:
             sender.unlocked.add(sender.new_pipe)
@@ -69,6 +76,10 @@ class LateSenders:
             _watch_for_lock(thread, sender, pipe)
         if pipe in sender.unlocked:
             yield from thread.machine.scheduler.delay(thread, draw_delay_ns(thread))
+        self._pipes.note_pipe(thread, signed(first_argument), pipe)
+        if pipe in sender.unlocked:
+            yield from self._pipes.wait_while_cut(thread, [pipe], is_feeder=False)
+        self._pipes.note_write(thread, pipe)
 
     def after_call(self, thread: Thread, arguments: tuple[int, ...], result: int | None, has_waited: bool) -> Waiting:
         """``result`` is None if the kernel has yet to execute the call."""
@@ -83,9 +94,12 @@ class LateSenders:
         if not (sender.locks or named_semaphores(thread)):
             return
         delay_ns = draw_delay_ns(thread)
-        if delay_ns and result is None and thread.notification is not None:
+        pipes, is_feeder = list(sender.locks), _is_feeder(thread, sender)
+        is_held = delay_ns or self._pipes.cut_of(thread, pipes, is_feeder=is_feeder)
+        if is_held and result is None and thread.notification is not None:
             thread.execute_call()  # later, another reader may have taken what it has waited for
         yield from thread.machine.scheduler.delay(thread, delay_ns)
+        yield from self._pipes.wait_while_cut(thread, pipes, is_feeder=is_feeder)
 
 
 def _watch_for_lock(thread: Thread, sender: _Sender, pipe: Description) -> None:
@@ -117,8 +131,11 @@ def _ends_idle_wait(thread: Thread, sender: _Sender, arguments: tuple[int, ...])
 def _is_inside_broadcast(thread: Thread, sender: _Sender, arguments: tuple[int, ...]) -> bool:
     address, operation, _, _ = arguments
     is_release = thread.syscall == _FUTEX and signed(operation) == futexes.WAKE
-    is_feeder = len(sender.locks) == 1 and thread.tid != thread.process.pid
-    return is_release and not is_feeder and address in sender.locks.values()
+    return is_release and not _is_feeder(thread, sender) and address in sender.locks.values()
+
+
+def _is_feeder(thread: Thread, sender: _Sender) -> bool:
+    return len(sender.locks) == 1 and thread.tid != thread.process.pid
 
 
 def _pipe_to_other_agent(thread: Thread, fd: int) -> Description | None:

@@ -1,10 +1,12 @@
-"""The steps that shrink the plan of a ``Consensus`` system, whose links are noisy throughout.
+"""The steps that shrink the plan of a ``Consensus`` system, whose links are slow or noisy throughout.
 
 Such a plan fails by the luck of single messages, so moving or tuning its faults only loses the failure. These steps
-remove faults and end the run earlier. They never add or change one, so the plan stays within the system's fault model.
+remove episodes and faults, and end the run earlier. They never add or change one, so the plan stays within the
+system's fault model.
 """
 
-from collections.abc import Iterator
+import math
+from collections.abc import Collection, Iterator
 
 from msgspec.structs import replace
 
@@ -19,10 +21,16 @@ SHORT_NS = 2 * SECOND
 SEEDS = 3
 """Under so many seeds, a longer plan is tried at half its length."""
 SHORTEST_VARIATION_NS = 6 * SECOND
+EPISODES_IN_VARIATION = 6
+SUSPECTS = 3
+"""So many of the last episodes before the violation are each tried alone."""
 
 
 def reduce_noisy_plan(best: Best) -> None:
     _end_at_failure(best)
+    if _episodes(best.plan):
+        _reduce_episodes(best)
+        return
     sweep(best, _without_groups)
     _end_at_failure(best)
     while best.plan.duration_ns > SHORT_NS and best.take_first(_halved(best.plan)) is not None:
@@ -31,15 +39,68 @@ def reduce_noisy_plan(best: Best) -> None:
     _end_at_failure(best)
 
 
+def _reduce_episodes(best: Best) -> None:
+    """An episode waits for its steps, so it often fails alone, and under other seeds too."""
+    for count in (1, 2, 4):
+        if count >= len(_episodes(best.plan)) or best.take_first(_last_episodes(best, count)) is not None:
+            break
+    _end_at_failure(best)
+    sweep(best, _without_one_episode)
+    sweep(best, _without_one_fault)
+    _end_at_failure(best)
+
+
+def _episodes(plan: Plan) -> list[int]:
+    return sorted({fault.episode for fault in plan.faults} - {0})
+
+
+def _with_episodes(plan: Plan, kept: Collection[int]) -> Plan:
+    return replace(plan, faults=tuple(fault for fault in plan.faults if not fault.episode or fault.episode in kept))
+
+
+def _last_episodes(best: Best, count: int) -> Iterator[Plan]:
+    """A learner may show the violation some episodes after the one that has caused it."""
+    plan = best.plan
+    episodes = _episodes(plan)
+    ends = range(len(episodes), count - 1, -1)[: SUSPECTS if count == 1 else 1]
+    for step in range(SEEDS):
+        for end in ends:
+            yield replace(_with_episodes(plan, episodes[end - count : end]), seed=plan.seed + step)
+
+
+def _without_one_episode(best: Best) -> Iterator[Move]:
+    episodes = _episodes(best.plan)
+    for episode in reversed(episodes):
+        yield f"episode {episode}", _with_episodes(best.plan, set(episodes) - {episode})
+
+
+def _with_repeated_episodes(plan: Plan) -> Plan:
+    episodes = _episodes(plan)
+    repeats = range(math.ceil(EPISODES_IN_VARIATION / len(episodes)))
+    once = [fault for fault in plan.faults if not fault.episode]
+    repeated = [
+        replace(fault, episode=fault.episode + repeat * episodes[-1])
+        for repeat in repeats
+        for fault in plan.faults
+        if fault.episode
+    ]
+    duration_ns = max(plan.duration_ns, SHORT_NS) * len(repeats)
+    return replace(plan, faults=(*once, *repeated), duration_ns=duration_ns)
+
+
 def with_time_to_fail(variation: Plan) -> Plan:
-    """A shrunk plan ends right after its lucky moment. Under another seed, the noise needs longer to produce one."""
+    """A shrunk plan ends right after its lucky moment. Under another seed, it may take longer to produce one."""
+    if _episodes(variation):
+        return _with_repeated_episodes(variation)
     if not any(map(_is_noise, variation.faults)):
         return variation
     return replace(variation, duration_ns=max(variation.duration_ns, SHORTEST_VARIATION_NS))
 
 
 def _end_at_failure(best: Best) -> None:
-    best.take_first([FailedRun(best.plan, best.last).prefix()])
+    failed = FailedRun(best.plan, best.last)
+    begun = {best.plan.faults[index].episode for index in failed.suspects}
+    best.take_first([_with_episodes(failed.prefix(), begun)])
 
 
 def _is_noise(fault: Fault) -> bool:

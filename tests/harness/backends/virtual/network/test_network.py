@@ -112,7 +112,7 @@ def test_keepalive_ends_a_connection_only_if_every_probe_is_lost(cluster, partit
     cluster.advance(4)
     cluster.simulation.network.links.add([LinkRule(0, "partition", 0, 1, {})])
     cluster.advance(partition_s)
-    cluster.simulation.network.links.remove(0)
+    cluster.simulation.network.remove_links(0)
     assert cluster.finish(1) == [outcome]
 
 
@@ -135,7 +135,7 @@ def test_connect_goes_on_if_the_server_loses_power_before_its_reply_gets_through
     cluster.start(1, "execute", connect)
     cluster.advance(2)
     cluster.simulation.cut_power(0, "lost", "")
-    cluster.simulation.network.links.remove(0)
+    cluster.simulation.network.remove_links(0)
     cluster.start(0, "execute", LISTEN, "time.sleep(99)")
     assert cluster.finish(1) == ["0"]
 

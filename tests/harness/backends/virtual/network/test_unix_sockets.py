@@ -54,7 +54,7 @@ def test_noisy_links_lose_nothing_and_replay_exactly(new_cluster):
             params = fault_params(Fault(kind, "all", params=given))
             cluster.simulation.network.links.add([LinkRule(fault, kind, *link, params) for link in ((2, 1), (1, 2))])
         check(cluster, "connections", "datagrams")
-        assert cluster.simulation.network.links.remove(0)["reordered"] > 0
+        assert cluster.simulation.network.remove_links(0)["reordered"] > 0
         digests.add(cluster.simulation.finish("")["digest"])
     assert len(digests) == 1
 
@@ -64,7 +64,7 @@ def test_partition_crash_and_restart(new_cluster):
     cluster = started(new_cluster)
     cluster.simulation.network.links.add([LinkRule(0, "partition", 2, 0, {})])
     check(cluster, "n1_is_cut_off")
-    cluster.simulation.network.links.remove(0)
+    cluster.simulation.network.remove_links(0)
     cluster.simulation.cut_power(0, "lost", "1")
     check(cluster, "n1_is_dead")
     serve(cluster, 0)

@@ -77,14 +77,14 @@ def test_senders_overtake_each_other_and_keep_their_own_order(cluster, transport
     lines = run(cluster, (MAILBOXES, transport, start_method, padding_bytes), "reorder", **NOISE)
     assert_senders_keep_order(lines)
     assert lines[0] != lines[1]
-    assert cluster.simulation.network.links.remove(0)["reordered"] > 0
+    assert cluster.simulation.network.remove_links(0)["reordered"] > 0
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ["drop", "duplicate"])
 def test_queue_never_loses_or_repeats_a_message(cluster, kind):
     assert run(cluster, (MAILBOXES, "Queue", "fork", 0), kind, probability=1.0) == [" ".join(IN_ORDER)] * 2
-    assert "untouched" in cluster.simulation.network.links.remove(0)
+    assert "untouched" in cluster.simulation.network.remove_links(0)
 
 
 @pytest.mark.slow
@@ -92,14 +92,14 @@ def test_tcp_data_after_the_fault_does_not_overtake_late_data(cluster):
     start(cluster, (MAILBOXES, "tcp", "fork", 0), "delay", delay_ns=1000 * MILLISECOND)
     cluster.advance(17)
     handshakes = 4 * 3
-    assert 0 < cluster.simulation.network.links.remove(0)["delayed"] - handshakes < 2 * len(IN_ORDER)
+    assert 0 < cluster.simulation.network.remove_links(0)["delayed"] - handshakes < 2 * len(IN_ORDER)
     assert_senders_keep_order(cluster.finish(0))
 
 
 @pytest.mark.slow
 def test_completed_write_is_readable(cluster):
     run(cluster, ("-c", SENT_IS_READABLE), "reorder", **NOISE)
-    assert cluster.simulation.network.links.remove(0)["reordered"] > 0
+    assert cluster.simulation.network.remove_links(0)["reordered"] > 0
 
 
 @pytest.mark.slow
@@ -124,7 +124,7 @@ def test_broadcasts_of_threads_overtake_each_other(new_cluster, transport):
 
 def test_threads_of_an_older_plan_are_not_late(cluster):
     assert run(cluster, (THREADS, "Queue"), "reorder", **NOISE) == [" ".join(IN_ORDER)] * 2
-    assert "untouched" in cluster.simulation.network.links.remove(0)
+    assert "untouched" in cluster.simulation.network.remove_links(0)
 
 
 @pytest.mark.slow

@@ -97,7 +97,7 @@ def talking(cluster):
 def test_tcp_retransmits_after_a_partition(talking):
     cut(talking, (1, 0))
     talking.advance(3)
-    assert talking.simulation.network.links.remove(0)["dropped"] > 1
+    assert talking.simulation.network.remove_links(0)["dropped"] > 1
     assert talking.finish(1) == ["a 0", "b 4", "c 5"]
 
 

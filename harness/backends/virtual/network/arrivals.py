@@ -1,0 +1,137 @@
+"""The last moment of each message between two agents, in a run whose faults follow the printed steps.
+
+A partition with ``in_flight`` acts here, so that it also stops the messages that were sent before it began. This is also
+where the harness learns whom an agent is answering, without reading any message.
+"""
+
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, Protocol
+
+from nemesis.episodes.steps import Party
+from nemesis.faults.messages import CLIENTS
+from nemesis.faults.partition import Cut
+from nemesis.links import Links
+
+WireRow = list[Any]
+"""A message in the record: its kind, the times at which it was sent and has arrived, and more."""
+ARRIVAL = 2
+
+
+class _Scheduler(Protocol):
+    """It keeps this file out of the kernel's cycle of types."""
+
+    now: int
+
+    def at(self, time_ns: int, action: Callable[..., None], *arguments: Any) -> None: ...
+
+
+@dataclass
+class Message:
+    source: Party
+    target: Party
+    deliver: Callable[[], None]
+    row: WireRow | None = None
+    """None for a packet without data."""
+    is_datagram: bool = False
+    is_lost: Callable[[bool], bool] | None = None
+    """For TCP: whether it can no longer arrive, given whether a partition has dropped it."""
+    senders: tuple[Party, ...] = ()
+    was_dropped: bool = False
+
+    @property
+    def shows_sender(self) -> bool:
+        """A datagram's socket notes its sender instead, at the more exact moment when it is read."""
+        return self.row is not None and not self.is_datagram and self.source != self.target
+
+
+class Arrivals:
+    def __init__(self, scheduler: _Scheduler, links: Links, *, by_process: bool) -> None:
+        """``by_process``: the agents are the processes of one node."""
+        self._scheduler = scheduler
+        self._links = links
+        self._by_process = by_process
+        self._held: dict[tuple[Party, Party], deque[Message]] = {}
+        self._senders: dict[Party | None, tuple[Party, ...]] = {}
+        """None stands for the unknown receiver of a pipe or Unix socket within the node."""
+        self._may_reply: set[Party] = set()
+        self.on_reply: Callable[[Party], None] = lambda party: None
+        self.on_release: list[Callable[[], None]] = []
+        """Each is called once, when a partition next ends."""
+
+    def party(self, node: int, pid: int) -> Party:
+        return Party(node, pid if self._by_process and node != CLIENTS else 0)
+
+    def senders(self, party: Party) -> tuple[Party, ...]:
+        senders = self._senders.get(party, self._senders.get(None, ()))
+        return () if senders[:1] == (party,) else senders
+
+    def note_sent(self, source: Party) -> tuple[Party, ...]:
+        """Returns what ``note_received`` needs."""
+        if source.node == CLIENTS:
+            return ()
+        if source in self._may_reply:
+            self._may_reply.remove(source)
+            self.on_reply(source)
+        return (source, *self.senders(source)[:1])
+
+    def note_received(self, target: Party | None, senders: tuple[Party, ...]) -> None:
+        self._senders[target] = senders
+        if target is not None and senders and senders[0] != target:
+            self._may_reply.add(target)
+
+    def send(self, arrives_ns: int, message: Message) -> None:
+        if message.shows_sender:
+            message.senders = self.note_sent(message.source)
+        self._scheduler.at(arrives_ns, self._arrive, message)
+
+    def cut_between(self, source: Party, target: Party) -> Cut | None:
+        rules = self._links.by_link.get((source.node, target.node), ())
+        return next((rule for rule in rules if isinstance(rule, Cut) and rule.stops(source.pid, target.pid)), None)
+
+    def _arrive(self, message: Message) -> None:
+        link = (message.source, message.target)
+        cut = self.cut_between(*link)
+        if cut is None and link not in self._held:
+            self._deliver(message)
+            return
+        if message.row is not None:
+            message.row[ARRIVAL] = None
+        if cut is None or self._keeps(cut, message):
+            self._held.setdefault(link, deque()).append(message)
+
+    @staticmethod
+    def _keeps(cut: Cut, message: Message) -> bool:
+        """A stream sends again what was lost, as soon as it can."""
+        is_kept = cut.holds or not message.is_datagram
+        cut.count_stopped(is_held=is_kept)
+        message.was_dropped |= not cut.holds
+        return is_kept
+
+    def _deliver(self, message: Message) -> None:
+        if message.is_lost is not None and message.is_lost(message.was_dropped):
+            return
+        if message.row is not None:
+            message.row[ARRIVAL] = self._scheduler.now
+        if message.shows_sender:
+            self.note_received(message.target, message.senders)
+        message.deliver()
+
+    def release_soon(self) -> None:
+        """Call this when a partition has ended. It acts once time goes on, because the next may begin at this moment."""
+        self._scheduler.at(self._scheduler.now, self._release)
+
+    def _release(self) -> None:
+        for link in list(self._held):
+            messages = self._held.pop(link)
+            if cut := self.cut_between(*link):
+                messages = deque(message for message in messages if self._keeps(cut, message))
+                if messages:
+                    self._held[link] = messages
+                continue
+            for message in messages:
+                self._deliver(message)
+        waiting, self.on_release = self.on_release, []
+        for action in waiting:
+            action()

@@ -1,0 +1,95 @@
+"""The steps of a consensus program as a backend reports them, and the triggers and targets that refer to them."""
+
+from collections.abc import Mapping
+from typing import NamedTuple, Protocol, runtime_checkable
+
+STEP = "step:"
+"""The prefix of the events and targets below. Alone, it is the event by which a backend says that it has new steps."""
+RIVAL = "rival-"
+
+# The kinds of step. The first three are the names of a system file's patterns.
+PROMISED = "promised"
+ACCEPTED = "accepted"
+LEARNED = "learned"
+REPLIED = "replied"
+
+# The events, without their prefix.
+PROMISE = "promise"
+PROMISE_QUORUM = "promise-quorum"
+VOTE = "vote"
+QUORUM = "quorum"
+FIRST_LEARNER = "learned"
+NEXT_LEARNER = "learned-again"
+DECIDED = "decided"
+REPLY = "reply"
+OF_BALLOTS = (PROMISE, PROMISE_QUORUM, VOTE, QUORUM)
+
+EVENTS: dict[str, str] = {
+    PROMISE: "a ballot gets its first promise",
+    PROMISE_QUORUM: "a quorum has promised a ballot",
+    VOTE: "a ballot gets its first vote",
+    QUORUM: "a quorum has voted in a ballot, so its value is chosen",
+    **{RIVAL + event: f"like `{STEP}{event}`, in a ballot at which no earlier stage began" for event in OF_BALLOTS},
+    FIRST_LEARNER: "the first learner prints the instance",
+    NEXT_LEARNER: "another learner prints it",
+    DECIDED: "any instance is learned for the first time",
+    REPLY: "an agent sends its first message since it has received one; it need not print anything",
+}
+TARGETS: dict[str, str] = {
+    "author": "the agent that took the step",
+    "proposer": "the proposer of the step's ballot",
+    "rivals": "the other nodes that take values",
+    "voter": "one acceptor that has promised or voted in that ballot",
+    "voters": "all of those",
+    "bystander": "one acceptor that has not",
+    "bystanders": "all of those",
+    "learners": "the learners that have not printed the instance",
+    "returning": "the agents that the previous stage took away",
+    "others": "the agents of the author's role, except the author and those returning",
+}
+PROCESSES = "processes"
+"""The argument of a partition within one node: the ids of the processes on one side, separated by commas."""
+
+
+class Party(NamedTuple):
+    """Whom a fault can hit: a node, or in a cluster of one node, one of its processes."""
+
+    node: int
+    pid: int = 0
+
+
+class PrintedStep(NamedTuple):
+    """A field is empty if the pattern has no such group."""
+
+    kind: str
+    party: Party
+    senders: tuple[Party, ...] = ()
+    """Who sent the party's latest message, and who had last sent one to that sender."""
+    agent: str = ""
+    instance: str = ""
+    ballot: str = ""
+
+
+@runtime_checkable
+class PrintedStepHost(Protocol):
+    """A backend that can stop all nodes at a printed step."""
+
+    def follow_steps(self, patterns: Mapping[str, str]) -> None:
+        """``patterns``: a kind of step -> its regular expression. Call this before the nodes start."""
+
+    def take_steps(self) -> list[PrintedStep]:
+        """The steps since the last call, in order."""
+
+
+def is_step(event_or_target: str) -> bool:
+    return event_or_target.startswith(STEP)
+
+
+def words_of(target: str) -> list[str]:
+    return target.removeprefix(STEP).split(",")
+
+
+def pattern_for(event: str) -> str:
+    """The acceptors' pattern that the event needs, if any."""
+    patterns = {PROMISE: PROMISED, PROMISE_QUORUM: PROMISED, VOTE: ACCEPTED, QUORUM: ACCEPTED}
+    return patterns.get(event.removeprefix(STEP).removeprefix(RIVAL), "") if is_step(event) else ""
