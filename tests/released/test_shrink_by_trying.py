@@ -64,7 +64,7 @@ def test_shrinker_preserves_the_violation_selected_by_the_callers_filter(
     def two_bugs(self: RecordedRunner, plan: Plan, scratch: Path) -> Attempt:
         check = CheckResult("durability", Verdict.FAIL, "", (stale, gone) if plan.final_power_cut else (stale,))
         facts = {"started_ns": 0, "healed_ns": 0, "counts": {}, "environment": {}, "sentence": "", "not_tested": {}}
-        facts |= {"warnings": None, "excused": (), "not_tried": (), "refused_calls": ()}
+        facts |= {"warnings": None, "excused": (), "not_tried": (), "refused_calls": (), "scope": None}
         facts["violations"] = check.violations
         return self.read(
             SimpleNamespace(checks=[check], faults=(), verifications=(), verdict=Verdict.FAIL, **facts), tmp_path
