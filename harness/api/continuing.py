@@ -17,10 +17,11 @@ from harness.errors import UserError
 from harness.record.search_files import Search, read_search
 from harness.redaction.masking import concealed_arguments
 from harness.systems.find import DEFAULT_SYSTEM
+from nemesis.plan import SystemUsed
 
 
 class Start(NamedTuple):
-    system: SystemLike
+    system: SystemLike | SystemUsed
     given: dict[str, Any]
     """The normalized options."""
     known: PathLike | None

@@ -39,7 +39,7 @@ TaskMaker = Callable[[int | None], Task]
 
 
 def task_maker(
-    system: SystemLike,
+    system: SystemLike | SystemUsed,
     given: dict[str, Any],
     listener: Listener,
     *,
@@ -93,7 +93,7 @@ def steady_black_box_plan(named: str | SystemUsed, given: dict[str, Any]) -> Pla
     return replace(plan, workload=load, virtual=virtual)
 
 
-def given_plan(system: SystemLike, given: dict[str, Any], listener: Listener) -> Plan:
+def given_plan(system: SystemLike | SystemUsed, given: dict[str, Any], listener: Listener) -> Plan:
     """Return the plan that the option ``plan`` or ``faults`` gives, completed from the system and the other options."""
     named = _system_spec(system)
     source = given.get("plan")
@@ -134,8 +134,10 @@ def _explicit_fields(plan: Plan, named: object) -> dict[str, Any]:
     return without_defaults(fields, msgspec.to_builtins(Plan())) if named and not fields.get("system") else fields
 
 
-def _system_spec(system: SystemLike) -> str | SystemUsed:
+def _system_spec(system: SystemLike | SystemUsed) -> str | SystemUsed:
     """Return the system in the form that ``PlanOptions`` takes; "" for the built-in Paxos."""
+    if isinstance(system, SystemUsed):
+        return system
     if isinstance(system, System) or (isinstance(system, type) and issubclass(system, System)):
         return stored(system)
     if isinstance(system, type) and is_state_machine(system):

@@ -8,11 +8,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import msgspec
 from msgspec.structs import replace
 
 from harness.api.listener import Interrupted, Listener
 from harness.api.lost_output import guarded
 from harness.api.options import PathLike, SystemLike, check_positive
+from harness.api.preparing import prepare_to_retest
 from harness.api.reproducing import shrink
 from harness.api.retest_report import RetestReport
 from harness.api.retest_subject import subject_of
@@ -73,10 +75,14 @@ def retest(
     ensure_writable(Path(store), "--store")
     results = []
     current = None
+    prepared = set()
     with interruptible(), TemporaryDirectory(Path(store), ".retesting-") as scratch, suppress(KeyboardInterrupt):
         for subject in subjects:
             plan = subject.plan
             runner = runner_for(_backend(plan, backend))
+            if (system_key := (msgspec.json.encode(plan.system), runner.backend)) not in prepared:
+                prepared.add(system_key)
+                prepare_to_retest(plan, runner, Path(store), listener)
             tried = runner.guarded_attempt(plan, None)
             if tried is not None:
                 must_be_runnable(tried.rule, tried.sentence)

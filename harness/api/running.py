@@ -3,7 +3,6 @@
 import itertools
 import os
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Any, Unpack, overload
 
@@ -14,6 +13,7 @@ from harness.api.listener import Interrupted, Listener, Work
 from harness.api.lost_output import guarded
 from harness.api.options import Duration, Options, PathLike, SystemLike, check_positive, nanoseconds
 from harness.api.planning import TaskMaker, task_maker
+from harness.api.preparing import Preparation, prepare
 from harness.backends.registry import find_backend
 from harness.backends.virtual.messages import BUSY_LOOP
 from harness.campaigns.campaign import Observer, run_campaign
@@ -27,23 +27,15 @@ from harness.failures.reproducing.reruns import find_causes
 from harness.failures.reproducing.runner import HANG_S, Runner, runner_for
 from harness.findings.finding import Finding
 from harness.findings.known import Known, broad_entry_warnings, read_known
-from harness.plugins.contract import Trial
 from harness.plugins.registry import plugin_for
 from harness.runs.checking import index_store, render
 from harness.runs.execute import execute
-from harness.runs.opened_files import planned_cluster
 from harness.runs.result import RunResult
 from harness.runs.run import with_time_to_settle
 from harness.systems.find import parse_settings
-from harness.systems.likely_dependencies import missing_trust
-from harness.systems.resolve import is_bundled, named_system, system_of, system_used
-from harness.systems.trusted import trust_in
+from harness.systems.resolve import named_system
 from harness.workers.dask_cluster import DaskExecutor, cluster_threads
-from harness.workers.deadline import OutOfTime, deadline
 from harness.workers.interrupt import interruptible
-from harness.workers.pool import call_within_deadline
-from harness.workloads.catalogue import likely_workload
-from harness.workloads.specified.workload import SpecifiedWorkload
 from nemesis.plan import Plan, scaled
 
 RUNS = 100
@@ -120,17 +112,16 @@ def run(
     make_task = task_maker(start.system, given, listener, backend=backend, campaign=not single)
     if single:
         task = make_task(given.get("seed"))
-        trial = _trial(task.make_plan(), given, backend, Path(store), listener, clock)
+        trial, notes = _prepare(task.make_plan(), given, backend, Path(store), listener, clock)
         fitted = dict(trial.options)
         if trial.lifetime_ns and given.keys().isdisjoint(("duration_ns", "faults")):  # later faults would hit nothing
             fitted["duration_ns"] = trial.lifetime_ns
         if fitted:
             task = task_maker(start.system, given | fitted, listener, backend=backend)(task.seed)
-        notes = _preflight(task.make_plan(), given, backend, Path(store), listener)
         return _single(task, backend, Path(store), listener, notes)
     seed = given["seed"] if "seed" in given else make_task(None).seed
     chosen = named_backend(make_task(seed).make_plan(), backend)
-    return _campaign(
+    return campaign(
         make_task,
         seed,
         chosen,
@@ -188,7 +179,7 @@ def simulate(
     if runs is None and time_limit is None:
         runs = IN_MEMORY_RUNS if in_memory else RUNS
     hang_s = HANG_S if hang is None else nanoseconds("hang", hang) / 1e9
-    return _campaign(
+    return campaign(
         make_task,
         seed,
         backend,
@@ -219,53 +210,11 @@ def _shrink_s(shrink_for: Duration | None) -> float | None:
     return nanoseconds("shrink_for", shrink_for) / 1e9
 
 
-def _trial(
+def _prepare(
     plan: Plan, given: dict[str, Any], backend: str | None, store: Path, listener: Listener, clock: CampaignClock
-) -> Trial:
-    """See ``Plugin.trial``. A stored plan runs as it is. A trial that outlasts the time limit yields nothing."""
-    trial = plugin_for(plan).trial
-    if trial is None or "plan" in given:
-        return Trial()
-    listener.busy("trying the system, and measuring its pace")
-    with suppress(OutOfTime), deadline(clock.work_left_s):
-        result: Trial = call_within_deadline(trial, plan, named_backend(plan, backend), store, clock.search_left_s())
-        return result
-    listener.note("the trial before the first run has used up the time limit; --duration does not shorten it")
-    return Trial()
-
-
-def _preflight(plan: Plan, given: dict[str, Any], backend: str | None, store: Path, listener: Listener) -> list[str]:
-    """Find the mistakes in a specification before the first fault. A stored plan runs as it is. Raises UserError.
-
-    Returns its notes. They say what is not tested, so the result repeats them.
-    """
-    notes: list[str] = []
-    if "plan" in given or plugin_for(plan).trial:
-        return notes
-
-    def tell(note: str) -> None:
-        notes.append(note)
-        listener.note(note)
-
-    if hint := _missing_trust(plan):
-        tell(hint)
-    workload = likely_workload(system_used(plan).workload)
-    if workload is None or not issubclass(workload, SpecifiedWorkload):
-        return notes
-    from harness.runs.preflight.check import check_specification  # few runs need it
-
-    listener.busy(f"trying {workload.description.name} with one client")
-    check_specification(workload.description, plan, named_backend(plan, backend), store, tell)
-    return notes
-
-
-def _missing_trust(plan: Plan) -> str:
-    """A hint if the system seems to lack ``trusted``. Raises UserError if that has a mistake."""
-    if plan.cluster.deployment != "system" or is_bundled(plan):
-        return ""
-    system = system_of(plan)
-    cluster = planned_cluster(plan, system)
-    return "" if trust_in(system, cluster) else missing_trust(system, cluster)
+) -> Preparation:
+    """A stored plan runs as it is."""
+    return Preparation() if "plan" in given else prepare(plan, backend, store, listener, clock)
 
 
 def _single(
@@ -298,7 +247,7 @@ def _single(
     return result
 
 
-def _campaign(
+def campaign(
     make_task: TaskMaker,
     seed: int,
     backend: str,
@@ -310,19 +259,22 @@ def _campaign(
     jobs: int | None,
     cluster: str | None,
     start: Start,
+    preparation: Preparation | None = None,
     **campaign_options: Any,
 ) -> CampaignResult:
-    """Run a campaign and write its reports. ``campaign_options`` are passed on to ``run_campaign``."""
+    """Prepare the system unless that has been done, run a campaign, and write its reports.
+
+    Every command that searches does so here. ``campaign_options`` are passed on to ``run_campaign``.
+    """
     check_positive(runs=runs, jobs=jobs)
     runner = runner_for(backend)
     first = make_task(seed).make_plan()
     system = named_system(first)
     _bind_memory_to_system(start, Path(system.name).name)
-    trial = _trial(first, start.given, backend, store, listener, clock)
+    trial, preflight_notes = preparation or _prepare(first, start.given, backend, store, listener, clock)
     if trial.options:
         fitted = start.given | trial.options | {"yields": start.memory.search.yields}
         make_task = task_maker(start.system, fitted, listener, backend=backend, campaign=True)
-    preflight_notes = _preflight(first, start.given, backend, store, listener)
     warn_of_limits(first, backend, listener)
     jobs = jobs or default_jobs(runner, cluster)
 

@@ -88,7 +88,14 @@ class CampaignMemory:
     def packed(self, lane: tuple[int, int] = (0, 1)) -> bytes:
         """``lane``: see ``Table.lane``."""
         table = msgspec.structs.replace(self.sites.table, lane=lane, situations={}, unconfirmed={})
-        return msgspec.msgpack.encode(_Packet(msgspec.structs.replace(self.sites, table=table), self.coverage))
+        return msgspec.msgpack.encode(_Packet(msgspec.structs.replace(self.sites, table=table), self.unwatched_lines()))
+
+    def unwatched_lines(self) -> Coverage:
+        """The lines that the next run need not report."""
+        return self.coverage
+
+    def add_coverage(self, of_run: Coverage) -> None:
+        self._set_coverage(self.coverage.merge(of_run))
 
     def note_rebuild(self) -> None:
         """The program has changed since the earlier campaign. Its lines follow once a run has shown the new ones."""
@@ -104,7 +111,7 @@ class CampaignMemory:
         forgetting.expire_sites(self.sites, added.sites)
         self._unsaved += added.sites.records
         self.sites.runs += 1
-        self._set_coverage(self.coverage.merge(added.coverage))
+        self.add_coverage(added.coverage)
         self.search.next_seed = max(self.search.next_seed, seed + 1)
         self._runs += 1
         if self._runs % LIMIT_EVERY_RUNS == 0:

@@ -58,7 +58,8 @@ EXAMPLES = {
     "--budget",
     type=Duration(),
     help="The processor time of each job. The verdict says what did not fit. Confirming a regression may take longer. "
-    "With --system: that of the search alone.  [default: until all costs are measured; --system: 90s]",
+    "With --system: that of the search alone.  [default: until all costs are measured; --system: 90s; "
+    "a Consensus: 45s]",
 )
 @click.option(
     "--seed",
@@ -88,7 +89,7 @@ EXAMPLES = {
     "--duration",
     type=Duration(),
     help="With --system, when plans are generated: the length of each run. "
-    "The fault lasts for half of it.  [default: 8s]",
+    "The fault lasts for half of it, and so does at least the removal of a leader.  [default: 8s]",
 )
 @click.option("--plans", type=FILE, help="File with the plans, one per line.  [default: baselines/SYSTEM/plans.jsonl]")
 @click.option("--baseline", type=FILE, help="The baseline.  [default: baselines/SYSTEM/metrics.json]")
@@ -293,7 +294,7 @@ def _write_baseline(
 ) -> int:
     from harness.paxos.planning import plant_of
     from harness.regression import gate
-    from harness.regression.system.judge import baseline_costs
+    from harness.regression.system.judge import measure_for_baseline
     from reports.wording import count
 
     plans_path, path = files
@@ -306,11 +307,10 @@ def _write_baseline(
     if measured.interrupted:
         exit_code = EXIT_INTERRUPTED
     if exit_code == 0:
-        costs = None if asked is None else baseline_costs(asked, jobs)
+        of_system = () if asked is None else measure_for_baseline(asked, jobs, store.absolute(), options["duration"])
+        name = commit.short if commit else ""
         with writing_to(path, "--baseline"):
-            gate.write_baseline(
-                path, gate.hash_of_plans(plans_path), salts, measured.figures, commit.short if commit else "", costs
-            )
+            gate.write_baseline(path, gate.hash_of_plans(plans_path), salts, measured.figures, name, *of_system)
     if as_json:
         return emit_result(
             exit_code, plans=len(plans), salts=salts, broken=broken, baseline=None if exit_code else str(path)

@@ -13,11 +13,7 @@ from harness.regression.gate import read_baseline
 from harness.regression.result import GateResult
 from harness.regression.system import judge
 from harness.regression.system.stages import Settings
-from harness.regression.system_plans import DURATION_NS
 from harness.runs.system_plan import PlanOptions, run_name, system_used
-
-SEARCH_BUDGET_S = 90.0
-"""With the costs and the plans with faults, the gate of a small system then takes under five minutes."""
 
 
 def judge_change(asked: PlanOptions, options: dict[str, Any], jobs: int, store: Path, as_json: bool) -> int:
@@ -50,7 +46,8 @@ def with_costs_and_search(
 
 
 def _request(asked: PlanOptions, options: dict[str, Any], jobs: int, store: Path, terminal: Terminal) -> judge.Request:
-    known = [finding.signature for finding in read_known(options["known"])] if options["known"] else []
-    budget_s = options["budget"] / 1e9 if options["budget"] else SEARCH_BUDGET_S
-    settings = Settings(store.absolute(), budget_s, known, options["duration"] or DURATION_NS, terminal.busy)
+    has_known = options["known"] is not None and read_known(options["known"])
+    known = options["known"].absolute() if has_known else None
+    budget_s = options["budget"] / 1e9 if options["budget"] else None
+    settings = Settings(store.absolute(), budget_s, known, options["duration"], terminal.busy)
     return judge.Request(asked, settings, jobs, options["accept"], options["seed"])

@@ -144,6 +144,10 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """``(base plan, number, duration_ns) -> fields``: a plan of the gate, if the usual ones do not fit its systems."""
     cost_scenarios: dict[str, dict[str, Any]] = {}
     """Likewise, the fields of the gate's plans without faults."""
+    service: EntryPoint = EntryPoint("harness.regression.system.service:Service")
+    """``(first plan of a search) -> Service``, with which the gate measures a failover."""
+    gate_budget_s: float = 90.0
+    """The processor time of each job in the gate's search of a user's system, unless ``--budget`` is given."""
 
     # Shrinking.
 

@@ -1,5 +1,6 @@
 """Builds the commits of a user's project in a private tree, and runs code against such a build."""
 
+import itertools
 import os
 import re
 import shlex
@@ -186,13 +187,25 @@ class BuildWorkers(Pool[int]):
 
     def __init__(self, place: Place, jobs: int) -> None:
         super().__init__(partial(LocalExecutor, jobs, initializer=_move_to, initargs=(place,)))
+        self.place = place
         self.jobs = jobs
+        self._keys = itertools.count()
+
+    def begin(self, function: Callable[[Item], Result], items: Sequence[Item]) -> Callable[[], list[Result]]:
+        """Like ``map``, but the calls run in the background until the returned function is called."""
+        keys = [next(self._keys) for _ in items]  # after an error, the calls of an earlier batch may still be pending
+        for key, item in zip(keys, items, strict=True):
+            self.submit(key, function, item)
+
+        def finish() -> list[Result]:
+            results: dict[int, Callable[[], Any]] = dict(self.run((), self.jobs))
+            return [results[key]() for key in keys]
+
+        return finish
 
     def map(self, function: Callable[[Item], Result], items: Sequence[Item]) -> list[Result]:
         """The results in order. Raises the first error, once all calls have ended."""
-        calls = ((index, function, item) for index, item in enumerate(items))
-        results: dict[int, Callable[[], Any]] = dict(self.run(calls, self.jobs))
-        return [results[index]() for index in range(len(items))]
+        return self.begin(function, items)()
 
 
 def _move_to(place: Place) -> None:

@@ -25,6 +25,8 @@ from harness.record.store import new_run_directory, write_plan
 from harness.regression.decision import compare_virtual
 from harness.regression.measure import Measured, measure
 from harness.regression.result import Broken, GateResult
+from harness.regression.survival import Reached
+from harness.regression.system.bench import Fit
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan, without_defaults
 from harness.runs.system_plan import PlanOptions
@@ -59,6 +61,10 @@ class Baseline(msgspec.Struct, frozen=True):
     """The commit that was checked out when it was measured. Empty if unknown."""
     costs: dict[str, list[dict[str, dict[str, float]]]] = {}
     """For a user's system: the samples of each cost scenario, by seed."""
+    fit: Fit | None = None
+    """How the load of these scenarios was fitted to the system."""
+    reached: Reached | None = None
+    """For your own Paxos: the situations that a search has reached."""
 
 
 class Measurement(msgspec.Struct, frozen=True):
@@ -136,11 +142,19 @@ def salted(plan: Plan, salt: int) -> Plan:
 
 
 def write_baseline(
-    path: Path, plans_hash: str, salts: int, figures: Sequence[Figures], commit: str = "", costs: object = None
+    path: Path,
+    plans_hash: str,
+    salts: int,
+    figures: Sequence[Figures],
+    commit: str = "",
+    costs: object = None,
+    fit: Fit | None = None,
+    reached: Reached | None = None,
 ) -> None:
     """Write a ``Baseline`` as JSON with one line per plan, so that a diff shows which plans changed."""
     fields = {"schema_version": SCHEMA_VERSION, "plans_hash": plans_hash, "salts": salts, "commit": commit}
-    head = msgspec.json.encode(fields | {"costs": costs} if costs else fields)
+    of_system = {"costs": costs, "fit": fit, "reached": reached}
+    head = msgspec.json.encode(fields | {name: value for name, value in of_system.items() if value})
     rows = b",\n".join(msgspec.json.encode(plan_figures) for plan_figures in figures)
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(head.removesuffix(b"}") + b',"figures":[\n' + rows + b"\n]}\n")

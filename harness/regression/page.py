@@ -63,6 +63,7 @@ def write_gate_page(directory: Path, result: GateResult, history: Sequence[Entry
         "commits": listed,
         "failures": [_failure(directory, entry, broken) for entry in listed for broken in entry.broken[:3]],
         "links": {broken.run_directory: _link(directory, broken) for broken in result.broken},
+        "search_report": _search_report(directory, result),
         "date": _date,
         "size": (WIDTH, HEIGHT),
     }
@@ -139,11 +140,17 @@ def _link(directory: Path, broken: Broken) -> str:
     """Runs are kept beside the page, so the link holds when the store is moved."""
     if not broken.run_directory:
         return ""
-    run = directory / Path(broken.run_directory).name
-    for file in (run / "report.html", run / "plan.json"):
-        if file.is_file():
-            return os.path.relpath(file, directory)
+    kept = Path(broken.run_directory)
+    for run in (directory / kept.name, directory / kept.parent.name / kept.name):  # the second is in a campaign
+        for file in (run / "report.html", run / "plan.json"):
+            if file.is_file():
+                return os.path.relpath(file, directory)
     return ""
+
+
+def _search_report(directory: Path, result: GateResult) -> str:
+    report = directory / Path(result.search_directory).name / PAGE
+    return os.path.relpath(report, directory) if result.search_directory and report.is_file() else ""
 
 
 def _date(entry: Entry) -> str:

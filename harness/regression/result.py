@@ -9,6 +9,7 @@ import msgspec
 from harness.regression import acceptance
 from harness.regression.change import Change
 from harness.regression.changed_lines import Line
+from harness.regression.survival import Situation, Survived
 from harness.regression.units import Unit
 from reports.statistics import RatioInterval
 from reports.wording import count, joined
@@ -160,6 +161,24 @@ class Reach(msgspec.Struct, frozen=True):
     """Of the changed lines that ran, the one that the fewest runs executed."""
 
 
+class Failover(msgspec.Struct, frozen=True):
+    """One run in which a node was removed. Times count from the start of the load."""
+
+    node: str
+    kind: str
+    """The kind of fault."""
+    seed: int
+    rate: float
+    removed_ns: int
+    absence_ns: int
+    recovery_ns: int
+    """From the removal until the first request that was sent after it was answered."""
+    has_resumed: bool = True
+    """If not, the recovery takes longer than ``recovery_ns``."""
+    is_takeover: bool = True
+    """False if the others went on at once."""
+
+
 def functions_never_run(lines: Iterable[Line], executed: Iterable[Line]) -> tuple[str, ...]:
     """The functions that have a changed line, and in which no line at all was executed."""
     changed = {(line.path, line.function) for line in lines if line.changed}
@@ -195,6 +214,14 @@ class GateResult(msgspec.Struct, frozen=True):
     """The comparisons with the change's reference, which is usually the last release."""
     skipped: tuple[str, ...] = ()
     """What the gate left out although it may show a regression, as in "3 of 29 cost scenarios". A pass names these."""
+    survived: Survived | None = None
+    """For your own Paxos: the situations that the search has reached."""
+    base_failovers: tuple[Failover, ...] = ()
+    head_failovers: tuple[Failover, ...] = ()
+    recovery_not_measured: str = ""
+    """Why no failover was measured, if one was looked for."""
+    search_directory: str = ""
+    """The campaign that has searched a user's system."""
 
     @property
     def judged(self) -> list[tuple[Comparison, Sequence[str]]]:
@@ -210,7 +237,13 @@ class GateResult(msgspec.Struct, frozen=True):
             return 4
         if self.interrupted:
             return 130
-        return 3 if self.unknown or self.undecided or self.lacks_coverage else 0
+        return 3 if self.unknown or self.undecided or self.lacks_coverage or self.lost_situations else 0
+
+    @property
+    def lost_situations(self) -> list[Situation]:
+        """Those that the base reaches often and the change never, unless a line accepts that."""
+        situations = self.survived.situations if self.survived else ()
+        return [one for one in situations if one.is_lost and not is_accepted(one.situation, self.accepted)]
 
     @property
     def never_ran(self) -> tuple[str, ...]:
@@ -285,6 +318,8 @@ class GateResult(msgspec.Struct, frozen=True):
             return "Interrupted before everything was compared."
         if self.unknown:
             return f"Cannot tell: {self.unknown[0]}."
+        for lost in self.lost_situations:
+            return f"Cannot tell: {lost.in_words}."
         if self.lacks_coverage:
             return f"Cannot tell: {self.coverage_gap}."
         if self.undecided:

@@ -102,6 +102,13 @@ class Scenario(msgspec.Struct):
         costs = [cost for cost in self._measured() if cost.exact] or self._measured()
         return max(map(self._excess, costs), default=0.0)
 
+    def differs_by(self) -> float:
+        """The largest relative difference between a cost of the base and that of the head, in either direction."""
+        pairs = [pair for cost in self._measured() for pair in self._pairs(cost)] if self.base else []
+        return max(
+            (abs(after - before) / max(before, after) for before, after in pairs if before != after), default=0.0
+        )
+
     def _is_suspect(self, finding: Finding, accepted: Sequence[str]) -> bool:
         if finding.is_accepted_by(accepted) or len(self.head) >= MAX_PAIRS:
             return False

@@ -13,7 +13,7 @@ from harness.regression.units import written
 from reports.junit_document import Case, CaseOutcome, junit_document
 from reports.palette import VERDICT_SIGNS
 from reports.summary import code, table, text
-from reports.wording import count, shown
+from reports.wording import count, joined, shown
 
 DECISION_SIGNS = {"same": "✓", "better": "✓", "worse": "✕", "unknown": "?"}
 MAX_VIOLATIONS = 20
@@ -22,22 +22,21 @@ MAX_MISSED = 12
 MAX_CHANGED = 10
 MAX_FUNCTIONS = 3
 WIDTH = 80
+SURVIVED_COLUMNS = ("survived", "base", "change")
 ARM_COLUMNS = ("search", "runs", "on the change", "budget")
 
 
 def lines(result: GateResult) -> Iterator[str]:
     """The lines that a terminal shows below the verdict."""
+    for sentence in caveats(result):
+        yield from _wrapped(sentence)
     if result.compared:
         yield from _wrapped(f"compared {result.compared}")
     if result.unaffected:
         return
     yield f"  {runs_sentence(result)}"
     for broken in result.broken[:MAX_VIOLATIONS]:
-        yield from _wrapped(f"{DECISION_SIGNS['worse']} {broken.what}: {broken.rule}: {shown(broken.sentence, 300)}")
-        if broken.run_directory:
-            yield f"      torture replay {shlex.quote(broken.run_directory)}"
-            yield f"      torture explain {shlex.quote(broken.run_directory)}"
-        yield from (f"      {line}" for line in example_lines(broken))
+        yield from _violation_lines(broken)
     if sentence := reach_sentence(result):
         yield from _wrapped(sentence)
         for place in missed_places(result, MAX_MISSED):
@@ -45,13 +44,68 @@ def lines(result: GateResult) -> Iterator[str]:
     for function in never_ran(result, MAX_MISSED):
         yield from _wrapped(f"{DECISION_SIGNS['unknown']} never ran: {function}")
     yield from _arm_lines(result)
+    yield from _survived_lines(result)
     for unknown in result.unknown:
         yield from _wrapped(f"{DECISION_SIGNS['unknown']} {unknown}")
     for comparison, accepted in result.judged:
         yield from _comparison_lines(comparison, accepted)
+    if sentence := failover_sentence(result):
+        yield from _wrapped(sentence)
     for note in result.notes:
         yield from _wrapped(f"note: {note}")
     yield from _advice_lines(result)
+
+
+def _violation_lines(broken: Broken) -> Iterator[str]:
+    yield from _wrapped(f"{DECISION_SIGNS['worse']} {broken.what}: {broken.rule}: {shown(broken.sentence, 300)}")
+    if broken.run_directory:
+        yield f"      torture replay {shlex.quote(broken.run_directory)}"
+        yield f"      torture explain {shlex.quote(broken.run_directory)}"
+    yield from (f"      {line}" for line in example_lines(broken))
+
+
+def caveats(result: GateResult) -> list[str]:
+    """The sentences that say what the gate has not tested."""
+    sentences = []
+    if result.survived and result.survived.never_happened and not result.broken:
+        sentences.append(result.survived.never_happened)
+    if result.recovery_not_measured:
+        sentences.append(f"No plan saw a takeover, so recovery was not measured: {result.recovery_not_measured}.")
+    return sentences
+
+
+def survived_rows(result: GateResult) -> list[tuple[str, str, str]]:
+    """The runs of both searches, and how often they reached each situation. Empty after a violation."""
+    survived = result.survived
+    if survived is None or result.broken:
+        return []
+    rows: list[tuple[str, int | None, int | None]] = [("runs", survived.base_runs or None, survived.head_runs)]
+    rows += [(one.situation, one.base, one.head) for one in survived.situations]
+    return [(name, _number(base), _number(head)) for name, base, head in rows]
+
+
+def _number(times: int | None) -> str:
+    return "-" if times is None else f"{times:,}"
+
+
+def _survived_lines(result: GateResult) -> Iterator[str]:
+    if rows := survived_rows(result):
+        for indent, (name, base, head) in zip([2] + [4] * len(rows), [SURVIVED_COLUMNS, *rows], strict=True):
+            yield f"{' ' * indent + name:58} {base:>7} {head:>7}"
+
+
+def failover_sentence(result: GateResult) -> str:
+    """What the recovery time of the scenario `failover` means."""
+    failovers = result.head_failovers
+    if not failovers:
+        return ""
+    nodes = joined(sorted({one.node for one in failovers}), "or")
+    runs = count(len(failovers), "run")
+    sentence = f"The recovery time is from the removal of {nodes} until a new request was served, in {runs}."
+    if stuck := [one for one in failovers if not one.has_resumed]:
+        waited = written(stuck[0].absence_ns, "ns")
+        sentence += f" In {len(stuck)} of them nothing was served in {waited}, so the real time is longer."
+    return sentence
 
 
 def example_lines(broken: Broken) -> list[str]:
@@ -215,6 +269,8 @@ def advice(result: GateResult) -> Iterator[str]:
         more = f" and {len(functions) - MAX_FUNCTIONS} more" if len(functions) > MAX_FUNCTIONS else ""
         yield f"The change affects {', '.join(functions[:MAX_FUNCTIONS])}{more}."
     yield from _lines_without_effect(result)
+    for lost in result.lost_situations:
+        yield f"If the change rules that out by design, add `{TRAILER}: {lost.situation}` to the commit message."
     yield from _how_to_accept(result)
 
 
@@ -270,6 +326,7 @@ def markdown(result: GateResult) -> str:
 def _blocks(result: GateResult) -> Iterator[str]:
     yield f"## {VERDICT_SIGNS[result.verdict]} {text(result.head, 60)} against {text(result.base, 60)}"
     yield text(result.sentence, 600)
+    yield from map(_with_code, caveats(result))
     if result.compared:
         yield f"Compared {text(result.compared, 400)}."
     if result.unaffected:
@@ -284,17 +341,24 @@ def _blocks(result: GateResult) -> Iterator[str]:
         yield f"- {VERDICT_SIGNS['INCONCLUSIVE']} never ran: {code(function, 200)}"
     if rows := arm_rows(result):
         yield table(ARM_COLUMNS, rows)
+    if situations := survived_rows(result):
+        yield table(SURVIVED_COLUMNS, situations)
     for unknown in result.unknown:
         yield f"- {VERDICT_SIGNS['INCONCLUSIVE']} {text(unknown, 400)}"
     for comparison, accepted in result.judged:
         yield from _comparison_blocks(comparison, accepted)
+    if sentence := failover_sentence(result):
+        yield text(sentence, 600)
     for note in result.notes:
         yield f"Note: {text(note, 400)}."
-    for sentence in advice(result):
-        parts = sentence.split("`")
-        yield "".join(code(part, 400) if index % 2 else text(part, 600) for index, part in enumerate(parts))
+    yield from map(_with_code, advice(result))
     if trailers := lines_to_paste(result):
         yield "\n".join(["```", *trailers, "```"])
+
+
+def _with_code(sentence: str) -> str:
+    parts = sentence.split("`")
+    return "".join(code(part, 400) if index % 2 else text(part, 600) for index, part in enumerate(parts))
 
 
 def _violation_blocks(result: GateResult) -> Iterator[str]:
@@ -333,6 +397,8 @@ def junit_xml(result: GateResult) -> str:
         cases += [_case(comparison, finding, accepted) for finding in comparison.findings]
     for number, why in enumerate(result.unknown, 1):
         cases.append(Case("gate", f"comparison {number}", CaseOutcome("error", why, "cannot tell")))
+    for lost in result.lost_situations:
+        cases.append(Case("gate.survived", lost.situation, CaseOutcome("error", lost.in_words, "cannot tell")))
     if result.lacks_coverage:
         outcome = CaseOutcome("error", result.coverage_gap, "cannot tell", "\n".join(result.never_ran))
         cases.append(Case("gate", "every changed function ran", outcome))

@@ -1,6 +1,6 @@
 """Finds the metric that ``--metric`` names, among those of the gate."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from harness.errors import UserError
@@ -25,15 +25,26 @@ class Metric(NamedTuple):
         return value
 
 
-def find_metric(words: str, costs: Sequence[Cost], scenarios: Sequence[str]) -> Metric:
-    """``words`` are a part of the metric's name, and may end with a scenario in brackets. Raises UserError."""
+def find_metric(
+    words: str,
+    costs: Sequence[Cost],
+    scenarios: Sequence[str],
+    under_faults: Mapping[str, Sequence[Cost]] | None = None,
+) -> Metric:
+    """``words`` are a part of the metric's name, and may end with a scenario in brackets. Raises UserError.
+
+    ``under_faults`` has the scenarios with costs of their own.
+    """
+    under_faults = under_faults or {}
+    scenarios = [*scenarios, *under_faults]
     name, _, scenario = words.lower().strip().removesuffix(")").partition("(")
     name = name.strip()
     scenario = scenario.strip() or scenarios[0]
     if scenario not in scenarios:
         raise UserError(f"--metric: there is no scenario {scenario!r}; choose {joined(list(scenarios), 'or')}")
-    metrics = [Metric(cost.name, cost.unit, scenario) for cost in costs]
-    metrics += [Metric(one.name, one.unit) for one in VIRTUAL]
+    metrics = [Metric(cost.name, cost.unit, scenario) for cost in under_faults.get(scenario, costs)]
+    if scenario not in under_faults:
+        metrics += [Metric(one.name, one.unit) for one in VIRTUAL]
     matches = [one for one in metrics if name == one.name] or [one for one in metrics if name in one.name]
     if len(matches) != 1:
         problem = "is ambiguous" if matches else "is unknown"

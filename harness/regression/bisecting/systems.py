@@ -5,25 +5,30 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack, redirect_stderr, suppress
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
 from harness.api.listener import Listener
+from harness.api.preparing import prepare_to_retest
 from harness.api.retest_subject import subject_of
 from harness.errors import HarnessFault, UserError, is_users_mistake
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.failures.reproducing.runner import Attempt, discard_record, runner_for
 from harness.failures.reproducing.trials import missed_faults
+from harness.plugins.registry import plugin_for
 from harness.record.results import Verdict
 from harness.regression.bisecting.bisection import Target
 from harness.regression.bisecting.journal import Trial
 from harness.regression.bisecting.metrics import Metric, find_metric
 from harness.regression.bisecting.search import Untestable
 from harness.regression.builds import BuildFailed, BuildWorkers, PrivateTree
+from harness.regression.decision import RECOVERY
 from harness.regression.provenance import OtherBuildRan, Provenance, StaleBuild
 from harness.regression.repository import Commit, Repository
 from harness.regression.system import costs
+from harness.regression.system.bench import Bench, Fit, prepare_bench
+from harness.regression.system.failover import FAILOVER, with_takeover
 from harness.regression.system.recovery import measure_plan
 from harness.runs.current_system import current_system
 from harness.runs.system_plan import PlanOptions
@@ -36,8 +41,12 @@ from nemesis.reproducer import Reproducer, Symptom
 MAX_RUNS = 200
 JOURNAL_VERSION = 2
 """Runs of version 1 are not resumed, because nothing shows which code they ran."""
-RunTrial = Callable[[Provenance, str, int], Trial]
-"""It is called in a worker, with the build, its ``--system`` and the number of the trial."""
+RunTrial = Callable[[int], Trial]
+"""It is called in a worker, with the number of the trial."""
+Call = Callable[..., Any]
+"""``(function, *arguments)``: calls the function in a worker of the build. Raises Untestable."""
+Prepare = Callable[[Call, Provenance, str, Path], RunTrial]
+"""Prepares a build, given its ``--system`` and a directory for the runs that show a mistake."""
 
 
 class Builds(NamedTuple):
@@ -53,23 +62,23 @@ def finding_target(
 ) -> Target:
     """``stored`` is the system of the plan in ``file``. ``asked.system`` is empty unless the user has named one."""
     used = _system_of_plan(file, stored, str(asked.system))
-    run = partial(_run_variation, file.absolute(), asked.settings)
+    prepare = partial(_prepare_variations, file.absolute(), asked.settings)
     identity = (file.read_bytes(), asked.settings)
-    return _target(measured, run, identity, used, builds, jobs if measured.backend in ("", "virtual") else 1)
+    return _target(measured, prepare, identity, used, builds, jobs if measured.backend in ("", "virtual") else 1)
 
 
 def slowdown_target(words: str, asked: PlanOptions, builds: Builds, jobs: int) -> Target:
-    metric = find_metric(words, costs.COSTS, list(costs.SCENARIOS))
-    return _target(metric, partial(_measure, metric, asked), (metric, asked), named(str(asked.system)), builds, jobs)
+    metric = find_metric(words, costs.COSTS, list(costs.SCENARIOS), costs.COSTS_UNDER_FAULTS)
+    return _target(metric, _Meter(metric, asked).prepare, (metric, asked), named(str(asked.system)), builds, jobs)
 
 
 def _target(
-    wanted: Reproducer | Metric, run: RunTrial, identity: object, used: SystemUsed, builds: Builds, jobs: int
+    wanted: Reproducer | Metric, prepare: Prepare, identity: object, used: SystemUsed, builds: Builds, jobs: int
 ) -> Target:
     repository = Repository.around(Path.cwd())
     if repository is None:
         raise UserError(f"run this in the git repository that you want to bisect: {Repository.why_none(Path.cwd())}")
-    open_subject = partial(SystemSubject, repository, builds, used, run, jobs)
+    open_subject = partial(SystemSubject, repository, builds, used, prepare, jobs)
     return Target(repository, wanted, open_subject, (identity, used, builds.command, JOURNAL_VERSION), MAX_RUNS)
 
 
@@ -92,14 +101,14 @@ def _named_like(stored: SystemUsed) -> SystemUsed:
 
 class SystemSubject(AbstractContextManager["SystemSubject"]):
     def __init__(
-        self, repository: Repository, builds: Builds, used: SystemUsed, run: RunTrial, jobs: int, logs: Path
+        self, repository: Repository, builds: Builds, used: SystemUsed, prepare: Prepare, jobs: int, logs: Path
     ) -> None:
         self.batch = jobs
         self._repository = repository
         self._compared = repository.changed_files(repository.commit(builds.good), repository.commit(builds.bad))
         self._tree = PrivateTree(repository, builds.command, used)
         self._system = self._tree.place.system(used)
-        self._run_trial = run
+        self._prepare = prepare
         self._logs = logs
         self._running = ExitStack()
         self._latest: Commit | None = None
@@ -119,7 +128,7 @@ class SystemSubject(AbstractContextManager["SystemSubject"]):
         self._latest = commit
         provenance = Provenance.of(commit.short, self._tree.place, built, self._compared, edited)
         workers = self._running.enter_context(BuildWorkers(self._tree.place, self.batch))
-        self._run_trials = partial(workers.map, partial(_guarded, self._run_trial, provenance, self._system))
+        self._run_trials = _PreparedBuild(workers, provenance, self._prepare, self._system, self._logs).run
 
     def run(self, numbers: Sequence[int]) -> list[Trial]:
         assert self._run_trials is not None and self._latest is not None
@@ -134,25 +143,74 @@ class SystemSubject(AbstractContextManager["SystemSubject"]):
             return self.run(numbers)
 
 
-def _guarded(run: RunTrial, provenance: Provenance, system: str, number: int) -> Trial:
+class _PreparedBuild:
+    """It is prepared with its first trials, whose caller handles a stale build and a dead worker."""
+
+    def __init__(
+        self, workers: BuildWorkers, provenance: Provenance, prepare: Prepare, system: str, logs: Path
+    ) -> None:
+        self._workers = workers
+        self._provenance = provenance
+        self._prepare = partial(prepare, self._call, provenance, system, logs.absolute())
+        self._run_trial: RunTrial | None = None
+
+    def _call(self, function: Callable[..., Any], *arguments: Any) -> Any:
+        (result,) = self._workers.map(partial(_guarded, self._provenance), [partial(function, *arguments)])
+        return result
+
+    def run(self, numbers: Sequence[int]) -> list[Trial]:
+        try:
+            run_trial = self._run_trial = self._run_trial or self._prepare()
+        except HarnessFault as error:
+            return [_in_error(error)] * len(numbers)
+        return self._workers.map(partial(_guarded_trial, self._provenance, run_trial), numbers)
+
+
+def _guarded(provenance: Provenance, call: Callable[[], Any]) -> Any:
     try:
         with redirect_stderr(io.StringIO()):  # the notes about the plan would repeat for every run
-            return run(provenance, system, number)
+            return call()
     except OtherBuildRan:
         raise
-    except HarnessFault as error:
-        return Trial(obstacle=f"its runs end in an error: {error}")
     except Exception as error:
         if isinstance(error, UserError) or is_users_mistake(error):
             raise Untestable(f"it cannot be run: {provenance.explained(error)}") from error
         raise
 
 
+def _guarded_trial(provenance: Provenance, run_trial: RunTrial, number: int) -> Trial:
+    try:
+        trial: Trial = _guarded(provenance, partial(run_trial, number))
+    except HarnessFault as error:
+        return _in_error(error)
+    return trial
+
+
+def _in_error(error: HarnessFault) -> Trial:
+    return Trial(obstacle=f"its runs end in an error: {error}")
+
+
+def _prepare_variations(
+    file: Path, settings: Sequence[str], call: Call, provenance: Provenance, system: str, store: Path
+) -> RunTrial:
+    call(_prepare_to_retest, file, settings, system, store)
+    return partial(_run_variation, file, settings, provenance, system)
+
+
+def _prepare_to_retest(file: Path, settings: Sequence[str], system: str, store: Path) -> None:
+    stored = subject_of(file, system, settings, None, Listener()).plan
+    prepare_to_retest(stored, runner_for(_backend_of(stored)), store, Listener())
+
+
+def _backend_of(stored: Plan) -> str:
+    return stored.reproducer.backend if stored.reproducer else deterministic_backend(stored)
+
+
 def _run_variation(file: Path, settings: Sequence[str], provenance: Provenance, system: str, number: int) -> Trial:
     stored = subject_of(file, system, settings, None, Listener()).plan
     # A ``scenario`` marks a fault as generated, so that a site which is gone merely counts as not reached.
     stored = replace(stored, faults=tuple(replace(one, scenario=one.scenario or "bisect") for one in stored.faults))
-    backend = stored.reproducer.backend if stored.reproducer else deterministic_backend(stored)
+    backend = _backend_of(stored)
     runner = runner_for(backend)
     tactics = runner.tactics()
 
@@ -201,14 +259,35 @@ def _obstacle(plan: Plan, attempt: Attempt) -> str:
     return f"its runs cannot be checked: {attempt.unchecked}" if attempt.unchecked else ""
 
 
-def _measure(metric: Metric, asked: PlanOptions, provenance: Provenance, system: str, number: int) -> Trial:
-    asked = replace(asked, system=system)
+class _Meter:
+    """All commits get the load that fits the first one, as both sides of a gate do."""
+
+    def __init__(self, metric: Metric, asked: PlanOptions) -> None:
+        self._metric = metric
+        self._asked = asked
+        self._fit: Fit | None = None
+
+    def prepare(self, call: Call, provenance: Provenance, system: str, store: Path) -> RunTrial:
+        bench: Bench = call(prepare_bench, provenance, replace(self._asked, system=system), store, 0)
+        metric = self._metric
+        if metric.name == RECOVERY and not plugin_for(bench.first_plan).service.load().uses_gate_plans:
+            metric = metric._replace(scenario=FAILOVER)
+        fit = self._fit or bench.fit
+        if metric.scenario == FAILOVER and fit.takeover is None:
+            fit = call(with_takeover, bench._replace(fit=fit))
+            if fit.takeover is None:
+                raise Untestable(f"no plan saw a takeover: {fit.why_no_takeover}")
+        self._fit = fit
+        return partial(_measure, metric, bench._replace(fit=fit))
+
+
+def _measure(metric: Metric, bench: Bench, number: int) -> Trial:
     if metric.scenario:
-        run = costs.measure_costs(provenance, asked, None, (metric.scenario, number + 1))
+        run = costs.measure_costs(bench, None, (metric.scenario, number + 1))
         value = sum(run.sample[metric.name].values()) if metric.name in run.sample else None
         problem = run.sentence
     else:
-        measured = measure_plan(provenance, asked, number)
+        measured = measure_plan(bench.provenance, bench.asked, number)
         value = None if measured.rule else metric.of_figures(measured.figures)
         problem = measured.sentence
     if value is None:

@@ -12,7 +12,8 @@ from harness.regression.builds import BuildWorkers, Place, PrivateTree, run_buil
 from harness.regression.change import Change, Reference
 from harness.regression.provenance import Provenance
 from harness.regression.repository import Commit, Repository
-from harness.regression.system.stages import Build, Settings
+from harness.regression.system.build import Build
+from harness.regression.system.stages import Settings
 from harness.runs.system_plan import PlanOptions, system_used
 
 WORKING_TREE = "the working tree"

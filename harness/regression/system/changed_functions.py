@@ -99,13 +99,14 @@ def _is_same_file(recorded: str, path: str) -> bool:
     return f"/{recorded}".endswith(f"/{path}") or path.endswith(f"/{recorded}")
 
 
-def all_but(coverage: Coverage, aimed: Collection[Aimed]) -> Coverage:
-    """A coverage that has every other line. A run that knows it sets breakpoints only on the aimed lines."""
+def without_aimed(coverage: Coverage, aimed: Collection[Aimed]) -> Coverage:
+    """A run that knows only this coverage reports the aimed lines even if earlier runs have reached them."""
     programs = {}
     for key, program in coverage.programs.items():
-        size = len(program.outline().lines)
-        others = to_bits(set(range(size)) - {one.position for one in aimed if one.program == key}, size)
-        programs[key] = ProgramCoverage(program.packed_outline, others, others)
+        positions = {one.position for one in aimed if one.program == key}
+        bit_sets = (program.reached, program.without_faults)
+        others = (to_bits(from_bits(bits) - positions, 8 * len(bits)) for bits in bit_sets)
+        programs[key] = ProgramCoverage(program.packed_outline, *others) if positions else program
     return Coverage(programs)
 
 

@@ -1,31 +1,29 @@
-"""The costs of a user's system, as virtual time observes them in a run without faults."""
+"""The costs of a user's system, as virtual time observes them."""
 
 import re
 from collections import Counter
 from collections.abc import Mapping
 from pathlib import Path
 from statistics import median
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
 
-from harness.backends.lines.coverage import Coverage, read_coverage
+from harness.backends.lines.coverage import read_coverage
 from harness.backends.virtual.kernel.call_log import count_calls
-from harness.errors import HarnessFault
-from harness.failures.reproducing.backend_choice import deterministic_backend
+from harness.checkers.case import Case
 from harness.plugins.registry import plugin_for
-from harness.record.results import Verdict
 from harness.record.rows import RecordedRun
 from harness.record.scrubbing import WIRE
-from harness.regression.provenance import Provenance, checking
+from harness.regression.decision import RECOVERY
 from harness.regression.samples import Cost
-from harness.regression.system.evidence import keep_run
-from harness.runs.execute import execute
+from harness.regression.system.bench import Bench
+from harness.regression.system.failover import FAILOVER, measure_failover
+from harness.regression.system.runs import CostRun, failed_run, recorded
+from harness.regression.system.service import Amounts, Service
 from harness.runs.opened_files import opened_in
-from harness.runs.plan_file import complete_plan
-from harness.runs.system_plan import PlanOptions, base_plan
-from harness.temporary import TemporaryDirectory
+from nemesis.plan import SECOND
 
 SYNCS = "syncs per command"
 WRITTEN = "bytes written per command"
@@ -36,6 +34,8 @@ MEMORY = "memory kept"
 GROWTH = "memory growth"
 MEDIAN = "median latency"
 LOST = "operations lost"
+MEAN = "mean latency"
+LAG = "lag of the learners"
 COSTS = (
     Cost(SYNCS, "", 0.05, slack=0.01),
     Cost(WRITTEN, "bytes", 0.05, slack=1),
@@ -54,51 +54,59 @@ SCENARIOS: dict[str, dict[str, Any]] = {
 """Under heavy load, a system that batches shows whether it still does."""
 CLIENTS = "clients"
 
-Amounts = dict[str, dict[str, float]]
-"""A ``Sample`` that can be stored."""
+SHORT_FAULTS = "short faults"
+SHORT_FAULTS_FIELDS: dict[str, Any] = {"duration": "3s"}
+COSTS_UNDER_FAULTS = {
+    FAILOVER: (Cost(RECOVERY, "ns", 0.20, slack=10_000_000),),
+    SHORT_FAULTS: (
+        Cost(MEAN, "ns", 0.50, slack=10_000_000),
+        Cost(LAG, "ns", 0.50, slack=20_000_000),
+        Cost(LOST, "share", 0.50, slack=0.05),
+    ),
+}
+"""Faults make a cost vary, so these tolerances are wide."""
 
 
-class CostRun(NamedTuple):
-    sample: Amounts
-    """Empty if the run could not be measured; ``sentence`` then says why."""
-    sentence: str = ""
-    rule: str = ""
-    directory: str = ""
-    """The kept run, if it broke a rule."""
-    coverage: Coverage = Coverage()
-    opened: Mapping[str, str] = {}
-    """Path -> hash of the files that it used."""
+def measure_costs(bench: Bench, store: Path | None, scenario_and_seed: tuple[str, int]) -> CostRun:
+    """Call this in a worker of the build. Raises UserError or HarnessFault.
 
-
-def measure_costs(
-    provenance: Provenance | None, asked: PlanOptions, store: Path | None, scenario_and_seed: tuple[str, int]
-) -> CostRun:
-    """Call this in a worker of the build. A failed run is kept in ``store``. Raises UserError or HarnessFault."""
+    A failed run is kept in ``store``. Without one, a run with faults is measured even if it breaks a rule.
+    """
     scenario, seed = scenario_and_seed
-    scenarios = plugin_for(base_plan(asked)).cost_scenarios or SCENARIOS
-    fields = scenarios[scenario] | {"seed": seed, "final_power_cut": False}
-    plan = complete_plan(msgspec.json.encode(fields), f"the scenario {scenario!r}", asked)
-    # Polls for the leader would count as the system's costs, and a disk whose speed varies with the seed as noise.
-    plan = replace(plan, virtual=replace(plan.virtual, lazy_leader=True, typical_speeds=True))
-    with TemporaryDirectory() as scratch:
-        with checking(provenance, plan):
-            done = execute(plan, scratch, backend=deterministic_backend(plan), report=False)
-            results = done.results
-            if results.interrupted:
-                raise KeyboardInterrupt
-            if results.verdict is Verdict.ERROR:
-                raise HarnessFault(f"scenario {scenario!r}: {results.sentence}")
+    if scenario == FAILOVER:
+        return measure_failover(bench, store, seed)
+    if scenario == SHORT_FAULTS:
+        return _under_short_faults(bench, store, seed)
+    scenarios = plugin_for(bench.first_plan).cost_scenarios or SCENARIOS
+    plan = bench.slowed(bench.plan(scenarios[scenario] | {"seed": seed}, f"the scenario {scenario!r}"))
+    plan = replace(plan, virtual=replace(plan.virtual, lazy_leader=True))  # polls would count as the system's costs
+    with recorded(bench, plan, scenario) as (directory, results):
         if results.violations:
-            first = results.violations[0]
-            return CostRun({}, first.sentence, first.rule, keep_run(plan, done.directory, store) if store else "")
+            return failed_run(plan, directory, results, store)
         usage = results.environment.get("usage", ())
-        sample = costs_of(done.directory, *usage) if len(usage) == 2 else {}
+        sample = costs_of(directory, *usage) if len(usage) == 2 else {}
         if len(usage) == 2 and not results.counts["operations"]:
             instances = sum(check.stats.get("compared", 0) for check in results.checks)
-            sample = _resources(done.directory, usage[0], usage[1], instances) if instances else {}
+            sample = _resources(directory, usage[0], usage[1], instances) if instances else {}
         sentence = "" if sample else f"virtual time observed no successful operation: {results.sentence}"
         opened = opened_in(results.environment)
-        return CostRun(sample, sentence, coverage=read_coverage(done.directory), opened=opened)
+        return CostRun(sample, sentence, coverage=read_coverage(directory), opened=opened)
+
+
+def has_short_faults(bench: Bench) -> bool:
+    service: Service = plugin_for(bench.first_plan).service(bench.first_plan)
+    return bool(service.short_faults(SECOND))
+
+
+def _under_short_faults(bench: Bench, store: Path | None, seed: int) -> CostRun:
+    service: Service = plugin_for(bench.first_plan).service(bench.first_plan)
+    plan = bench.slowed(bench.plan(SHORT_FAULTS_FIELDS | {"seed": seed}, f"the scenario {SHORT_FAULTS!r}"))
+    plan = replace(plan, faults=tuple(service.short_faults(plan.duration_ns)))
+    with recorded(bench, plan, SHORT_FAULTS) as (directory, results):
+        if results.violations and store is not None:
+            return failed_run(plan, directory, results, store)
+        sample = service.under_short_faults(Case(RecordedRun(directory), plan))
+    return CostRun(sample, "" if sample else "no value was learned")
 
 
 def costs_of(run: Path, before: Mapping[str, Any], after: Mapping[str, Any]) -> Amounts:

@@ -17,10 +17,10 @@ from harness.regression.provenance import OtherBuildRan, StaleBuild
 from harness.regression.repository import Repository
 from harness.regression.result import GateResult
 from harness.regression.seeds import seed_of
+from harness.regression.system.build import Build, Stored, to_store
 from harness.regression.system.builder import Builder
 from harness.regression.system.changed_functions import changed_numbers
-from harness.regression.system.costs import Amounts
-from harness.regression.system.stages import Build, Settings, Stages, StoredCosts, costs_to_store
+from harness.regression.system.stages import Settings, Stages
 from harness.runs.system_plan import PlanOptions
 
 
@@ -60,7 +60,7 @@ def judge_change(request: Request, command: str, base: str | None, head: str | N
     builder = Builder(repository, change, command, request.asked, request.settings, request.jobs)
     with ExitStack() as stack:
         newer = _must_build(builder.newer(), name, stack)
-        older: Build | StoredCosts = {}
+        older: Build | Stored = Stored()
         try:
             older = stack.enter_context(builder.commit(change.base))
         except BuildFailed as failure:
@@ -94,13 +94,14 @@ def judge_with_baseline(request: Request, baseline: Baseline, result: GateResult
     result = replace(result, seed=_seed(request, repository, change))
     # The history follows these metrics over commits, and would take them for those of a varying number of plans.
     result = replace(result, tracked=tuple(one for comparison in result.comparisons for one in comparison.findings))
+    stored = Stored(baseline.costs, baseline.fit, baseline.reached)
     with _in_place(request.asked, request.jobs) as build:
-        return Stages(build, baseline.costs, changed, request.settings, result).run()
+        return Stages(build, stored, changed, request.settings, result).run()
 
 
-def baseline_costs(asked: PlanOptions, jobs: int) -> dict[str, list[Amounts]]:
+def measure_for_baseline(asked: PlanOptions, jobs: int, store: Path, duration_ns: int | None) -> Stored:
     with _in_place(asked, jobs) as build:
-        return costs_to_store(build)
+        return to_store(build, store, duration_ns)
 
 
 def _seed(request: Request, repository: Repository | None, change: Change | None) -> int:

@@ -1,109 +1,144 @@
-"""Searches a user's system for a violation with the default strategy, which is told to prefer the changed functions."""
+"""Runs the campaign of `torture simulate` on a build. The gate only tells it the changed functions, and when to stop."""
 
-import time
+import math
 from collections import Counter
 from collections.abc import Callable, Sequence
-from functools import partial
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from msgspec.structs import replace
+import msgspec
 
-from harness.backends.lines.coverage import Coverage, read_coverage
-from harness.backends.virtual.code_sites import known_coverage
+from harness.api.continuing import Start
+from harness.api.planning import task_maker
+from harness.api.running import campaign
+from harness.backends.lines.coverage import Coverage
+from harness.campaigns.build import read_build
+from harness.campaigns.clock import CampaignClock
+from harness.campaigns.memory import CampaignMemory
+from harness.campaigns.tally import CampaignResult, CampaignState
+from harness.campaigns.views import restore_views
 from harness.failures.reproducing.backend_choice import deterministic_backend
-from harness.failures.reproducing.causes import suspected_cause
-from harness.failures.reproducing.runner import Attempt, runner_for
-from harness.findings.signature import Signature
-from harness.findings.symptoms import Failure
+from harness.findings.finding import NEW
 from harness.record.results import Verdict
-from harness.record.search_files import read_sites
-from harness.regression.builds import BuildWorkers
+from harness.record.situations import situation_lines
+from harness.record.store import LATEST
+from harness.regression.builds import BuildWorkers, Place
 from harness.regression.changed_lines import Line
 from harness.regression.driver import MAX_STRETCH
-from harness.regression.provenance import Provenance
 from harness.regression.result import Broken, LineRuns, Reach, functions_never_run
-from harness.regression.system.changed_functions import Aimed, all_but, executed_lines
-from harness.regression.system.evidence import keep_run
-from harness.runs.scheduling import known_sites
-from harness.runs.system_plan import PlanOptions, plan_for
+from harness.regression.survival import Reached, has_rare_situation
+from harness.regression.system.bench import Bench, Notebook, given_options
+from harness.regression.system.changed_functions import Aimed, executed_lines, without_aimed
 from harness.temporary import TemporaryDirectory
-from nemesis.plan import Plan
-from nemesis.storm.memory import Memory
+from reports.caveats import caveats_of
+
+FOLDER = "gate"
+LEAST_SHARE = 0.5
+"""Once no situation is rare, the search ends after this share of its budget."""
+POLL_S = 0.5
 
 
-class _Run(NamedTuple):
-    learned: Memory
-    executed: set[Line]
-    processor_s: float
+class Order(NamedTuple):
+    bench: Bench
+    store: Path
+    seed: int
+    jobs: int
+    budget_s: float
+    """The processor time of each job."""
+    known: Path | None = None
+    coverage: Coverage = Coverage()
+    """What the runs without faults have executed."""
+    aimed: Sequence[Aimed] = ()
+    only_counts: bool = False
+    """For the base, whose failures do not matter."""
+    max_runs: int | None = None
+
+
+class Searched(NamedTuple):
+    broken: tuple[Broken, ...]
     undecided: str
-    """Why it has no verdict; empty if it has one."""
-    broken: Broken | None
+    """Why the search has no verdict; empty if it has one."""
+    reach: Reach
+    reached: Reached
+    never_happened: str
     opened: dict[str, str]
+    """Path -> hash of the files that the runs have used."""
+    notes: list[str]
+    directory: str
 
 
-class Search:
-    """``asked`` names the system as ``workers`` see it. Failures of the ``known`` findings do not count."""
+def search(place: Place, order: Order, show: Callable[[str], None]) -> Searched:
+    """The campaign runs in a worker, because only a worker may load the build's system file."""
+    try:
+        with TemporaryDirectory() as scratch, BuildWorkers(place, 1) as worker:
+            status = scratch / "status"
+            status.touch()
+            worker.submit(0, _search, order, status)
+            while True:
+                for _, result in worker.collect(POLL_S):
+                    searched: Searched = result()
+                    return searched
+                if text := status.read_text():
+                    show(text)
+    except KeyboardInterrupt:
+        with suppress(OSError, msgspec.DecodeError):
+            restore_views(order.store / FOLDER / LATEST)
+        raise
 
-    def __init__(
-        self,
-        workers: BuildWorkers,
-        provenance: Provenance | None,
-        asked: PlanOptions,
-        coverage: Coverage,
-        aimed: Sequence[Aimed],
-        known: Sequence[Signature],
-        store: Path,
-        first_seed: int,
-    ) -> None:
-        self._first_seed = first_seed
-        self._workers = workers
+
+class _Budget(CampaignClock):
+    """Ends the search by processor time, so that it gets as far on a busy machine as on an idle one."""
+
+    def __init__(self, order: Order) -> None:
+        super().__init__(None)
+        self._order = order
+        self.state = CampaignState()
+
+    @property
+    def spent_share(self) -> float:
+        spent_s = max(self.state.processor_s / self._order.jobs, self.elapsed_s() / MAX_STRETCH)
+        return spent_s / self._order.budget_s
+
+    def search_left_s(self) -> float:
+        counts = self.state.situation_counts
+        may_end_early = situation_lines(counts) and not has_rare_situation(counts)
+        return math.inf if self.spent_share < (LEAST_SHARE if may_end_early else 1) else 0
+
+
+class _Progress(Notebook):
+    def __init__(self, budget: _Budget, status: Path) -> None:
+        super().__init__()
+        self._budget = budget
+        self._status = status
+
+    def campaign_progress(self, state: CampaignState) -> None:
+        self._budget.state = state
+        self._status.write_text(f"{state.runs} runs, {min(1, self._budget.spent_share):.0%} of the budget")
+
+
+class _AimedMemory(CampaignMemory):
+    """Prefers the changed functions, and counts the runs that execute each of their lines."""
+
+    def __init__(self, aimed: Sequence[Aimed], coverage: Coverage) -> None:
+        super().__init__()
+        self.sites.preferred = [one.site for one in aimed]
         self._aimed = aimed
-        unwatched = all_but(coverage, aimed) if aimed else None
-        self._run = partial(_search_run, provenance, asked, unwatched, aimed, known, store)
-        self._memory = Memory(preferred=[one.site for one in aimed])
         self._executed = executed_lines(coverage, aimed)
         self._runs_by_line: Counter[Line] = Counter()
         self._runs_on_change = 0
-        self._processor_s = 0.0
-        self._real_s = 0.0
-        self.runs = 0
-        self.undecided: list[str] = []
-        self.opened: dict[str, str] = {}
-        """Path -> hash of the files that the runs have used."""
 
-    def run(self, until_s: float, progress: Callable[[float], None]) -> Broken | None:
-        """Search until each job has used so much processor time in all, or a run breaks a rule."""
-        workers = self._workers
-        next_seed = self._first_seed + self.runs
-        began_s = time.monotonic() - self._real_s
-        while True:
-            self._real_s = time.monotonic() - began_s
-            spent_s = max(self._processor_s / workers.jobs, self._real_s / MAX_STRETCH)
-            progress(spent_s)
-            while spent_s < until_s and len(workers) < workers.jobs:
-                workers.submit(next_seed, self._run, self._memory, next_seed)
-                next_seed += 1
-            if not len(workers):
-                return None
-            for _, result in workers.collect():
-                if broken := self._count(result()):
-                    return broken
+    def unwatched_lines(self) -> Coverage:
+        return without_aimed(self.coverage, self._aimed)
 
-    def _count(self, run: _Run) -> Broken | None:
-        self.runs += 1
-        self.opened |= run.opened
-        self._memory.add(run.learned)
-        self._executed |= run.executed
-        self._runs_by_line.update(run.executed)
-        self._runs_on_change += any(line.changed for line in run.executed)
-        self._processor_s += run.processor_s
-        if run.undecided:
-            self.undecided.append(run.undecided)
-        return run.broken
+    def add_coverage(self, of_run: Coverage) -> None:
+        super().add_coverage(of_run)
+        executed = executed_lines(of_run, self._aimed)
+        self._executed |= executed
+        self._runs_by_line.update(executed)
+        self._runs_on_change += any(line.changed for line in executed)
 
-    @property
-    def reach(self) -> Reach:
+    def reach(self, runs: int) -> Reach:
         changed = {one.line for one in self._aimed if one.line.changed}
         functions = tuple(dict.fromkeys(line.function for line in sorted(changed)))
         missed = tuple(sorted(changed - self._executed))
@@ -111,48 +146,55 @@ class Search:
         rarest = min(sorted(changed & self._executed), key=self._runs_by_line.__getitem__, default=None)
         least_run = None if rarest is None else LineRuns(rarest, self._runs_by_line[rarest])
         return Reach(
-            self.runs,
-            self._runs_on_change,
-            0,
-            len(changed),
-            missed,
-            functions,
-            never_ran=never_ran,
-            least_run=least_run,
+            runs, self._runs_on_change, 0, len(changed), missed, functions, never_ran=never_ran, least_run=least_run
         )
 
 
-def _search_run(
-    provenance: Provenance | None,
-    asked: PlanOptions,
-    unwatched: Coverage | None,
-    aimed: Sequence[Aimed],
-    known: Sequence[Signature],
-    store: Path,
-    memory: Memory,
-    seed: int,
-) -> _Run:
-    began_s = time.process_time()
-    plan = plan_for(replace(asked, seed=seed, virtual=True))
-    with TemporaryDirectory() as scratch:
-        with known_sites(memory), known_coverage(unwatched):
-            attempt = runner_for(deterministic_backend(plan)).attempt(plan, scratch)
-        if provenance is not None:  # some code is loaded only after a fault
-            provenance.refuse_other_code(attempt.programs)
-        plan = attempt.plan or plan
-        record = Path(attempt.directory)
-        learned = read_sites(record) or Memory()
-        executed = executed_lines(read_coverage(record), aimed)
-        broken = None
-        for failure in attempt.failures:
-            if not _is_known(plan, attempt, failure, known):
-                broken = Broken(f"seed {seed}", failure.symptom.rule, failure.sentence, keep_run(plan, record, store))
-                break
-    undecided = attempt.sentence if attempt.verdict in (Verdict.ERROR, Verdict.INCONCLUSIVE) else ""
-    processor_s = time.process_time() - began_s + attempt.backend_processor_s
-    return _Run(learned, executed, processor_s, undecided, broken, attempt.programs)
+def _search(order: Order, status: Path) -> Searched:
+    bench = order.bench
+    budget = _Budget(order)
+    listener = _Progress(budget, status)
+    memory = _AimedMemory(order.aimed, order.coverage)
+    given = given_options(bench.asked)
+    result = campaign(
+        task_maker(bench.asked.system, given, listener, simulated=True, campaign=True),
+        order.seed,
+        deterministic_backend(bench.first_plan),
+        order.store,
+        listener,
+        runs=order.max_runs,
+        clock=budget,
+        jobs=order.jobs,
+        cluster=None,
+        start=Start(bench.asked.system, given, order.known, memory, None),
+        preparation=bench.preparation,
+        name=FOLDER,
+        fail_fast=not order.only_counts,
+        shrink_s=0 if order.only_counts else None,
+        explain=not order.only_counts,
+    )
+    opened = read_build(Path(result.directory)).files
+    if bench.provenance is not None:  # some code is loaded only after a fault
+        bench.provenance.refuse_other_code(opened)
+    broken = _broken(result)
+    counts = result.situation_counts
+    return Searched(
+        broken,
+        "" if broken or result.verdict is Verdict.PASS else _why_undecided(result),
+        memory.reach(result.runs),
+        Reached(result.runs, counts, {name: result.situations.get(name, 0) for name in counts}),
+        caveats_of(result).never_happened,
+        opened,
+        listener.notes,
+        result.directory,
+    )
 
 
-def _is_known(plan: Plan, attempt: Attempt, failure: Failure, known: Sequence[Signature]) -> bool:
-    cause = suspected_cause(plan, attempt.showing(failure.symptom) or attempt)
-    return any(signature.explains(failure.symptom, cause) for signature in known)
+def _broken(result: CampaignResult) -> tuple[Broken, ...]:
+    findings = [finding for finding in result.findings if finding.status == NEW]
+    return tuple(Broken("the search", one.rule, one.sentence, one.directory) for one in findings)
+
+
+def _why_undecided(result: CampaignResult) -> str:
+    example = "".join(f"; for example: {group.first.sentence.removesuffix('.')}" for group in result.undecided[:1])
+    return f"the search has no verdict ({result.sentence}){example}"

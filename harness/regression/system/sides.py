@@ -7,7 +7,7 @@ from pathlib import Path
 from harness.backends.virtual.fingerprint import file_hashes
 from harness.regression import build_files
 from harness.regression.provenance import OtherBuildRan, Provenance
-from harness.regression.system.costs import CostRun
+from harness.regression.system.runs import CostRun
 
 _ADVICE = (
     "use only relative paths in the build command, and let the system file find the program relative to `__file__`"

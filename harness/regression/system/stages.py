@@ -10,72 +10,59 @@ from msgspec.structs import replace
 
 from harness.backends.lines.coverage import Coverage
 from harness.errors import HarnessFault, UserError
-from harness.findings.signature import Signature
+from harness.plugins.registry import plugin_for
 from harness.record.figures import Figures
-from harness.regression.builds import BuildFailed, BuildWorkers
+from harness.regression.builds import BuildFailed
 from harness.regression.change import Reference
 from harness.regression.drift import Drift, Meters, not_compared
-from harness.regression.driver import PlanPair, RecoveryRounds, confirm_costs, cost_comparisons, run_stages
+from harness.regression.driver import (
+    CLEAR_SUSPICION,
+    PlanPair,
+    RecoveryRounds,
+    confirm_costs,
+    cost_comparisons,
+    run_stages,
+)
 from harness.regression.gate import Measurement, broken_runs
 from harness.regression.measure import Measured
-from harness.regression.provenance import OtherBuildRan, Provenance
-from harness.regression.result import Broken, GateResult, Reach
-from harness.regression.samples import FIRST_SEED, USUAL_PAIRS, Scenario
+from harness.regression.provenance import OtherBuildRan
+from harness.regression.result import Broken, Failover, GateResult, Reach
+from harness.regression.samples import FIRST_SEED, MIN_PAIRS, Scenario
+from harness.regression.survival import Reached, survived
+from harness.regression.system.bench import Fit
+from harness.regression.system.build import BASE_SHARE, Build, Stored
 from harness.regression.system.changed_functions import ChangedNumbers, lines_to_aim_at
-from harness.regression.system.costs import COSTS, SCENARIOS, Amounts, CostRun, measure_costs
-from harness.regression.system.recovery import measure_plan, numbered_plan
-from harness.regression.system.search import Search
+from harness.regression.system.costs import COSTS, COSTS_UNDER_FAULTS, SCENARIOS, SHORT_FAULTS
+from harness.regression.system.failover import FAILOVER
+from harness.regression.system.recovery import numbered_plan
+from harness.regression.system.runs import CostRun
+from harness.regression.system.search import Order, Searched, search
+from harness.regression.system.service import Amounts
 from harness.regression.system.sides import Sides
-from harness.regression.system_plans import PLANS
+from harness.regression.system_plans import DURATION_NS, PLANS
 from harness.runs.system_plan import PlanOptions
 
 ROUNDS = (range(12), range(PLANS))
-FIRST_SEARCH_SHARE = 0.25
-"""This much of the search comes before the metrics under faults, and is done even after a regression."""
-StoredCosts = Mapping[str, Sequence[Amounts]]
-"""Scenario -> its samples, by seed."""
-
-
-class Build(NamedTuple):
-    provenance: Provenance | None
-    """None if the gate has not built it."""
-    asked: PlanOptions
-    """The system as the workers see it."""
-    workers: BuildWorkers
-
-    def costs(self, scenario: str, seeds: Sequence[int], store: Path | None) -> list[CostRun]:
-        measure = partial(measure_costs, self.provenance, self.asked, store)
-        try:
-            return self.workers.map(measure, [(scenario, seed) for seed in seeds])
-        except UserError as error:
-            if self.provenance is None or isinstance(error, OtherBuildRan):
-                raise
-            raise UserError(self.provenance.explained(error)) from error
-
-    def under_faults(self, numbers: Sequence[int], duration_ns: int) -> list[Measured]:
-        return self.workers.map(partial(measure_plan, self.provenance, self.asked, duration_ns=duration_ns), numbers)
-
-    def samples(self, runs: Sequence[tuple[str, int]]) -> list[Amounts | None]:
-        measured = self.workers.map(partial(measure_costs, self.provenance, self.asked, None), runs)
-        return [run.sample or None for run in measured]
-
-    def figures(self, duration_ns: int, numbers: Sequence[int]) -> list[Figures | None]:
-        return [None if run.rule else run.figures for run in self.under_faults(numbers, duration_ns)]
+SHARE_AFTER_REGRESSION = 0.25
+"""This much of the search is done even if a cost is worse, because a violation matters more."""
+SAME_BEHAVIOUR = 0.01
+"""Under faults, costs that differ by less than this in one pair of runs show that both builds have behaved alike."""
 
 
 class Settings(NamedTuple):
     store: Path
-    budget_s: float
-    known: Sequence[Signature]
-    duration_ns: int
-    """The length of the plans with faults."""
+    budget_s: float | None
+    """None: the default for this kind of system."""
+    known: Path | None
+    duration_ns: int | None
+    """The length of the plans with faults, if the user has set it."""
     show: Callable[[str], None]
     """Hears what the gate is doing."""
 
 
 class Violated(Exception):
-    def __init__(self, broken: Broken) -> None:
-        super().__init__(broken.what)
+    def __init__(self, *broken: Broken) -> None:
+        super().__init__(broken[0].what)
         self.broken = broken
 
 
@@ -85,7 +72,7 @@ class Stages:
     def __init__(
         self,
         head: Build,
-        base: Build | StoredCosts,
+        base: Build | Stored,
         changed: ChangedNumbers,
         settings: Settings,
         result: GateResult,
@@ -98,9 +85,13 @@ class Stages:
         self._settings = settings
         self._result = result
         self._seed = result.seed or 0
+        self._duration_ns = settings.duration_ns or DURATION_NS
         self._scenarios: list[Scenario] = []
         self._coverage = Coverage()
-        self._search: Search | None = None
+        self._searched: Searched | None = None
+        self._base_reached: Reached | None = None
+        self._failovers: tuple[list[Failover], list[Failover]] = ([], [])
+        """Those of the base, and those of the head."""
         self._runs = 0
         self._plans: Mapping[int, tuple[Figures, Figures]] = {}
         self._sides: Sides | None = None
@@ -109,47 +100,78 @@ class Stages:
         self._unknown: list[str] = []
 
     def run(self) -> GateResult:
-        stages = (self._compare_costs_and_search, self._compare_recovery, self._compare_with_reference)
+        stages = (self._prepare, self._compare_costs_and_search, self._compare_recovery, self._compare_with_reference)
         try:
-            return run_stages(stages, partial(self._search_until, 1.0), self._result_so_far)
+            return run_stages(stages, self._count_situations_of_base, self._result_so_far)
         except Violated as violated:
-            return replace(self._result_so_far(), broken=(violated.broken,))
+            return replace(self._result_so_far(), broken=violated.broken)
+
+    def _note(self, text: str) -> None:
+        if text not in self._result.notes:
+            self._result = replace(self._result, notes=(*self._result.notes, text))
+
+    # -- preparing
+
+    def _prepare(self) -> None:
+        self._settings.show("trying the system, and measuring its pace")
+        store = self._settings.store
+        base = self._base
+        finish_base = base.begin_preparing(store, self._seed) if isinstance(base, Build) else lambda: None
+        try:
+            self._head.begin_preparing(store, self._seed)()
+        except UserError:
+            self._head.do_without_trial()
+            self._head_costs(next(iter(SCENARIOS)), [FIRST_SEED])  # a violation, or a stale build, may be the cause
+            raise
+        try:
+            finish_base()
+        except (UserError, HarnessFault) as error:
+            self._give_up_base("the base cannot be compared", error)
+        if self._base.is_usable:
+            self._use_fit(self._base.fit or Fit())
+
+    def _use_fit(self, fit: Fit) -> None:
+        self._head.fit = fit
+        if isinstance(self._base, Build):
+            self._base.fit = fit
+
+    def _give_up_base(self, what: str, error: Exception) -> None:
+        if isinstance(error, OtherBuildRan):
+            raise error
+        self._base = Stored()
+        self._unknown.append(f"{what}: {error}")
+
+    # -- costs
 
     def _compare_costs_and_search(self) -> None:
-        head = self._head
-        settings = self._settings
+        """A cost that may be noise is confirmed after the search, so that it does not delay a violation."""
         for name in SCENARIOS:
-            self._compare_costs(name)
+            self._settings.show(f"measuring costs under {name}")
+            headlines = () if self._scenarios else [cost.name for cost in COSTS]
+            scenario = Scenario(name, COSTS, headlines)
+            self._scenarios.append(scenario)
+            if self._add_pairs(scenario, [FIRST_SEED]) and scenario.suspicion(self._result.accepted) >= CLEAR_SUSPICION:
+                self._confirm([scenario])
         if self._sides and self._sides.ran_identical_files({}):
             self._note(
                 "without faults, both versions opened identical files, so their costs say nothing about the change"
             )
-        aimed = lines_to_aim_at(self._coverage, self._changed)
-        if not aimed:
-            why = "the change is in none of its source lines" if self._coverage.programs else "it has no source lines"
-            self._note(f"the search covers the whole system evenly, because {why}")
-        self._search = Search(
-            head.workers, head.provenance, head.asked, self._coverage, aimed, settings.known, settings.store, self._seed
-        )
-        self._search_until(FIRST_SEARCH_SHARE)
+        self._search(SHARE_AFTER_REGRESSION if self._result_so_far().worse else 1)
+        self._settings.show("confirming costs")
+        self._confirm(self._scenarios)
 
-    def _note(self, text: str) -> None:
-        self._result = replace(self._result, notes=(*self._result.notes, text))
+    @property
+    def _confirming_seed(self) -> int:
+        return self._seed if isinstance(self._base, Build) else 0  # a baseline has stored the first seeds only
 
-    # -- costs
-
-    def _compare_costs(self, name: str) -> None:
-        self._settings.show(f"measuring costs under {name}")
-        is_first = not self._scenarios
-        scenario = Scenario(name, COSTS, headlines=[cost.name for cost in COSTS] if is_first else ())
-        self._scenarios.append(scenario)
-        if self._add_pairs(scenario, [FIRST_SEED]) and not self._result_so_far().worse:
-            seed = self._seed if isinstance(self._base, Build) else 0  # a baseline has stored the first seeds only
-            confirm_costs([scenario], self._add_pairs, seed, self._result.accepted)
+    def _confirm(self, scenarios: Sequence[Scenario]) -> None:
+        if not self._result_so_far().worse:
+            confirm_costs(scenarios, self._add_pairs, self._confirming_seed, self._result.accepted)
 
     def _head_costs(self, scenario: str, seeds: Sequence[int]) -> list[CostRun]:
-        """Raises Violated."""
-        heads = self._head.costs(scenario, seeds, self._settings.store)
+        """Raises Violated. Under faults, only the search can tell a known finding from a new one."""
+        may_be_known = self._settings.known is not None and scenario in COSTS_UNDER_FAULTS
+        heads = self._head.begin_costs(scenario, seeds, None if may_be_known else self._settings.store)()
         self._runs += len(heads)
         for head in heads:
             self._coverage = self._coverage.merge(head.coverage)
@@ -161,41 +183,73 @@ class Stages:
         return [run.sample or None for run in self._head_costs(scenario, seeds)]
 
     def _add_pairs(self, scenario: Scenario, seeds: Sequence[int]) -> bool:
-        what = f"scenario {scenario.name!r}"
+        what = f"the scenario {scenario.name!r}"
+        base = self._base
+        has_spare_jobs = 2 * len(seeds) <= self._head.workers.jobs
+        finish_base = base.begin_costs(scenario.name, seeds, None) if has_spare_jobs else None
         heads = self._head_costs(scenario.name, seeds)
-        bases = self._base_costs(scenario.name, seeds)
+        try:
+            bases = (finish_base or base.begin_costs(scenario.name, seeds, None))()
+        except (UserError, HarnessFault) as error:
+            self._give_up_base(f"{what} could not be measured on the base", error)
+            return False
         for side, runs in (("measured", heads), ("measured on the base", bases)):
             if failed := next((run for run in runs if not run.sample), None):
-                self._unknown.append(f"the {what} could not be {side}: {failed.sentence}")
+                self._unknown.append(f"{what} could not be {side}: {failed.sentence}")
                 return False
         if scenario.base and len(bases) != len(heads):
             return False
-        if self._sides is not None:
-            for base, head in zip(bases, heads, strict=False):
-                self._sides.add(base, head)
+        if self._sides is not None and scenario.steady:
+            for before, after in zip(bases, heads, strict=False):
+                self._sides.add(before, after)
         scenario.head += [run.sample for run in heads]
         scenario.base += [run.sample for run in bases]
+        for failovers, runs in zip(self._failovers, (bases, heads), strict=True):
+            failovers.extend(run.failover for run in runs if run.failover)
         return True
-
-    def _base_costs(self, scenario: str, seeds: Sequence[int]) -> list[CostRun]:
-        base = self._base
-        if not isinstance(base, Build):
-            stored = base.get(scenario, ())
-            return [CostRun(stored[seed - 1]) for seed in seeds if seed <= len(stored)]
-        try:
-            return base.costs(scenario, seeds, None)
-        except OtherBuildRan:
-            raise
-        except (UserError, HarnessFault) as error:
-            self._base = {}
-            return [CostRun({}, str(error))]
 
     # -- faults
 
     def _compare_recovery(self) -> None:
-        base = self._base
-        if not isinstance(base, Build):
+        if not self._base.is_usable:
             return
+        self._compare_failover()
+        if self._head.has_short_faults() and self._base.has_short_faults():
+            self._compare_under_faults(SHORT_FAULTS)
+        base = self._base
+        if isinstance(base, Build) and self._head.uses_gate_plans and not self._result_so_far().worse:
+            self._compare_plans(base)
+
+    def _compare_failover(self) -> None:
+        if self._head.uses_gate_plans and self._head.bench.first_plan.cluster.nodes == 1:
+            return  # it recovers by restarting, which the plans measure
+        self._settings.show("looking for the node that the decisions depend on")
+        try:
+            fit = self._base.with_takeover(self._settings.duration_ns)
+        except (UserError, HarnessFault) as error:
+            self._give_up_base("the failover of the base could not be measured", error)
+            return
+        self._use_fit(fit)
+        if fit.takeover is not None:
+            self._compare_under_faults(FAILOVER)
+        else:
+            self._result = replace(self._result, recovery_not_measured=fit.why_no_takeover)
+
+    def _compare_under_faults(self, name: str) -> None:
+        """Where the builds behave differently, a single pair could hide a regression."""
+        if self._result_so_far().worse:
+            return
+        self._settings.show(f"measuring the scenario {name!r}")
+        costs = COSTS_UNDER_FAULTS[name]
+        scenario = Scenario(name, costs, [cost.name for cost in costs], steady=False)
+        self._scenarios.append(scenario)
+        if not self._add_pairs(scenario, [FIRST_SEED]):
+            return
+        if scenario.differs_by() > SAME_BEHAVIOUR:
+            self._add_pairs(scenario, [self._confirming_seed + number for number in range(2, MIN_PAIRS + 1)])
+        self._confirm([scenario])
+
+    def _compare_plans(self, base: Build) -> None:
         self._settings.show("measuring recovery from faults")
         rounds = RecoveryRounds(partial(self._run_plans, base), self._result.accepted)
         rounds.run(ROUNDS)
@@ -209,14 +263,14 @@ class Stages:
         """The budget limits only the search, so all plans run."""
         head = self._head
         settings = self._settings
-        heads = head.under_faults(numbers, settings.duration_ns)
+        heads = head.under_faults(numbers, self._duration_ns)
         self._runs += len(heads)
         for number, measured in zip(numbers, heads, strict=True):
             if measured.rule and not settings.known:  # with known findings, only the search can tell them apart
-                keep = partial(_keep_plan, head.asked, settings.duration_ns, settings.store, measured)
+                keep = partial(_keep_plan, head.asked, self._duration_ns, settings.store, measured)
                 (broken,) = head.workers.map(keep, [number])
                 raise Violated(broken)
-        bases = base.under_faults(numbers, settings.duration_ns)
+        bases = base.under_faults(numbers, self._duration_ns)
         for number, before, after in zip(numbers, bases, heads, strict=True):
             yield number, None if before.rule or after.rule else (before.figures, after.figures)
 
@@ -230,7 +284,9 @@ class Stages:
         try:
             with self._build_reference(reference) as older:
                 self._settings.show(f"comparing with {reference.why}")
-                figures = partial(older.figures, self._settings.duration_ns)
+                older.begin_preparing(self._settings.store, self._seed)()
+                older.fit = self._head.fit
+                figures = partial(older.figures, self._duration_ns)
                 meters = Meters(self._head_samples, older.samples, figures, older.workers.jobs)
                 drift = Drift(self._result, meters).compare(self._scenarios, self._plans)
         except (BuildFailed, UserError, HarnessFault) as error:
@@ -242,46 +298,68 @@ class Stages:
 
     # -- the search
 
-    def _reach(self, search: Search) -> Reach:
-        reach = search.reach
+    @property
+    def _budget_s(self) -> float:
+        return self._settings.budget_s or plugin_for(self._head.bench.first_plan).gate_budget_s
+
+    def _search(self, share: float) -> None:
+        settings = self._settings
+        head = self._head
+        aimed = lines_to_aim_at(self._coverage, self._changed)
+        if not aimed:
+            why = "the change is in none of its source lines" if self._coverage.programs else "it has no source lines"
+            self._note(f"the search covers the whole system evenly, because {why}")
+        order = Order(head.bench, settings.store, self._seed, head.workers.jobs, share * self._budget_s)
+        order = order._replace(known=settings.known, coverage=self._coverage, aimed=aimed)
+        searched = self._searched = search(head.workers.place, order, lambda text: settings.show(f"searching: {text}"))
+        for note in searched.notes:
+            self._note(note)
+        if searched.broken:
+            raise Violated(*searched.broken)
+        if searched.undecided:
+            self._unknown.append(searched.undecided)
+
+    def _count_situations_of_base(self) -> None:
+        """The base gets the same seeds as the change, and no more runs."""
+        searched = self._searched
+        if searched is None or not self._head.counts_situations:
+            return
+        self._settings.show("searching the base")
+        try:
+            self._base_reached = self._base.reached(self._seed, BASE_SHARE * self._budget_s, searched.reached.runs)
+        except (UserError, HarnessFault) as error:
+            self._give_up_base("the base could not be searched", error)
+
+    def _reach(self, searched: Searched) -> Reach:
+        reach = searched.reach
         if reach.lines or self._sides is None:
             return reach
-        if self._sides.ran_identical_files(search.opened):
+        if self._sides.ran_identical_files(searched.opened):
             return replace(reach, doubt="the change never ran: both versions used identical files")
         return replace(reach, doubt="the gate cannot see whether the changed lines ran")
 
-    def _search_until(self, share: float) -> None:
-        search = self._search
-        assert search is not None
-        budget_s = self._settings.budget_s
-
-        def show(spent_s: float) -> None:
-            self._settings.show(f"searching: {search.runs} runs, {min(1, spent_s / budget_s):.0%} of the budget")
-
-        if broken := search.run(share * budget_s, show):
-            raise Violated(broken)
-
     def _result_so_far(self) -> GateResult:
-        result = self._result
-        search = self._search
-        unknown = [*result.unknown, *self._unknown]
-        if search is not None and 2 * len(search.undecided) > search.runs:
-            unknown.append(f"most runs of the search had no verdict: {search.undecided[0]}")
+        base_failovers, head_failovers = self._failovers
+        result = replace(
+            self._result,
+            schedules=self._result.schedules + self._runs,
+            comparisons=(*self._result.comparisons, *cost_comparisons(self._scenarios)),
+            unknown=(*self._result.unknown, *self._unknown),
+            base_failovers=tuple(base_failovers),
+            head_failovers=tuple(head_failovers),
+        )
+        searched = self._searched
+        if searched is None:
+            return result
         return replace(
             result,
-            schedules=result.schedules + self._runs + (search.runs if search else 0),
-            comparisons=(*result.comparisons, *cost_comparisons(self._scenarios)),
-            unknown=tuple(unknown),
-            reach=self._reach(search) if search else None,
+            schedules=result.schedules + searched.reached.runs,
+            reach=self._reach(searched),
+            survived=survived(self._base_reached, searched.reached, searched.never_happened),
+            search_directory=searched.directory,
         )
 
 
 def _keep_plan(asked: PlanOptions, duration_ns: int, store: Path, measured: Measured, number: int) -> Broken:
     (broken,) = broken_runs([numbered_plan(asked, number, duration_ns)], Measurement(((measured,),)), store)
     return replace(broken, what=f"plan {number + 1}")
-
-
-def costs_to_store(build: Build) -> dict[str, list[Amounts]]:
-    """The samples for a baseline. A scenario that cannot be measured is left out."""
-    runs = {name: build.costs(name, range(1, USUAL_PAIRS + 1), None) for name in SCENARIOS}
-    return {name: [run.sample for run in own] for name, own in runs.items() if all(run.sample for run in own)}

@@ -56,7 +56,6 @@ def torture(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path / "project")
     monkeypatch.setattr("harness.commands.gate_output.write", lambda *_: [])
     monkeypatch.setattr("harness.regression.system.stages.SCENARIOS", ["steady load"])
-    monkeypatch.setattr("harness.regression.system.stages.FIRST_SEARCH_SHARE", 0)
     return run
 
 

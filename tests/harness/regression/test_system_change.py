@@ -12,7 +12,7 @@ from harness.backends.probe.abilities import why_no_virtual_time
 from harness.cli import main
 from harness.regression.change import find_change
 from harness.regression.repository import Repository
-from harness.regression.system.changed_functions import all_but, changed_numbers, executed_lines, lines_to_aim_at
+from harness.regression.system.changed_functions import changed_numbers, executed_lines, lines_to_aim_at, without_aimed
 from nemesis.storm.episode import Episode, Opening
 from nemesis.storm.memory import BASELINE, Memory
 from nemesis.storm.selection import preference
@@ -44,7 +44,8 @@ def test_only_the_changed_function_of_the_changed_file_is_aimed_at():
         ("line:wal/log.c:11", True),
     ]
     assert [line.number for line in executed_lines(coverage, aimed)] == [10]
-    assert from_bits(all_but(coverage, aimed).programs["key"].reached) == {2, 3}
+    everything = Coverage({"key": ProgramCoverage(pack_outline(outline), to_bits(range(4), 4))})
+    assert from_bits(without_aimed(everything, aimed).programs["key"].reached) == {2, 3}
 
 
 def test_search_prefers_episodes_that_reach_the_change():
@@ -93,14 +94,13 @@ def with_extra_syncs(percent):
 
 
 @pytest.fixture
-def only_costs(monkeypatch):
+def without_recovery(monkeypatch):
     monkeypatch.setattr("harness.regression.system.stages.Stages._compare_recovery", lambda *_: None)
-    monkeypatch.setattr("harness.regression.system.stages.Stages._search_until", lambda *_: None)
 
 
 @pytest.mark.nightly
 @needs_programs
-@pytest.mark.usefixtures("only_costs")
+@pytest.mark.usefixtures("without_recovery")
 def test_two_small_increases_fail_against_the_release(gate, tmp_path):
     repository = Repository(tmp_path)
     git(repository, "tag", "v1")
@@ -111,7 +111,7 @@ def test_two_small_increases_fail_against_the_release(gate, tmp_path):
 
 
 @needs_programs
-@pytest.mark.usefixtures("only_costs")
+@pytest.mark.usefixtures("without_recovery")
 @pytest.mark.parametrize(
     ("added", "build"),
     [

@@ -33,7 +33,9 @@ def test_current_system_file_is_compared_with_its_baseline(
 
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("harness.regression.gate.measure", recovers_as_fast_as_it_times_out)
-    monkeypatch.setattr("harness.regression.system.judge.baseline_costs", lambda *_: {})  # as in an older baseline
+    monkeypatch.setattr(
+        "harness.regression.system.judge.measure_for_baseline", lambda *_: ()
+    )  # as in an older baseline
     monkeypatch.setattr("harness.commands.gate_output.write", lambda *_: [])
     file = Path(shutil.copy(my_store.__file__, tmp_path))
     assert "--write-baseline" in gate()["error"]

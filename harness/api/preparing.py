@@ -1,0 +1,95 @@
+"""Tries a system before its first fault. Every command that runs a user's system prepares it here."""
+
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from harness.api.listener import Listener
+from harness.campaigns.clock import CampaignClock
+from harness.errors import UserError
+from harness.failures.reproducing.backend_choice import named_backend
+from harness.failures.reproducing.runner import Runner
+from harness.plugins.contract import Trial
+from harness.plugins.registry import plugin_for
+from harness.runs.opened_files import planned_cluster
+from harness.runs.system_plan import PlanOptions, plan_for
+from harness.systems.likely_dependencies import missing_trust
+from harness.systems.resolve import is_bundled, system_of, system_used
+from harness.systems.trusted import trust_in
+from harness.workers.deadline import OutOfTime, deadline
+from harness.workers.pool import call_within_deadline
+from harness.workloads.catalogue import likely_workload
+from harness.workloads.specified.workload import SpecifiedWorkload
+from nemesis.plan import Plan
+
+
+class Preparation(NamedTuple):
+    trial: Trial = Trial()
+    notes: tuple[str, ...] = ()
+    """They say what is not tested, so the result repeats them."""
+
+
+def prepare(
+    plan: Plan, backend: str | None, store: Path, listener: Listener, clock: CampaignClock | None = None
+) -> Preparation:
+    """``plan`` is the first that would run. Raises UserError for a mistake in the system file or the specification."""
+    backend = named_backend(plan, backend)
+    if plugin_for(plan).trial:
+        return Preparation(trial=_trial(plan, backend, store, listener, clock or CampaignClock(None)))
+    return Preparation(notes=_preflight(plan, backend, store, listener))
+
+
+def prepare_to_retest(stored: Plan, runner: Runner, store: Path, listener: Listener) -> None:
+    """Try the plan's system as a search would. The plan keeps its own times.
+
+    Raises UserError for a mistake, unless the plan fails: its bug may be what has stopped the trial. For the same
+    reason, a specification is not tried.
+    """
+    if not plugin_for(stored).trial:
+        return
+    asked = PlanOptions(system_used(stored), seed=0, nodes=stored.cluster.nodes, virtual=runner.deterministic)
+    try:
+        prepare(plan_for(asked), runner.backend, store, listener)
+    except UserError:
+        if not runner.attempt(stored, None).rule:
+            raise
+
+
+def _trial(plan: Plan, backend: str, store: Path, listener: Listener, clock: CampaignClock) -> Trial:
+    """See ``Plugin.trial``. A trial that outlasts the time limit yields nothing."""
+    trial = plugin_for(plan).trial
+    assert trial is not None
+    listener.busy("trying the system, and measuring its pace")
+    with suppress(OutOfTime), deadline(clock.work_left_s):
+        result: Trial = call_within_deadline(trial, plan, backend, store, clock.search_left_s())
+        return result
+    listener.note("the trial before the first run has used up the time limit; --duration does not shorten it")
+    return Trial()
+
+
+def _preflight(plan: Plan, backend: str, store: Path, listener: Listener) -> tuple[str, ...]:
+    """Find the mistakes in a specification. Returns the notes."""
+    notes: list[str] = []
+
+    def tell(note: str) -> None:
+        notes.append(note)
+        listener.note(note)
+
+    if hint := _missing_trust(plan):
+        tell(hint)
+    workload = likely_workload(system_used(plan).workload)
+    if workload is not None and issubclass(workload, SpecifiedWorkload):
+        from harness.runs.preflight.check import check_specification  # few runs need it
+
+        listener.busy(f"trying {workload.description.name} with one client")
+        check_specification(workload.description, plan, backend, store, tell)
+    return tuple(notes)
+
+
+def _missing_trust(plan: Plan) -> str:
+    """A hint if the system seems to lack ``trusted``. Raises UserError if that has a mistake."""
+    if plan.cluster.deployment != "system" or is_bundled(plan):
+        return ""
+    system = system_of(plan)
+    cluster = planned_cluster(plan, system)
+    return "" if trust_in(system, cluster) else missing_trust(system, cluster)

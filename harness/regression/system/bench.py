@@ -1,0 +1,116 @@
+"""A build that is ready to be measured, and the load that all builds of one comparison get."""
+
+import math
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.api.listener import Listener
+from harness.api.planning import task_maker
+from harness.api.preparing import Preparation, prepare
+from harness.failures.reproducing.backend_choice import deterministic_backend
+from harness.regression.provenance import Provenance
+from harness.runs.plan_file import complete_plan
+from harness.runs.system_plan import PlanOptions
+from harness.systems.resolve import system_of
+from nemesis.plan import MILLISECOND, Plan
+
+USUAL_LATENCY_NS = 50 * MILLISECOND
+"""The loads of the scenarios suit a program that is at least this fast."""
+LEAST_OPERATIONS = 20
+
+
+class Takeover(msgspec.Struct, frozen=True):
+    """What was seen when the base lost the node that its decisions depend on."""
+
+    node: str
+    recovery_ns: int
+
+
+class Fit(msgspec.Struct, frozen=True):
+    """Fits the scenarios to the base. Every build gets the same, because a load that adapted would hide a slowdown."""
+
+    stretch: int = 1
+    """A factor on the lengths of the runs and on the gaps between operations."""
+    max_rate: float | None = None
+    latency_ns: int = 0
+    timeout_ns: int = 0
+    takeover: Takeover | None = None
+    why_no_takeover: str = ""
+
+
+class Bench(NamedTuple):
+    provenance: Provenance | None
+    """None if the gate has not built it."""
+    asked: PlanOptions
+    """The system as the workers of its build see it."""
+    first_plan: Plan
+    """The first plan of its search, which has the trial's measurements."""
+    preparation: Preparation
+    fit: Fit = Fit()
+
+    def plan(self, fields: dict[str, Any], name: str) -> Plan:
+        """A plan for a measurement. Each build has its own time to recover, so a slow one is not taken for a dead one."""
+        plan = complete_plan(msgspec.json.encode(fields | {"final_power_cut": False}), name, self.asked)
+        timeout_ns = max(plan.timing.operation_timeout_ns, self.fit.timeout_ns)
+        return replace(
+            plan,
+            settle_ns=max(plan.settle_ns, self.first_plan.settle_ns),
+            timing=replace(plan.timing, operation_timeout_ns=timeout_ns),
+            # A disk whose speed varies with the seed would only add noise.
+            virtual=replace(plan.virtual, typical_speeds=True),
+        )
+
+    def slowed(self, plan: Plan) -> Plan:
+        """The plan with a load that the base can take."""
+        fit = self.fit
+        if fit.stretch == 1 and fit.max_rate is None:
+            return plan
+        rate = min(plan.workload.rate / fit.stretch, fit.max_rate or math.inf)
+        duration_ns = max(plan.duration_ns * fit.stretch, int(LEAST_OPERATIONS * 1e9 / rate))
+        return replace(plan, duration_ns=duration_ns, workload=replace(plan.workload, rate=rate))
+
+
+class Notebook(Listener):
+    """A worker has no terminal, so it keeps what it would print."""
+
+    def __init__(self) -> None:
+        self.notes: list[str] = []
+
+    def note(self, text: str) -> None:
+        self.notes.append(text)
+
+    def warning(self, text: str) -> None:
+        self.notes.append(text)
+
+
+def given_options(asked: PlanOptions) -> dict[str, Any]:
+    """The options with which `torture simulate` would search the same system."""
+    options = {"settings": asked.settings, "workload": asked.workload, "nodes": asked.nodes}
+    return {name: value for name, value in options.items() if value}
+
+
+def prepare_bench(provenance: Provenance | None, asked: PlanOptions, store: Path, seed: int) -> Bench:
+    """Call this in a worker of the build. Raises UserError."""
+    listener = Notebook()
+
+    def first_plan(measured: dict[str, Any]) -> Plan:
+        make_task = task_maker(asked.system, given_options(asked) | measured, listener, simulated=True, campaign=True)
+        return make_task(seed).make_plan()
+
+    plan = first_plan({})
+    preparation = prepare(plan, deterministic_backend(plan), store, listener)
+    plan = first_plan(preparation.trial.options)
+    return Bench(provenance, asked, plan, preparation, _fit(plan))
+
+
+def _fit(plan: Plan) -> Fit:
+    """The stretch is a power of two, so that it seldom changes from commit to commit."""
+    if plan.pace is None:
+        return Fit()
+    latency_ns = plan.pace.latency_ns
+    stretch = 2 ** math.ceil(math.log2(max(1, latency_ns / USUAL_LATENCY_NS)))
+    max_rate = system_of(plan).max_rate
+    return Fit(stretch, max_rate if max_rate < math.inf else None, latency_ns, plan.timing.operation_timeout_ns)

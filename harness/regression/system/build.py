@@ -1,0 +1,152 @@
+"""The two kinds of base: a build that the gate can run, and what a baseline has stored of one."""
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple, TypeVar
+
+from msgspec.structs import replace
+
+from harness.api.preparing import Preparation
+from harness.errors import UserError
+from harness.plugins.registry import plugin_for
+from harness.record.figures import Figures
+from harness.regression.builds import BuildWorkers
+from harness.regression.measure import Measured
+from harness.regression.provenance import OtherBuildRan, Provenance
+from harness.regression.samples import USUAL_PAIRS
+from harness.regression.survival import Reached
+from harness.regression.system.bench import Bench, Fit, prepare_bench
+from harness.regression.system.costs import SCENARIOS, SHORT_FAULTS, has_short_faults, measure_costs
+from harness.regression.system.failover import FAILOVER, with_takeover
+from harness.regression.system.recovery import measure_plan
+from harness.regression.system.runs import CostRun
+from harness.regression.system.search import Order, search
+from harness.regression.system.service import Amounts
+from harness.runs.system_plan import PlanOptions, base_plan
+from harness.temporary import TemporaryDirectory
+
+Result = TypeVar("Result")
+BASE_SHARE = 1 / 3
+"""The base is searched only to count its situations, for at most this share of the budget."""
+OLD_BASELINE = "the baseline is from before 0.10.0; write it again"
+
+
+class Build:
+    """``provenance`` is None if the gate has not built it. ``asked`` names the system as the workers see it."""
+
+    is_usable = True
+
+    def __init__(self, provenance: Provenance | None, asked: PlanOptions, workers: BuildWorkers) -> None:
+        self.provenance = provenance
+        self.asked = asked
+        self.workers = workers
+        self.fit = Fit()
+        self._bench: Bench | None = None
+
+    @property
+    def bench(self) -> Bench:
+        assert self._bench is not None
+        return self._bench._replace(fit=self.fit)
+
+    def begin_preparing(self, store: Path, seed: int) -> Callable[[], None]:
+        """The returned function waits for the result, and raises UserError for a mistake."""
+        finish = self.workers.begin(partial(prepare_bench, self.provenance, self.asked, store), [seed])
+
+        def keep() -> None:
+            (self._bench,) = self._explaining_errors(finish)
+            self.fit = self._bench.fit
+
+        return keep
+
+    def do_without_trial(self) -> None:
+        (plan,) = self._explaining_errors(self.workers.begin(base_plan, [self.asked]))
+        self._bench = Bench(self.provenance, self.asked, plan, Preparation())
+
+    def _explaining_errors(self, finish: Callable[[], Result]) -> Result:
+        try:
+            return finish()
+        except UserError as error:
+            if self.provenance is None or isinstance(error, OtherBuildRan):
+                raise
+            raise UserError(self.provenance.explained(error)) from error
+
+    @property
+    def uses_gate_plans(self) -> bool:
+        return bool(plugin_for(self.bench.first_plan).service.load().uses_gate_plans)
+
+    @property
+    def counts_situations(self) -> bool:
+        return plugin_for(self.bench.first_plan).checks_printed_lines
+
+    def has_short_faults(self) -> bool:
+        return all(self.workers.map(has_short_faults, [self.bench]))
+
+    def begin_costs(self, scenario: str, seeds: Sequence[int], store: Path | None) -> Callable[[], list[CostRun]]:
+        finish = self.workers.begin(partial(measure_costs, self.bench, store), [(scenario, seed) for seed in seeds])
+        return partial(self._explaining_errors, finish)
+
+    def samples(self, runs: Sequence[tuple[str, int]]) -> list[Amounts | None]:
+        return [run.sample or None for run in self.workers.map(partial(measure_costs, self.bench, None), runs)]
+
+    def with_takeover(self, duration_ns: int | None) -> Fit:
+        """A node is away for at least half of ``duration_ns``."""
+        (fit,) = self.workers.map(partial(with_takeover, least_absence_ns=(duration_ns or 0) // 2), [self.bench])
+        return fit
+
+    def under_faults(self, numbers: Sequence[int], duration_ns: int) -> list[Measured]:
+        return self.workers.map(partial(measure_plan, self.provenance, self.asked, duration_ns=duration_ns), numbers)
+
+    def figures(self, duration_ns: int, numbers: Sequence[int]) -> list[Figures | None]:
+        return [None if run.rule else run.figures for run in self.under_faults(numbers, duration_ns)]
+
+    def reached(self, seed: int, budget_s: float, max_runs: int | None) -> Reached | None:
+        """Search only to count the situations."""
+        with TemporaryDirectory() as store:
+            store.chmod(0o755)  # nodes may run as another user
+            order = Order(self.bench, store, seed, self.workers.jobs, budget_s, only_counts=True, max_runs=max_runs)
+            return search(self.workers.place, order, lambda _: None).reached
+
+
+class Stored(NamedTuple):
+    """It has the methods of ``Build`` that a base needs. An empty one stands for a base that cannot be run."""
+
+    costs: Mapping[str, Sequence[Amounts]] = {}
+    """Scenario -> its samples, by seed."""
+    fit: Fit | None = None
+    situations: Reached | None = None
+
+    @property
+    def is_usable(self) -> bool:
+        return bool(self.costs)
+
+    def has_short_faults(self) -> bool:
+        return SHORT_FAULTS in self.costs
+
+    def begin_costs(self, scenario: str, seeds: Sequence[int], _store: Path | None) -> Callable[[], list[CostRun]]:
+        stored = self.costs.get(scenario, ())
+        return lambda: [CostRun(stored[seed - 1]) for seed in seeds if seed <= len(stored)]
+
+    def with_takeover(self, _duration_ns: int | None) -> Fit:
+        return self.fit or Fit(why_no_takeover=OLD_BASELINE)
+
+    def reached(self, _seed: int, _budget_s: float, _max_runs: int | None) -> Reached | None:
+        return self.situations
+
+
+def to_store(build: Build, store: Path, duration_ns: int | None) -> Stored:
+    """Measure a build for a baseline. A scenario that cannot be measured is left out."""
+    build.begin_preparing(store, 0)()
+    build.fit = build.with_takeover(duration_ns)
+    names = list(SCENARIOS)
+    if build.fit.takeover:
+        names.append(FAILOVER)
+    if build.has_short_faults():
+        names.append(SHORT_FAULTS)
+    runs = {name: build.begin_costs(name, range(1, USUAL_PAIRS + 1), None)() for name in names}
+    costs = {name: [run.sample for run in own] for name, own in runs.items() if all(run.sample for run in own)}
+    fit = build.fit
+    if fit.takeover and FAILOVER not in costs:
+        fit = replace(fit, takeover=None, why_no_takeover="some runs of the baseline served no request")
+    budget_s = BASE_SHARE * plugin_for(build.bench.first_plan).gate_budget_s
+    return Stored(costs, fit, build.reached(0, budget_s, None) if build.counts_situations else None)

@@ -1,0 +1,218 @@
+"""Measures a failover: removes the node that the decisions depend on, and waits until they resume.
+
+That node is found by trying: without it, new requests to the others wait far longer than any did before. Each run removes
+one node. If nothing is decided before the node returns, the next run removes it for longer.
+"""
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from harness.backends.virtual.kernel.call_log import count_calls
+from harness.checkers.case import Case
+from harness.checkers.recording import Recording
+from harness.plugins.registry import plugin_for
+from harness.record.rows import RecordedRun
+from harness.regression.decision import RECOVERY
+from harness.regression.result import Failover
+from harness.regression.system.bench import Bench, Fit, Takeover
+from harness.regression.system.runs import CostRun, failed_run, recorded
+from harness.regression.system.service import Request, Service
+from harness.systems.resolve import system_of
+from nemesis.draws import between, stream
+from nemesis.plan import MILLISECOND, SECOND
+from reports.wording import span
+
+FAILOVER = "failover"
+FIRST_ABSENCE_NS = 1500 * MILLISECOND
+LONGEST_ABSENCE_NS = 600 * SECOND
+GROWTH = 6
+MAX_CALLS = 200_000
+"""An absence does not grow if it would then cost more system calls than this."""
+ABSENCES_PER_RECOVERY = 3
+"""A node is removed for this many recovery times of the base."""
+MAX_SLOWDOWN = 100
+"""A build that is slower than the base by this factor is not waited for."""
+REQUESTS_PER_ABSENCE = 50
+LEAST_REQUESTS_PER_ABSENCE = 8
+CALM_REQUESTS = 12
+LEAST_GAP_NS = 5 * MILLISECOND
+STALL_FACTOR = 2
+LEAST_STALL_NS = 10 * MILLISECOND
+"""A stall is a wait of ``STALL_FACTOR`` times that without faults, and this much more."""
+MAX_IDLE_SHARE = 0.1
+"""If the first request comes later than this share of the recovery, the figure would describe the load."""
+
+
+class Stall(NamedTuple):
+    """What the requests show about one absence."""
+
+    resumed_ns: int | None
+    """When the first request that was sent during it was answered. None if none was, until the node returned."""
+    idle_ns: int
+    """How long after the removal the first request went to another node."""
+    is_noticeable: bool
+
+
+def stall_in(requests: Sequence[Request], nodes: Sequence[str], removed_ns: int, returned_ns: int) -> Stall | None:
+    """None if nothing was served before the ``nodes`` were removed, or nothing was asked of the others afterwards."""
+    calm_waits_ns = sorted(_waits_ns([one for one in requests if 0 <= one.sent_ns < removed_ns], removed_ns))
+    fresh = [one for one in requests if removed_ns <= one.sent_ns < returned_ns and one.node not in nodes]
+    if not calm_waits_ns or not fresh:
+        return None
+    resumed_ns = _first_answer_ns(fresh, returned_ns)
+    waited_ns = (returned_ns if resumed_ns is None else resumed_ns) - fresh[0].sent_ns
+    usual_ns = calm_waits_ns[-2:][0]  # a single outlier may belong to the start
+    is_noticeable = waited_ns > STALL_FACTOR * usual_ns + LEAST_STALL_NS
+    return Stall(resumed_ns, fresh[0].sent_ns - removed_ns, is_noticeable)
+
+
+def _waits_ns(requests: Sequence[Request], until_ns: int) -> Iterator[int]:
+    """A later request's answer ends a wait too, because followers may drop what they get."""
+    for index, request in enumerate(requests):
+        if (answered_ns := _first_answer_ns(requests[index:], until_ns)) is not None:
+            yield answered_ns - request.sent_ns
+
+
+def _first_answer_ns(requests: Sequence[Request], until_ns: int) -> int | None:
+    answers_ns = (one.answered_ns for one in requests if one.answered_ns is not None)
+    return min((time_ns for time_ns in answers_ns if time_ns <= until_ns), default=None)
+
+
+class _Outcome(NamedTuple):
+    failover: Failover
+    stall: Stall
+    calls: int
+
+
+class _RuleBroken(Exception):
+    def __init__(self, run: CostRun) -> None:
+        super().__init__(run.sentence)
+        self.run = run
+
+
+class _Removals:
+    """Runs with one seed. Until the removal they are identical, so the same node leads in all.
+
+    With a ``store``, a run that breaks a rule is kept there, and raises _RuleBroken.
+    """
+
+    def __init__(self, bench: Bench, seed: int, absence_ns: int, store: Path | None) -> None:
+        self._bench = bench
+        self._seed = seed
+        self._store = store
+        self._service: Service = plugin_for(bench.first_plan).service(bench.first_plan)
+        self.faults = self._service.removals()
+        max_rate = bench.fit.max_rate or system_of(bench.first_plan).max_rate
+        self._least_gap_ns = max(LEAST_GAP_NS, 2 * bench.fit.latency_ns, int(SECOND / max_rate) + 1)
+        self._absence_ns = max(absence_ns, LEAST_REQUESTS_PER_ABSENCE * self._least_gap_ns)
+
+    def outcomes(self, names: Sequence[str]) -> Iterator[tuple[str, _Outcome]]:
+        """Remove each of these nodes. If the load is slow, that happens just before a request."""
+        delay_ns = 0
+        waiting = list(names)
+        while waiting:
+            name = waiting.pop(0)
+            outcome = self._run(name, self._absence_ns, delay_ns)
+            if outcome is None:
+                continue
+            idle_ns = outcome.stall.idle_ns
+            if not delay_ns and idle_ns > max(MILLISECOND, MAX_IDLE_SHARE * outcome.failover.recovery_ns):
+                delay_ns = idle_ns - MILLISECOND
+                waiting.insert(0 if outcome.stall.is_noticeable else len(waiting), name)
+            else:
+                yield name, outcome
+
+    def until_resumed(self, name: str, outcome: _Outcome, longest_ns: int) -> _Outcome:
+        """Remove the node for longer and longer, as far as that is affordable."""
+        absence_ns = self._absence_ns
+        while not outcome.failover.has_resumed and absence_ns < longest_ns and GROWTH * outcome.calls <= MAX_CALLS:
+            absence_ns = min(GROWTH * absence_ns, longest_ns)
+            outcome = self._run(name, absence_ns, 0) or outcome
+        return outcome
+
+    def _run(self, name: str, absence_ns: int, delay_ns: int) -> _Outcome | None:
+        gap_ns = max(self._least_gap_ns, absence_ns // REQUESTS_PER_ABSENCE)
+        # The removal must not always fall into the same phase of the heartbeats.
+        phase_ns = between(stream(f"{self._seed}/failover"), 0, absence_ns // ABSENCES_PER_RECOVERY)
+        at_ns = self._service.start_ns + CALM_REQUESTS * gap_ns + phase_ns + delay_ns
+        fields = {
+            "seed": self._seed,
+            "duration_ns": at_ns + absence_ns,
+            "workload": self._service.load | {"rate": SECOND / gap_ns},
+            "faults": [replace(self.faults[name], at_ns=at_ns, duration_ns=absence_ns)],
+        }
+        plan = self._bench.plan(fields, f"the scenario {FAILOVER!r}")
+        with recorded(self._bench, plan, FAILOVER) as (directory, results):
+            if results.violations and self._store is not None:
+                raise _RuleBroken(failed_run(plan, directory, results, self._store))
+            return self._outcome(name, Case(RecordedRun(directory), plan))
+
+    def _outcome(self, name: str, case: Case) -> _Outcome | None:
+        fault = next((fault for fault in Recording(case).faults if fault.index == 0), None)
+        if fault is None:
+            return None
+        removed_ns = fault.start_ns
+        returned_ns = case.plan.duration_ns
+        nodes = () if fault.process else fault.nodes
+        stall = stall_in(self._service.requests(case, removed_ns), nodes, removed_ns, returned_ns)
+        if stall is None:
+            return None
+        failover = Failover(
+            node=", ".join(nodes) or name,
+            kind=fault.kind,
+            seed=self._seed,
+            rate=round(case.plan.workload.rate, 3),
+            removed_ns=removed_ns,
+            absence_ns=returned_ns - removed_ns,
+            recovery_ns=(stall.resumed_ns or returned_ns) - removed_ns,
+            has_resumed=stall.resumed_ns is not None,
+        )
+        calls = count_calls(case.run.directory, case.started_ns + removed_ns, case.started_ns + returned_ns)
+        return _Outcome(failover, stall, calls.total())
+
+
+def with_takeover(bench: Bench, least_absence_ns: int = 0) -> Fit:
+    """Look for a takeover, and add it to the bench's fit. Call this in a worker of the base."""
+    removals = _Removals(bench, 0, max(FIRST_ABSENCE_NS, least_absence_ns), None)
+    if not removals.faults:
+        return replace(bench.fit, why_no_takeover="the system has no node that another could replace")
+    why = "no request was served around the removal of a node"
+    unreplaced = ""
+    for name, outcome in removals.outcomes(list(removals.faults)):
+        why = "the others went on at once, whichever node was removed"
+        if not outcome.stall.is_noticeable:
+            continue
+        failover = removals.until_resumed(name, outcome, LONGEST_ABSENCE_NS).failover
+        if failover.has_resumed:
+            return replace(bench.fit, takeover=Takeover(name, failover.recovery_ns))
+        absence = f"{span(failover.absence_ns)} without {failover.node}"
+        unreplaced = unreplaced or f"nothing was decided in {absence}; to wait longer, raise --duration"
+    return replace(bench.fit, why_no_takeover=unreplaced or why)
+
+
+def measure_failover(bench: Bench, store: Path | None, seed: int) -> CostRun:
+    """If the decisions depend on no node in this run, the longest wait counts."""
+    takeover = bench.fit.takeover
+    assert takeover is not None
+    absence_ns = ABSENCES_PER_RECOVERY * takeover.recovery_ns
+    removals = _Removals(bench, seed, absence_ns, store)
+    names = sorted(removals.faults, key=lambda name: name != takeover.node)
+    longest_ns = min(MAX_SLOWDOWN * takeover.recovery_ns, max(LONGEST_ABSENCE_NS, GROWTH * absence_ns))
+    failovers = []
+    try:
+        for name, outcome in removals.outcomes(names):
+            if outcome.stall.is_noticeable:
+                return _as_sample(removals.until_resumed(name, outcome, longest_ns).failover)
+            failovers.append(replace(outcome.failover, is_takeover=False))
+    except _RuleBroken as broken:
+        return broken.run
+    if not failovers:
+        return CostRun({}, "no request was served around the removal of a node")
+    return _as_sample(max(failovers, key=lambda failover: failover.recovery_ns))
+
+
+def _as_sample(failover: Failover) -> CostRun:
+    return CostRun({RECOVERY: {"": failover.recovery_ns}}, failover=failover)

@@ -1,0 +1,113 @@
+"""The gate finds the node that the decisions depend on, and its figure agrees with what the learners print."""
+
+import re
+from contextlib import contextmanager
+from itertools import pairwise
+
+import pytest
+from msgspec.structs import replace
+
+from harness.api.preparing import Preparation
+from harness.backends.probe.abilities import why_no_virtual_time
+from harness.regression.system import failover
+from harness.regression.system.bench import Bench, Fit, Takeover
+from harness.regression.system.failover import measure_failover, stall_in, with_takeover
+from harness.regression.system.service import Request
+from harness.runs.system_plan import PlanOptions, base_plan
+from nemesis.plan import MILLISECOND, SECOND
+from tests.harness.regression import standby
+
+needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
+
+
+def stall(*requests, calm=((100, "n2", 105), (200, "n3", 205), (300, "n1", 305))):
+    """Each request is (sent, node, answered), in milliseconds. n1 is away from 1,000 to 2,000."""
+    rows = [
+        Request(sent * MILLISECOND, node, ended and ended * MILLISECOND) for sent, node, ended in (*calm, *requests)
+    ]
+    return stall_in(rows, ["n1"], SECOND, 2 * SECOND)
+
+
+def test_answer_that_was_on_its_way_does_not_end_a_stall():
+    found = stall((998, "n2", 1003), (1010, "n2", 1400))
+    assert (found.resumed_ns, found.is_noticeable) == (1400 * MILLISECOND, True)
+
+
+def test_waiting_for_the_next_request_or_for_the_removed_node_is_no_stall():
+    assert not stall((1010, "n1", None), (1600, "n2", 1605)).is_noticeable
+
+
+def test_follower_that_always_drops_its_values_causes_no_stall():
+    calm = [(100, "n2", None), (200, "n3", 205), (300, "n2", None), (400, "n3", 405)]
+    assert not stall((1010, "n2", None), (1110, "n3", 1115), calm=calm).is_noticeable
+
+
+def test_answer_after_the_return_is_no_takeover():
+    assert stall((1010, "n2", 2005)).resumed_ns is None
+
+
+def bench_of(folder, **options):
+    asked = PlanOptions(str(standby.write(folder, **options)))
+    return Bench(None, asked, base_plan(asked), Preparation())
+
+
+@pytest.fixture
+def printed(monkeypatch):
+    """The output of all nodes in each run."""
+    outputs = []
+    recorded = failover.recorded
+
+    @contextmanager
+    def keeping_output(*arguments):
+        with recorded(*arguments) as (directory, results):
+            outputs.append("".join(log.read_text() for log in (directory / "logs").glob("n?*.log")))
+            yield directory, results
+
+    monkeypatch.setattr(failover, "recorded", keeping_output)
+    return outputs
+
+
+def longest_silence_s(output):
+    """By the program's own clock."""
+    first_s = {}
+    for instance, time_s in re.findall(r"learned (\d+) \d+ at ([\d.]+)", output):
+        first_s[instance] = min(float(time_s), first_s.get(instance, float(time_s)))
+    return max(later - earlier for earlier, later in pairwise(sorted(first_s.values())))
+
+
+@pytest.mark.slow
+@needs_virtual_time
+@pytest.mark.parametrize("max_rate", [None, 4])
+def test_recovery_time_agrees_with_the_printed_lines_at_any_rate(tmp_path, printed, max_rate):
+    bench = bench_of(tmp_path, timeout_s=0.5, max_rate=max_rate)._replace(fit=Fit(takeover=Takeover("n1", SECOND // 2)))
+    measured = measure_failover(bench, None, 1).failover
+    recovery_s = measured.recovery_ns / SECOND
+    assert (measured.node, measured.has_resumed) == ("n1", True)
+    assert 0.4 <= recovery_s <= 0.6  # the timeout, give or take a heartbeat
+    longest_gap_s = 1.5 / measured.rate  # the silence began with the last value before the removal
+    assert recovery_s <= longest_silence_s(printed[-1]) <= recovery_s + 2 * longest_gap_s
+
+
+@pytest.mark.slow
+@pytest.mark.sampled
+@needs_virtual_time
+@pytest.mark.parametrize("timeout_s", [0.1, 20])
+def test_takeover_is_found_and_a_slower_one_is_waited_for(tmp_path, timeout_s):
+    fit = with_takeover(bench_of(tmp_path, timeout_s=timeout_s))
+    assert fit.takeover.node == "n1"
+    assert fit.takeover.recovery_ns == pytest.approx(timeout_s * SECOND, rel=0.3)
+    fit = replace(fit, takeover=replace(fit.takeover, node="n2"))  # another node may lead after a change
+    slower = measure_failover(bench_of(tmp_path, timeout_s=5 * timeout_s)._replace(fit=fit), None, 1).failover
+    assert slower.recovery_ns == pytest.approx(5 * timeout_s * SECOND, rel=0.3)
+
+
+@pytest.mark.slow
+@pytest.mark.sampled
+@needs_virtual_time
+@pytest.mark.parametrize(
+    ("leads", "why"), [(standby.ALWAYS, "went on at once"), (standby.ONLY_THE_FIRST, "without n1")], ids=["all", "one"]
+)
+def test_program_without_a_takeover_gets_no_figure(tmp_path, leads, why):
+    fit = with_takeover(bench_of(tmp_path, timeout_s=100, leads=leads))
+    assert fit.takeover is None
+    assert why in fit.why_no_takeover
