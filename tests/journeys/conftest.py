@@ -25,8 +25,12 @@ from tests.journeys.user import User, hand_over
 
 
 @pytest.fixture(scope="session")
-def _installed(tmp_path_factory):
-    wheel = build("wheel", tmp_path_factory.mktemp("wheel"))
+def wheel(tmp_path_factory):
+    return build("wheel", tmp_path_factory.mktemp("wheel"))
+
+
+@pytest.fixture(scope="session")
+def _installed(wheel):
     with tempfile.TemporaryDirectory(prefix="journey-") as homes:  # other users cannot enter pytest's directories
         home = Path(homes, "Ada Lovelace")
         home.mkdir()

@@ -40,6 +40,10 @@ def install_with_borrowed_libraries(wheel, venv):
     call(sys.executable, "-m", "venv", "--without-pip", venv, cwd=venv.parent)
     pip = (sys.executable, "-m", "pip", "--python", venv / "bin/python")
     call(*pip, "install", "--no-index", "--no-deps", "--no-compile", wheel, cwd=venv.parent)
+    return borrow_libraries(venv)
+
+
+def borrow_libraries(venv):
     # Python ignores the .pth files of a directory that is added in this way. One of those points to the checkout.
     (site_packages,) = venv.glob("lib/*/site-packages")
     (site_packages / "borrowed.pth").write_text(f"{LIBRARIES}\n")

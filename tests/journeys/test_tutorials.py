@@ -4,6 +4,7 @@ import shlex
 
 import pytest
 
+from tests.journeys.github import Project
 from tests.journeys.tutorial import BREAK_A_RULE, Tutorial
 
 # Without a time limit that matters, the result of shrinking does not depend on the machine's speed.
@@ -40,9 +41,17 @@ def test_missing_sync_of_a_three_node_server_is_found_explained_and_fixed(user):
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("virtual_time")
-def test_own_paxos_from_a_broken_promise_to_the_gate(user):
+def test_own_paxos_from_a_broken_promise_to_the_workflow(user, wheel):
     user.run("git config --global user.name Ada")
     user.run("git config --global user.email ada@example.org")
     outcomes = Tutorial.read("your-paxos.md").follow(user)
     assert "✔ PASS" in outcomes["torture retest"].text
     assert "✘ FAIL" in outcomes["torture gate"].text
+
+    # The fixed bug comes back in a pull request.
+    project = Project(user, wheel)
+    job = project.pull_request(
+        "sed -i 's/if ballot >= self.promised.get(instance, 0)/if instance in self.promised/' agents.py"
+    )
+    assert job.failed == ["Gate", "Retest fixed bugs"]
+    assert "✘ FAIL" in job.output["Retest fixed bugs"]

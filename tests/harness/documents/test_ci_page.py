@@ -1,4 +1,4 @@
-"""The commands and links in docs/guides/ci.md exist, and its workflow works."""
+"""The commands and links in docs/guides/ci.md exist, and its nightly workflow works. A journey runs the other."""
 
 from __future__ import annotations
 
@@ -20,13 +20,14 @@ from harness.cli import COMMANDS, torture
 ROOT = Path(__file__).parents[3]
 TEXT = (ROOT / "docs/guides/ci.md").read_text(encoding="utf-8")
 USED = re.findall(r"torture ([a-z]+)((?: --[a-z-]+)*)", TEXT)
-STEPS = yaml.safe_load(re.search(r"```yaml\n(.*?)```", TEXT, re.DOTALL)[1])["jobs"]["torture"]["steps"]
+FOR_PULL_REQUESTS, NIGHTLY = re.findall(r"```yaml\n(.*?)```", TEXT, re.DOTALL)
+STEPS = yaml.safe_load(NIGHTLY)["jobs"]["torture"]["steps"]
 SCRIPTS = {step["name"]: step["run"] for step in STEPS if "run" in step}
 (CACHED,) = {step["with"]["path"] for step in STEPS if step.get("uses", "").startswith("actions/cache/")}
 
 
 def test_ci_page_has_enough_commands_to_check() -> None:
-    assert {name for name, _ in USED} >= {"simulate", "report", "retest"}
+    assert {name for name, _ in USED} >= {"simulate", "report", "retest", "gate"}
 
 
 @pytest.mark.parametrize(("name", "options"), sorted(set(USED)))
@@ -42,6 +43,17 @@ def test_linked_files_exist() -> None:
     links = re.findall(r"\]\(([^)#:]+)\)", TEXT)
     assert "../sample/report.html" in links
     assert [link for link in links if not (ROOT / "docs/guides" / link).exists()] == []
+
+
+def test_tutorial_ends_with_the_workflow_for_pull_requests() -> None:
+    assert (ROOT / "docs/tutorials/your-paxos.md").read_text(encoding="utf-8").endswith(f"{FOR_PULL_REQUESTS}```\n")
+
+
+@pytest.mark.skipif(not shutil.which("actionlint"), reason="actionlint is not installed")
+@pytest.mark.parametrize("workflow", [FOR_PULL_REQUESTS, NIGHTLY], ids=["pull requests", "nightly"])
+def test_actionlint_accepts_the_workflow(workflow: str) -> None:
+    done = subprocess.run(["actionlint", "-"], input=workflow, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 class Night:
@@ -106,6 +118,7 @@ def test_workflow_finds_a_bug_inherits_it_continues_past_it_and_confirms_its_fix
     second.shell(f"torture known known.toml {run}; mkdir plans; cp {run}/shrunk.json plans")
     assert "1 known" in second.search("", 0)
 
-    second.shell(SCRIPTS["Retest"], 1)
+    retest = "torture retest plans --system my_store.py --known known.toml"
+    second.shell(retest, 1)
     (second.directory / "my_store.py").write_text(correct)
-    second.shell(SCRIPTS["Retest"], 0)
+    second.shell(retest, 0)

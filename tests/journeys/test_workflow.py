@@ -1,0 +1,40 @@
+"""The workflow for pull requests, as the tutorial has it."""
+
+import pytest
+
+from tests.harness.regression import standby
+from tests.journeys.github import WORKFLOW, Project
+from tests.journeys.tutorial import BLOCK, Tutorial
+
+SEARCH = "Search if only documents have changed"
+
+
+@pytest.fixture
+def project(user, wheel, virtual_time):
+    (block,) = (one for one in BLOCK.finditer(Tutorial.read("your-paxos.md").text) if one["argument"] == WORKFLOW)
+    (user.folder / WORKFLOW).parent.mkdir(parents=True)
+    (user.folder / WORKFLOW).write_text(block["text"])
+    standby.write(user.folder).rename(user.folder / "my_paxos.py")
+    user.run("git init -q")
+    return Project(user, wheel)
+
+
+@pytest.mark.slow
+def test_pull_request_with_a_violation_fails_and_keeps_its_report(project):
+    job = project.pull_request("sed -i 's/% 100_000/% 100_000 + rank/' agent.py")
+    assert job.failed == ["Gate"]
+    assert "agreement" in job.summary
+    assert "store/gate/report.html" in job.artifact
+    assert not [name for name in job.artifact if "/data/" in name]
+
+
+@pytest.mark.nightly
+def test_green_job_has_tested_the_program(project):
+    harmless = project.pull_request("echo '# The end.' >> agent.py")
+    assert harmless.failed == []
+    assert "survived" in harmless.summary and "recovery time" in harmless.summary
+    assert harmless.output[SEARCH] == ""
+
+    documents = project.pull_request("echo Hello > README.md")
+    assert documents.failed == []
+    assert "no violation" in documents.output[SEARCH]
