@@ -13,6 +13,7 @@ from harness.checkers.consensus.ballots import readings
 from harness.checkers.consensus.exposures import Electorate, count_exposures
 from harness.checkers.consensus.record import Step
 from harness.record import situations
+from harness.record.file_operations import write_file_operations
 from harness.record.log_lines import LogLine
 from harness.record.scrubbing import WIRE
 from tests.harness.checkers.consensus.test_checks import Record, ns
@@ -181,5 +182,6 @@ class PlantedCluster:
             for crash_s in self._crashes_s[acceptor]:
                 record.fault("kill", acceptor, crash_s, crash_s + DOWN_S)
         (directory / WIRE).parent.mkdir()
+        write_file_operations(directory, [])  # no crash has come during a write
         (directory / WIRE).write_text("".join(json.dumps(row) + "\n" for row in self._wire))
         return record

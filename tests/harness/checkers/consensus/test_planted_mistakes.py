@@ -1,6 +1,7 @@
 """Each listed situation exposes its mistake: a run with a count of ten nearly always fails. `pytest -s` prints the shares."""
 
 import itertools
+from functools import cache
 
 import pytest
 
@@ -13,10 +14,23 @@ COUNT = 10
 NEARLY_ALWAYS = 0.9
 
 
-def instances_in_situation(mistake, run, acceptors, counted_with):
-    numbers = itertools.count(run * 1_000_000)
-    reached = ((number, PlantedCluster(counted_with, acceptors).play([number]).situations()) for number in numbers)
-    return list(itertools.islice((number for number, found in reached if found[MISTAKES[mistake]]), COUNT))
+@cache
+def situations_in(instance, mistake, acceptors):
+    return PlantedCluster(mistake, acceptors).play([instance]).situations()
+
+
+def ten_instances(directory, situation, mistake, acceptors, first_number):
+    """Only those in the situation are kept, so that no other instance can make the run fail."""
+    instances = []
+    for number in itertools.count(first_number):
+        if not situations_in(number, mistake, acceptors)[situation]:
+            continue
+        instances.append(number)
+        if len(instances) >= COUNT:  # a record may not show who proposed, and then counts fewer
+            case = PlantedCluster(mistake, acceptors).play(instances).record(directory / str(number)).case()
+            if counts(case)["reached"][situation] >= COUNT:
+                assert mistake or not votes.check(case).violations
+                return instances
 
 
 def share_that_fails(directory, mistake, runs, *, counts_correct_program):
@@ -25,10 +39,7 @@ def share_that_fails(directory, mistake, runs, *, counts_correct_program):
     failed = 0
     for run in range(runs):
         acceptors = (3, 3, 5)[run % 3]
-        instances = instances_in_situation(mistake, run, acceptors, counted_with)
-        counted = PlantedCluster(counted_with, acceptors).play(instances).record(directory / f"counted{run}").case()
-        assert counts(counted)["reached"][MISTAKES[mistake]] == COUNT
-        assert counted_with or not votes.check(counted).violations
+        instances = ten_instances(directory, MISTAKES[mistake], counted_with, acceptors, run * 1_000_000)
         faulty = PlantedCluster(mistake, acceptors).play(instances).record(directory / f"faulty{run}").case()
         failed += bool(votes.check(faulty).violations)
     print(f"{mistake}, counted in the {'faulty' if counted_with else 'correct'} program: {failed} of {runs} fail")
