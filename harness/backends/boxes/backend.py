@@ -602,7 +602,7 @@ def _victims_of(nodes: list[BoxedNode], process: str) -> list[Victim]:
 
 def _shared_directories(system: System) -> list[str]:
     """Raises UserError."""
-    named: Any = system.shared_directories
+    named: Any = system.shared_directories or ()
     names = [named] if isinstance(named, str | Path) else named
     paths = [(folder_of(system) / Path(name).expanduser()).resolve() for name in names]
     for path in paths:

@@ -21,7 +21,7 @@ from harness.ipc.syscalls import pidfd_getfd, pidfd_open
 from nemesis.faults.messages import CLIENTS
 
 ANSWER_S = 30.0
-MAX_DATAGRAM_BYTES = 256 << 10
+MAX_DATAGRAM_BYTES = 8 << 20
 
 
 class Arrival(msgspec.Struct, frozen=True):

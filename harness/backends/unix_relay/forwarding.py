@@ -6,10 +6,22 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
-from harness.backends.unix_relay.lanes import Host, Lane
+from harness.backends.unix_relay.lanes import OVERHEAD_BYTES, Host, Lane
 
-MESSAGE_BYTES = 256 << 10
-"""More than the default send buffer, which limits a datagram."""
+STREAM_BYTES = 256 << 10
+SO_TIMESTAMP = 29
+_TIMESTAMP_BYTES = socket.CMSG_SPACE(16)
+
+
+def fit_send_buffer(sock: socket.socket, message_bytes: int) -> None:
+    """The send buffer limits the size of a message, and the program may have enlarged its own."""
+    if message_bytes + OVERHEAD_BYTES > sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF):
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, message_bytes)  # the kernel doubles it
+
+
+def _next_message_bytes(sock: socket.socket) -> int:
+    """At least 1, because Python skips a read of nothing. Raises BlockingIOError."""
+    return max(1, sock.recv_into(bytearray(1), 1, socket.MSG_PEEK | socket.MSG_TRUNC))
 
 
 class Inlet:
@@ -62,7 +74,7 @@ class DatagramInlet(Inlet):
         self._deliver = deliver
 
     def _read_one(self) -> None:
-        data, sender = self.sock.recvfrom(MESSAGE_BYTES)
+        data, sender = self.sock.recvfrom(_next_message_bytes(self.sock))
         name = sender.encode(errors="surrogateescape") if isinstance(sender, str) else sender or b""
         self.lane.send(data, partial(self._deliver, data, name))
 
@@ -91,8 +103,9 @@ class ListeningInlet(Inlet):
             near.close()
             return True
         source, target = self._link
-        outward = _StreamInlet(self._host, near, Lane(self._host, source, target))
-        inward = _StreamInlet(self._host, far, Lane(self._host, target, source))
+        inlet = _PacketInlet if near.type == socket.SOCK_SEQPACKET else _StreamInlet
+        outward = inlet(self._host, near, Lane(self._host, source, target))
+        inward = inlet(self._host, far, Lane(self._host, target, source))
         outward.opposite = inward
         inward.opposite = outward
         outward.start()
@@ -108,14 +121,18 @@ class _StreamInlet(Inlet):
 
     def _read_one(self) -> None:
         try:
-            data = self.sock.recv(MESSAGE_BYTES)
+            data = self._receive()
         except ConnectionResetError:
-            data = b""
-        if data:
+            data = None
+        if data is not None:
             self.lane.send(data, partial(self._write, bytearray(data)))
         else:
             self.stop()
             self.lane.send(b"", self._deliver_end)
+
+    def _receive(self) -> bytes | None:
+        """None at the end of the connection."""
+        return self.sock.recv(STREAM_BYTES) or None
 
     def _write(self, unwritten: bytearray) -> bool:
         try:
@@ -137,6 +154,22 @@ class _StreamInlet(Inlet):
             with suppress(OSError):
                 self.opposite.sock.shutdown(socket.SHUT_RDWR if _has_hung_up(self.sock) else socket.SHUT_WR)
         return True
+
+
+class _PacketInlet(_StreamInlet):
+    """For SOCK_SEQPACKET. An empty message reads like the end of the connection, but only a message has a timestamp."""
+
+    def start(self) -> None:
+        self.sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMP, 1)
+        super().start()
+
+    def _receive(self) -> bytes | None:
+        data, timestamps, _, _ = self.sock.recvmsg(_next_message_bytes(self.sock), _TIMESTAMP_BYTES)
+        return data if data or timestamps else None
+
+    def _write(self, unwritten: bytearray) -> bool:
+        fit_send_buffer(self.opposite.sock, len(unwritten))
+        return super()._write(unwritten)
 
 
 def _has_hung_up(sock: socket.socket) -> bool:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
-from harness.backends.unix_relay.forwarding import DatagramInlet, Inlet, ListeningInlet
+from harness.backends.unix_relay.forwarding import DatagramInlet, Inlet, ListeningInlet, fit_send_buffer
 from harness.backends.unix_relay.lanes import Host, Lane
 from harness.backends.unix_relay.places import Place, is_abstract, visiting
 from harness.backends.unix_relay.redirection import alias_of
@@ -185,12 +185,13 @@ class UnixRelay:
         if not self._is_current(binding):
             return True
         try:
-            with self._socket_of(sender, source, binding.owner) as sock, self._visiting(binding.owner, binding):
-                if sock is not None:
-                    sock.sendto(data, binding.name)
-                else:
-                    with _new_socket(socket.SOCK_DGRAM) as unnamed:
-                        unnamed.sendto(data, binding.name)
+            with (
+                self._socket_of(sender, source, binding.owner) as named,
+                self._visiting(binding.owner, binding),
+                nullcontext(named) if named else _new_socket(socket.SOCK_DGRAM) as sock,
+            ):
+                fit_send_buffer(sock, len(data))
+                sock.sendto(data, binding.name)
         except BlockingIOError:
             return False
         except OSError:

@@ -17,7 +17,7 @@ from harness.backends.boxes.packets import Packet
 from harness.backends.boxes.resets import resets_for
 from harness.backends.probe.abilities import abilities
 from nemesis.port import LinkRule
-from tests.harness.backends import neighbours, unix_neighbours
+from tests.harness.backends import neighbours, unix_neighbours, unix_parity
 from tests.harness.backends.boxes.conftest import Echo, Running
 from tests.processes import wait_until
 
@@ -91,6 +91,14 @@ def test_unix_sockets_with_faults(cluster):
     assert unix_output_of("n3", "n1_is_dead") == "ok"
     assert unix_output_of("n1", "serve", "1") == "ok"
     assert unix_output_of("n3", "connections") == "ok"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("shared_localhost", [True])
+def test_generated_conversations_over_unix_sockets_end_as_on_one_machine(cluster):
+    parity_output_of = partial(output_of, cluster, program=(unix_parity.__file__, "/parity"))
+    assert parity_output_of("n1", "serve") == "ok"
+    assert parity_output_of("n2", "talk", unix_parity.outcomes_on_one_machine()) == "ok"
 
 
 def test_replacing_an_address_keeps_the_checksums_right():

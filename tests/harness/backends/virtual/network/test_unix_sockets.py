@@ -7,7 +7,7 @@ import pytest
 
 from nemesis.faults import Fault, fault_params
 from nemesis.port import LinkRule
-from tests.harness.backends import unix_neighbours
+from tests.harness.backends import unix_neighbours, unix_parity
 
 PROGRAM = (sys.executable, "-S", unix_neighbours.__file__)
 COMMAND = (*PROGRAM, "/tmp/unix-neighbours")
@@ -104,3 +104,13 @@ open("pipe")
         "n1: connect to 127.0.0.1:7001 failed once (Connection refused)",
         "n1: nobody opened the other end of the named pipe 'pipe'",
     ]
+
+
+@pytest.mark.slow
+def test_generated_conversations_end_as_on_one_machine(new_cluster):
+    command = (sys.executable, "-S", unix_parity.__file__, "/parity")
+    cluster = new_cluster(nodes=2, shared_unix_sockets=True)
+    cluster.start_command(0, (*command, "serve"))
+    cluster.advance(1)
+    cluster.start_command(1, (*command, "talk", unix_parity.outcomes_on_one_machine()))
+    assert cluster.finish(1) == ["ok"]
