@@ -18,6 +18,7 @@ from harness.own_files import is_own_file
 from harness.plugins.registry import plugin_for, plugin_of
 from harness.systems import resolve
 from harness.systems.container import image_digests
+from harness.systems.declared import must_have_quorums
 from harness.systems.find import load, must_have_packages, named, parse_settings
 from harness.systems.hooks import default_nodes, default_workload, node_roles, other_sizes, trusted_names
 from harness.systems.planned_load import PlannedLoad
@@ -111,7 +112,7 @@ def base_plan(asked: PlanOptions) -> Plan:
     rate = min(RATE, system.max_rate) if asked.rate is None else asked.rate
     workload = Workload(clients=asked.clients or Workload().clients, rate=rate, audit=True, patient=True, paced=True)
     nodes = asked.nodes or default_nodes(system)
-    node_roles(system, nodes)  # raises if the system's roles do not fit that many nodes
+    must_have_quorums(system, node_roles(system, nodes))
     plan = Plan(
         name=asked.name or run_name(used.name),
         cluster=Cluster("system", nodes),

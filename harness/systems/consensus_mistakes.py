@@ -57,6 +57,7 @@ def _unknown_members(system: Consensus) -> Iterator[str]:
 
 
 def _types(system: Consensus) -> Iterator[str]:
+    """Where a ``Consensus`` is stricter than ``member_types.py``."""
     for name in ("learner_roles", "restarts", "waived", "log_files", "excluded_faults"):
         value = getattr(system, name)
         is_list = isinstance(value, tuple | list | set) and all(isinstance(item, str) for item in value)
@@ -79,9 +80,6 @@ def _types(system: Consensus) -> Iterator[str]:
 def _patterns(system: Consensus) -> Iterator[str]:
     for name in (*PATTERNS, "items", "no_op"):
         pattern = getattr(system, name)
-        if not isinstance(pattern, str):
-            yield f"{name} must be a regular expression in a string, not {type(pattern).__name__}"
-            continue
         try:
             groups = set(re.compile(pattern).groupindex)
         except re.error as error:

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
+from harness.errors import UserError
 from harness.systems.hooks import other_sizes, roles_of, trusted_names
 from harness.systems.system import Cluster, System, defines_digest
 from nemesis import storage
@@ -73,6 +74,19 @@ def quorums_of(system: System, cluster: Cluster) -> list[tuple[list[str], int]]:
     ]
 
 
+def must_have_quorums(system: System, roles: Sequence[str]) -> None:
+    """Raises UserError if the nodes, which have these roles, are too few for ``quorum_sizes``."""
+    if len(roles) in other_sizes(system):  # the quorums are those of the usual size
+        return
+    for role, size in system.quorum_sizes.items():
+        nodes = len(roles) if role == ALL_NODES else roles.count(role)
+        if size > nodes:
+            raise UserError(
+                f"{type(system).__name__}.quorum_sizes asks for {size} nodes of {role!r}, but the run has {nodes}; "
+                "lower it, or add nodes"
+            )
+
+
 def checker_name(checker: object) -> str:
     """The checker's ``name``, or else its class or function name: ``NoGaps`` and ``no_gaps`` become ``no-gaps``."""
     own = getattr(checker, "__name__", type(checker).__name__)
@@ -132,7 +146,7 @@ def _invalid_patterns(system: System) -> Iterator[str]:
 
 
 def _invalid_lists(system: System) -> Iterator[str]:
-    if isinstance(system.read_only_after, str) or not set(system.read_only_after) <= KINDS.keys():
+    if not set(system.read_only_after) <= KINDS.keys():
         yield f'read_only_after must list kinds of fault, such as ("disk_full",), not {system.read_only_after!r}'
     yield from _invalid_choices("storage_promises", system.storage_promises, storage.PROMISES)
     yield from _invalid_choices("corruptions", system.corruptions, DAMAGE.choices)

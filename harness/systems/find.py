@@ -28,6 +28,7 @@ from harness.errors import UserError
 from harness.redaction.masking import concealed_arguments, reveal
 from harness.systems.declared import invalid_declarations, invalid_settings
 from harness.systems.member_checks import invalid_class, invalid_members
+from harness.systems.member_types import replace_none_by_zero, unusable_values
 from harness.systems.pickling import unpickled
 from harness.systems.settings import Between, allows
 from harness.systems.system import System
@@ -145,7 +146,8 @@ def _with_settings(system: System, used: SystemUsed) -> System:
     for name, value in used.settings.items():
         _must_be_setting(used.name, system.settings, name, value)
     system.chosen = dict(used.settings)
-    if mistake := next(chain(invalid_declarations(system), invalid_members(system)), ""):
+    replace_none_by_zero(system)
+    if mistake := next(chain(unusable_values(system), invalid_declarations(system), invalid_members(system)), ""):
         raise SystemMistake(f"{used.name}: {type(system).__name__}.{mistake}")
     return system
 

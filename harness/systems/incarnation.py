@@ -104,7 +104,7 @@ def incarnation(
     preparation = _preparation(system, before) if before else ()
     commands[first] = preparation + commands[first]
     user, group = _account(system, container)
-    processes = tuple(Process(name, command, environment, system.terminal) for name, command in commands.items())
+    processes = tuple(Process(name, command, environment, bool(system.terminal)) for name, command in commands.items())
     if container is None:
         return Incarnation(processes, files, user, group, isolated=system.isolated is True, preparation=preparation)
     return Incarnation(processes, files, user, group, isolated=True, root=container.root, preparation=preparation)

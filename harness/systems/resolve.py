@@ -9,6 +9,7 @@ from harness.plugins.registry import plugin_for
 from harness.systems.find import load, located
 from harness.systems.ignored_members import ignored_members
 from harness.systems.member_checks import misspelt_hooks
+from harness.systems.member_types import tolerated_values
 from harness.systems.planned_load import PlannedLoad
 from harness.systems.system import System, set_planned_load
 from nemesis.exclusions import ruled_out
@@ -65,3 +66,4 @@ def likely_mistakes(plan: Plan) -> Iterable[str]:
     yield from misspelt_hooks(system)
     if not is_bundled(plan):
         yield from ignored_members(system)
+        yield from tolerated_values(system)
