@@ -1,7 +1,7 @@
 """Who led a ``Consensus`` when, and when it held elections, from the acceptors' promises and votes.
 
 A *term* is a series of values that one ballot has chosen. The lines do not say whose ballot that is, so the leader is
-inferred from where the values were submitted, or from who printed first. No verdict depends on it.
+inferred from where the values were submitted, who sent the requests, or who printed first. No verdict depends on it.
 
 Times count from the start of the load.
 """
@@ -13,7 +13,9 @@ from itertools import groupby
 from typing import NamedTuple
 
 from harness.checkers.case import Case
+from harness.checkers.consensus.proposers import proposers_of
 from harness.checkers.consensus.record import ConsensusRecord, Step, record_of
+from harness.record.arrivals import Arrivals
 from harness.record.rows import NO_NODE
 from harness.record.terms import Term
 from nemesis.targets import majority_size
@@ -35,7 +37,7 @@ def terms_of(case: Case) -> list[Term]:
     acceptors = record.declared.acceptors or len(record.agents_like(promises + votes))
     quorum = record.declared.vote_quorum or majority_size(acceptors)
     choices = _choices(votes, quorum)
-    leaders = _leaders(record, case.roster.names, promises, [choice.first_vote for choice in choices])
+    leaders = _leaders(case, record, promises, [choice.first_vote for choice in choices])
     # The quorum of phase 1 must meet each one of phase 2.
     prepared_ns = {(last.instance, last.ballot): last.time_ns for _, last in _quorums(promises, acceptors - quorum + 1)}
     terms: list[Term] = []
@@ -80,12 +82,36 @@ def _election_ns(promises: Sequence[Step], previous: Term | None, won_ns: int) -
 
 
 def _leaders(
-    record: ConsensusRecord, names: Sequence[str], promises: Sequence[Step], first_votes: Sequence[Step]
+    case: Case, record: ConsensusRecord, promises: Sequence[Step], first_votes: Sequence[Step]
 ) -> dict[str, str]:
     """Ballot -> its node. ``first_votes`` has the first vote for each chosen value."""
-    sources = _sources(record, names)
-    if sources and all(len(nodes) == 1 for nodes in sources.values()):  # no node passes values on to another
-        return {ballot: node for ballot, (node,) in sources.items()}
+    sources = _sources(record, case.roster.names)
+    if not sources or any(len(set(nodes)) > 1 for nodes in sources.values()):  # nodes pass values on
+        return _first_printers(record, promises, first_votes)
+    given_to = {ballot: nodes[0] for ballot, nodes in sources.items()}
+    if len(record.declared.takers) == 1 or _has_one_source_by_design(record, sources):
+        return given_to
+    # A ballot for each value has one source even if that has only passed the value on.
+    first_printers = _first_printers(record, promises, first_votes)
+    confirmed = {ballot: node for ballot, node in first_printers.items() if given_to.get(ballot) == node}
+    return confirmed | _senders(case, record, [*promises, *record.steps("accepted")])
+
+
+def _has_one_source_by_design(record: ConsensusRecord, sources: dict[str, list[str]]) -> bool:
+    """Values go to the nodes in turn, so a ballot with more of them than there are nodes would have had several."""
+    return any(len(nodes) > len(record.declared.takers) for nodes in sources.values())
+
+
+def _senders(case: Case, record: ConsensusRecord, steps: Sequence[Step]) -> dict[str, str]:
+    """Ballot -> the node that has sent its requests. Only virtual time records that."""
+    arrivals = Arrivals(case.run.directory, case.started_ns)
+    if not any(arrivals.last_sender(step.line.node, step.time_ns) for step in steps):
+        return {}
+    return proposers_of(steps, arrivals.last_sender, record.declared.takers, record.declared.takers)
+
+
+def _first_printers(record: ConsensusRecord, promises: Sequence[Step], first_votes: Sequence[Step]) -> dict[str, str]:
+    """Ballot -> the node that was first in two of these: promising it, voting in it, and learning its values."""
     first_promisers = {step.ballot: step.line.node for step in reversed(promises)}
     first_learners = {step.instance: step.line.node for step in reversed(record.decisions)}
     by_ballot: dict[str, list[Step]] = defaultdict(list)
@@ -101,14 +127,14 @@ def _leaders(
     return leaders
 
 
-def _sources(record: ConsensusRecord, names: Sequence[str]) -> dict[str, set[str]]:
-    """Ballot -> the nodes that were given the values which it was the first to propose."""
+def _sources(record: ConsensusRecord, names: Sequence[str]) -> dict[str, list[str]]:
+    """Ballot -> for each value that it was the first to propose, the node that was given that value."""
     given_to = {request.value: names[request.node] for request in record.requests if request.node != NO_NODE}
-    sources: dict[str, set[str]] = defaultdict(set)
+    sources: dict[str, list[str]] = defaultdict(list)
     for vote in record.steps("accepted"):
         for item in record.items_of(vote.value):
             if item in given_to:
-                sources[vote.ballot].add(given_to.pop(item))
+                sources[vote.ballot].append(given_to.pop(item))
     return sources
 
 

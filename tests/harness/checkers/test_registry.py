@@ -374,6 +374,13 @@ def test_trace_truncated_at_its_limit_is_detected(good: Any) -> None:
     assert "limit" in result.summary
 
 
+def test_violation_before_the_limit_of_a_trace_counts(good: Any, replace_row: Any) -> None:
+    replace_row(good.decided["r2", 0], "chosen", 2, value=(Command(1, 99, 1, "write", "k", "other"),))
+    rows = good.trace["r1", 0]
+    rows.append(AgentEvent(good.case().ended_ns, "bounded", extra=len(rows)))
+    assert results_of(good.case())["invariants"].verdict is Verdict.FAIL
+
+
 def test_history_with_unpairable_events_is_detected(good: Any) -> None:
     good.history.append(Operation("ok", good.tick(), 44, 1, "write", "k", "a"))
     results = results_of(good.case())

@@ -10,6 +10,7 @@ PROTOCOL = b"\x80"
 STOP = b"."
 _CONSTANTS = {"NONE": None, "NEWTRUE": True, "NEWFALSE": False}
 _LITERALS = {
+    *("INT", "LONG", "FLOAT", "STRING", "UNICODE"),
     *("BININT", "BININT1", "BININT2", "LONG1", "BINFLOAT"),
     *("BINUNICODE", "SHORT_BINUNICODE", "BINSTRING", "SHORT_BINSTRING", "BINBYTES", "SHORT_BINBYTES"),
 }
@@ -25,19 +26,39 @@ class Call(list[Any]):
 
 
 def read_pickle(data: bytes) -> Any:
-    """Raises ValueError unless the data is one pickle of protocol 2 or newer."""
-    if not data.startswith(PROTOCOL) or not data.endswith(STOP):
+    """Raises ValueError unless the data is one pickle.
+
+    Protocols 0 and 1 have no header, so a lone number or constant does not count there: `N.` is more likely text.
+    """
+    if not data.endswith(STOP):
         raise ValueError("not a pickle")
     reader = _Reader()
     try:
         for opcode, argument, position in pickletools.genops(data):
             if opcode.name == "STOP" and position == len(data) - 1:
                 (value,) = reader.stack
-                return value
+                if data.startswith(PROTOCOL) or isinstance(value, dict | list) or _is_multiline(data):
+                    return value
+                raise ValueError("not a pickle")
             reader.step(opcode.name, argument)
     except (LookupError, AttributeError, TypeError) as error:
         raise ValueError("a malformed pickle") from error
     raise ValueError("data after the pickle")
+
+
+def _is_multiline(data: bytes) -> bool:
+    """A string of protocol 0 is followed by its number in the memo."""
+    return data.count(b"\n") > 1
+
+
+def _call(name: Any, arguments: list[Any]) -> Call:
+    """Protocols 0 and 1 create an object through a helper, whose first argument is the class."""
+    if name != "_reconstructor" or len(arguments) != 3:
+        return Call([name, *arguments])
+    class_name, _base, content = arguments
+    if isinstance(content, list):
+        return Call([class_name, *content])
+    return Call([class_name] if content is None else [class_name, content])
 
 
 def _repeated(value: Any) -> Any:
@@ -61,13 +82,15 @@ class _Reader:
             self.stack.append(argument)
         elif opcode == "GLOBAL":
             self.stack.append(argument.rpartition(" ")[2])
+        elif opcode == "INST":
+            self.stack.append(Call([argument.rpartition(" ")[2], *self._take_marked()]))
         elif opcode in _GATHERED:
             self.stack.append(self._take(_GATHERED[opcode]))
-        elif opcode in ("BINPUT", "LONG_BINPUT", "MEMOIZE"):
+        elif opcode in ("PUT", "BINPUT", "LONG_BINPUT", "MEMOIZE"):
             value = self.stack[-1]
             index = len(self._memo) if argument is None else argument
             self._memo[index] = _repeated(value)
-        elif opcode in ("BINGET", "LONG_BINGET"):
+        elif opcode in ("GET", "BINGET", "LONG_BINGET"):
             self.stack.append(self._memo[argument])
         elif opcode == "MARK":
             self._marks.append(len(self.stack))
@@ -78,14 +101,19 @@ class _Reader:
         match opcode:
             case "EMPTY_DICT":
                 self.stack.append({})
-            case "TUPLE" | "FROZENSET":
+            case "DICT":
+                items = self._take_marked()
+                self.stack.append(dict(zip(items[::2], items[1::2], strict=True)))
+            case "OBJ":
+                self.stack.append(Call(self._take_marked()))
+            case "TUPLE" | "LIST" | "FROZENSET":
                 self.stack.append(self._take_marked())
             case "STACK_GLOBAL":
                 _module, name = self._take(2)
                 self.stack.append(name)
             case "REDUCE" | "NEWOBJ":
                 name, arguments = self._take(2)
-                self.stack.append(Call([name, *arguments]))
+                self.stack.append(_call(name, arguments))
             case "BUILD":
                 state = self.stack.pop()
                 self.stack[-1].append(state)

@@ -82,6 +82,9 @@ class Account:
         if story.conversation.messages and not any(story.cause_of(one).request for one in self._dispute.prints):
             basis = "their contents and times" if story.leads.knows_instances else "their times"
             yield f"It is not known which message caused which step. The messages were chosen by {basis}."
+        for router in story.conversation.routers:
+            name = f"process {router.pid}" if router.pid else router.node
+            yield f"The messages went through {name}, which only passed them on. They are shown with their authors."
         if story.conversation.agents.shared:
             yield "Several agents share a process, and it is not known which of them sent or got a message."
         if guessed := sorted(self._names.guessed & agents):

@@ -45,7 +45,10 @@ def _signatures(conversation: Conversation, payloads: Payloads) -> dict[Agent, s
     """The words with which the agents sign: the field that is constant for most senders, and differs between them."""
     constant: dict[Agent, set[_Field]] = {}
     for agent, messages in conversation.sent.items():
-        for message in messages[:MAX_COMPARED_MESSAGES] if agent.pid else ():
+        without_envelope = [
+            one for one in messages[:MAX_COMPARED_MESSAGES] if one.addressees.isdisjoint(conversation.routers)
+        ]
+        for message in without_envelope if agent.pid else ():
             entries = message.content.entries[:1] if payloads.is_plain(message.send) else []
             fields = {(path, word) for entry in entries for path, words in entry.items() for word in words}
             constant[agent] = constant.get(agent, fields) & fields

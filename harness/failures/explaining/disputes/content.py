@@ -102,13 +102,24 @@ class Content:
     def _has_text(self, text: str) -> bool:
         return f" {' '.join(words_of(text))} " in self._text
 
+    def repeats(self, other: "Content") -> bool:
+        """Whether it is the other message again, perhaps without an envelope that names the receiver."""
+        if self is other or (self._data and self.values is None and self._data in other._data):
+            return True
+        if self.values is None or not self._words or 2 * len(self._words) < len(other._words):
+            return False
+        remaining = iter(other._words)
+        return all(word in remaining for word in self._words)
+
+    @cached_property
+    def _words(self) -> list[str]:
+        if self.values is None:
+            return [word.decode() for word in _ASCII_WORD.findall(self._data)]
+        return list(_all_words(self.values, MAX_DEPTH))
+
     @cached_property
     def _text(self) -> str:
-        if self.values is None:
-            words = [word.decode() for word in _ASCII_WORD.findall(self._data)]
-        else:
-            words = list(_all_words(self.values, MAX_DEPTH))
-        return f" {' '.join([*words_of(self.heading), *words])} "
+        return f" {' '.join([*words_of(self.heading), *self._words])} "
 
 
 def _base64(text: str) -> str:

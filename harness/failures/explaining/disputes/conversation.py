@@ -31,13 +31,16 @@ class Sent:
     shares_send: bool
     deliveries: list["Delivery"] = field(default_factory=list)
     """More than one if the network has duplicated it, or if it is a multicast."""
+    last_hop: Message | None = None
+    """The send with which a router has passed it on."""
 
     @property
     def addressees(self) -> set[Agent]:
         """Within a node, only those that have received it are known."""
         if self.deliveries:
             return {delivery.receiver for delivery in self.deliveries}
-        return set() if self.send.peer in ("", self.send.node) else {Agent(self.send.peer)}
+        send = self.last_hop or self.send
+        return set() if send.peer in ("", send.node) else {Agent(send.peer)}
 
 
 @dataclass(eq=False)
@@ -70,6 +73,8 @@ class Conversation:
 
     def __init__(self, dispute: Dispute, evidence: Evidence, until_ns: int) -> None:
         self.agents = Agents(dispute, evidence)
+        self.routers: list[Agent] = []
+        """They only pass messages on, and have been left out; see ``routers.py``."""
         self.messages: list[Sent] = []
         self.sent: defaultdict[Agent, list[Sent]] = defaultdict(list)
         self.received: defaultdict[Agent, list[Delivery]] = defaultdict(list)
@@ -87,6 +92,19 @@ class Conversation:
             messages.sort(key=lambda message: message.time_ns)
         for deliveries in self.received.values():
             deliveries.sort(key=lambda delivery: delivery.time_ns)
+
+    def bypass(self, router: Agent, origins: dict[Sent, Delivery]) -> None:
+        """Deliver each message that the router has passed on as if its author had sent it to the receiver."""
+        self.routers.append(router)
+        for passed_on, received in origins.items():
+            original = received.message
+            original.content = passed_on.content
+            original.deliveries = [one for one in original.deliveries if one.receiver != router] + passed_on.deliveries
+            original.last_hop = passed_on.send
+            for delivery in passed_on.deliveries:
+                delivery.message = original
+        self.messages = [message for message in self.messages if message not in origins]
+        self.sent[router] = [message for message in self.sent[router] if message not in origins]
 
     def _readers(self, evidence: Evidence, until_ns: int) -> dict[int, list[_Read]]:
         """Who has received each send, and when."""

@@ -10,6 +10,7 @@ from harness.failures.explaining.disputes.conversation import Conversation, Deli
 from harness.failures.explaining.disputes.dispute import Dispute, Print, Verb
 from harness.failures.explaining.disputes.leads import Leads
 from harness.failures.explaining.disputes.pairing import Cause, Pairing
+from harness.failures.explaining.disputes.routers import bypass_routers
 from harness.failures.explaining.traffic import AT_ONCE_NS
 
 RULES_OF_PROPOSALS = ("vote/two-values", "vote/contradicts-quorum", "vote/unsafe-value", "promise/no-quorum")
@@ -84,6 +85,7 @@ class Story:
     """Without votes, ``ballots`` is empty, and each of ``proposals`` is the broadcast of a value."""
 
     def __init__(self, dispute: Dispute, conversation: Conversation) -> None:
+        bypass_routers(dispute, conversation)
         self.dispute = dispute
         self.conversation = conversation
         self.leads = Leads(dispute, conversation)

@@ -1,5 +1,6 @@
 """The outages, leaders and causes of a ``Consensus``, on generated records whose truth is known."""
 
+import json
 import math
 from itertools import pairwise
 
@@ -131,6 +132,24 @@ def test_votes_show_who_led_and_how_long_elections_took(tmp_path, program):
 def test_without_a_leader_each_ballot_belongs_to_the_node_that_was_given_its_value(tmp_path):
     terms = terms_of(ModelledCluster(LEADERLESS, 2, prints_votes=True).case(tmp_path))
     assert [term.leader for term in terms[:4]] == ["n2", "n3", "n1", "n2"]
+
+
+@pytest.mark.parametrize("has_messages", [False, True])
+def test_node_that_only_passes_its_values_on_is_no_leader(tmp_path, has_messages):
+    case = ModelledCluster(LEADERLESS, 2, prints_votes=True).case(tmp_path)
+    lines = [
+        line for node in ("n1", "n2", "n3") for line in (tmp_path / "logs" / f"{node}.1.log").read_text().splitlines()
+    ]
+    steps = {text: float(at_s) for at_s, text in (line.split(maxsplit=1) for line in sorted(lines))}
+    messages = []
+    for node, delay_s in (("n1", 0), ("n2", 0.0001), ("n3", 0.0002)):  # n1 proposes every value
+        text = "".join(f"{at_s + delay_s:12.6f} {step}\n" for step, at_s in steps.items())
+        (tmp_path / "logs" / f"{node}.1.log").write_text(text)
+        messages.append(json.dumps(["message", 0, case.started_ns, "n1", node, 1, ""]) + "\n")
+    if has_messages:
+        (tmp_path / "trace").mkdir(exist_ok=True)
+        (tmp_path / "trace" / "wire.jsonl").write_text("".join(messages[1:]))
+    assert {term.leader for term in terms_of(case)} == ({"n1"} if has_messages else {"n1", ""})
 
 
 def test_leader_stays_unknown_if_only_one_sign_names_it(tmp_path):

@@ -8,6 +8,7 @@ import pickle
 import random
 import re
 import zlib
+from collections import namedtuple
 
 import cbor2
 import hpack
@@ -157,13 +158,39 @@ def test_other_data_is_left_as_bytes(data):
     assert decode(data) is None
 
 
-@pytest.mark.parametrize("protocol", [2, 3, 4, 5])
+@pytest.mark.parametrize("protocol", range(6))
 @pytest.mark.parametrize("compress", [bytes, zlib.compress, gzip.compress])
 def test_pickle_is_read_also_if_it_is_compressed(protocol, compress):
     body = compress(pickle.dumps({"type": "vote", "term": 2, "entries": [(1, "vote")], "ok": True}, protocol))
     assert decode(len(body).to_bytes(4, "little") + body) == [
         {"type": "vote", "term": 2, "entries": [[1, "vote"]], "ok": True}
     ]
+
+
+class Vote:
+    def __init__(self, ballot):
+        self.ballot = ballot
+
+
+Promise = namedtuple("Promise", "ballot value")
+plain_values = st.recursive(
+    st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | st.text(),
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(), inner, max_size=3),
+    max_leaves=5,
+)
+
+
+@settings(max_examples=30)
+@given(plain_values, st.sampled_from([0, 1]))
+def test_old_pickles_are_read_like_new_ones(value, protocol):
+    message = {"value": value, "vote": Vote(7), "promise": Promise(7, "x")}
+    assert decode(pickle.dumps(message, protocol)) == decode(pickle.dumps(message, 2)) is not None
+
+
+def test_pickle_of_python_2_is_read_but_text_that_resembles_one_is_not():
+    old_style_object = b"(i__main__\nVote\np0\n(dp1\nS'ballot'\np2\nL7L\nsb."
+    assert decode(old_style_object) == [["Vote", {"ballot": 7}]]
+    assert [decode(text) for text in (b"N.", b"I7\n.", b"Voted.\n.", b"(done).")] == [None] * 4
 
 
 def test_call_in_a_pickle_is_shown_but_not_made(tmp_path):

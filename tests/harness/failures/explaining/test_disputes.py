@@ -77,6 +77,22 @@ def test_messages_of_an_unknown_format_are_chosen_by_their_times(tmp_path):
     assert sorted(promises) == [f"acceptor A{number}" for number in "123"], explanation_text(explanation)
 
 
+@pytest.mark.parametrize("envelope", ["field", pytest.param("list", marks=nightly)])
+def test_messages_through_a_router_are_shown_with_their_authors(tmp_path, envelope):
+    arguments = [shutil.copy(PROGRAM.with_name("routed_paxos.py"), tmp_path), envelope]
+    (tmp_path / "system.py").write_text(SYSTEM.format(arguments=arguments))
+    (tmp_path / "plan.json").write_text(json.dumps({"duration": "1s", "faults": []}))
+    run = record(str(tmp_path / "system.py"), tmp_path / "store", plan=tmp_path / "plan.json").directory
+    explanation = harness.explain(run)
+    text = explanation_text(explanation)
+    assert re.findall(r"(proposer \w+) sent `(\w+)` at", text) == [
+        ("proposer P1", "fruit1"),
+        ("proposer P2", "fruit2"),
+    ], text
+    teachers = {event.peer for event in explanation.events if event.peer and event.node.startswith("learner")}
+    assert teachers and teachers <= {"acceptor A1", "acceptor A2", "acceptor A3"}, text
+
+
 def test_ballots_are_shown_also_without_a_replay(tmp_path):
     run = failed_run(tmp_path, "queue", "pickle", VOTES, faults=())
     (tmp_path / PROGRAM.name).write_text("")
