@@ -139,11 +139,12 @@ def test_search_of_own_paxos_has_a_line_for_each_situation_and_cuts_no_warning(s
     logged = LogWarnings((LogWarning("ValueError: " + "and so on " * 15 + "stored", "exception", "", 0, "n1", 0),))
     result = CampaignResult(5, 900, 400, 0, 1, 2.0, False, [], {}, "store", log_warnings=logged, excused=(WARNING,))
     result = replace(result, fault_model="agents crash", situation_counts=counts, untested=("this", "and that"))
+    result = replace(result, not_tried=("pause",))
     text = screen(print_campaign, result, [])
     for situation, times in situation_lines(counts):
         (line,) = (line for line in text.splitlines() if line.endswith(f"{times:,} × {situation}"))
         assert ("NEVER" in line) == (not times)
-    parts = (WARNING.example, logged.notable[0].message, "this; and that", caveats_of(result).never_happened)
+    parts = (WARNING.example, logged.notable[0].message, "this; and that; no pause", caveats_of(result).never_happened)
     assert all(part in " ".join(text.split()) for part in parts)
 
 
