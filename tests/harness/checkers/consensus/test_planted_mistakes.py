@@ -29,8 +29,9 @@ def ten_instances(directory, situation, mistake, acceptors, first_number):
         if len(instances) >= COUNT:  # a record may not show who proposed, and then counts fewer
             case = PlantedCluster(mistake, acceptors).play(instances).record(directory / str(number)).case()
             if counts(case)["reached"][situation] >= COUNT:
-                assert mistake or not votes.check(case).violations
-                return instances
+                break
+    assert mistake or not votes.check(case).violations
+    return instances
 
 
 def share_that_fails(directory, mistake, runs, *, counts_correct_program):
