@@ -59,7 +59,7 @@ EXAMPLES = {
     type=Duration(),
     help="The processor time of each job. The verdict says what did not fit. Confirming a regression may take longer. "
     "With --system: that of the search alone.  [default: until all costs are measured; --system: 90s; "
-    "a Consensus: 45s]",
+    "a Consensus: 40s]",
 )
 @click.option(
     "--seed",

@@ -13,7 +13,7 @@ from harness.api.preparing import Preparation, prepare
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.regression.provenance import Provenance
 from harness.runs.plan_file import complete_plan
-from harness.runs.system_plan import PlanOptions
+from harness.runs.system_plan import PlanOptions, base_plan
 from harness.systems.resolve import system_of
 from nemesis.plan import MILLISECOND, Plan
 
@@ -47,7 +47,7 @@ class Bench(NamedTuple):
     asked: PlanOptions
     """The system as the workers of its build see it."""
     first_plan: Plan
-    """The first plan of its search, which has the trial's measurements."""
+    """The first plan of its search, which has the trial's measurements, with the usual cluster."""
     preparation: Preparation
     fit: Fit = Fit()
 
@@ -102,7 +102,8 @@ def prepare_bench(provenance: Provenance | None, asked: PlanOptions, store: Path
 
     plan = first_plan({})
     preparation = prepare(plan, deterministic_backend(plan), store, listener)
-    plan = first_plan(preparation.trial.options)
+    usual = base_plan(asked)  # the seed may have chosen another size and other settings
+    plan = replace(first_plan(preparation.trial.options), cluster=usual.cluster, system=usual.system)
     return Bench(provenance, asked, plan, preparation, _fit(plan))
 
 

@@ -27,7 +27,7 @@ from harness.runs.system_plan import PlanOptions, base_plan
 from harness.temporary import TemporaryDirectory
 
 Result = TypeVar("Result")
-BASE_SHARE = 1 / 3
+BASE_SHARE = 0.25
 """The base is searched only to count its situations, for at most this share of the budget."""
 OLD_BASELINE = "the baseline is from before 0.10.0; write it again"
 

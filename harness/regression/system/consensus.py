@@ -36,7 +36,7 @@ class ConsensusService(Service):
         self._is_single_decree = system.single_decree
         self._has_load = bool(load_hook(system))
         self._kind = next((kind for kind in REMOVING_KINDS if kind in self._model.kinds), "")
-        self.start_ns = 0 if self._has_load else self._pace.start_ns
+        self.lead_in_ns = 0 if self._has_load else (self._pace.start_ns + self._pace.script_ns) // 2
 
     def removals(self) -> dict[str, Fault]:
         model = self._model
@@ -85,13 +85,10 @@ class ConsensusService(Service):
         record = record_of(case)
         requests = [one for one in record.requests if 0 <= one.time_ns < case.plan.duration_ns]
         latencies_ns = [one.learned_ns - one.time_ns for one in requests if one.learned_ns is not None]
-        if not latencies_ns:
-            return {}
-        return {
-            MEAN: {"": fmean(latencies_ns)},
-            LAG: {"": _mean_lag_ns(record)},
-            LOST: {"": 1 - len(latencies_ns) / len(requests)},
-        }
+        lost = {LOST: {"": 1 - len(latencies_ns) / max(1, len(requests))}}
+        if not latencies_ns:  # a program that never retries may stop at the first lost message
+            return lost
+        return {MEAN: {"": fmean(latencies_ns)}, LAG: {"": _mean_lag_ns(record)}} | lost
 
 
 def _own_requests(record: ConsensusRecord, removed_ns: int) -> list[Request]:

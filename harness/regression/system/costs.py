@@ -105,8 +105,7 @@ def _under_short_faults(bench: Bench, store: Path | None, seed: int) -> CostRun:
     with recorded(bench, plan, SHORT_FAULTS) as (directory, results):
         if results.violations and store is not None:
             return failed_run(plan, directory, results, store)
-        sample = service.under_short_faults(Case(RecordedRun(directory), plan))
-    return CostRun(sample, "" if sample else "no value was learned")
+        return CostRun(service.under_short_faults(Case(RecordedRun(directory), plan)))
 
 
 def costs_of(run: Path, before: Mapping[str, Any], after: Mapping[str, Any]) -> Amounts:

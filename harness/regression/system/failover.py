@@ -21,6 +21,7 @@ from harness.regression.system.bench import Bench, Fit, Takeover
 from harness.regression.system.runs import CostRun, failed_run, recorded
 from harness.regression.system.service import Request, Service
 from harness.systems.resolve import system_of
+from nemesis.chained_scheduler import GRID_NS
 from nemesis.draws import between, stream
 from nemesis.plan import MILLISECOND, SECOND
 from reports.wording import span
@@ -137,7 +138,7 @@ class _Removals:
         gap_ns = max(self._least_gap_ns, absence_ns // REQUESTS_PER_ABSENCE)
         # The removal must not always fall into the same phase of the heartbeats.
         phase_ns = between(stream(f"{self._seed}/failover"), 0, absence_ns // ABSENCES_PER_RECOVERY)
-        at_ns = self._service.start_ns + CALM_REQUESTS * gap_ns + phase_ns + delay_ns
+        at_ns = self._service.lead_in_ns + CALM_REQUESTS * gap_ns + phase_ns + delay_ns
         fields = {
             "seed": self._seed,
             "duration_ns": at_ns + absence_ns,
@@ -145,6 +146,8 @@ class _Removals:
             "faults": [replace(self.faults[name], at_ns=at_ns, duration_ns=absence_ns)],
         }
         plan = self._bench.plan(fields, f"the scenario {FAILOVER!r}")
+        if self._bench.first_plan.virtual.poll_ns:  # otherwise most of a long absence's cost is the harness's own
+            plan = replace(plan, virtual=replace(plan.virtual, poll_ns=max(GRID_NS, gap_ns // GRID_NS * GRID_NS)))
         with recorded(self._bench, plan, FAILOVER) as (directory, results):
             if results.violations and self._store is not None:
                 raise _RuleBroken(failed_run(plan, directory, results, self._store))
@@ -186,11 +189,19 @@ def with_takeover(bench: Bench, least_absence_ns: int = 0) -> Fit:
         if not outcome.stall.is_noticeable:
             continue
         failover = removals.until_resumed(name, outcome, LONGEST_ABSENCE_NS).failover
-        if failover.has_resumed:
-            return replace(bench.fit, takeover=Takeover(name, failover.recovery_ns))
-        absence = f"{span(failover.absence_ns)} without {failover.node}"
-        unreplaced = unreplaced or f"nothing was decided in {absence}; to wait longer, raise --duration"
+        fit = replace(bench.fit, takeover=Takeover(name, failover.recovery_ns))
+        if not failover.has_resumed:
+            absence = f"{span(failover.absence_ns)} without {failover.node}"
+            unreplaced = unreplaced or f"nothing was decided in {absence}; to wait longer, raise --duration"
+        elif not outcome.failover.has_resumed or _stalls_again(bench._replace(fit=fit)):
+            return fit
     return replace(bench.fit, why_no_takeover=unreplaced or why)
+
+
+def _stalls_again(bench: Bench) -> bool:
+    """A short stall may have been a duel between proposers, which has nothing to do with the removal."""
+    failover = measure_failover(bench, None, 1).failover
+    return failover is not None and failover.is_takeover
 
 
 def measure_failover(bench: Bench, store: Path | None, seed: int) -> CostRun:

@@ -33,8 +33,8 @@ class Service:
     """A ``System``, as its clients see it. ``plan`` is the first of its search."""
 
     load: dict[str, object] = {"clients": CLIENTS, "pinned": True}  # noqa: RUF012
-    start_ns = 0
-    """How long after the start of the load it begins to serve."""
+    lead_in_ns = 0
+    """How long a run must last before it shows the usual waits, if more load does not bring that about."""
     uses_gate_plans = True
     """Whether a change is also compared on the plans of ``system_plans``."""
 
