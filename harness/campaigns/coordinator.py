@@ -33,6 +33,7 @@ from harness.campaigns.ledger import Ledger
 from harness.campaigns.repeats import Repeat, Repeats
 from harness.campaigns.setbacks import Setbacks
 from harness.campaigns.shrink_job import Shrunk, run_shrink_job
+from harness.campaigns.sightings import unseen_unsafe_symptoms
 from harness.campaigns.tally import CampaignState
 from harness.campaigns.tasks import RunRow, Task, run_alone, run_batch, undecided_row
 from harness.campaigns.triage import FailedTask
@@ -43,7 +44,6 @@ from harness.failures.reproducing.runner import Runner, discard_record
 from harness.findings.finding import NOT_SHRUNK
 from harness.findings.grouping import Group
 from harness.record.results import Verdict
-from harness.record.safety import is_safety_rule
 from harness.record.store import read_environment
 from harness.workers.deadline import OutOfTime
 from harness.workers.interrupt import deferred_interrupts
@@ -417,8 +417,9 @@ class Coordinator:
     def _compare(self, call: _Runs, row: RunRow) -> None:
         (task,) = call.tasks
         self._state.repeating -= 1
-        if row.digest != call.digest and is_safety_rule(row.rule) and not self._runner.in_memory:
-            self._ledger.add(task, row)  # it is another run than the first, and its record is as valid
+        seen = self._triage.grouping.symptoms()
+        if row.digest != call.digest and row.attempt is not None and unseen_unsafe_symptoms(row.attempt, seen):
+            self._ledger.add(task, row)  # it differs from the first run, and its record is as valid
         else:
             discard_record(row.directory)
             self._state.processor_s += row.processor_s

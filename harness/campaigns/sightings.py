@@ -1,9 +1,9 @@
-"""Violations of safety in runs that were made for another purpose: to shrink a crash, or to retest a finding.
+"""Violations of safety in runs that were made for another purpose: to shrink a crash, to retest, or to check determinism.
 
 A campaign adds such a run like any other, unless it has seen all of its symptoms.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -24,8 +24,7 @@ class Sightings:
         self._seen = list(seen)
 
     def note(self, plan: Plan, attempt: Attempt) -> None:
-        unsafe = [failure.symptom for failure in attempt.failures if is_safety_rule(failure.symptom.rule)]
-        unseen = [symptom for symptom in unsafe if not any(is_same(one, symptom) for one in self._seen)]
+        unseen = unseen_unsafe_symptoms(attempt, self._seen)
         if not unseen:
             return
         self._seen += unseen
@@ -33,6 +32,11 @@ class Sightings:
         row = row_of(Task(plan.strategy, plan.seed), plan, replace(attempt, plan=plan))
         archive = archived(Path(attempt.directory)) if attempt.directory else b""
         self.rows.append(replace(row, directory="", archive=archive))
+
+
+def unseen_unsafe_symptoms(attempt: Attempt, seen: Sequence[Symptom]) -> list[Symptom]:
+    unsafe = [failure.symptom for failure in attempt.failures if is_safety_rule(failure.symptom.rule)]
+    return [symptom for symptom in unsafe if not any(is_same(one, symptom) for one in seen)]
 
 
 def task_of(row: RunRow) -> Task:

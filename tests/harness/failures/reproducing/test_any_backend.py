@@ -115,7 +115,8 @@ def test_real_time_campaign_reruns_nothing_and_saves_several_failures(tmp_path: 
 @pytest.mark.slow
 def test_digest_mismatch_is_reported_and_the_campaign_continues(tmp_path: Path) -> None:
     result = campaign(tmp_path, StandIn(leaks), 3)
-    assert (result.runs, len(result.mismatches)) == (3, 3)
+    assert (result.reruns, len(result.mismatches)) == (3, 3)
+    assert result.runs == len(result.findings) == 6  # each repeat breaks a rule of its own
     assert result.mismatches[0].endswith("explained")
 
 
