@@ -92,7 +92,9 @@ class HiddenSteps:
     def may_be_repeat(self, vote: Step, promise: Step) -> bool:
         """Whether the acceptor may have cast the vote before the promise, and have lost that line in a crash."""
         gaps = [gap for gap in self._doubts.gaps(vote.agent) if gap.until_ns <= promise.time_ns]
-        possible_ns = max(self._phase_2_possible_ns(vote), self._submitted_ns.get(vote.value, -math.inf))
+        promises = self._promised[self._scope(vote.instance)].get(self._reading[vote.ballot], {})
+        begun_ns = self._begun_ns(vote, promises) if promises else -math.inf
+        possible_ns = max(begun_ns, self._submitted_ns.get(vote.value, -math.inf))
         return _is_any_open(gaps, possible_ns, requested_ns=vote.time_ns)
 
     def _gaps(self, acceptor: str, step: Step) -> list[Gap]:
@@ -106,6 +108,10 @@ class HiddenSteps:
         promises = ballots.get(ballot, {})
         if len(promises) < self._quorum or ballot == min(ballots):
             return -math.inf
+        return self._begun_ns(vote, promises)
+
+    def _begun_ns(self, vote: Step, promises: dict[str, Step]) -> float:
+        """When the first of these steps of a ballot may have been taken. A line may repeat one that was lost."""
         repeated = (gap.known_ns for acceptor in promises for gap in self._gaps(acceptor, vote) if gap.has_replied)
         return min(*map(self._doubts.earliest_ns, (vote, *promises.values())), *repeated)
 

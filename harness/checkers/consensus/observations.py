@@ -61,7 +61,7 @@ class Observations(Doubts):
         if self._printers.buffer_lines or printer.is_held_back(write):
             return min(write, process.first(OUTPUTS, printer.last_write(process, write)))
         rest = process.last(_REST, write)
-        if len(printer.threads[process]) > 1 or not self._printers.reply_at_once:
+        if len(printer.threads[process]) > 1 or not (self._printers.reply_at_once or printer.is_thread):
             return min(write, process.first(OUTPUTS, rest))
         return min(write, thread.first(OUTPUTS, max(rest, thread.last(NEXT_INPUT, write))))
 
@@ -162,12 +162,11 @@ class Observations(Doubts):
         time_ns = self._timelines.time_ns
         printed = printer.last_write(process, NEVER)
         rest = process.last(_REST, NEVER)
-        has_threads = len(printer.threads.get(process, ())) > 1
-        if has_threads or printer.prints_in_runs:
+        if printer.prints_in_runs or self._is_overtaken(printer, process, rest):
             printed = min(printed, rest)
         unfinished = max(printed, rest)
         reply = process.first(process.sends, unfinished)
-        if reply != NEVER and (has_threads or not self._printers.reply_at_once):
+        if reply != NEVER and not self._printers.reply_at_once:
             yield Gap(time_ns(reply), time_ns(process.end), has_replied=True)
         taken = process.last(_DISK, NEVER)
         if process.has(_RECEIVE, unfinished):
@@ -175,6 +174,13 @@ class Observations(Doubts):
         restart = self._restart_after(process)
         if taken > max(printed, process.first(_RECEIVE, BEGINNING)) and restart != NEVER:
             yield Gap(time_ns(restart), time_ns(min(process.end, process.first(_REST, taken))))
+
+    def _is_overtaken(self, printer: Printer, process: Process, rest: int) -> bool:
+        """Whether one of several printing threads has stored something since the last rest, and printed no line after."""
+        if len(printer.threads.get(process, ())) < 2:
+            return False
+        last_writes = {self._timelines.thread_at(write): write for write in printer.writes if write > rest}
+        return any(thread.has(_DISK, last_writes.get(thread, rest)) for thread in process.storers)
 
     def _lines_on_their_way(self, printer: Printer, life: Life) -> Iterator[Gap]:
         """Any process that is killed may take lines with it, or the lock of their queue."""

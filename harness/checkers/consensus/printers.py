@@ -9,7 +9,7 @@ from bisect import bisect_left
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from functools import cached_property
-from itertools import pairwise
+from itertools import pairwise, permutations
 from operator import itemgetter
 
 from harness.checkers.consensus.record import Step
@@ -21,7 +21,7 @@ HABIT_SHARE = 1 / 4
 """What follows this share of the prints is no accident, such as a wake at the release of a lock."""
 
 
-@dataclass
+@dataclass(eq=False)
 class Printer:
     """All that was printed for one agent."""
 
@@ -32,6 +32,8 @@ class Printer:
     """The writes that show its habits: those with a new step, and not only with repeats or recovered state."""
     is_shared: bool = False
     """Whether one of its threads prints for another agent too."""
+    neighbours: list["Printer"] = field(default_factory=list)
+    """Those of the other agents in its processes."""
 
     @cached_property
     def writes(self) -> list[int]:
@@ -43,6 +45,11 @@ class Printer:
         for thread in map(self.timelines.thread_at, self.writes):
             threads[thread.process].add(thread)
         return dict(threads)
+
+    @property
+    def is_thread(self) -> bool:
+        """Whether the agent has threads of its own beside other agents. Its inputs may then be in memory, and unseen."""
+        return bool(self.neighbours) and not self.is_shared
 
     def last_write(self, process: Process, before: int) -> int:
         """``BEGINNING`` unless it was in this process."""
@@ -59,7 +66,7 @@ class Printer:
         """Whether it may be a flush: it has several lines, or neither follows an input nor leads to a reply."""
         process = self.timelines.thread_at(write).process
         has_cause = process.has((Act.RECEIVE, Act.SYNC), process.last((Act.REST,), write), write)
-        return len(self.lines[write]) > 1 or not (has_cause or self.is_answered(write))
+        return len(self.lines[write]) > 1 or not (has_cause or self.is_thread or self.is_answered(write))
 
     @cached_property
     def answered_writes(self) -> int:
@@ -88,7 +95,9 @@ class Printer:
             return True
         if any(thread.has((Act.SEND,)) for threads in self.threads.values() for thread in threads):
             return False
-        return self.answered_writes <= HABIT_SHARE * len(self.samples)
+        # Of several replies to one thread, only the first wakes it.
+        rivals = self.neighbours if self.is_thread else []
+        return sum(printer.answered_writes for printer in (self, *rivals)) <= HABIT_SHARE * len(self.samples)
 
     @cached_property
     def is_elsewhere(self) -> bool:
@@ -115,6 +124,9 @@ class Printers:
         for names in agents.values():
             for name in names:
                 self.of[name].is_shared |= len(names) > 1
+        for one, other in permutations(self.of.values(), 2):
+            if not one.threads.keys().isdisjoint(other.threads):
+                one.neighbours.append(other)
         self.threads = set(agents)
         prompt = [printer for printer in self.of.values() if not printer.is_relayed]
         writes = sum(len(printer.samples) for printer in prompt)

@@ -94,6 +94,26 @@ def test_lines_of_two_threads_are_in_order_only_across_a_rest(record, script, ex
 
 
 @pytest.mark.parametrize(
+    ("before_crash", "is_new_ballot", "expected"),
+    [
+        ("2:receive, 2:store, 2:sync", False, [STEP_IN_DOUBT]),
+        ("2:receive, 2:store, 2:sync", True, "promise/broken"),
+        ("2:receive, 2:store, 2:sync, 2:promised 6, 2:send", False, "promise/broken"),
+    ],
+    ids=["stored and not printed", "its ballot began later", "crash after a reply"],
+)
+def test_vote_below_a_promise_may_repeat_one_that_a_crash_has_hidden(record, before_crash, is_new_ballot, expected):
+    for node in NODES:
+        record.do(node, HANDLED.format("promised 4" if is_new_ballot else "promised 5"))
+    record.do("n1", f"{before_crash}, crash")
+    for node in ("n2", "n3"):
+        record.do(node, HANDLED.format("promised 5"))
+    record.do("n1", HANDLED.format("promised 9"))
+    record.do("n1", HANDLED.format("accepted 0 5 x"))
+    assert record.result() == expected
+
+
+@pytest.mark.parametrize(
     ("style", "comes", "expected"),
     [(HANDLED, True, "decision/no-quorum"), (QUEUED, True, [STEP_IN_DOUBT]), (QUEUED, False, "decision/no-quorum")],
     ids=["prompt", "queued", "queued and never printed"],

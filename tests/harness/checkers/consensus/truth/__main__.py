@@ -20,6 +20,7 @@ def main(records, programs, seed):
         for number in range(seed, seed + count):
             with TemporaryDirectory() as directory:
                 trial = attempt(number, directory)
+            totals["had a crash"] += any(event["event"] == "crash" for event in trial.truth.events)
             totals["broke a rule"] += bool(trial.truth.broken())
             totals["must fail"] += bool(trial.truth.shown())
             totals["failed"] += bool(trial.rules)
