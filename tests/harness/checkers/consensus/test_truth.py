@@ -3,6 +3,7 @@
 import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
+from harness.record.excuses import STEP_IN_DOUBT
 from tests.harness.checkers.consensus.truth import trials
 from tests.harness.checkers.consensus.truth.program import PRINTERS
 
@@ -25,6 +26,17 @@ def check_all(attempt, seeds, tmp_path):
 def test_verdicts_on_modelled_records_are_true(printer, tmp_path):
     seeds = range(PRINTERS.index(printer), 250, len(PRINTERS))
     assert check_all(trials.modelled, seeds, tmp_path)
+
+
+@needs_virtual_time
+@pytest.mark.slow
+def test_real_program_that_buffers_its_lines_is_excused(tmp_path):
+    """Its lines are so late that it fails if the activity is not recorded."""
+    trial = trials.real(18, tmp_path)
+    assert (trial.style.printer, trial.style.mistake) == ("buffer", "")
+    assert not trial.rules
+    [results] = tmp_path.glob("store/system/*-*/results.json")
+    assert STEP_IN_DOUBT in results.read_text()
 
 
 @needs_virtual_time
