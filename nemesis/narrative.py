@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Sequence
 
 from nemesis.children import process_in_words
+from nemesis.episodes import steps
 from nemesis.faults import KINDS, Fault, ignores_target, words_for
 from nemesis.faults.interleave import named_places
 from nemesis.faults.verify import VERIFY
@@ -69,7 +70,10 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
     previous: Fault | None = None
     previous_clause = ""
     previous_subject = ""
+    scenarios: dict[str, None] = {}
     for fault, targets in faults:
+        if fault.episode and fault.scenario:
+            scenarios[f"`{fault.scenario}`"] = None
         if fault.kind in (VERIFY, "surge"):
             continue
         nodes = () if ignores_target(fault) else targets
@@ -88,9 +92,10 @@ def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
             subject = ""
         if subject == previous_subject:
             clause = clause.removeprefix(subject)
-        text += clause + place_in_words(fault)
+        text += clause + place_in_words(fault) + step_in_words(fault)
         previous_subject = subject
-    return _capitalized(text)
+    named = f" (scenario {_names(list(scenarios))})" if scenarios else ""
+    return _capitalized(text) + named
 
 
 def _act_on_links_together(one: Fault, other: Fault) -> bool:
@@ -112,6 +117,12 @@ def place_in_words(fault: Fault) -> str:
 def _places(fault: Fault) -> str:
     places = [f"`{place.partition(':')[2]}`" for place in named_places(fault.params)]
     return f" at {_names(places)}" if 0 < len(places) <= MOST_PLACES else ""
+
+
+def step_in_words(fault: Fault) -> str:
+    """Such as " at a rival's quorum"; "" if the fault does not begin at a printed step."""
+    event = event_of(fault.trigger)
+    return f" at {steps.in_words(event)}" if steps.is_step(event) else ""
 
 
 def _site(event: str) -> str:

@@ -21,7 +21,9 @@ PAGES: dict[str, Callable[[str], str]] = {
         read_rows(), State(read_rows(), read_lines(DOCS / "real-bugs.jsonl"))
     ),
     "schemas/plan.schema.json": lambda _: plan_schema.document(),
-    **dict.fromkeys(("reference/api.md", "reference/plan-format.md", "reference/paxos-gate.md"), fill),
+    **dict.fromkeys(
+        ("reference/api.md", "reference/plan-format.md", "reference/episodes.md", "reference/paxos-gate.md"), fill
+    ),
     **dict.fromkeys(("reference/verdicts.md", "reference/histories.md", "reference/workloads.md"), fill),
     **dict.fromkeys(("reference/maelstrom.md", "reference/plans.md", "reference/your-system.md"), fill),
 }

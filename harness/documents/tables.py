@@ -24,6 +24,9 @@ from harness.record.excuses import RULES, Rule
 from harness.systems import maelstrom
 from harness.workloads.catalogue import WORKLOADS
 from nemesis.calls import Call
+from nemesis.episodes.steps import EVENTS as STEP_EVENTS
+from nemesis.episodes.steps import STEP
+from nemesis.episodes.steps import TARGETS as STEP_TARGETS
 from nemesis.faults import KINDS, TARGETS
 from nemesis.faults.fault import Fault
 from nemesis.plan import Costs, Plan
@@ -51,6 +54,7 @@ _GENERATED_FIELDS = (
     "workload.audit",
     "workload.patient",
     "workload.paced",
+    "workload.slows_down",
     "faults.scenario",
     "costs.*",
     "virtual.*",
@@ -73,6 +77,16 @@ def events() -> str:
     table = markdown_table(("event", "happens when"), rows)
     others = ", ".join(f"`{name}`" for name in WATCHABLE if name not in BLACK_BOX_EVENTS)
     return f"{table}\n`nemesis/triggers.py` describes the events that only the built-in Paxos has: {others}.\n"
+
+
+def step_events() -> str:
+    return markdown_table(
+        ("event", "happens when"), ((f"`{STEP}{name}`", about) for name, about in STEP_EVENTS.items())
+    )
+
+
+def step_targets() -> str:
+    return markdown_table(("word", "selects"), ((f"`{name}`", about) for name, about in STEP_TARGETS.items()))
 
 
 def faults() -> str:
@@ -200,6 +214,8 @@ TABLES: dict[str, Callable[[], str]] = {
     "faults": faults,
     "parameters": fault_parameters,
     "targets": targets,
+    "step events": step_events,
+    "step targets": step_targets,
     "checks": checks,
     "excuses": excuses,
     "black box checks": lambda: checks(BLACK_BOX_CHECKS),

@@ -287,6 +287,10 @@ def _duration_ns(faults: Any, calls: Any) -> int:
                 ends_ns.append(sum(max(0, one) for one in times if isinstance(one, int)))
                 if fault.get("trigger"):
                     ends_ns.append(WITH_TRIGGERS_NS - AFTER_LAST_FAULT_NS)
+        # Episodes come one after the other, and the run ends when they are over.
+        waits_ns = (fault.get("duration_ns") for fault in faults if isinstance(fault, dict) and fault.get("episode"))
+        if limits_ns := [max(0, wait_ns) for wait_ns in waits_ns if isinstance(wait_ns, int)]:
+            ends_ns.append(WITH_TRIGGERS_NS + sum(limits_ns))
     return max(ends_ns) + AFTER_LAST_FAULT_NS
 
 

@@ -38,6 +38,8 @@ class Ballots:
         self._positions: Counter[_Agent] = Counter()
         self._ages: dict[str, int] = {}
         """Instance -> how many others had appeared before it."""
+        self._leading = ""
+        """The latest ballot that a quorum has promised for all instances."""
         self.latest: dict[Party, PrintedStep] = {}
         """Each acceptor's latest promise or vote."""
         self.learners: dict[Party, None] = {}
@@ -71,6 +73,8 @@ class Ballots:
         promise_quorum, vote_quorum = self.quorums()
         if step.kind == PROMISED:
             sizes = {steps.PROMISE: 1, steps.PROMISE_QUORUM: promise_quorum}
+            if not step.instance and len(agents) == promise_quorum:
+                self._leading = step.ballot
         else:
             self._ballots[step.instance][step.ballot] = None
             sizes = {steps.VOTE: 1, steps.QUORUM: vote_quorum}
@@ -101,8 +105,10 @@ class Ballots:
             return count - vote_quorum + 1, vote_quorum
         return majority_size(count), majority_size(count)
 
-    def is_in_new_instance(self, step: PrintedStep) -> bool:
-        """Whether no other ballot has a vote in its instance."""
+    def can_open_episode(self, step: PrintedStep) -> bool:
+        """Not if another ballot has a vote in its instance. Nor a vote for a replaced leader, which needs no rival."""
+        if step.kind == ACCEPTED and self._leading not in ("", step.ballot):
+            return False
         return self._ballots.get(step.instance, {}).keys() <= {step.ballot}
 
     def is_newer(self, instance: str, other: str) -> bool:

@@ -14,7 +14,7 @@ from nemesis.episodes import steps
 from nemesis.episodes.steps import RIVAL, STEP
 from nemesis.fault_model import FaultModel, named_nodes
 from nemesis.faults import Fault, Parameter
-from nemesis.faults.fault import UNTIL_THE_END
+from nemesis.faults.fault import LONGEST_NS, UNTIL_THE_END
 from nemesis.faults.partition import HELD, IN_FLIGHT, LOST
 from nemesis.plan import MILLISECOND
 from nemesis.time_scale import TimeScale
@@ -32,6 +32,7 @@ REPLY = STEP + steps.REPLY
 PARTITION = "partition"
 OTHER_REMOVAL_SHARE = 0.1
 """So many absences are not of the kind after which the others went on in the trial."""
+SPREAD_SHARE = 0.2
 LONG_LAG = (20, 30)
 """In instances: enough to pass a snapshot of a program that has made one in the trial."""
 
@@ -81,14 +82,20 @@ class Writer:
         yield self._away(QUORUM, "proposer,voters", RIVAL_QUORUM)
 
     def forgetful_voter(self) -> Iterator[Stage]:
-        """The same, but the voters that are left restart."""
-        if self._draw() < 0.5:
-            yield self._away(QUORUM, "proposer,voters", RIVAL_QUORUM) + self._restart(
-                QUORUM, "voters", after_reply=True
-            )
+        """The same, but the voter that is left restarts. If nodes play all roles, that may be the proposer."""
+        if len(self.model.roles) == 1 and self._draw() < 0.5:
+            stage = self._cut(QUORUM, "voters", RIVAL_QUORUM, LOST) + self._lose_in_flight(QUORUM, "proposer")
+            yield stage + self._restart(QUORUM, "proposer", after_reply=True, prefers_power=True)
         else:
-            stage = self._away(QUORUM, "voters", RIVAL_QUORUM) + self._lose_in_flight(QUORUM, "proposer")
-            yield stage + self._restart(QUORUM, "proposer,voters", after_reply=True)
+            stage = self._away(QUORUM, "proposer,voters", RIVAL_QUORUM)
+            yield stage + self._restart(QUORUM, "voters", after_reply=True, prefers_power=True)
+
+    def crash_after_takeover(self) -> Iterator[Stage]:
+        """A new proposer crashes just before it stores what it may have sent. Its older requests arrive after that."""
+        yield self._cut(VOTE, "proposer", RIVAL_PROMISE_QUORUM, HELD)
+        yield list(map(self._with_spread, self._cut(RIVAL_PROMISE_QUORUM, "returning", FAULT + "crash", HELD)))
+        kind, *_ = self._of("kill", "power")
+        yield [Fault(kind, STEP + "author", trigger="before file:write *", duration_ns=MILLISECOND, name="crash")]
 
     def late_request(self) -> Iterator[Stage]:
         """An old request arrives after a newer promise, and perhaps after the acceptor's restart."""
@@ -200,7 +207,8 @@ class Writer:
         usual = self.scale.pace.removal if self.scale.pace.removal in removals else removals[0]
         removal = choice(self._draw, removals) if self._draw() < OTHER_REMOVAL_SHARE else usual
         if removal == PARTITION:
-            return self._cut(trigger, target, until, choice(self._draw, self._in_flight), limit_ns=limit_ns)
+            stage = self._cut(trigger, target, until, choice(self._draw, self._in_flight), limit_ns=limit_ns)
+            return list(map(self._with_spread, stage)) if self._draw() < SPREAD_SHARE else stage
         limit_ns = limit_ns or self.scale.patience_ns
         absence = Fault(removal, STEP + target, trigger=trigger, until=until, duration_ns=limit_ns)
         return [*self._lose_in_flight(trigger, target), absence]
@@ -225,12 +233,19 @@ class Writer:
             replace(fault, until=None) for fault in self._cut(trigger, target, "", LOST, limit_ns=self.scale.flight_ns)
         ]
 
-    def _restart(self, trigger: str, target: str, *, after_reply: bool = False) -> Stage:
+    def _restart(self, trigger: str, target: str, *, after_reply: bool = False, prefers_power: bool = False) -> Stage:
         if not self.restarts:
             return []
-        kind = choice(self._draw, self._of("kill", "power", "power"))
+        kinds = self._of("power", "power", "kill")
+        kind = kinds[0] if prefers_power else choice(self._draw, kinds)
         after_ns = self.scale.reaction_ns if after_reply else 0
         return [Fault(kind, STEP + target, trigger=trigger, after_ns=after_ns, duration_ns=MILLISECOND)]
+
+    def _with_spread(self, fault: Fault) -> Fault:
+        """The connections resume one by one, as they do when TCP has backed off."""
+        if fault.kind != PARTITION:
+            return fault
+        return replace(fault, params=fault.params | {"spread_ns": min(LONGEST_NS, 2 * self.scale.unit_ns)})
 
     def _sometimes_restart(self, trigger: str, target: str) -> Stage:
         """Only a crash makes TCP lose messages."""
@@ -283,7 +298,7 @@ MISSED_PROMISE = Scenario(
     "missed promise", Writer.missed_promise, lambda writer: 2 * writer.printed.promises_in_instance, False
 )
 FORGETFUL_VOTER = Scenario(
-    "forgetful voter", Writer.forgetful_voter, lambda writer: 2 * (writer.printed.votes and writer.restarts)
+    "forgetful voter", Writer.forgetful_voter, lambda writer: 4 * (writer.printed.votes and writer.restarts)
 )
 RESTARTED_PROPOSER = Scenario(
     "restarted proposer", Writer.restarted_proposer, lambda writer: writer.printed.votes and writer.restarts
@@ -306,7 +321,12 @@ SCENARIOS = (
     ),
     Scenario("lagging successor", Writer.lagging_successor, lambda writer: 2),
     Scenario("compaction", Writer.compaction, lambda writer: writer.scale.pace.renames),
-    Scenario("crash at a write", Writer.crash_at_write, lambda writer: 2 * writer.restarts),
+    Scenario("crash at a write", Writer.crash_at_write, lambda writer: writer.restarts),
+    Scenario(
+        "crash after a takeover",
+        Writer.crash_after_takeover,
+        lambda writer: 3 * (writer.printed.promises and writer.restarts and len(writer.model.roles) == 1),
+    ),
     Scenario("halves", Writer.halves, lambda writer: bool(even_roles(writer.model)), False),
 )
 LASTING_CRASH = Scenario(

@@ -34,6 +34,8 @@ from nemesis.triggers import Triggers, event_of
 
 NEWER_INSTANCES = 3
 """An episode is given up when so many have been learned since its latest stage fired."""
+INSTANCES_BEFORE_START = 12
+"""Likewise, if its first stage never fires."""
 _IN_ANY_INSTANCE = (steps.DECIDED, steps.REPLY)
 
 
@@ -122,7 +124,7 @@ class Stages:
     def _concerns(self, episode: _Episode, step: PrintedStep) -> bool:
         if episode.instance:
             return step.instance in (episode.instance, "")
-        return episode.has_begun or step.kind == steps.LEARNED or self._ballots.is_in_new_instance(step)
+        return episode.has_begun or step.kind == steps.LEARNED or self._ballots.can_open_episode(step)
 
     # -- from events to faults
 
@@ -186,7 +188,7 @@ class Stages:
         return passing
 
     def _is_left_behind(self, episode: _Episode, passing: list[int]) -> bool:
-        if episode.newer_instances < NEWER_INSTANCES:
+        if episode.newer_instances < (NEWER_INSTANCES if episode.has_begun else INSTANCES_BEFORE_START):
             return False
         faults = self._plan.faults
         waiting = self._end_triggers.waiting()

@@ -35,6 +35,16 @@ EVENTS: dict[str, str] = {
     DECIDED: "any instance is learned for the first time",
     REPLY: "an agent sends its first message since it has received one; it need not print anything",
 }
+_NOUNS = {
+    PROMISE: "first promise",
+    PROMISE_QUORUM: "quorum of promises",
+    VOTE: "first vote",
+    QUORUM: "quorum of votes",
+    FIRST_LEARNER: "first learner",
+    NEXT_LEARNER: "further learner",
+    DECIDED: "decision",
+    REPLY: "reply",
+}
 TARGETS: dict[str, str] = {
     "author": "the agent that took the step",
     "proposer": "the proposer of the step's ballot",
@@ -83,6 +93,12 @@ class PrintedStepHost(Protocol):
 
 def is_step(event_or_target: str) -> bool:
     return event_or_target.startswith(STEP)
+
+
+def in_words(event: str) -> str:
+    """Such as "a rival's first vote"."""
+    name = event.removeprefix(STEP)
+    return f"a rival's {_NOUNS[name.removeprefix(RIVAL)]}" if name.startswith(RIVAL) else f"a {_NOUNS[name]}"
 
 
 def words_of(target: str) -> list[str]:

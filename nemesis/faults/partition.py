@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, sample
 from nemesis.episodes.steps import PROCESSES
-from nemesis.faults.fault import Fault, ParameterSpec
+from nemesis.faults.fault import LONGEST_NS, Fault, ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import CLIENTS, Link, OnLinks, OnMessages
 from nemesis.faults.steps import Active, Nodes
@@ -32,6 +32,7 @@ class Cut(OnMessages):
         in_flight = params.get(IN_FLIGHT, ARRIVE)
         self.acts_on_arrival = in_flight != ARRIVE
         self.holds = in_flight == HELD
+        self.spread_ns = int(params.get("spread_ns", 0))
         self.inside = {int(pid) for pid in str(params.get(PROCESSES, "")).split(",") if pid}
         """Within one node: the processes that are cut off."""
         self._direction = params["direction"] if params.get("shape") == "one_way" else ""
@@ -130,6 +131,9 @@ KIND = Kind(
                 "in an episode: what becomes of the messages that are on their way. lost: like all later ones; "
                 "held: no message is lost, and all arrive when the partition ends"
             ),
+        ),
+        "spread_ns": ParameterSpec(
+            0, 0, LONGEST_NS, about="with in_flight: each connection resumes up to this long after the partition, ns"
         ),
     },
     on_messages=Cut,

@@ -15,7 +15,7 @@ from nemesis.aim import fails_one_call, is_failed_call
 from nemesis.describe import parameters_in_words
 from nemesis.faults import Fault, Trait, has_trait, kinds_with, words_for
 from nemesis.faults.interleave import INTERLEAVE, places_held
-from nemesis.narrative import place_in_words
+from nemesis.narrative import place_in_words, step_in_words
 from reports.wording import count
 
 MAX_PLACES = 3
@@ -45,6 +45,7 @@ class FaultLines:
         subject = self._subject
         text = str(fault)
         length = self._length(fault)
+        scenario = ""
         if 0 <= fault.index < len(subject.plan.faults):
             planned = subject.plan.faults[fault.index]
             if peer := self._peers.get(fault.index):
@@ -53,6 +54,8 @@ class FaultLines:
                 text = text.replace("some messages", "all messages")
                 planned = replace(planned, params=planned.params | {"probability": ""})
             text += _details(planned)
+            if planned.episode and planned.scenario:
+                scenario = f" (scenario `{planned.scenario}`)"
             if fails_one_call(planned):
                 length = ""
         if (places := self._places.get(fault.index)) and "`" not in text:
@@ -60,7 +63,7 @@ class FaultLines:
             text += f" at {count(len(places), 'place')}, such as {listed(named)}"
         if error := self._errors.get(fault.index):
             text += f", and ended in `{log_text(error)}`"
-        text += length
+        text += length + scenario
         nodes = tuple(node for node in subject.run.nodes if fault.hit(node))
         return Event(fault.start_ns, "", text, "fault", fault.end_ns, nodes=nodes)
 
@@ -80,5 +83,6 @@ def _details(planned: Fault) -> str:
     has_place = has_trait(planned.kind, Trait.RESTARTS | Trait.FREEZES | Trait.HOLDS_THREADS)
     is_exact_moment = not planned.after_ns and (has_place or is_failed_call(planned))
     text = place_in_words(planned) if is_exact_moment else ""
+    text += step_in_words(planned)
     parameters = parameters_in_words(planned) if words_for(planned.kind).shows_parameters else ""
     return f"{text} ({parameters})" if parameters else text

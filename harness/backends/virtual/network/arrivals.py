@@ -4,9 +4,8 @@ A partition with ``in_flight`` acts here, so that it also stops the messages tha
 where the harness learns whom an agent is answering, without reading any message.
 """
 
-from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from nemesis.episodes.steps import Party
@@ -17,6 +16,7 @@ from nemesis.links import Links
 WireRow = list[Any]
 """A message in the record: its kind, the times at which it was sent and has arrived, and more."""
 ARRIVAL = 2
+_LaneKey = tuple[Party, Party, object]
 
 
 class _Scheduler(Protocol):
@@ -37,13 +37,26 @@ class Message:
     is_datagram: bool = False
     is_lost: Callable[[bool], bool] | None = None
     """For TCP: whether it can no longer arrive, given whether a partition has dropped it."""
+    connection: object = None
     senders: tuple[Party, ...] = ()
     was_dropped: bool = False
+
+    @property
+    def lane(self) -> _LaneKey:
+        """The messages of one lane keep their order."""
+        return self.source, self.target, self.connection
 
     @property
     def shows_sender(self) -> bool:
         """A datagram's socket notes its sender instead, at the more exact moment when it is read."""
         return self.row is not None and not self.is_datagram and self.source != self.target
+
+
+@dataclass
+class _Lane:
+    messages: list[Message] = field(default_factory=list)
+    cut: Cut | None = None
+    """The partition that holds them. None once they are about to go on."""
 
 
 class Arrivals:
@@ -52,7 +65,7 @@ class Arrivals:
         self._scheduler = scheduler
         self._links = links
         self._by_process = by_process
-        self._held: dict[tuple[Party, Party], deque[Message]] = {}
+        self._held: dict[_LaneKey, _Lane] = {}
         self._senders: dict[Party | None, tuple[Party, ...]] = {}
         """None stands for the unknown receiver of a pipe or Unix socket within the node."""
         self._may_reply: set[Party] = set()
@@ -91,15 +104,16 @@ class Arrivals:
         return next((rule for rule in rules if isinstance(rule, Cut) and rule.stops(source.pid, target.pid)), None)
 
     def _arrive(self, message: Message) -> None:
-        link = (message.source, message.target)
-        cut = self.cut_between(*link)
-        if cut is None and link not in self._held:
+        cut = self.cut_between(message.source, message.target)
+        if cut is None and message.lane not in self._held:
             self._deliver(message)
             return
         if message.row is not None:
             message.row[ARRIVAL] = None
         if cut is None or self._keeps(cut, message):
-            self._held.setdefault(link, deque()).append(message)
+            lane = self._held.setdefault(message.lane, _Lane())
+            lane.messages.append(message)
+            lane.cut = cut or lane.cut
 
     @staticmethod
     def _keeps(cut: Cut, message: Message) -> bool:
@@ -123,15 +137,16 @@ class Arrivals:
         self._scheduler.at(self._scheduler.now, self._release)
 
     def _release(self) -> None:
-        for link in list(self._held):
-            messages = self._held.pop(link)
-            if cut := self.cut_between(*link):
-                messages = deque(message for message in messages if self._keeps(cut, message))
-                if messages:
-                    self._held[link] = messages
-                continue
-            for message in messages:
-                self._deliver(message)
+        for key, lane in self._held.items():
+            source, target, _ = key
+            if lane.cut is not None and lane.cut is not self.cut_between(source, target):
+                self._scheduler.at(self._scheduler.now + int(lane.cut.draw() * lane.cut.spread_ns), self._resume, key)
+                lane.cut = None
         waiting, self.on_release = self.on_release, []
         for action in waiting:
             action()
+
+    def _resume(self, key: _LaneKey) -> None:
+        """The messages arrive anew, perhaps at another partition."""
+        for message in self._held.pop(key, _Lane()).messages:
+            self._arrive(message)

@@ -115,7 +115,9 @@ class Transmitter:
             return
         own_pid, peer_pid = sock.pids()
         source, target = arrivals.party(sock.machine.number, own_pid), arrivals.party(sock.target.number, peer_pid)
-        arrivals.send(time_ns, Message(source, target, partial(arrive, segment), row, is_lost=self._is_lost))
+        arrivals.send(
+            time_ns, Message(source, target, partial(arrive, segment), row, is_lost=self._is_lost, connection=self)
+        )
 
     def _is_lost(self, was_dropped: bool) -> bool:
         self._has_gap |= was_dropped and self.powered_off
