@@ -38,6 +38,8 @@ class Ballots:
         self._positions: Counter[_Agent] = Counter()
         self._ages: dict[str, int] = {}
         """Instance -> how many others had appeared before it."""
+        self._repliers: dict[Party, set[Party]] = defaultdict(set)
+        """A sender -> those that have replied to its latest broadcast."""
         self._leading = ""
         """The latest ballot that a quorum has promised for all instances."""
         self.latest: dict[Party, PrintedStep] = {}
@@ -59,7 +61,7 @@ class Ballots:
     def add(self, step: PrintedStep) -> list[str]:
         """Returns the events that the step is, in any instance. A line that is printed again is none."""
         if step.kind == steps.REPLIED:
-            return [steps.REPLY]
+            return self._add_reply(step)
         agents = self._agents[step.kind, step.instance, step.ballot]
         if (step.party, step.agent) in agents:
             return []
@@ -67,6 +69,8 @@ class Ballots:
         self._ages.setdefault(step.instance, len(self._ages))
         if step.kind == LEARNED:
             self.learners[step.party] = None
+            if len(agents) == 1:
+                self._repliers.clear()
             return [steps.FIRST_LEARNER, steps.DECIDED] if len(agents) == 1 else [steps.NEXT_LEARNER]
         self.latest[step.party] = step
         self._askers[step.ballot][step.party] = step.senders[0] if step.senders else None
@@ -79,6 +83,17 @@ class Ballots:
             self._ballots[step.instance][step.ballot] = None
             sizes = {steps.VOTE: 1, steps.QUORUM: vote_quorum}
         return [event for event, size in sizes.items() if len(agents) == size]
+
+    def _add_reply(self, step: PrintedStep) -> list[str]:
+        only_learns = step.party in self.learners and not self.takes_values(step.party)
+        if only_learns or not step.senders:
+            return []
+        repliers = self._repliers[step.senders[0]]
+        is_next_round = step.party in repliers and len(repliers) > 1
+        if step.party in repliers:
+            repliers.clear()
+        repliers.add(step.party)
+        return [steps.REPLY, steps.NEXT_ROUND] if is_next_round else [steps.REPLY]
 
     def role_of(self, party: Party) -> str:
         model = self._declared.model

@@ -28,6 +28,7 @@ RIVAL_QUORUM = STEP + RIVAL + steps.QUORUM
 RIVAL_PROMISE_QUORUM = STEP + RIVAL + steps.PROMISE_QUORUM
 DECIDED = STEP + steps.DECIDED
 REPLY = STEP + steps.REPLY
+NEXT_ROUND = STEP + steps.NEXT_ROUND
 
 PARTITION = "partition"
 OTHER_REMOVAL_SHARE = 0.1
@@ -137,15 +138,25 @@ class Writer:
     def first_learner(self) -> Iterator[Stage]:
         """Whoever learns first is taken away with its proposer, until the others decide. Then the same again."""
         for _ in range(between(self._draw, 2, 4)):
-            stage = self._away(DECIDED, "author,proposer,voters", DECIDED) + self._lose_in_flight(DECIDED, "learners")
-            yield stage + self._sometimes_restart(DECIDED, choice(self._draw, ("returning", "others", "bystanders")))
+            yield self._hide_decision() + self._sometimes_restart(
+                DECIDED, choice(self._draw, ("returning", "others", "bystanders"))
+            )
 
     def unfinished_request(self) -> Iterator[Stage]:
-        """The three ballots, blindly: a reply stands in for the first vote, and a decision for the rival's quorum."""
-        reply = self._nth(1, 8, self._replier() + REPLY)
-        yield self._away(reply, "proposer,voters", DECIDED)
-        stage = self._away(DECIDED, "author,proposer,voters", DECIDED) + self._lose_in_flight(DECIDED, "learners")
-        yield stage + self._sometimes_restart(DECIDED, "returning")
+        """The three ballots, blindly: a second reply stands in for the first vote, and a decision for a rival's quorum."""
+        yield self._away(self._replier() + NEXT_ROUND, "proposer,voters", DECIDED)
+        yield self._hide_decision()
+
+    def unanswered_request(self) -> Iterator[Stage]:
+        """A proposer's replies, or else its next request, arrive long after a rival's value was learned."""
+        reply = self._nth(1, 3, self._replier() + REPLY)
+        late = self._hold(reply, "proposer", DECIDED, self._up_to(self.scale.patience_ns // 4))
+        yield _one_way(late, choice(self._draw, ("deaf", "deaf", "mute")))
+        yield self._hide_decision() + self._restart(DECIDED, "bystanders")
+
+    def _hide_decision(self) -> Stage:
+        """The other learners hear of the instance only from a later ballot."""
+        return self._away(DECIDED, "author,proposer,voters", DECIDED) + self._lose_in_flight(DECIDED, "learners")
 
     def forgetful_witness(self) -> Iterator[Stage]:
         """A value is learned. Some of those that know of it are taken away, and the others restart."""
@@ -312,8 +323,9 @@ SCENARIOS = (
     Scenario("hidden choice", Writer.hidden_choice, lambda writer: writer.printed.votes, False),
     Scenario("late replies", Writer.late_replies, lambda writer: 2 * writer.printed.promises, False),
     Scenario("lone votes", Writer.lone_votes, lambda writer: writer.printed.votes, False),
-    Scenario("first learner", Writer.first_learner, lambda writer: 1 if writer.printed.votes else 3),
-    Scenario("unfinished request", Writer.unfinished_request, lambda writer: 0 if writer.printed.votes else 4),
+    Scenario("first learner", Writer.first_learner, lambda writer: 1 if writer.printed.votes else 2),
+    Scenario("unanswered request", Writer.unanswered_request, lambda writer: 0 if writer.printed.votes else 3),
+    Scenario("unfinished request", Writer.unfinished_request, lambda writer: 0 if writer.printed.votes else 5),
     Scenario(
         "forgetful witness",
         Writer.forgetful_witness,

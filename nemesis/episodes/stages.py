@@ -5,7 +5,7 @@ Rules
 * An episode's first stage is armed when the episode before it is over. Each later stage is armed when the one before it
   has fired.
 * The first step that fires a stage chooses the episode's instance, in which no other ballot has votes yet. From then on
-  only the steps of that instance are events, except for ``step:decided`` and ``step:reply``.
+  only the steps of that instance are events, except for ``step:decided`` and the replies.
 * The steps of an agent that a step's target has taken away are no events.
 * An episode is over when none of its faults is active or due, apart from those that last until the end. It is given up
   if all that it waits for concerns its instance, and the others have gone on to learn newer ones.
@@ -36,7 +36,7 @@ NEWER_INSTANCES = 3
 """An episode is given up when so many have been learned since its latest stage fired."""
 INSTANCES_BEFORE_START = 12
 """Likewise, if its first stage never fires."""
-_IN_ANY_INSTANCE = (steps.DECIDED, steps.REPLY)
+_IN_ANY_INSTANCE = (steps.DECIDED, *steps.OF_MESSAGES)
 
 
 @dataclass

@@ -22,6 +22,8 @@ FIRST_LEARNER = "learned"
 NEXT_LEARNER = "learned-again"
 DECIDED = "decided"
 REPLY = "reply"
+NEXT_ROUND = "reply-again"
+OF_MESSAGES = (REPLY, NEXT_ROUND)
 OF_BALLOTS = (PROMISE, PROMISE_QUORUM, VOTE, QUORUM)
 
 EVENTS: dict[str, str] = {
@@ -34,6 +36,7 @@ EVENTS: dict[str, str] = {
     NEXT_LEARNER: "another learner prints it",
     DECIDED: "any instance is learned for the first time",
     REPLY: "an agent sends its first message since it has received one; it need not print anything",
+    NEXT_ROUND: "several agents have replied to one sender, and one of them does so again, as at a ballot's first vote",
 }
 _NOUNS = {
     PROMISE: "first promise",
@@ -44,6 +47,7 @@ _NOUNS = {
     NEXT_LEARNER: "further learner",
     DECIDED: "decision",
     REPLY: "reply",
+    NEXT_ROUND: "second reply",
 }
 TARGETS: dict[str, str] = {
     "author": "the agent that took the step",

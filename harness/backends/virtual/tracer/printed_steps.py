@@ -6,9 +6,10 @@ from collections.abc import Mapping
 from harness.backends.virtual.kernel.scheduler import Scheduler
 from harness.backends.virtual.network.arrivals import Arrivals
 from harness.record.printed_text import captured, captured_numbers, decoded, searchable
-from nemesis.episodes.steps import REPLIED, REPLY, STEP, Party, PrintedStep
+from nemesis.episodes.steps import OF_MESSAGES, REPLIED, STEP, Party, PrintedStep
 
 _FIELDS = ("agent", "instance", "ballot")
+_REPLIES = [STEP + event for event in OF_MESSAGES]
 
 
 class StepFinder:
@@ -37,7 +38,7 @@ class StepFinder:
         return steps
 
     def _on_reply(self, party: Party) -> None:
-        if STEP + REPLY in self._scheduler.watched:
+        if not self._scheduler.watched.isdisjoint(_REPLIES):
             self._add(PrintedStep(REPLIED, party, self._arrivals.senders(party)))
 
     def _add(self, step: PrintedStep) -> None:
