@@ -21,9 +21,9 @@ from harness.record.campaign_database import is_campaign
 from harness.record.search_files import SEARCH, SITES, Search, Step, read_search, read_sites, step_spacing, thinned
 from harness.runs.scheduling import known_sites
 from nemesis.sites import CODE
-from nemesis.steering import Yield
 from nemesis.storm import forgetting
 from nemesis.storm.memory import EpisodeRecord, Memory
+from nemesis.strategies.consensus.steering import Yield
 
 LIMIT_EVERY_RUNS = 64
 """How often the memory's size is checked."""

@@ -33,8 +33,8 @@ from nemesis.dates import fixed_date
 from nemesis.draws import choice, stream
 from nemesis.exclusions import ruled_out
 from nemesis.plan import SECOND, Cluster, Pace, Plan, Storm, SystemUsed, Virtual, Workload, validate
-from nemesis.steering import Yield
 from nemesis.strategies import generate
+from nemesis.strategies.consensus.steering import Yield
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.storm import varied_load
 from nemesis.strategies.torture import TIMING

@@ -6,12 +6,14 @@ from collections import Counter
 import pytest
 
 from harness.runs.consensus.fault_model import in_flight_within
-from nemesis.episodes.scenarios import LATE_REQUEST, Printed
 from nemesis.fault_model import USUAL_KINDS, FaultModel, allowed_kinds
-from nemesis.noise import Run, choose_arm, one_by_one, search_faults
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Pace, Plan, SystemUsed, validate
-from nemesis.steering import Yield
-from nemesis.time_scale import TimeScale
+from nemesis.strategies.consensus.catalogue import LATE_REQUEST
+from nemesis.strategies.consensus.one_by_one import one_by_one
+from nemesis.strategies.consensus.scenarios import Printed
+from nemesis.strategies.consensus.search import Run, choose_arm, search_faults
+from nemesis.strategies.consensus.steering import Yield
+from nemesis.strategies.consensus.time_scale import TimeScale
 
 REPLICAS = ("n1", "n2", "n3")
 THREE_REPLICAS = FaultModel({"": REPLICAS}, {"": 2}, REPLICAS, USUAL_KINDS, REPLICAS, in_flight=("lost", "held"))
@@ -45,7 +47,7 @@ def generated_scale(rng):
 
 def faults_of(model, scale, seed, printed=ALL_STEPS, aims=()):
     arm = choose_arm(model, scale, seed, {})
-    return search_faults(model, scale, arm, Run(seed, scale.duration_ns, scale.recovery_ns, printed, aims))
+    return search_faults(arm, Run(model, scale, seed, scale.duration_ns, scale.recovery_ns, printed, aims))
 
 
 def check_within(model, faults, duration_ns=20 * SECOND):

@@ -26,8 +26,6 @@ CHOOSE_FAULTS = (
     "nemesis/exclusions.py",
     "nemesis/fault_model.py",
     "nemesis/faults/",
-    "nemesis/noise.py",
-    "nemesis/hand_overs.py",
     "harness/runs/consensus/pace.py",
     "nemesis/step_words.py",
     "nemesis/steps.py",

@@ -6,7 +6,7 @@ from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
 from harness.checkers.consensus.record import ConsensusRecord, record_of
 from harness.record.scope import Scope
-from nemesis.time_scale import pace_in_words
+from nemesis.strategies.consensus.time_scale import pace_in_words
 
 ENOUGH_ACCEPTORS = 5
 """With fewer, a proposer's own vote and one more are a quorum, which hides mistakes in counting."""

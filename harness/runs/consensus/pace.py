@@ -22,7 +22,6 @@ from harness.checkers.consensus.record import ConsensusRecord, record_of
 from harness.checkers.recording import InjectedFault, Recording
 from harness.record.file_operations import read_file_operations
 from harness.record.scrubbing import WIRE
-from nemesis.episodes.scenarios import DECIDED, PARTITION, REPLY
 from nemesis.episodes.steps import STEP
 from nemesis.fault_model import FaultModel, named_nodes
 from nemesis.faults import Fault
@@ -30,7 +29,8 @@ from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.messages import WITHIN
 from nemesis.faults.partition import IN_FLIGHT, LOST
 from nemesis.plan import MILLISECOND, SECOND, Pace, Plan
-from nemesis.time_scale import PATIENT_NS
+from nemesis.strategies.consensus.scenarios import DECIDED, PARTITION, REPLY
+from nemesis.strategies.consensus.time_scale import PATIENT_NS
 from nemesis.triggers import ordinal
 
 SCENARIO = "measuring the pace"

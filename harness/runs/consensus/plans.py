@@ -13,14 +13,16 @@ from harness.runs.system_plan import PlanOptions
 from harness.systems.consensus import PLUGIN, Consensus
 from harness.systems.hooks import client_roles, node_roles, other_sizes, own_members, roles_of
 from harness.systems.resolve import named_system, system_of
-from nemesis import noise
 from nemesis.draws import choice, stream
-from nemesis.episodes.scenarios import FORGETFUL_VOTER, LATE_REQUEST, MISSED_PROMISE, Printed, Scenario
 from nemesis.fault_model import FaultModel
 from nemesis.faults import KINDS
 from nemesis.plan import MILLISECOND, SECOND, Pace, Plan
-from nemesis.steering import Yield
-from nemesis.time_scale import TimeScale
+from nemesis.strategies.consensus import search
+from nemesis.strategies.consensus.catalogue import FORGETFUL_VOTER, LATE_REQUEST, MISSED_PROMISE, Scenario
+from nemesis.strategies.consensus.one_by_one import one_by_one
+from nemesis.strategies.consensus.scenarios import Printed
+from nemesis.strategies.consensus.steering import Yield
+from nemesis.strategies.consensus.time_scale import TimeScale
 
 STRATEGY = "noise"
 RATE = 20.0
@@ -92,7 +94,7 @@ def _with_varied_size(plan: Plan) -> Plan:
 def _real_time_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:
     duration_ns = asked.duration_ns or REAL_TIME_NS
     wanted = asked.kinds or sorted(kind for kind in model.kinds if KINDS[kind].device == "process")
-    return replace(plan, duration_ns=duration_ns, faults=noise.one_by_one(model, wanted, plan.seed, duration_ns))
+    return replace(plan, duration_ns=duration_ns, faults=one_by_one(model, wanted, plan.seed, duration_ns))
 
 
 def _search_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:
@@ -100,15 +102,15 @@ def _search_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:
     scale = TimeScale(asked.pace or Pace())
     plan = _with_patience(replace(plan, pace=scale.pace), scale)
     plan = replace(plan, settle_ns=asked.settle_ns or plan.settle_ns)
-    arm = noise.choose_arm(model, scale, plan.seed, asked.yields)
+    arm = search.choose_arm(model, scale, plan.seed, asked.yields)
     duration_ns = asked.duration_ns or (scale.duration_ns if plan.seed else scale.first_run_ns)
-    run = noise.Run(plan.seed, duration_ns, plan.settle_ns, _printed(plan), _aims(asked.yields))
-    faults = noise.search_faults(model, scale, arm, run)
+    run = search.Run(model, scale, plan.seed, duration_ns, plan.settle_ns, _printed(plan), _aims(asked.yields))
+    faults = search.search_faults(arm, run)
     virtual = replace(plan.virtual, poll_ns=scale.poll_ns, max_calls=0 if asked.duration_ns else RUN_CALLS)
     plan = replace(plan, duration_ns=duration_ns, faults=faults, virtual=virtual)
     if not faults:
         return plan
-    rate = scale.rate(choice(stream(f"{plan.seed}/rate"), arm.scenario.loads))
+    rate = scale.rate(choice(stream(f"{plan.seed}/rate"), arm.kind.loads))
     return _with_competing_load(plan, asked.clients, asked.rate or min(rate, system_of(plan).max_rate))
 
 
@@ -116,7 +118,7 @@ def _printed(plan: Plan) -> Printed:
     system = cast(Consensus, system_of(plan))
     has_instance = "instance" in re.compile(system.promised).groupindex or system.single_decree
     has_promises = bool(system.promised and system.accepted)
-    return Printed(bool(system.accepted), has_promises, has_promises and has_instance)
+    return Printed(bool(system.accepted), has_promises, has_promises and has_instance, system.single_decree)
 
 
 def _aims(yields: Mapping[str, Yield]) -> list[Scenario]:
@@ -152,5 +154,5 @@ def recovery_fields(base: Plan, number: int, duration_ns: int) -> dict[str, Any]
     """One of the gate's plans: a single fault that the system claims to tolerate, and time to recover."""
     model = planned_fault_model(base)
     kinds = sorted(model.kinds & {"kill", "pause", "partition"})
-    faults = noise.one_by_one(model, kinds, number, duration_ns // 2)
+    faults = one_by_one(model, kinds, number, duration_ns // 2)
     return {"seed": number, "duration_ns": duration_ns, "faults": [faults[number % len(faults)]] if faults else []}

@@ -4,7 +4,7 @@ Each scenario is a few stages. An absence ends when the others have acted, so no
 The measured pace only limits the wait.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -17,7 +17,7 @@ from nemesis.faults import Fault, Parameter
 from nemesis.faults.fault import LONGEST_NS, UNTIL_THE_END
 from nemesis.faults.partition import HELD, IN_FLIGHT, LOST
 from nemesis.plan import MILLISECOND
-from nemesis.time_scale import TimeScale
+from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.triggers import FAULT, ordinal
 
 VOTE = STEP + steps.VOTE
@@ -47,6 +47,7 @@ class Printed(NamedTuple):
     promises: bool = False
     promises_in_instance: bool = False
     """Whether each instance has a phase 1 of its own."""
+    single_decree: bool = False
 
 
 class Writer:
@@ -293,74 +294,3 @@ def can_restart(model: FaultModel) -> bool:
 
 def even_roles(model: FaultModel) -> list[tuple[str, ...]]:
     return [nodes for nodes in model.roles.values() if len(nodes) > 2 and len(nodes) % 2 == 0]
-
-
-class Scenario(NamedTuple):
-    name: str
-    stages: Callable[[Writer], Iterator[Stage]]
-    weight: Callable[[Writer], int]
-    """How often it comes in one pass over all scenarios; 0 if it does not apply."""
-    needs_restarts: bool | None = None
-
-
-THREE_BALLOTS = Scenario("three ballots", Writer.three_ballots, lambda writer: 3 * writer.printed.votes)
-LATE_REQUEST = Scenario("late request", Writer.late_request, lambda writer: 2 * writer.printed.promises)
-MISSED_PROMISE = Scenario(
-    "missed promise", Writer.missed_promise, lambda writer: 2 * writer.printed.promises_in_instance, False
-)
-FORGETFUL_VOTER = Scenario(
-    "forgetful voter", Writer.forgetful_voter, lambda writer: 4 * (writer.printed.votes and writer.restarts)
-)
-RESTARTED_PROPOSER = Scenario(
-    "restarted proposer", Writer.restarted_proposer, lambda writer: writer.printed.votes and writer.restarts
-)
-SCENARIOS = (
-    THREE_BALLOTS,
-    LATE_REQUEST,
-    MISSED_PROMISE,
-    FORGETFUL_VOTER,
-    RESTARTED_PROPOSER,
-    Scenario("hidden choice", Writer.hidden_choice, lambda writer: writer.printed.votes, False),
-    Scenario("late replies", Writer.late_replies, lambda writer: 2 * writer.printed.promises, False),
-    Scenario("lone votes", Writer.lone_votes, lambda writer: writer.printed.votes, False),
-    Scenario("first learner", Writer.first_learner, lambda writer: 1 if writer.printed.votes else 2),
-    Scenario("unanswered request", Writer.unanswered_request, lambda writer: 0 if writer.printed.votes else 3),
-    Scenario("unfinished request", Writer.unfinished_request, lambda writer: 0 if writer.printed.votes else 5),
-    Scenario(
-        "forgetful witness",
-        Writer.forgetful_witness,
-        lambda writer: 2 * (writer.restarts and not writer.printed.votes),
-    ),
-    Scenario("lagging successor", Writer.lagging_successor, lambda writer: 2),
-    Scenario("compaction", Writer.compaction, lambda writer: writer.scale.pace.renames),
-    Scenario("crash at a write", Writer.crash_at_write, lambda writer: writer.restarts),
-    Scenario(
-        "crash after a takeover",
-        Writer.crash_after_takeover,
-        lambda writer: 3 * (writer.printed.promises and writer.restarts and len(writer.model.roles) == 1),
-    ),
-    Scenario("halves", Writer.halves, lambda writer: bool(even_roles(writer.model)), False),
-)
-LASTING_CRASH = Scenario(
-    "lasting crash",
-    Writer.lasting_crash,
-    lambda writer: (
-        "kill" in writer.model.kinds
-        and not writer.model.is_one_program
-        and len(writer.model.restarting) < len(writer.model.nodes)
-    ),
-)
-
-
-def episodes(writer: Writer, count: int, more_often: Mapping[Scenario, int], draw: Draw) -> Iterator[Fault]:
-    """Each pass over the scenarios has another order. ``more_often``: factors on their weights."""
-    applicable = [one for one in SCENARIOS if one.needs_restarts == writer.restarts or one.needs_restarts is None]
-    one_pass = [one for one in applicable for _ in range(one.weight(writer) * more_often.get(one, 1))]
-    # A proposer that forgets its ballots begins again with its first one, in the first instance.
-    chosen = [RESTARTED_PROPOSER] if writer.restarts and writer.printed.promises_in_instance else []
-    while len(chosen) < count:
-        chosen += sample(draw, one_pass, len(one_pass))
-    chosen = chosen[:count] + [LASTING_CRASH] * LASTING_CRASH.weight(writer)
-    for episode, scenario in enumerate(chosen, 1):
-        for stage, faults in enumerate(filter(None, scenario.stages(writer)), 1):
-            yield from (replace(fault, episode=episode, stage=stage, scenario=scenario.name) for fault in faults)
