@@ -23,7 +23,7 @@ from harness.runs.scheduling import known_sites
 from nemesis.sites import CODE
 from nemesis.storm import forgetting
 from nemesis.storm.memory import EpisodeRecord, Memory
-from nemesis.strategies.consensus.steering import Yield
+from nemesis.strategies.steering import Yield
 
 LIMIT_EVERY_RUNS = 64
 """How often the memory's size is checked."""

@@ -14,7 +14,7 @@ from harness.files import write_atomically
 from harness.record.campaign_database import read_document
 from nemesis.storm.memory import Memory
 from nemesis.storm.old_memory import with_tallies
-from nemesis.strategies.consensus.steering import Yield
+from nemesis.strategies.steering import Yield
 
 SITES = "sites.json"
 SEARCH = "search.json"

@@ -34,8 +34,8 @@ from nemesis.draws import choice, stream
 from nemesis.exclusions import ruled_out
 from nemesis.plan import SECOND, Cluster, Pace, Plan, Storm, SystemUsed, Virtual, Workload, validate
 from nemesis.strategies import generate
-from nemesis.strategies.consensus.steering import Yield
 from nemesis.strategies.frame import Frame
+from nemesis.strategies.steering import Yield
 from nemesis.strategies.storm import varied_load
 from nemesis.strategies.torture import TIMING
 from nemesis.validation import PROCESSOR_S_TEXT, SIZES_MB, SIZES_MB_TEXT, is_name

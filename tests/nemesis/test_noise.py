@@ -12,8 +12,8 @@ from nemesis.strategies.consensus.catalogue import LATE_REQUEST
 from nemesis.strategies.consensus.one_by_one import one_by_one
 from nemesis.strategies.consensus.scenarios import Printed
 from nemesis.strategies.consensus.search import Run, choose_arm, search_faults
-from nemesis.strategies.consensus.steering import Yield
 from nemesis.strategies.consensus.time_scale import TimeScale
+from nemesis.strategies.steering import Yield
 
 REPLICAS = ("n1", "n2", "n3")
 THREE_REPLICAS = FaultModel({"": REPLICAS}, {"": 2}, REPLICAS, USUAL_KINDS, REPLICAS, in_flight=("lost", "held"))

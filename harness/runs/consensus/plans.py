@@ -21,8 +21,8 @@ from nemesis.strategies.consensus import search
 from nemesis.strategies.consensus.catalogue import FORGETFUL_VOTER, LATE_REQUEST, MISSED_PROMISE, Scenario
 from nemesis.strategies.consensus.one_by_one import one_by_one
 from nemesis.strategies.consensus.scenarios import Printed
-from nemesis.strategies.consensus.steering import Yield
 from nemesis.strategies.consensus.time_scale import TimeScale
+from nemesis.strategies.steering import Yield
 
 STRATEGY = "noise"
 RATE = 20.0

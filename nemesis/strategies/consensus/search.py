@@ -1,6 +1,6 @@
 """Chooses the kind of a search's run, and generates its faults.
 
-Seeds take the kinds in turn, and noise has another scale in each round. ``steering.py`` chooses for every other run.
+Seeds take the kinds in turn, and noise has another scale in each round. ``../steering.py`` chooses for every other run.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -18,8 +18,8 @@ from nemesis.strategies.consensus.catalogue import Scenario, episodes
 from nemesis.strategies.consensus.noise import Noise, on_links
 from nemesis.strategies.consensus.one_by_one import one_by_one
 from nemesis.strategies.consensus.scenarios import Printed, Writer
-from nemesis.strategies.consensus.steering import Yield, promising_arm
 from nemesis.strategies.consensus.time_scale import TimeScale
+from nemesis.strategies.steering import Yield, promising_arm
 
 NOISE_FACTORS = (1, 0.5, 1, 4, 0.5, 2, 0.1)
 """The scales of consecutive rounds, as multiples of the measured one."""
