@@ -447,6 +447,8 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
     A recovery that takes longer than the system's `recovery_s` may cost as many. If it needs more, it is inconclusive.
     """
+    outlasts_episodes: bool = False
+    """The load goes on when the plan's episodes are over. A search sets it if you give `--duration`."""
 
 
 class Pace(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

@@ -6,6 +6,7 @@ from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
 from harness.checkers.consensus.record import ConsensusRecord, record_of
 from harness.record.scope import Scope
+from nemesis.plan import Pace
 from nemesis.strategies.consensus.time_scale import pace_in_words
 
 ENOUGH_ACCEPTORS = 5
@@ -15,6 +16,7 @@ ENOUGH_ACCEPTORS = 5
 def scope_of(case: Case) -> Scope:
     record = record_of(case)
     declared = record.declared
+    plan = case.plan
     crashes, _, _messages = declared.fault_model.partition("; ")
     transports = note(case, "network").get("transports" if len(declared.roles) > 1 else "loopback_transports")
     return Scope(
@@ -23,7 +25,7 @@ def scope_of(case: Case) -> Scope:
         transports=None if transports is None else tuple(transports),
         sizes={_cluster_in_words(record): 1},
         size_advice=_size_advice(record),
-        pace="" if case.plan.pace is None else pace_in_words(case.plan.pace),
+        pace=pace_in_words(plan.pace or Pace()) if plan.pace or (plan.strategy and plan.virtual.poll_ns) else "",
     )
 
 

@@ -100,13 +100,23 @@ def _real_time_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:
 def _search_plan(plan: Plan, model: FaultModel, asked: PlanOptions) -> Plan:
     """All times come from the measured pace, unless the user has set them."""
     scale = TimeScale(asked.pace or Pace())
-    plan = _with_patience(replace(plan, pace=scale.pace), scale)
+    plan = _with_patience(replace(plan, pace=asked.pace), scale)
     plan = replace(plan, settle_ns=asked.settle_ns or plan.settle_ns)
     arm = search.choose_arm(model, scale, plan.seed, asked.yields)
     duration_ns = asked.duration_ns or (scale.duration_ns if plan.seed else scale.first_run_ns)
-    run = search.Run(model, scale, plan.seed, duration_ns, plan.settle_ns, _printed(plan), _aims(asked.yields))
+    run = search.Run(
+        model,
+        scale,
+        plan.seed,
+        duration_ns,
+        plan.settle_ns,
+        _printed(plan),
+        _aims(asked.yields),
+        bool(asked.duration_ns),
+    )
     faults = search.search_faults(arm, run)
     virtual = replace(plan.virtual, poll_ns=scale.poll_ns, max_calls=0 if asked.duration_ns else RUN_CALLS)
+    virtual = replace(virtual, outlasts_episodes=bool(asked.duration_ns))
     plan = replace(plan, duration_ns=duration_ns, faults=faults, virtual=virtual)
     if not faults:
         return plan

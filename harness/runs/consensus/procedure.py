@@ -205,7 +205,7 @@ class ConsensusProcedure:
         It looks at the last two only on the grid, whose times are the same in every replay.
         """
         virtual = self._run.plan.virtual
-        if self._run.scheduler.is_finished():
+        if self._run.scheduler.is_finished() and not virtual.outlasts_episodes:
             return True
         grid = self._backend.record_ns() // (virtual.poll_ns or GRID_NS)
         if grid == self._polled_grid:

@@ -209,6 +209,8 @@ def _mistake(case: Case, results: Results) -> str:
     record = record_of(case)
     if results.verdict is Verdict.ERROR or any(map(is_disagreement, results.violations)):
         return ""
+    if any(check.violations for check in results.checks if check.name == votes.NAME):  # the search begins with it
+        return ""
     if case.notes("aborted"):
         return str(case.notes("aborted")[0].evidence["why"])
     crashes = [violation for violation in results.violations if violation.rule.startswith("crash/")]

@@ -31,6 +31,7 @@ RUNS_BEFORE_STEERING = 10
 UNITS_PER_EPISODE = 6
 UNITS_PER_EPISODE_WITH_RESTARTS = 9
 """A restart costs as much as several episodes, so these runs get fewer."""
+LEAST_UNITS_PER_EPISODE = 2
 MAX_EPISODES = 1000
 LOSSLESS_SHARE = 0.25
 """A program without retries would stop at its first lost message, so some runs lose none."""
@@ -46,6 +47,8 @@ class Run(NamedTuple):
     printed: Printed = Printed()
     aims: Sequence[Scenario] = ()
     """The scenarios that should come more often."""
+    is_duration_fixed: bool = False
+    """If so, the run gets more episodes than it can usually finish."""
 
 
 class RunKind(NamedTuple):
@@ -76,6 +79,7 @@ def _episodes(run: Run, factor: float, *, restarts: bool = False) -> Iterator[Fa
         yield from on_links(model, "duplicate", model.nodes, "both", probability=DUPLICATED_SHARE, jitter_ns=jitter_ns)
     writer = Writer(model, scale, run.printed, (HELD,) if is_lossless else model.in_flight, draw, restarts=restarts)
     units = UNITS_PER_EPISODE_WITH_RESTARTS if writer.restarts else UNITS_PER_EPISODE
+    units = LEAST_UNITS_PER_EPISODE if run.is_duration_fixed else units
     count = min(MAX_EPISODES, max(1, run.duration_ns // (units * scale.unit_ns)))
     yield from episodes(writer, count, run.aims, draw)
 

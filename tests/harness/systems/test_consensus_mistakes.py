@@ -16,8 +16,8 @@ class Mine(Consensus):
     """
 
 
-def plan_with(line, **options):
-    return plan_for(PlanOptions(SystemUsed("mine.py", text=SYSTEM + line), seed=5, virtual=True, **options))
+def plan_with(line, seed=5, **options):
+    return plan_for(PlanOptions(SystemUsed("mine.py", text=SYSTEM + line), seed=seed, virtual=True, **options))
 
 
 @pytest.mark.parametrize(
@@ -70,6 +70,10 @@ def test_declared_quorum_limits_restarts_unless_max_down_is_set(line, limits):
 
 
 def test_reliable_links_lose_and_repeat_nothing():
-    lossy = {"drop", "partition", "duplicate"}
-    assert not lossy.isdisjoint(fault.kind for fault in plan_with("").faults)
-    assert lossy.isdisjoint(fault.kind for fault in plan_with("lossy_links = False").faults)
+    def lossy_faults(line):
+        faults = (fault for seed in range(15) for fault in plan_with(line, seed=seed).faults)
+        not_held = (fault for fault in faults if fault.params.get("in_flight") != "held")
+        return {fault.kind for fault in not_held} & {"drop", "partition", "duplicate"}
+
+    assert lossy_faults("") == {"drop", "partition", "duplicate"}
+    assert not lossy_faults("lossy_links = False")
