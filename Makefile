@@ -41,12 +41,13 @@ SIMULATE = $(BIN)/torture simulate --jobs $(JOBS) --seed "$$(date +%s)"
 # The special searches of the built-in Paxos take turns by day, and last for SOAK. Every night has new seeds.
 SPECIAL ?= $(word $(shell echo $$(($$(date +%s) / 86400 % 4 + 1))),sizes together heavy short)
 SOAK ?= 5m
+OWN_PAXOS = $(BIN)/python -m benchmarks.own_paxos --seed "$$(date +%s)"
 SCORES := store/nightly/real-bugs.jsonl
 RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state $(SCORES)
 # The newest ovsdb-server and PySyncObj soon fail with known bugs, so they cannot show a false alarm.
 SOUND_RELEASES := etcd-3.5.30,redis-8.8.0,nats-2.15.1
 NIGHTLY_PARTS := starts oldest newest toolchains tests hunt accidents guides library etcd real-bugs search planted-bugs mutation \
-	paxos paxos-special tables applications buggy-releases newest-releases
+	paxos paxos-special own-paxos own-paxos-correct tables applications buggy-releases newest-releases
 NIGHTLY_TARGETS := $(addprefix nightly-,$(NIGHTLY_PARTS))
 
 # Container images often set this. The tests start hundreds of Python processes, which would each compile what they import.
@@ -207,6 +208,17 @@ nightly-paxos:
 
 nightly-paxos-special:
 	@$(SIMULATE) --for $(SOAK) $(if $(filter short,$(SPECIAL)),$(SHORT),--strategy $(SPECIAL))
+
+nightly-own-paxos:
+	@$(OWN_PAXOS) leaderless --floor 21
+	@$(OWN_PAXOS) leader --floor 13
+	@$(OWN_PAXOS) leader --slower 20 --floor 12
+	@$(OWN_PAXOS) leaderless --learners-only --floor 13
+	@$(OWN_PAXOS) leader --learners-only --floor 11
+
+nightly-own-paxos-correct:
+	@$(OWN_PAXOS) correct
+	@$(OWN_PAXOS) correct --queued-lines --budget 100
 
 nightly-tables:
 	@$(BIN)/python -m benchmarks.stores --floor 80 sqlite_wal sqlite_no_journal

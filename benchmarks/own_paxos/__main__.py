@@ -112,6 +112,7 @@ class _Meter:
 @click.option("--budget", type=int, help=f"Processor seconds for each [{BUDGET_S}; correct: {CORRECT_BUDGET_S}].")
 @click.option("--learners-only", is_flag=True, help="Do not declare the acceptors' promises and votes.")
 @click.option("--queued-lines", is_flag=True, help="Send all that the programs print through a queue.")
+@click.option("--floor", type=int, default=0, help="Fail if a seed finds fewer mistakes than this.")
 def main(
     group: str,
     seeds: tuple[int, ...],
@@ -120,6 +121,7 @@ def main(
     budget: int | None,
     learners_only: bool,
     queued_lines: bool,
+    floor: int,
 ) -> None:
     if queued_lines and (slower != "1" or learners_only):
         raise click.UsageError("--queued-lines goes with neither --slower nor --learners-only")
@@ -133,7 +135,7 @@ def main(
         subjects = [subject.with_learners_only() for subject in subjects]
     if queued_lines:
         subjects = [subject.with_queued_lines() for subject in subjects]
-    alarms = 0
+    scores = []
     for seed in seeds:
         found = 0
         for subject in subjects:
@@ -143,8 +145,10 @@ def main(
             click.echo(f"{name:28}{searched}")
             found += bool(searched.rules) if is_correct else searched.is_unsafe
         click.echo(f"seed {seed}: {found} of {len(subjects)} {'raised an alarm' if is_correct else 'found'}")
-        alarms += found if is_correct else 0
-    if alarms:
+        scores.append(found)
+    if min(scores) < floor:
+        raise click.ClickException(f"a seed has found {min(scores)} mistakes, and the floor is {floor}")
+    if is_correct and any(scores):
         raise click.ClickException("a correct program has a finding; see store/own-paxos/")
 
 

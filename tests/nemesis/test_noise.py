@@ -94,6 +94,14 @@ def test_an_absence_may_outlast_several_takeovers(takeover_ms):
     assert all(fault.duration_ns > 1.9 * takeover_ms * MILLISECOND for fault in absences)
 
 
+@pytest.mark.parametrize("latency_ms", [1, 400, 60_000])
+def test_a_trial_that_cost_has_cut_short_never_shortens_the_recovery(latency_ms):
+    def recovery_ns(**measured):
+        return TimeScale(Pace(latency_ns=latency_ms * MILLISECOND, **measured)).recovery_ns
+
+    assert recovery_ns(waited_ns=5 * SECOND) >= max(recovery_ns(), 120 * SECOND)
+
+
 def test_a_suspicious_step_makes_its_scenario_more_frequent():
     def episodes(aims):
         plans = (faults_of(THREE_REPLICAS, TimeScale(Pace()), seed, aims=aims) for seed in range(10))

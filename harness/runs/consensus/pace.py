@@ -29,7 +29,7 @@ from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.messages import WITHIN
 from nemesis.faults.partition import IN_FLIGHT, LOST
 from nemesis.plan import MILLISECOND, SECOND, Pace, Plan
-from nemesis.strategies.consensus.scenarios import DECIDED, PARTITION, REPLY
+from nemesis.strategies.consensus.scenarios import DECIDED, PARTITION, REPLY, can_restart
 from nemesis.strategies.consensus.time_scale import PATIENT_NS
 from nemesis.triggers import ordinal
 
@@ -151,7 +151,11 @@ def _longest_sync_ns(calm: Observed) -> int:
 
 def _removals(model: FaultModel) -> list[str]:
     removals = [PARTITION] if model.in_flight else []
-    return removals + [kind for kind in ("pause", "kill") if kind in model.kinds and not model.is_one_program]
+    if "pause" in model.kinds and not model.is_one_program:
+        removals.append("pause")
+    if "kill" in model.kinds and can_restart(model):
+        removals.append("kill")
+    return removals
 
 
 def _probe_faults(calm: Observed, model: FaultModel, pace: Pace, removal: str) -> Iterator[Fault]:

@@ -30,7 +30,7 @@ HEAVY_LOADS = (1.6, 2.0)
 RUNS_BEFORE_STEERING = 10
 UNITS_PER_EPISODE = 6
 UNITS_PER_EPISODE_WITH_RESTARTS = 9
-"""A restart costs as much as several episodes, so these runs get fewer."""
+"""A restart costs as much as several episodes, so these runs get fewer. Without restarts, they reach the lasting crash."""
 LEAST_UNITS_PER_EPISODE = 2
 MAX_EPISODES = 1000
 LOSSLESS_SHARE = 0.25
@@ -78,9 +78,11 @@ def _episodes(run: Run, factor: float, *, restarts: bool = False) -> Iterator[Fa
     if not is_lossless:
         yield from on_links(model, "duplicate", model.nodes, "both", probability=DUPLICATED_SHARE, jitter_ns=jitter_ns)
     writer = Writer(model, scale, run.printed, (HELD,) if is_lossless else model.in_flight, draw, restarts=restarts)
-    units = UNITS_PER_EPISODE_WITH_RESTARTS if writer.restarts else UNITS_PER_EPISODE
+    units = UNITS_PER_EPISODE_WITH_RESTARTS if restarts else UNITS_PER_EPISODE
     units = LEAST_UNITS_PER_EPISODE if run.is_duration_fixed else units
     count = min(MAX_EPISODES, max(1, run.duration_ns // (units * scale.unit_ns)))
+    if restarts and not writer.restarts and scale.pace.waited_ns:
+        count = 1  # only the lasting crash at the end may make the others act
     yield from episodes(writer, count, run.aims, draw)
 
 

@@ -101,6 +101,18 @@ def test_plan_stores_the_pace_and_keeps_to_what_is_declared(patience):
     assert (plan["settle_ns"], plan["duration_ns"], plan["workload"]["rate"]) == (7 * SECOND, 3 * SECOND, 1.5)
 
 
+@pytest.mark.parametrize(("max_calls", "verdict"), [(100, "INCONCLUSIVE"), (10**6, "FAIL")])
+def test_recovery_that_costs_too_much_to_wait_for_is_inconclusive(max_calls, verdict):
+    Path("agent.py").write_text(AGENT.replace("min(patience, 20) / 4", "0.05"))
+    Path("patient.py").write_text(SYSTEM.format(patience=10**6, more='waived = ("catch-up",); recovery_s = 1'))
+    kill = {"kind": "kill", "target": "agent:n1", "at": "0.5s", "duration": "forever"}
+    plan = {"faults": [kill], "duration": "1s", "settle": "12s", "virtual": {"max_calls": max_calls, "poll": "5s"}}
+    Path("plan.json").write_text(json.dumps(plan))
+    result = harness.run("patient.py", plan="plan.json", backend="virtual")
+    assert result.verdict == verdict, result.sentence
+    assert "recovery_s" in result.sentence
+
+
 def test_pass_without_a_rival_says_so_directly_below_the_verdict(capsys):
     result = search(patience=10**6, more=VOTES)
     assert result.verdict == "PASS", result.sentence
