@@ -129,6 +129,7 @@ class ConsensusProcedure:
             self._warm_up()
         if run.is_deterministic and run.plan.virtual.poll_ns:
             self._backend.send_to_clients("quiet")
+            self._polled_grid = self._backend.record_ns() // run.plan.virtual.poll_ns
         self._calls_before_load = self._calls()
 
     def _declared_steps(self) -> Declared:
