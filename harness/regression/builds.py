@@ -198,7 +198,9 @@ class BuildWorkers(Pool[int]):
             self.submit(key, function, item)
 
         def finish() -> list[Result]:
-            results: dict[int, Callable[[], Any]] = dict(self.run((), self.jobs))
+            results: dict[int, Callable[[], Any]] = {}
+            while len(self):
+                results.update(self.collect())
             return [results[key]() for key in keys]
 
         return finish

@@ -88,7 +88,9 @@ def test_gate_passes_a_comment_and_fails_a_failover_that_is_twice_as_slow(tmp_pa
     def gate(*words):
         with pytest.raises(SystemExit):
             main(["gate", "--system", "standby.py", "--jobs", "1", "--json", *words])
-        return json.loads(capsys.readouterr().out)
+        result = json.loads(capsys.readouterr().out)
+        assert "error" not in result, result["error"]
+        return result
 
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("harness.regression.system_plans.PLANS", 8)
@@ -103,3 +105,14 @@ def test_gate_passes_a_comment_and_fails_a_failover_that_is_twice_as_slow(tmp_pa
     slower = gate(*base, "--budget", "1ms")
     assert slower["exit_code"] == 4
     assert "recovery time (failover)" in slower["sentence"]
+    if not base:
+        file = Path("baselines/standby/metrics.json")
+        released = {
+            name: value for name, value in json.loads(file.read_text()).items() if name not in ("fit", "reached")
+        }
+        released["costs"] = {name: released["costs"][name] for name in ("steady load", "heavy load")}
+        file.write_text(json.dumps(released))
+        standby.write(tmp_path, timeout_s=1)
+        with_old_baseline = gate("--budget", "1ms")
+        assert with_old_baseline["exit_code"] == 0
+        assert "write it again" in with_old_baseline["recovery_not_measured"]
