@@ -115,7 +115,7 @@ def _parameters(plan: Plan, specs: dict[str, ParameterSpec]) -> dict[str, st.Sea
     parameters = {name: some_agent if name in ("peer", "by") else _parameter(spec) for name, spec in specs.items()}
     parameters.pop("calls", None)  # it needs a trigger on a file call
     if parameters.pop("in_flight", None) is not None:  # it needs an episode
-        del parameters["spread_ns"]
+        del parameters["spread_ns"], parameters["window_ns"]
     if plan.cluster.deployment != "system":
         parameters.pop("damage", None)  # the built-in Paxos supports only its default
         if "unsynced" in parameters:

@@ -32,8 +32,8 @@ def _outside_episode(where: str, fault: Fault) -> Iterator[str]:
         yield f'{where}: only the faults of an episode can name a step; add "episode": 1'
     elif fault.params.get(IN_FLIGHT, ARRIVE) != ARRIVE:
         yield f'{where}.params.{IN_FLIGHT}: only the faults of an episode can have it; add "episode": 1 and a trigger'
-    elif fault.kind == "partition" and fault.params.get("spread_ns"):
-        yield f"{where}.params.spread_ns: needs {IN_FLIGHT}, in an episode"
+    elif fault.kind == "partition" and (fault.params.get("spread_ns") or fault.params.get("window_ns")):
+        yield f"{where}.params: the spread and the window of a partition need {IN_FLIGHT}, in an episode"
     elif fault.stage:
         yield f'{where}.stage: needs an episode; add "episode": 1'
 

@@ -33,6 +33,7 @@ class Cut(OnMessages):
         self.acts_on_arrival = in_flight != ARRIVE
         self.holds = in_flight == HELD
         self.spread_ns = int(params.get("spread_ns", 0))
+        self.window_ns = int(params.get("window_ns", 0))
         self.inside = {int(pid) for pid in str(params.get(PROCESSES, "")).split(",") if pid}
         """Within one node: the processes that are cut off."""
         self._direction = params["direction"] if params.get("shape") == "one_way" else ""
@@ -134,6 +135,12 @@ KIND = Kind(
         ),
         "spread_ns": ParameterSpec(
             0, 0, LONGEST_NS, about="with in_flight: each connection resumes up to this long after the partition, ns"
+        ),
+        "window_ns": ParameterSpec(
+            0,
+            0,
+            LONGEST_NS,
+            about="with in_flight: stop only the connections in use within this time of the first, ns; 0: all",
         ),
     },
     on_messages=Cut,

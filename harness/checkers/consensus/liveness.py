@@ -29,6 +29,7 @@ from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.consensus import CATCH_UP, PROGRESS, probe_interval_s
 from nemesis.faults import KINDS, Trait, fault_params, has_trait
+from nemesis.faults.partition import ARRIVE, IN_FLIGHT
 from nemesis.plan import SECOND, Plan
 
 ABOUT_PROGRESS = "After the faults, and beside a dead minority, new values are learned."
@@ -89,6 +90,9 @@ class Liveness:
                 continue
             params = fault_params(self._case.plan.faults[fault.index])
             delays_ns += int(params.get("delay_ns", 0)) + int(params.get("jitter_ns", 0))
+            if params.get(IN_FLIGHT, ARRIVE) != ARRIVE:  # its connections resume without TCP's back-off
+                sent_ns = max(sent_ns, fault.end_ns + int(params["spread_ns"]))
+                continue
             backs_off = has_trait(fault.kind, Trait.LOSES_PACKETS) and self._case.notes(TCP_NOTE)
             silence_ns = fault.end_ns - fault.start_ns if backs_off else 0
             sent_ns = max(sent_ns, fault.end_ns + silence_ns)

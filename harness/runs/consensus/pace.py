@@ -41,7 +41,10 @@ SLOWING = 1 / 24
 """The time between two values, as a share of the time so far. It is also the error of a measured wait."""
 ENOUGH_DECISIONS = 3
 """Fewer may have been under way when the agent left."""
-LONGEST_ABSENCE_NS = 600 * SECOND
+LONGEST_ABSENCE_NS = PATIENT_NS + 30 * SECOND
+SECOND_TRY_NS = 30 * SECOND
+SLOW_ABSENCE_STARTS = 30
+"""A slow program may need this many times as long for a takeover as for its first value."""
 MAX_CALLS = 40_000
 """What the load of one run of the trial may cost, in system calls."""
 POLL_NS = 500 * MILLISECOND
@@ -163,8 +166,8 @@ def _probe_faults(calm: Observed, model: FaultModel, pace: Pace, removal: str) -
         yield Fault("delay", "all", 0, duration_ns=UNTIL_THE_END, params={"delay_ns": 1, "jitter_ns": 0, "way": WITHIN})
     targets = _absent_agents(calm, model, removal)
     until = f"{ordinal(ENOUGH_DECISIONS)} {DECIDED}"
+    limit_ns = max(SECOND_TRY_NS if pace.waited_ns else LONGEST_ABSENCE_NS, SLOW_ABSENCE_STARTS * pace.start_ns)
     for episode, target in enumerate(targets, 1):
-        limit_ns = max(PATIENT_NS, pace.waited_ns) if removal != PARTITION and pace.waited_ns else LONGEST_ABSENCE_NS
         params = {IN_FLIGHT: model.in_flight[0]} if removal == PARTITION else {}
         fault = Fault(removal, target, trigger=DECIDED, until=until, duration_ns=limit_ns, episode=episode)
         yield replace(fault, params=params)

@@ -22,6 +22,7 @@ from harness.clients.submissions import READY
 from harness.errors import UserError
 from harness.record.log_lines import Logs
 from harness.record.rows import Operation, RecordedRun, RowWriter
+from harness.runs.consensus import pace
 from harness.runs.consensus.fault_model import fault_model
 from harness.runs.consensus.history import history_of
 from harness.runs.lifecycle import Lifecycle, validate_system
@@ -232,7 +233,9 @@ class ConsensusProcedure:
 
     def settle(self) -> None:
         run = self._run
-        if not run.on_track:
+        # Such a run of the trial has shown all that it can, and its backlog would be costly to work off.
+        has_waited_in_vain = run.plan.strategy == pace.SCENARIO and not run.scheduler.is_finished()
+        if not run.on_track or (has_waited_in_vain and run.scheduler.stages is not None):
             return
         self._avoid_dead_nodes()
         self._backend.send_to_clients("probe")

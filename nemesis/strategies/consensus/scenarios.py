@@ -34,6 +34,8 @@ PARTITION = "partition"
 OTHER_REMOVAL_SHARE = 0.1
 """So many absences are not of the kind after which the others went on in the trial."""
 SPREAD_SHARE = 0.2
+WINDOW_SHARE = 0.8
+"""If nobody goes on without an agent, so many partitions stop only its current calls, and let it answer new ones."""
 LONG_LAG = (20, 30)
 """In instances: enough to pass a snapshot of a program that has made one in the trial."""
 
@@ -233,6 +235,8 @@ class Writer:
         if not self._in_flight:
             return [fault] if self._of("pause") else []
         params: dict[str, Parameter] = {IN_FLIGHT: in_flight if in_flight in self._in_flight else self._in_flight[0]}
+        if self.scale.needs_every_agent and self._draw() < WINDOW_SHARE:
+            params["window_ns"] = min(LONGEST_NS, self.scale.flight_ns // 2)
         return [replace(fault, kind=PARTITION, params=params)]
 
     def _hold(self, trigger: str, target: str, until: str, linger_ns: int) -> Stage:

@@ -81,7 +81,7 @@ def _episodes(run: Run, factor: float, *, restarts: bool = False) -> Iterator[Fa
     units = UNITS_PER_EPISODE_WITH_RESTARTS if restarts else UNITS_PER_EPISODE
     units = LEAST_UNITS_PER_EPISODE if run.is_duration_fixed else units
     count = min(MAX_EPISODES, max(1, run.duration_ns // (units * scale.unit_ns)))
-    if restarts and not writer.restarts and scale.pace.waited_ns:
+    if restarts and not writer.restarts and scale.needs_every_agent:
         count = 1  # only the lasting crash at the end may make the others act
     yield from episodes(writer, count, run.aims, draw)
 
@@ -107,11 +107,14 @@ _NOISES = (
 )
 # Its length is odd, so that the even seeds alone reach each kind.
 _TURNS = tuple(kind for noise in _NOISES for kind in (_STEPS, _RESTARTS, _BUSY_STEPS, noise, _RESTARTS))
+_MORE_NOISE = tuple(kind for noise in _NOISES for kind in (_STEPS, _NOISES[0], _RESTARTS, _BUSY_STEPS, noise))
 
 
 def choose_arm(model: FaultModel, scale: TimeScale, seed: int, yields: Mapping[str, Yield]) -> Arm:
     """``yields``: the name of an arm -> what its runs have reached so far."""
-    turns = _TURNS if _can_take_agents_away(model, scale) else _NOISES
+    turns = _MORE_NOISE if scale.needs_every_agent else _TURNS
+    if not _can_take_agents_away(model, scale):
+        turns = _NOISES
     arms = {arm.name: arm for kind in turns for arm in (Arm(kind, factor) for factor in kind.factors)}
     known = {name: one for name, one in yields.items() if name in arms}
     has_evidence = sum(one.runs for one in known.values()) >= RUNS_BEFORE_STEERING

@@ -35,6 +35,11 @@ class TimeScale:
         self.unit_ns = unit_ns // MILLISECOND * MILLISECOND
 
     @property
+    def needs_every_agent(self) -> bool:
+        """Whether the trial has waited in vain for a whole run, as it does if calls have no timeout."""
+        return self.pace.waited_ns >= RUN_UNITS * self.unit_ns and not self.pace.removal
+
+    @property
     def patience_ns(self) -> int:
         """The longest wait for the others to act."""
         return PATIENCE_UNITS * self.unit_ns

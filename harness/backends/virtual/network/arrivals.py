@@ -68,6 +68,8 @@ class Arrivals:
         self._held: dict[_LaneKey, _Lane] = {}
         self._senders: dict[Party | None, tuple[Party, ...]] = {}
         """None stands for the unknown receiver of a pipe or Unix socket within the node."""
+        self._first_stop_ns: dict[int, int] = {}
+        """For each partition, by its index in the plan."""
         self._may_reply: set[Party] = set()
         self.on_reply: Callable[[Party], None] = lambda party: None
         self.on_release: list[Callable[[], None]] = []
@@ -105,6 +107,8 @@ class Arrivals:
 
     def _arrive(self, message: Message) -> None:
         cut = self.cut_between(message.source, message.target)
+        if cut is not None and self._is_past_window(cut):
+            cut = None
         if cut is None and message.lane not in self._held:
             self._deliver(message)
             return
@@ -114,6 +118,10 @@ class Arrivals:
             lane = self._held.setdefault(message.lane, _Lane())
             lane.messages.append(message)
             lane.cut = cut or lane.cut
+
+    def _is_past_window(self, cut: Cut) -> bool:
+        now_ns = self._scheduler.now
+        return 0 < cut.window_ns < now_ns - self._first_stop_ns.setdefault(cut.fault, now_ns)
 
     @staticmethod
     def _keeps(cut: Cut, message: Message) -> bool:

@@ -42,5 +42,7 @@ class UnixLinks:
         if self._network.arrivals is None:
             self._scheduler.at(arrives_ns, on_arrival)
         else:
-            self._network.arrivals.send(arrives_ns, Message(Party(source), Party(target), on_arrival, row))
+            # The relay keeps each connection in order, so here every message may go its own way.
+            message = Message(Party(source), Party(target), on_arrival, row, connection=object())
+            self._network.arrivals.send(arrives_ns, message)
         return True
