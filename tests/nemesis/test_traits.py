@@ -45,6 +45,8 @@ OTHER_LISTS = {
     "harness/make_torture/leader_costs.py": "words for what one strategy chooses",
     "harness/paxos/backends/processes/backend.py": "disk operations",
     "harness/paxos/backends/simulated/degradation.py": "the limits that one strategy chooses",
+    "harness/regression/system/consensus.py": "chooses the fault that takes an agent away",
+    "harness/regression/system/service.py": "chooses the fault that takes a node away",
     "harness/runs/consensus/fault_model.py": "the kinds that a declaration rules out",
     "nemesis/adaptive_scheduler.py": "chooses replacements",
     "reports/profile_plot.py": "rows of the profile's catalogue",

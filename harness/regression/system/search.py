@@ -103,7 +103,8 @@ class _Budget(CampaignClock):
     def search_left_s(self) -> float:
         counts = self.state.situation_counts
         may_end_early = situation_lines(counts) and not has_rare_situation(counts)
-        return math.inf if self.spent_share < (LEAST_SHARE if may_end_early else 1) else 0
+        last_share = LEAST_SHARE if may_end_early else 1
+        return math.inf if self.spent_share < last_share else 0
 
 
 class _Progress(Notebook):
