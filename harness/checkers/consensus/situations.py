@@ -155,7 +155,9 @@ def _has_new_ballot_after_restart(steps: list[Step], reading: Reading) -> bool:
 
 def absences(case: Case) -> list[InjectedFault]:
     """The faults that have kept some agents from taking part."""
-    return [fault for fault in Recording(case).faults if any(has_trait(fault.kind, trait) for trait in _KEEP_AWAY)]
+    faults = (fault for fault in Recording(case).faults if any(has_trait(fault.kind, trait) for trait in _KEEP_AWAY))
+    # A partition with a window lets the agent answer new calls.
+    return [fault for fault in faults if fault.index < 0 or not case.plan.faults[fault.index].params.get("window_ns")]
 
 
 def _of_learners(record: ConsensusRecord, faults: list[InjectedFault]) -> dict[str, int]:
