@@ -13,7 +13,7 @@ JOURNEYS := slow
 WARNED := -W default::DeprecationWarning
 # These tests depend on how the pinned msgspec writes a schema, and reports the signatures of its own methods.
 UNPINNED := $(WARNED) --deselect 'tests/harness/documents/test_pages.py::test_a_generated_page_is_not_stale[schemas/plan.schema.json]' \
-	--deselect tests/reports/test_machine_readers.py::test_the_committed_schema_is_not_stale \
+	--deselect tests/reports/formats/test_machine_readers.py::test_the_committed_schema_is_not_stale \
 	--deselect tests/released/test_released_names.py::test_released_callables_accept_their_old_arguments
 # Older versions of Hypothesis warn about their own random generator if the garbage collector has frozen it.
 OLD_HYPOTHESIS := -W 'ignore:It looks like `register_random`'
@@ -26,7 +26,7 @@ TORTURE_SIMULATE := --for 15s $(if $(filter Linux,$(shell uname -s)),--lockstep 
 TOOLCHAINS := python=3.11 python=3.12 python=3.13 python=3.14 go=1.15 go openjdk=17 openjdk
 SLOW_WITH_ETCD := tests/harness/runs/test_known_systems_slow.py tests/harness/backends/boxes/disk/test_databases.py
 # These nightly tests are parts of their own.
-STARTS := tests/harness/systems/test_bundled_starts.py
+STARTS := tests/harness/systems/bundled/test_starts.py
 HUNT := tests/benchmarks/test_hunt.py
 ACCIDENTS := tests/harness/campaigns/test_accidents.py
 GUIDES := tests/journeys/test_guides.py

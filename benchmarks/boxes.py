@@ -29,13 +29,13 @@ from benchmarks.peers.etcd import ANSWER_S, KEY_FIELD, PUT, VALUE_FIELD
 from benchmarks.peers.grpc_calls import CallFailed, Connection, bytes_field
 from harness.backends.boxes.backend import BoxesBackend
 from harness.backends.probe.abilities import why_no_boxes
-from harness.systems.etcd import Etcd
-from harness.systems.etcd_gateway import CLIENTS
+from harness.systems.bundled.etcd import Etcd
+from harness.systems.bundled.etcd_gateway import CLIENTS
 from harness.systems.system import Cluster, Node
+from nemesis.backend_interface import LinkRule
 from nemesis.faults.messages import CLIENTS as CLIENTS_END
 from nemesis.plan import Cluster as PlannedCluster
 from nemesis.plan import Plan
-from nemesis.port import LinkRule
 from paxos_impl.ipc.seq_queue import SeqQueue
 
 RATE = 1000

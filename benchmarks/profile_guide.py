@@ -15,8 +15,8 @@ from benchmarks.children import ROOT
 from harness.devtools.markdown import markdown_table
 from harness.record.own_commit import own_version
 from harness.record.profile import HEALTHY, Cell, Profile, read_profiles
-from reports.profile_plot import profile_png
-from reports.profile_text import Figures, cell_name, figure_texts, figures_by_cell
+from reports.figures.profile_plot import profile_png
+from reports.text.profile_text import Figures, cell_name, figure_texts, figures_by_cell
 
 GUIDE = ROOT / "docs/guides/profile.md"
 PICTURE = ROOT / "docs/guides/profile.png"

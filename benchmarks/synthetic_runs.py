@@ -19,8 +19,8 @@ from harness.record.log_warnings import LogWarning, LogWarnings
 from harness.record.results import Verdict
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Plan, SystemUsed
-from nemesis.reproducer import Symptom
-from nemesis.storm.memory import FRESH, OTHER, EpisodeRecord, Hits, Memory, Totals
+from nemesis.plan.reproducer import Symptom
+from nemesis.strategies.storm.memory import FRESH, OTHER, EpisodeRecord, Hits, Memory, Totals
 
 SITES = [f"file:write {name}-{'x' * length}/*.log" for name in ("wal", "snap", "db", "meta") for length in range(50)]
 CONTEXTS = [f"stimulus {letter}" for letter in "abcdefghijkl"]

@@ -27,9 +27,9 @@ if TYPE_CHECKING:
     from harness.api.running import simulate as simulate
     from harness.checkers.checker import Checker as Checker
     from harness.checkers.checker import Inconclusive as Inconclusive
+    from harness.consensus.system import Consensus as Consensus
     from harness.errors import HarnessFault as HarnessFault
     from harness.errors import UserError as UserError
-    from harness.systems.consensus import Consensus as Consensus
     from harness.systems.containers.compose.variables import Variables as Variables
     from harness.systems.image import Image as Image
     from harness.systems.service import Service as Service
@@ -59,7 +59,7 @@ _EXPORTS = {
     "harness.checkers.checker": ("Checker", "Inconclusive"),
     "harness.systems.containers.compose.variables": ("Variables",),
     "harness.errors": ("HarnessFault", "UserError"),
-    "harness.systems.consensus": ("Consensus",),
+    "harness.consensus.system": ("Consensus",),
     "harness.systems.image": ("Image",),
     "harness.systems.service": ("Service",),
     "harness.systems.settings": ("Between", "OneOf"),

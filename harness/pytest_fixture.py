@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from harness.failures.reproducing.retest import RetestResult
     from harness.record.results import Results, Violation
     from harness.runs.result import RunResult
-    from reports.failure import Explained, FailureSummary
+    from reports.text.failure import Explained, FailureSummary
 
 Result = TypeVar("Result")
 PASSES_TO_FORGET = 3
@@ -257,7 +257,7 @@ def _fail(text: str) -> NoReturn:
 
 def failure(results: Results, directory: Path) -> str:
     """The failure message: the verdict, its explanation or else its proof, the faults, and what to run next."""
-    from reports.failure import explained, next_command, summarize_failure
+    from reports.text.failure import explained, next_command, summarize_failure
 
     cause = explained(results, directory)
     lines = _verdict_lines(results, cause)
@@ -278,8 +278,8 @@ def failure(results: Results, directory: Path) -> str:
 
 
 def _verdict_lines(results: Results, cause: Explained | None) -> list[str]:
-    from reports.explanation import explanation_text
-    from reports.failure import verdict_sentence
+    from reports.text.explanation import explanation_text
+    from reports.text.failure import verdict_sentence
 
     verdict = f"{results.verdict}: {VERDICT_PREFIXES[results.verdict]}{verdict_sentence(results)}"
     if cause is None:
@@ -291,7 +291,7 @@ def _verdict_lines(results: Results, cause: Explained | None) -> list[str]:
 
 
 def _violation_lines(failed: FailureSummary, started_ns: int, *, with_proof: bool) -> Iterator[str]:
-    from reports.failure import statement
+    from reports.text.failure import statement
 
     yield f"rule     {failed.leading.rule}"
     if with_proof:
@@ -304,7 +304,7 @@ def _violation_lines(failed: FailureSummary, started_ns: int, *, with_proof: boo
 
 
 def _events(violation: Violation) -> Iterator[str]:
-    from reports.failure import event_text, fault_note
+    from reports.text.failure import event_text, fault_note
     from reports.wording import instant, printed
 
     for number, event in enumerate(violation.events):
@@ -317,7 +317,7 @@ def _events(violation: Violation) -> Iterator[str]:
 def _counterexample(violation: Violation, started_ns: int) -> Iterator[str]:
     """Yield a line for each operation that proves the violation."""
     from harness.record.results import times_ns
-    from reports.operations import operation_text
+    from reports.pages.sections.operations import operation_text
 
     for number, op in enumerate(violation.operations):
         has_read = op["f"] == "read" and op.get("result") is not None

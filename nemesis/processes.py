@@ -1,6 +1,6 @@
 """Faults on real processes, using psutil: kill, pause, stutter and hog.
 
-Each one can be undone. Whether it took effect is decided elsewhere (``observation.py``).
+Each one can be undone. Whether it took effect is decided elsewhere (``faults/observation.py``).
 
 Injected: SIGKILL; SIGSTOP and SIGCONT; repeated short stops; one CPU shared with busy loops. Not injected: anything
 inside the process, memory pressure, priorities.
@@ -32,7 +32,7 @@ from typing import NamedTuple
 
 import psutil
 
-from nemesis.port import Evidence, NotSupported
+from nemesis.backend_interface import Evidence, NotSupported
 
 CONFIRM_S = 2.0
 """Longest wait for an effect, for all processes of one call together."""

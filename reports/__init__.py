@@ -1,4 +1,13 @@
-"""Generate HTML pages, plots and machine-readable files from a finished run directory."""
+"""The reports of a finished run or campaign, made from its directory alone.
+
+``loading.py`` reads a run into the model of ``model.py``, and ``render.py`` writes all its reports:
+
+* ``plots.py``: the timeline, the latency and the availability. ``figures/`` has the other pictures and diagrams.
+* ``pages/``: HTML that works offline.
+* ``formats/``: JUnit XML, Markdown and annotations for build servers, and the schema of results.json.
+
+``text/`` has the sentences that these share with the terminal, and ``paxos/`` what needs the steps of a Paxos.
+"""
 
 from harness._compat import install
 

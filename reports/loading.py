@@ -31,7 +31,7 @@ from harness.record.rows import (
 )
 from harness.record.service_level import service_level
 from harness.workloads.specified.calls import is_call
-from nemesis.evidence import took_effect
+from nemesis.faults.evidence import took_effect
 from reports.model import OUTCOMES, ProtocolEvent, RunModel
 from reports.wording import joined, shown
 

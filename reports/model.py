@@ -41,11 +41,11 @@ from harness.record.rows import (
 )
 from harness.record.service_level import ServiceLevel, service_level, side_loads_in, stored_causes
 from harness.record.unstarted import count_unstarted
-from harness.systems.declared import NOTE, Declared
+from harness.systems.loading.declared import NOTE, Declared
 from nemesis.faults import KINDS
 from nemesis.plan import Plan
-from nemesis.steps import STEP_NOTE
-from reports.palette import DEVICE_COLOURS
+from nemesis.plan.clockless_steps import STEP_NOTE
+from reports.figures.palette import DEVICE_COLOURS
 from reports.statistics import Floats, windowed_counts
 from reports.wording import joined
 

@@ -33,9 +33,8 @@ from harness.record.outage_causes import LABELS, Cause
 from harness.record.periods import Period
 from harness.record.results import FaultResult
 from harness.record.service_level import ServiceLevel
-from reports.lanes import Bar, Lane, labelled_extent_ns, node_lanes, shaded, timeline_lanes
-from reports.model import OUTCOME_WORDS, OUTCOMES, SERIES_WORDS, RunModel
-from reports.palette import (
+from reports.figures.lanes import Bar, Lane, labelled_extent_ns, node_lanes, shaded, timeline_lanes
+from reports.figures.palette import (
     CAUSE_COLOURS,
     DEVICE_COLOURS,
     GRID,
@@ -50,7 +49,8 @@ from reports.palette import (
     VERDICT_COLOURS,
     VERDICT_WORDS,
 )
-from reports.picture_header import HEADER_ROWS
+from reports.figures.picture_header import HEADER_ROWS
+from reports.model import OUTCOME_WORDS, OUTCOMES, SERIES_WORDS, RunModel
 from reports.statistics import Floats, nearest_rank, windowed_counts, windowed_quantiles
 from reports.wording import ascii_shown, backend_name, count, share, span
 

@@ -5,10 +5,11 @@ from pathlib import Path
 from pkgutil import resolve_name
 
 from harness.files import write_atomically
-from reports import junit, page, summary
+from reports.formats import junit, summary
 from reports.loading import load
 from reports.model import RunModel
-from reports.templating import write_page
+from reports.pages import run_page
+from reports.pages.templating import write_page
 
 Draw = Callable[[RunModel], bytes | None]
 
@@ -22,7 +23,7 @@ PICTURES: dict[str, Draw] = {
     "timeline.png": _imported_on_use("reports.plots:timeline_png"),
     "latency.png": _imported_on_use("reports.plots:latency_png"),
     "availability.png": _imported_on_use("reports.plots:availability_png"),
-    "spacetime.png": _imported_on_use("reports.spacetime_plot:spacetime_png"),
+    "spacetime.png": _imported_on_use("reports.figures.spacetime_plot:spacetime_png"),
 }
 """File name -> the function that draws it. The function returns None if the run has no such picture."""
 
@@ -49,7 +50,7 @@ def render_run(directory: Path, baseline: Path | None = None, *, with_pictures: 
         "junit.xml": lambda path: write_atomically(path, junit.junit_xml(model).encode()),
         "summary.md": lambda path: write_atomically(path, summary.markdown(model).encode()),
         "annotations.txt": lambda path: write_atomically(path, summary.github_annotations(model).encode()),
-        "report.html": lambda path: write_page(path, page.report_html(model, drawn, warnings, compared)),
+        "report.html": lambda path: write_page(path, run_page.report_html(model, drawn, warnings, compared)),
     }
     for name, write in writers.items():
         try:

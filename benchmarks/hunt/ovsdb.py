@@ -5,7 +5,7 @@ import socket
 import zlib
 from contextlib import closing, suppress
 
-from harness.systems.ovsdb import Ovsdb
+from harness.systems.bundled.ovsdb import Ovsdb
 
 
 def call(node, port, method, *params, timeout_s=5):

@@ -10,34 +10,34 @@ SOURCE = ("harness", "nemesis", "paxos_impl", "reports", "benchmarks", "tests/bl
 
 
 def _without_stimuli(*names: str) -> dict[str, str]:
-    return {"storm/catalogue.py": "\n".join(f"del STIMULI[{name!r}]" for name in names)}
+    return {"strategies/storm/catalogue.py": "\n".join(f"del STIMULI[{name!r}]" for name in names)}
 
 
 def _without_sweeps(*names: str) -> dict[str, str]:
-    return {"storm/selection.py": "\n".join(f"del SWEEPS[{name!r}]" for name in names)}
+    return {"strategies/storm/selection.py": "\n".join(f"del SWEEPS[{name!r}]" for name in names)}
 
 
 ABLATIONS = {
-    "table": {"storm/table/filler.py": "def allowed_ways(offer, kinds): return []"},
+    "table": {"strategies/storm/table/filler.py": "def allowed_ways(offer, kinds): return []"},
     "line-sweep": _without_sweeps("line sweep"),
     "race-sweep": _without_sweeps("race sweep"),
     "send-sweep": _without_sweeps("send sweep"),
-    "broken-connections": {"storm/kinds.py": "ONLY_ON_REQUEST |= {SEVER}"},
+    "broken-connections": {"strategies/storm/kinds.py": "ONLY_ON_REQUEST |= {SEVER}"},
     "writes-in-doubt": _without_stimuli("writes in doubt"),
     "forgotten-vote": _without_stimuli("forgotten vote"),
     "disturbed-transfers": _without_sweeps("crashed join", "live transfer"),
     "joins": _without_stimuli("replaced member"),
-    "favourites": {"storm/turns.py": "FAVOURED_SHARE = 1"},
+    "favourites": {"strategies/storm/turns.py": "FAVOURED_SHARE = 1"},
     "needed-disk": _without_stimuli("needed disk fails"),
     "comeback": _without_stimuli("comeback"),
-    "at-rest": {"storm/strikes.py": "del STRIKES['at rest']"},
+    "at-rest": {"strategies/storm/strikes.py": "del STRIKES['at rest']"},
     "endurance": _without_stimuli("minority away", "growing lag", "large batch"),
     "lost-tail": _without_stimuli("lost tail"),
-    "old-messages": {"storm/kinds.py": "ONLY_ON_REQUEST |= {WITHHOLD}"},
-    "interleaving": {"storm/kinds.py": "ONLY_ON_REQUEST |= {INTERLEAVE}"},
+    "old-messages": {"strategies/storm/kinds.py": "ONLY_ON_REQUEST |= {WITHHOLD}"},
+    "interleaving": {"strategies/storm/kinds.py": "ONLY_ON_REQUEST |= {INTERLEAVE}"},
     "surges": {
-        "storm/kinds.py": "ONLY_ON_REQUEST |= {'surge'}",
-        "strategies/storm.py": "LIGHT_RATES = VIRTUAL_RATES; FEW_CLIENTS = CLIENTS",
+        "strategies/storm/kinds.py": "ONLY_ON_REQUEST |= {'surge'}",
+        "strategies/storm/__init__.py": "LIGHT_RATES = VIRTUAL_RATES; FEW_CLIENTS = CLIENTS",
     },
 }
 """Mechanism -> a file in ``nemesis`` -> the code to append to it."""

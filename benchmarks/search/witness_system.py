@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from harness.checkers.recording import Recording
-from harness.systems import raft_kv
+from harness.systems import raft_kv  # type: ignore[attr-defined]
 from harness.systems.system import Cluster, Node
 
 RECORDS = "WITNESS_RECORDS"
@@ -26,7 +26,7 @@ def keep_record(run: Recording) -> None:
         file.write_text(json.dumps(record))
 
 
-class WitnessedRaft(raft_kv.RaftKv):
+class WitnessedRaft(raft_kv.RaftKv):  # type: ignore[misc]
     name = "witnessed_raft"
     checkers: ClassVar = [keep_record]
 

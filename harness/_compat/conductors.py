@@ -2,10 +2,10 @@
 
 from collections.abc import Callable
 
-from nemesis.adaptive_scheduler import AdaptiveScheduler
+from nemesis.backend_interface import FaultHost
 from nemesis.plan import Plan
-from nemesis.port import FaultHost
-from nemesis.scheduler import Record, Scheduler
+from nemesis.scheduling.retrying_scheduler import RetryingScheduler
+from nemesis.scheduling.scheduler import Record, Scheduler
 
 
 class Conductor(Scheduler):
@@ -13,6 +13,6 @@ class Conductor(Scheduler):
         super().__init__(plan, world, record)
 
 
-class PatientConductor(AdaptiveScheduler, Conductor):
+class PatientConductor(RetryingScheduler, Conductor):
     def __init__(self, plan: Plan, world: FaultHost, record: Record, served: Callable[[], bool]) -> None:
         super().__init__(plan, world, record, served)

@@ -14,7 +14,7 @@ from harness.commands.output import MAX_SENTENCE
 from harness.commands.wrapping import wrapped
 from harness.make_torture.outcome import worst_exit_code
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Results, Verdict, read_results
-from reports.failure import verdict_sentence
+from reports.text.failure import verdict_sentence
 from reports.wording import count, printed
 
 REAL = Path("latest")

@@ -140,7 +140,7 @@ MEMBERS: dict[str, dict[str, dict[str, str]]] = {
         },
         "Tally": {"evidence": "harness._compat.retired:evidence"},
     },
-    "nemesis.scheduler": {
+    "nemesis.scheduling.scheduler": {
         "Scheduler": {
             "owes": "needs_more_time",
             "world": "backend",

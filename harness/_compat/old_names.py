@@ -96,7 +96,7 @@ NAMES: dict[str, dict[str, str]] = {
     "harness.backends.boxes.node": {
         "SCRATCH_PLACES": "harness.backends.isolation.private_files:PRIVATE",
         "have_own_scratch": "harness._compat.retired:have_own_scratch",
-        "PROXIES": "harness.systems.incarnation:PROXIES",
+        "PROXIES": "harness.systems.launching.node_command:PROXIES",
     },
     "harness.backends.boxes.supervisor": {
         "SCRATCH": "harness.backends.isolation.private_files:SCRATCH_OPTIONS",
@@ -711,8 +711,8 @@ NAMES: dict[str, dict[str, str]] = {
         "outside_hooks": "git_environment",
     },
     "harness.record.rows": {
-        "NOT_LANDED": "nemesis.evidence:NOT_LANDED",
-        "landed": "nemesis.evidence:took_effect",
+        "NOT_LANDED": "nemesis.faults.evidence:NOT_LANDED",
+        "landed": "nemesis.faults.evidence:took_effect",
     },
     "harness.regression.decision": {
         "TO_SEE": "MUST_DETECT",
@@ -742,8 +742,8 @@ NAMES: dict[str, dict[str, str]] = {
         "SILENCE": "SILENCE_FACTOR",
         "SystemRun": "harness._compat.runs:SystemRun",
     },
-    "harness.runs.checking": {"judge_run": "check_run", "HARNESS": "nemesis.port:UNPLANNED"},
-    "harness.runs.maelstrom": {"MOST_TOLD": "MISTAKES_SHOWN", "NOTE": "nemesis.port:UNPLANNED"},
+    "harness.runs.checking": {"judge_run": "check_run", "HARNESS": "nemesis.backend_interface:UNPLANNED"},
+    "harness.runs.maelstrom": {"MOST_TOLD": "MISTAKES_SHOWN", "NOTE": "nemesis.backend_interface:UNPLANNED"},
     "harness.runs.run": {
         "PATIENCE_NS": "harness.runs.fault_phase:MAX_OVERTIME_NS",
         "run_real": "harness._compat.runs:run_real",
@@ -814,18 +814,18 @@ NAMES: dict[str, dict[str, str]] = {
         "Move": "harness.failures.reproducing.runner:Move",
         "SHORT_NS": "harness.failures.reproducing.shrinking.moves:SHORT_NS",
     },
-    "harness.systems.find": {
+    "harness.systems.loading.find": {
         "NEARLY": "SIMILARITY",
         "OURS": "DEFAULT_SYSTEM",
         "SHIPPED": "BUNDLED",
     },
-    "harness.systems.maelstrom": {
+    "harness.systems.bundled.maelstrom": {
         "CERTAIN": "DEFINITE_ERRORS",
         "GOSSIPS": "EVENTUAL_WORKLOADS",
         "MOST_KEYS": "MAX_KEY_ROTATIONS",
     },
-    "harness.systems.postgresql": {"NOT_ROOT": "harness._compat.retired:NOT_ROOT"},
-    "harness.systems.redis": {"Line": "Connection"},
+    "harness.systems.bundled.postgresql": {"NOT_ROOT": "harness._compat.retired:NOT_ROOT"},
+    "harness.systems.bundled.redis": {"Line": "Connection"},
     "harness.systems.system": {
         "MAY_SAY": "OPTIONAL_MEMBERS",
         "MUST_SAY": "REQUIRED_MEMBERS",
@@ -849,7 +849,7 @@ NAMES: dict[str, dict[str, str]] = {
         "offers": "harness._compat.replaced:missing_methods",
         "missing_methods": "harness._compat.replaced:missing_methods",
     },
-    "nemesis.adaptive_scheduler": {
+    "nemesis.scheduling.retrying_scheduler": {
         "APART_NS": "SPACING_NS",
         "LONGER": "EXTENSION_FACTOR",
         "LOOK_AGAIN_NS": "RECHECK_NS",
@@ -857,13 +857,13 @@ NAMES: dict[str, dict[str, str]] = {
         "surer": "more_effective",
         "PatientConductor": "harness._compat.conductors:PatientConductor",
     },
-    "nemesis.evidence": {
+    "nemesis.faults.evidence": {
         "landed": "took_effect",
         "NOBODY_TALKS": "nemesis.faults.messages:NOBODY_TALKS",
     },
     "nemesis.faults.disks": {"MET": "AFFECTED_CALLS"},
     "nemesis.faults.fault": {"Kind": "nemesis.faults.kind:Kind"},
-    "nemesis.links": {
+    "nemesis.faults.active_links": {
         "EFFECTS": "harness._compat.retired:EFFECTS",
         "STAGES": "harness._compat.retired:STAGES",
         "CLIENTS": "nemesis.faults.messages:CLIENTS",
@@ -873,8 +873,8 @@ NAMES: dict[str, dict[str, str]] = {
         "fewer_than_heartbeats": "nemesis.faults.throttle:fewer_than_heartbeats",
         "link_rules": "harness._compat.replaced:link_rules",
     },
-    "nemesis.port": {"World": "FaultHost"},
-    "nemesis.scheduler": {
+    "nemesis.backend_interface": {"World": "FaultHost"},
+    "nemesis.scheduling.scheduler": {
         "Conductor": "harness._compat.conductors:Conductor",
         "STAYS_BROKEN": "harness._compat.retired:STAYS_BROKEN",
     },
@@ -929,7 +929,7 @@ NAMES: dict[str, dict[str, str]] = {
         "FORESEEN": "SIMULATOR_ONLY",
         "SEEN_FROM_OUTSIDE": "BLACK_BOX_EVENTS",
     },
-    "nemesis.validation": {
+    "nemesis.plan.validation": {
         "HIGHEST_MESSAGE_BYTES": "MAX_MESSAGE_BYTES",
         "HIGHEST_NODES": "MAX_NODES",
     },
@@ -1112,17 +1112,17 @@ NAMES: dict[str, dict[str, str]] = {
         "Leadership": "reports.paxos.leaders:Leadership",
         "leaders": "reports.paxos.leaders:leaders",
     },
-    "reports.campaign": {"CLUSTERS_AT_MOST": "MAX_CLUSTERS"},
-    "reports.index": {
+    "reports.pages.campaign": {"CLUSTERS_AT_MOST": "MAX_CLUSTERS"},
+    "reports.pages.index": {
         "Brief": "RunSummary",
         "RUNS_AT_MOST": "MAX_RUNS",
     },
-    "reports.junit": {"VIOLATIONS_AT_MOST": "MAX_VIOLATIONS"},
-    "reports.lanes": {
+    "reports.formats.junit": {"VIOLATIONS_AT_MOST": "MAX_VIOLATIONS"},
+    "reports.figures.lanes": {
         "LANES_AT_MOST": "MAX_LANES",
         "fault_lanes": "harness._compat.replaced:fault_lanes",
     },
-    "reports.messages": {
+    "reports.pages.messages": {
         "MOST_SHOWN": "MAX_MESSAGES",
         "data_of": "page_data",
     },
@@ -1132,51 +1132,51 @@ NAMES: dict[str, dict[str, str]] = {
         "Row": "reports.loading:Row",
         "load": "reports.loading:load",
     },
-    "reports.nodes": {
+    "reports.pages.sections.node_events": {
         "LINES_AT_MOST": "MAX_LINES",
         "MOMENTS_AT_MOST": "MAX_MOMENTS",
         "LONGEST_LOG": "harness._compat.retired:LONGEST_LOG",
     },
-    "reports.operations": {"CONTEXT_AT_MOST": "MAX_CONTEXT"},
-    "reports.page": {
+    "reports.pages.sections.operations": {"CONTEXT_AT_MOST": "MAX_CONTEXT"},
+    "reports.pages.run_page": {
         "DIAGRAMS_AT_MOST": "MAX_DIAGRAMS",
         "OTHERS_AT_MOST": "MAX_OTHERS",
         "RULES_AT_MOST": "MAX_RULES",
-        "HERE": "reports.templating:HERE",
-        "asset": "reports.templating:asset",
-        "json_for_page": "reports.templating:json_for_page",
-        "stylesheet": "reports.templating:stylesheet",
-        "write_page": "reports.templating:write_page",
+        "HERE": "reports.pages.templating:HERE",
+        "asset": "reports.pages.templating:asset",
+        "json_for_page": "reports.pages.templating:json_for_page",
+        "stylesheet": "reports.pages.templating:stylesheet",
+        "write_page": "reports.pages.templating:write_page",
     },
     "reports.plots": {"RECOVERY_ROWS_AT_MOST": "MAX_RECOVERY_ROWS"},
     "reports.paxos.spacetime": {
-        "LANE_HIGHEST": "reports.spacetime_layout:MAX_LANE_WIDTH",
-        "LANE_LOWEST": "reports.spacetime_layout:MIN_LANE_WIDTH",
+        "LANE_HIGHEST": "reports.figures.spacetime_layout:MAX_LANE_WIDTH",
+        "LANE_LOWEST": "reports.figures.spacetime_layout:MIN_LANE_WIDTH",
         "MESSAGES_AT_MOST": "MAX_MESSAGES",
         "SLOTS_AT_MOST": "reports.paxos.relevant_steps:MAX_SLOTS",
         "STEPS_AT_MOST": "MAX_STEPS",
-        "Band": "reports.spacetime_layout:Band",
+        "Band": "reports.figures.spacetime_layout:Band",
         "CONTEXT_STEPS": "reports.paxos.relevant_steps:CONTEXT_STEPS",
-        "GUTTER": "reports.spacetime_layout:GUTTER",
-        "HEAD": "reports.spacetime_layout:HEAD",
-        "PAUSE_ROOM": "reports.spacetime_layout:PAUSE_ROOM",
-        "ROW": "reports.spacetime_layout:ROW",
+        "GUTTER": "reports.figures.spacetime_layout:GUTTER",
+        "HEAD": "reports.figures.spacetime_layout:HEAD",
+        "PAUSE_ROOM": "reports.figures.spacetime_layout:PAUSE_ROOM",
+        "ROW": "reports.figures.spacetime_layout:ROW",
         "run_time": "reports.model:run_time",
     },
-    "reports.spacetime_plot": {"CONFLICTS_AT_MOST": "MAX_CONFLICTS"},
-    "reports.summary": {
+    "reports.figures.spacetime_plot": {"CONFLICTS_AT_MOST": "MAX_CONFLICTS"},
+    "reports.formats.summary": {
         "ANNOTATIONS_AT_MOST": "MAX_ANNOTATIONS",
         "BYTES_AT_MOST": "MAX_BYTES",
         "FAULTS_AT_MOST": "MAX_FAULTS",
-        "MAX_VIOLATIONS": "reports.failure:MAX_UNRELATED",
-        "VIOLATIONS_AT_MOST": "reports.failure:MAX_UNRELATED",
+        "MAX_VIOLATIONS": "reports.text.failure:MAX_UNRELATED",
+        "VIOLATIONS_AT_MOST": "reports.text.failure:MAX_UNRELATED",
     },
-    "reports.tables": {
+    "reports.pages.sections.tables": {
         "FAULTS_AT_MOST": "MAX_FAULTS",
         "FILES_AT_MOST": "MAX_FILES",
         "KEYS_AT_MOST": "MAX_KEYS",
     },
-    "reports.timeline": {
+    "reports.pages.sections.timeline": {
         "NAMES_AT_MOST": "MAX_NAMES",
         "ORDINARY_AT_MOST": "MAX_ORDINARY_POINTS",
         "POINTS_AT_MOST": "MAX_POINTS",

@@ -14,11 +14,11 @@ from harness.commands.probes import Finding, probe_features
 from harness.maelstrom.command_line import command_at
 from harness.record.results import FaultResult
 from harness.workloads.workload import Workload
+from nemesis.backend_interface import AgentView, LinkRule
 from nemesis.draws import Draw
 from nemesis.faults import KINDS, Parameter
-from nemesis.links import _on_messages
-from nemesis.port import AgentView, LinkRule
-from reports.lanes import MAX_LANES, Bar, Lane, _fault_bar, _rows
+from nemesis.faults.active_links import _on_messages
+from reports.figures.lanes import MAX_LANES, Bar, Lane, _fault_bar, _rows
 from reports.model import device
 
 STEPS_THAT_READ = frozenset({"read", "r"})

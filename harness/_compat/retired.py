@@ -28,12 +28,12 @@ from harness.paxos.planning import with_options
 from harness.paxos.strategies.elections import bare_quorum, force_election
 from harness.record.figures import Figures
 from harness.systems.system import System
+from nemesis.backend_interface import Evidence
 from nemesis.draws import Draw
 from nemesis.faults import KINDS, Fault
+from nemesis.faults.active_links import effect_names, evidence_of
 from nemesis.faults.messages import Tally
-from nemesis.links import effect_names, evidence_of
 from nemesis.plan import Plan
-from nemesis.port import Evidence
 from paxos_impl.extensions.operator import ChangeRequest, Operator
 from paxos_impl.parts import CORRECT
 from paxos_impl.runtime.context import Context
@@ -154,7 +154,7 @@ def write_whole(path: Path, text: str) -> None:
 
 def write_kill_matrix_page(matrix: Any, path: Path) -> Path:
     from harness.devtools.kill_matrix.page import kill_matrix_html
-    from reports.templating import write_page
+    from reports.pages.templating import write_page
 
     write_page(path, kill_matrix_html(matrix))
     return path

@@ -6,8 +6,8 @@ from harness._compat.self_reporting_files import LIMBO, DiskRecord, NameChange, 
 from harness.backends.disk_model.unsynced import Change, cut
 from harness.paxos.backends.newest_record import newest_record
 from harness.paxos.backends.processes.panel import Panel
+from nemesis.backend_interface import Evidence
 from nemesis.draws import Draw, below
-from nemesis.port import Evidence
 from paxos_impl.storage.marker import is_marker
 
 

@@ -10,8 +10,8 @@ from harness.paxos.backends.simulated.cluster import Options, SimulatedCluster
 from harness.paxos.backends.simulated.faults import SimulatedNemesis
 from harness.paxos.backends.simulated.process import SimulatedProcess
 from harness.paxos.backends.simulated.simulation import Simulation
+from nemesis.backend_interface import AgentView, Evidence, LinkRule, MemberChange, Parameter
 from nemesis.plan import Plan
-from nemesis.port import AgentView, Evidence, LinkRule, MemberChange, Parameter
 
 PARTS = ("simulation", "nemesis", "cluster", "observer")
 """The attributes that may hold a part, in the order in which they are searched."""

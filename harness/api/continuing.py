@@ -16,7 +16,7 @@ from harness.campaigns.memory import CampaignMemory
 from harness.errors import UserError
 from harness.record.search_files import Search, read_search
 from harness.redaction.masking import concealed_arguments
-from harness.systems.find import DEFAULT_SYSTEM
+from harness.systems.loading.find import DEFAULT_SYSTEM
 from nemesis.plan import SystemUsed
 
 

@@ -24,7 +24,7 @@ from harness.workers.deadline import OutOfTime, deadline
 from harness.workers.interrupt import interruptible
 from harness.workers.pool import call_within_deadline
 from nemesis.plan import Plan, load_plan
-from reports.failure import is_explicable, is_traced
+from reports.text.failure import is_explicable, is_traced
 
 TRACED_RUN_S = 30.0
 """How long a failed `torture run` may spend on its explanation."""

@@ -6,9 +6,9 @@ from typing import Any, TypedDict
 
 from harness.errors import UserError
 from harness.systems.system import System
-from nemesis.durations import positive_duration
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import Plan
+from nemesis.plan.durations import positive_duration
 from nemesis.strategies.names import released
 from nemesis.suggest import did_you_mean
 

@@ -23,9 +23,9 @@ from harness.own_files import name_of
 from harness.plugins.registry import plugin_for, plugin_named
 from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note, without_defaults
 from harness.runs.system_plan import LOAD_GENERATION, PlanOptions, plan_for, system_used
-from harness.systems.find import DEFAULT_SYSTEM
-from harness.systems.pickling import stored
-from harness.systems.resolve import named_system
+from harness.systems.loading.find import DEFAULT_SYSTEM
+from harness.systems.loading.from_plan import named_system
+from harness.systems.loading.pickling import stored
 from harness.systems.system import System
 from harness.workers.time_limit import loading
 from harness.workloads.specified.loading import is_state_machine

@@ -13,9 +13,9 @@ from harness.plugins.contract import Trial
 from harness.plugins.registry import plugin_for
 from harness.runs.opened_files import planned_cluster
 from harness.runs.system_plan import PlanOptions, plan_for
-from harness.systems.likely_dependencies import missing_trust
-from harness.systems.resolve import is_bundled, system_of, system_used
-from harness.systems.trusted import trust_in
+from harness.systems.launching.trusted import trust_in
+from harness.systems.loading.from_plan import is_bundled, system_of, system_used
+from harness.systems.validation.likely_dependencies import missing_trust
 from harness.workers.deadline import OutOfTime, deadline
 from harness.workers.pool import call_within_deadline
 from harness.workloads.catalogue import likely_workload

@@ -15,8 +15,8 @@ from harness.failures.reproducing.failing_build import recorded_build
 from harness.runs.current_system import current_system
 from harness.runs.plan_file import plan_path, written_plan, written_system
 from harness.runs.stored_code import announce_code
-from harness.systems.container import image_digests
-from harness.systems.resolve import named_system, system_of
+from harness.systems.launching.container import image_digests
+from harness.systems.loading.from_plan import named_system, system_of
 from nemesis.plan import Plan, Plant, SystemUsed
 
 NO_MUTANT = "none"

@@ -32,8 +32,8 @@ from harness.runs.checking import index_store, render
 from harness.runs.execute import execute
 from harness.runs.result import RunResult
 from harness.runs.run import with_time_to_settle
-from harness.systems.find import parse_settings
-from harness.systems.resolve import named_system
+from harness.systems.loading.find import parse_settings
+from harness.systems.loading.from_plan import named_system
 from harness.workers.dask_cluster import DaskExecutor, cluster_threads
 from harness.workers.interrupt import interruptible
 from nemesis.plan import Plan, scaled

@@ -16,14 +16,14 @@ from msgspec.structs import replace
 from harness.backends.contract import BackendError
 from harness.clients.context import Context
 from harness.plugins.registry import plugin_of
-from harness.systems.find import folder_of
-from harness.systems.hooks import has_hook
-from harness.systems.incarnation import PROXIES
+from harness.systems.launching.node_command import PROXIES
+from harness.systems.launching.trusted import trust_in
+from harness.systems.loading.find import folder_of
+from harness.systems.loading.hooks import has_hook
+from harness.systems.loading.setup_state import restore
 from harness.systems.programs import search_path
-from harness.systems.state import restore
 from harness.systems.system import Cluster, System
-from harness.systems.trusted import trust_in
-from nemesis.port import AgentView, Evidence
+from nemesis.backend_interface import AgentView, Evidence
 from paxos_impl.ipc.seq_queue import SeqQueue
 
 FINISH_S = 5.0

@@ -21,8 +21,8 @@ import msgspec
 
 from harness.errors import Disturbed, HarnessFault, UserError
 from harness.systems.system import Cluster, System
+from nemesis.backend_interface import EndsTheRun, Evidence, FaultHost
 from nemesis.plan import Plan
-from nemesis.port import EndsTheRun, Evidence, FaultHost
 
 Note = Callable[[str, tuple[str, ...], Evidence], None]
 """Records an unplanned event, such as a crash: (kind, node names, evidence). Its timestamp is ``record_ns()``."""
@@ -60,7 +60,7 @@ class WatchedEvent(msgspec.Struct, frozen=True):
 
 
 class Backend(FaultHost, Protocol):
-    """The interface of a backend. The methods that inject faults are those of ``nemesis.port.FaultHost``."""
+    """The interface of a backend. The methods that inject faults are those of ``nemesis.backend_interface.FaultHost``."""
 
     # Capabilities. Whether the backend is deterministic is declared in the registry.
 

@@ -11,7 +11,7 @@ import re
 import signal
 
 from harness.backends.contract import RunDisturbed
-from nemesis.port import Evidence
+from nemesis.backend_interface import Evidence
 
 EXIT_OUTPUT_LINES = 5
 """How many of a program's last lines are recorded with its exit."""

@@ -17,7 +17,7 @@ from typing import Any, Generic, TypeVar
 import msgspec
 
 from harness.backends.observers.links import ObservedLinks
-from nemesis.port import Evidence, LinkRule
+from nemesis.backend_interface import Evidence, LinkRule
 from paxos_impl.ipc.frames import CONTROL_ADDRESS, HEAD, decode_control, encode_frames
 from paxos_impl.ipc.seq_queue import SeqQueue
 

@@ -3,8 +3,8 @@
 from collections.abc import Callable
 
 from harness.systems.system import System, defines_leader
-from nemesis.elections import winner_events
 from nemesis.plan import Plan
+from nemesis.triggers.election_events import winner_events
 
 
 class LoggedLeader:

@@ -1,7 +1,7 @@
 """The base class of the real-time backends: the clock, signals to processes, link faults, and the final heal.
 
 A subclass defines how its processes start, and which other faults it can inject. As everywhere in the backend
-interface (``nemesis.port.FaultHost``), ``agents`` is a list of node numbers.
+interface (``nemesis.backend_interface.FaultHost``), ``agents`` is a list of node numbers.
 """
 
 import queue
@@ -22,11 +22,11 @@ from harness.backends.observers.processes import process_check
 from harness.backends.observers.watch import Check, Counted, Watch
 from harness.backends.open_files import with_redirected_output
 from harness.errors import HarnessFault
+from nemesis.backend_interface import AgentView, Evidence, LinkRule, MemberChange, NotSupported
 from nemesis.faults import KINDS, Parameter, steps_as
 from nemesis.faults.disks import AFFECTED_CALLS, DiskCondition
 from nemesis.faults.steps import Active, Slowdown
 from nemesis.plan import MILLISECOND, SECOND
-from nemesis.port import AgentView, Evidence, LinkRule, MemberChange, NotSupported
 from nemesis.processes import ProcessFaults, Tree, Victim
 
 Step = Callable[[str, Callable[[], Evidence]], None]
@@ -341,7 +341,7 @@ class RealTimeBackend(Generic[AnyMember]):
     # -- observers ----------------------------------------------------------------------------------------------------
 
     def observer_for(self, active: Active) -> Watch:
-        """See ``nemesis.observation.ObservingHost``."""
+        """See ``nemesis.faults.observation.ObservingHost``."""
         watch = Watch(active, self._watches)
         watch.checks = self._checks_for(watch)
         return watch

@@ -24,7 +24,8 @@ from harness.checkers.blackbox.runtime_errors import reason
 from harness.errors import UserError
 from harness.record import assertions
 from harness.record.log_lines import last_lines
-from harness.systems.hooks import (
+from harness.systems.launching.trusted import trust_in, trusted_programs
+from harness.systems.loading.hooks import (
     CLIENT_IS_WRONG,
     SETUP,
     SETUP_IS_WRONG,
@@ -33,11 +34,10 @@ from harness.systems.hooks import (
     log_files_of,
     other_sizes,
 )
-from harness.systems.member_checks import misspelt_hooks
 from harness.systems.system import System
-from harness.systems.trusted import trust_in, trusted_programs
-from nemesis.dates import CERTIFICATE_DATE, certificate_advice
-from nemesis.port import Evidence
+from harness.systems.validation.member_checks import misspelt_hooks
+from nemesis.backend_interface import Evidence
+from nemesis.faults.clock_dates import CERTIFICATE_DATE, certificate_advice
 
 UP_STATES = frozenset({"ready", "refuses"})
 """The states (``ClientStatus.nodes``) of a node that answers clients. A healthy follower may refuse them."""

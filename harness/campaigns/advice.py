@@ -9,16 +9,16 @@ from typing import NamedTuple
 
 from harness.errors import UserError
 from harness.plugins.registry import plugin_for
-from harness.systems.hooks import cluster_sizes, other_sizes, roles_of, trusted_names
-from harness.systems.resolve import is_bundled, named_system, system_of
+from harness.systems.loading.from_plan import is_bundled, named_system, system_of
+from harness.systems.loading.hooks import cluster_sizes, other_sizes, roles_of, trusted_names
 from harness.systems.settings import Between
 from harness.systems.system import defines_digest, defines_leader, offers, replaces_nodes
-from nemesis.exclusions import ruled_out
 from nemesis.plan import Plan
-from nemesis.sites import FILE
-from nemesis.storm.effects import STATE_WORDS, never_seen
-from nemesis.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
-from nemesis.storm.memory import SHORTENED, Memory
+from nemesis.strategies.storm.effects import STATE_WORDS, never_seen
+from nemesis.strategies.storm.ladders import PERIODIC_WORK, STATE_TRANSFER
+from nemesis.strategies.storm.memory import SHORTENED, Memory
+from nemesis.tolerance.excluded_faults import ruled_out
+from nemesis.triggers.sites import FILE
 from reports.wording import count
 
 MIN_EPISODES = 5

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from harness.findings.signature import Cause
 from harness.findings.symptoms import is_same
 from nemesis.plan import Plan
-from nemesis.reproducer import Symptom
-from nemesis.storm.episode import stimulus_in
-from nemesis.storm.features import (
+from nemesis.plan.reproducer import Symptom
+from nemesis.strategies.storm.episode import stimulus_in
+from nemesis.strategies.storm.features import (
     BASIC_FEATURES,
     FORMING_FAULTS,
     LARGE_VALUES,

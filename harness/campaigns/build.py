@@ -12,7 +12,7 @@ from harness.plugins.registry import plugin_for
 from harness.record.campaign_database import read_document
 from harness.workers.transfer import code_hash
 from nemesis.plan import Plan
-from nemesis.plan_data import with_system_of
+from nemesis.plan.data import with_system_of
 
 BUILD = "build.json"
 MAX_FILES = 20_000

@@ -15,7 +15,7 @@ from harness.temporary import PREFIX, TemporaryDirectory
 from harness.workers.own_process import call_in_own_process
 from harness.workers.transfer import archived, extracted
 from nemesis.plan import load_plan
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 
 
 class ExplainJob(msgspec.Struct, frozen=True):

@@ -31,9 +31,9 @@ from harness.record.safety import safety_first
 from harness.record.search_files import EPISODES
 from harness.record.situations import steering_situations
 from harness.workers.interrupt import deferred_interrupts
-from nemesis.storm.table.cells import State
-from nemesis.storm.table.request_rows import roles_without_steps
-from nemesis.storm.table.summary import summarize
+from nemesis.strategies.storm.table.cells import State
+from nemesis.strategies.storm.table.request_rows import roles_without_steps
+from nemesis.strategies.storm.table.summary import summarize
 
 MAX_MISMATCHES = 20
 MAX_VOID_REASONS = 20

@@ -20,10 +20,10 @@ from harness.errors import UserError
 from harness.record.campaign_database import is_campaign
 from harness.record.search_files import SEARCH, SITES, Search, Step, read_search, read_sites, step_spacing, thinned
 from harness.runs.scheduling import known_sites
-from nemesis.sites import CODE
-from nemesis.storm import forgetting
-from nemesis.storm.memory import EpisodeRecord, Memory
 from nemesis.strategies.steering import Yield
+from nemesis.strategies.storm import forgetting
+from nemesis.strategies.storm.memory import EpisodeRecord, Memory
+from nemesis.triggers.sites import CODE
 
 LIMIT_EVERY_RUNS = 64
 """How often the memory's size is checked."""

@@ -19,12 +19,12 @@ from harness.files import write_atomically
 from harness.findings.finding import BEST_PLAN, FIXED, Finding
 from harness.findings.signature import Signature
 from harness.record.results import SHRUNK_PLAN, Verdict
-from harness.systems.resolve import named_system, system_of
+from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.settings import allows, drawn_settings
 from harness.workers.deadline import OutOfTime, deadline
 from nemesis.plan import Plan, PlanError, encode_plan, load_plan
-from nemesis.plan_data import with_system_of
-from nemesis.reproducer import Reproducer
+from nemesis.plan.data import with_system_of
+from nemesis.plan.reproducer import Reproducer
 
 RUNS_OF_FIXED = 4
 """How many variations of a fixed finding each new build gets."""

@@ -29,7 +29,7 @@ from harness.temporary import PREFIX, TemporaryDirectory
 from harness.workers.own_process import call_in_own_process
 from harness.workers.transfer import archived
 from nemesis.plan import Plan, PlanError, encode_plan, load_plan
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 
 
 class ShrinkJob(msgspec.Struct, frozen=True):

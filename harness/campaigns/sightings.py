@@ -14,7 +14,7 @@ from harness.findings.symptoms import is_same
 from harness.record.safety import is_safety_rule
 from harness.workers.transfer import archived
 from nemesis.plan import Plan
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 
 
 class Sightings:

@@ -34,7 +34,7 @@ from harness.workers.interrupt import deferred_interrupts
 from harness.workers.pool import WorkerDied, call_within_deadline
 from harness.workers.transfer import extracted
 from nemesis.plan import Plan
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 
 KEPT_IN_REAL_TIME = 5
 """How many failed runs are kept for each rule. A deterministic backend keeps one, since seeds reproduce the others."""

@@ -21,7 +21,7 @@ from harness.record.safety import safety_first
 from harness.record.scope import Scope
 from harness.record.strategy_totals import StrategyTotals
 from harness.runs.result import RunResult
-from nemesis.storm.table.summary import TableSummary
+from nemesis.strategies.storm.table.summary import TableSummary
 
 DIGEST_BYTES = 16
 CELLS_FOR_ESTIMATE = 10

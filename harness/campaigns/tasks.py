@@ -40,9 +40,9 @@ from harness.workers.transfer import archived, extracted, must_have_code
 from nemesis.faults import target_class
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
-from nemesis.storm.fitting import fitted
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
+from nemesis.strategies.storm.fitting import fitted
 
 LITTLE_MEMORY = "if memory is short, free some or run fewer at once (--jobs)"
 

@@ -27,7 +27,7 @@ from harness.findings.symptoms import Failure, is_damage, is_same, is_specific
 from harness.record.results import Verdict
 from harness.record.safety import is_safety_rule
 from nemesis.plan import Plan, load_plan
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 
 SPARE_RECORDS = 10
 """How many records of an open group wait on the disk. The other runs are repeated if they turn out to be needed."""

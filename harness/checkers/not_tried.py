@@ -12,14 +12,14 @@ from typing import NamedTuple
 from harness.checkers.blackbox.data_elsewhere import DISK_FAULTS
 from harness.plugins.registry import plugin_for
 from harness.record.excuses import DATA_ELSEWHERE, Excuse
-from nemesis.aim import is_failed_call
 from nemesis.faults import KINDS, Fault, fault_params, io_error, sync_error
 from nemesis.faults.kind import Kind
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
-from nemesis.sites import operation_of
-from nemesis.steps import TIMED_RUNS, fault_names
+from nemesis.plan.clockless_steps import TIMED_RUNS, fault_names
 from nemesis.triggers import event_of
+from nemesis.triggers.single_call import is_failed_call
+from nemesis.triggers.sites import operation_of
 
 VARIANT_PARAMETERS = ("unsynced", "damage", "shape")
 """Each value of these parameters exposes bugs that the others cannot."""

@@ -17,9 +17,9 @@ from harness.record.log_lines import LogLine
 from harness.record.results import Coverage, Violation
 from harness.record.rows import FaultEvent, client_name, joint_evidence, with_final_restart
 from harness.workloads.specified import calls
-from nemesis.aim import CALL
-from nemesis.evidence import took_effect
-from nemesis.narrative import processes_of, silences_connections, what_happened
+from nemesis.faults.evidence import took_effect
+from nemesis.triggers.single_call import CALL
+from nemesis.wording.injected_faults import processes_of, silences_connections, what_happened
 
 MAX_QUOTED_CHARACTERS = 300
 """The most characters of a log line or an operation that a violation quotes."""

@@ -39,7 +39,7 @@ from harness.record.results import (
     worst,
 )
 from harness.record.rows import RecordedRun
-from harness.systems.resolve import system_title
+from harness.systems.loading.from_plan import system_title
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan

@@ -35,7 +35,7 @@ from harness.clients.schedule import Schedule
 from harness.clients.surges import Surges
 from harness.record.rows import TIMED_OUT, Operation
 from harness.record.unstarted import Unstarted
-from harness.systems.hooks import client_nodes
+from harness.systems.loading.hooks import client_nodes
 from harness.systems.system import Cluster, System, has_cluster_client
 from harness.workloads.extras import side_loads_of
 from harness.workloads.specified.workload import SpecifiedWorkload

@@ -17,8 +17,8 @@ from harness.clients.follower_errors import FollowerErrors
 from harness.clients.lost_connections import is_lost_connection
 from harness.record.rows import NO_CONNECTION as NO_CONNECTION
 from harness.redaction.masking import cut
-from harness.systems.awaiting import awaited
-from harness.systems.hooks import trusted_names
+from harness.systems.async_methods import awaited
+from harness.systems.loading.hooks import trusted_names
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.specified.workload import SpecifiedWorkload

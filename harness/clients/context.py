@@ -11,10 +11,10 @@ from typing import Any, NamedTuple
 from harness.clients.caller import close
 from harness.clients.deferred_api import defer_api_functions
 from harness.clients.external import ClientPrograms
-from harness.systems.awaiting import awaited
-from harness.systems.hooks import has_hook, specifications_of
-from harness.systems.resolve import system_of, system_used
-from harness.systems.state import restore
+from harness.systems.async_methods import awaited
+from harness.systems.loading.from_plan import system_of, system_used
+from harness.systems.loading.hooks import has_hook, specifications_of
+from harness.systems.loading.setup_state import restore
 from harness.systems.system import Cluster, Node, System
 from harness.workloads.catalogue import find_workload
 from nemesis.plan import Plan, decode_plan

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator
 from typing import Any
 
 from harness.clients.caller import describe_exception, recordable
-from harness.systems.awaiting import awaited
+from harness.systems.async_methods import awaited
 from harness.systems.system import Cluster, Node, System
 
 SHORTEST_PAUSE_S = 0.1

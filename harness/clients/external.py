@@ -26,8 +26,8 @@ from harness.clients.external_process import (
     MisnamedValue,
     ProtocolError,
 )
-from harness.systems.find import SystemMistake
-from harness.systems.incarnation import client_command
+from harness.systems.launching.node_command import client_command
+from harness.systems.loading.find import SystemMistake
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads.answers import UnreadableAnswer
 from harness.workloads.specified.workload import SpecifiedWorkload

@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable, Iterator
 from enum import IntEnum
 
-from harness.systems.awaiting import event_loop_thread
+from harness.systems.async_methods import event_loop_thread
 
 _LOSSES = (ConnectionError, TimeoutError, EOFError)
 

@@ -12,9 +12,9 @@ from typing import NamedTuple
 
 from harness.clients.caller import describe_exception
 from harness.redaction.masking import cut
-from harness.systems.awaiting import awaited
-from harness.systems.find import describe_error
-from harness.systems.hooks import undoing_actions
+from harness.systems.async_methods import awaited
+from harness.systems.loading.find import describe_error
+from harness.systems.loading.hooks import undoing_actions
 from harness.systems.system import Cluster, Node, System
 from nemesis.faults.clients import DONE, RUNNING
 

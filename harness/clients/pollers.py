@@ -15,9 +15,9 @@ import msgspec
 from harness.clients.caller import describe_exception
 from harness.clients.follower_errors import declines
 from harness.redaction.masking import cut
-from harness.systems.awaiting import awaited
-from harness.systems.find import describe_error, file_of
-from harness.systems.hooks import SETUP, SETUP_IS_WRONG
+from harness.systems.async_methods import awaited
+from harness.systems.loading.find import describe_error, file_of
+from harness.systems.loading.hooks import SETUP, SETUP_IS_WRONG
 from harness.systems.system import Cluster, Node, System
 from paxos_impl.ipc.seq_queue import SeqQueue
 

@@ -34,9 +34,9 @@ from harness.plugins.registry import PLUGINS
 from harness.record import rewrites
 from harness.record.rows import Operation, RowWriter, read_rows
 from harness.record.unstarted import NOTE as UNSTARTED
-from harness.systems.awaiting import awaited
-from harness.systems.hooks import CLIENT_IS_WRONG, client_nodes, has_hook
-from harness.systems.state import StateWatcher
+from harness.systems.async_methods import awaited
+from harness.systems.loading.hooks import CLIENT_IS_WRONG, client_nodes, has_hook
+from harness.systems.loading.setup_state import StateWatcher
 from harness.systems.system import Cluster, Node, System, defines_leader, functions_of
 from harness.workloads.catalogue import find_workload
 from harness.workloads.specified.workload import SpecifiedWorkload

@@ -1,4 +1,4 @@
-"""Makes the calls of a plan's script (``nemesis/calls.py``), instead of a generated load.
+"""Makes the calls of a plan's script (``nemesis/plan/client_script.py``), instead of a generated load.
 
 One thread starts the calls in order, and each call has a thread of its own, because it may never return.
 """
@@ -13,12 +13,12 @@ from harness.clients.black_box import BlackBoxClients
 from harness.clients.caller import close
 from harness.clients.client import Client, Outcome
 from harness.record.rows import NO_CONNECTION
-from harness.systems.awaiting import awaited
+from harness.systems.async_methods import awaited
 from harness.workloads.specified.scripted import request_of
 from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Request
-from nemesis.calls import SKIPPED_CALLS, Call, reference_in
 from nemesis.plan import MILLISECOND
+from nemesis.plan.client_script import SKIPPED_CALLS, Call, reference_in
 
 CONNECT_NS = 10 * MILLISECOND
 """A client connects this long before its call, so that calls which are due together also arrive together."""

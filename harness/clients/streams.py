@@ -22,7 +22,7 @@ from harness.clients.courier import Courier
 from harness.workloads.version_replies import WATCH, parse_batch
 from harness.workloads.watch import BEGINNING, STREAM_KEY, Watches
 from harness.workloads.workload import Request
-from nemesis.verification import Order
+from nemesis.recovery.verification import Order
 
 IDLE_S = 0.4
 """The pause after a watch that delivered nothing."""

@@ -1,4 +1,4 @@
-"""The client side of a verification (``nemesis/verification.py``): has the system recovered from the faults?
+"""The client side of a verification (``nemesis/recovery/verification.py``): has the system recovered from the faults?
 
 First, probes send each node the kinds of operation that it has not served since the verification began
 (``service.py``). They are ordinary operations of the history. Next, open watches must deliver new changes
@@ -23,9 +23,9 @@ from harness.clients.digests import DigestComparison
 from harness.clients.retries import PATIENCE_NS
 from harness.clients.service import ANYWHERE, Pair
 from harness.clients.streams import Streams
-from harness.systems.declared import declared_by
+from harness.systems.loading.declared import declared_by
 from nemesis.plan import SECOND
-from nemesis.verification import STREAM, Order, Report
+from nemesis.recovery.verification import STREAM, Order, Report
 
 RETRY_S = 0.05
 BACKOFF = 0.2

@@ -91,7 +91,7 @@ def _finding(good: str, bad: str, options: dict[str, Any]) -> Target:
     from harness.runs.plan_file import plan_path, written_plan, written_system
     from harness.runs.system_plan import PlanOptions
     from nemesis.plan import SystemUsed
-    from nemesis.reproducer import Reproducer
+    from nemesis.plan.reproducer import Reproducer
 
     file = _plan_file(options["plan"])
     written = written_plan(file)
@@ -122,7 +122,7 @@ def _slowdown(good: str, bad: str, options: dict[str, Any]) -> Target:
 
 
 def _is_built_in(options: dict[str, Any]) -> bool:
-    from harness.systems.find import DEFAULT_SYSTEM
+    from harness.systems.loading.find import DEFAULT_SYSTEM
 
     if options["system"] not in (None, DEFAULT_SYSTEM):
         return False

@@ -21,9 +21,9 @@ from harness.commands.wrapping import terminal_columns, wrapped, wrapped_step
 from harness.findings.finding import NEW, NOT_CONFIRMED, STEP_IS_GONE, Finding
 from harness.record.results import Verdict
 from nemesis.strategies.names import descriptive
-from reports.caveats import caveats_of, situations_as_json
-from reports.explanation import abridged
-from reports.findings import current_explanation, current_steps, description, headline, missing_explanation
+from reports.formats.findings import current_explanation, current_steps, description, headline, missing_explanation
+from reports.text.caveats import caveats_of, situations_as_json
+from reports.text.explanation import abridged
 from reports.wording import count, printed, shown
 
 MAX_FINDINGS_SHOWN = 10

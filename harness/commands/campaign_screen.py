@@ -22,14 +22,14 @@ from harness.findings.finding import Finding
 from harness.record.excuses import RULES
 from harness.record.results import Verdict
 from nemesis.faults import Trait, kinds_with
-from nemesis.steps import TIMED_RUNS
-from nemesis.storm.table.summary import TableSummary
-from reports.caveats import caveats_of, faults_not_tried
-from reports.fault_table import named_cells, named_steps
-from reports.findings import description, headline
-from reports.line_coverage import summary_line
-from reports.log_warnings import logged_errors
-from reports.sites import reached
+from nemesis.plan.clockless_steps import TIMED_RUNS
+from nemesis.strategies.storm.table.summary import TableSummary
+from reports.formats.findings import description, headline
+from reports.pages.sections.fault_table import named_cells, named_steps
+from reports.pages.sections.line_coverage import summary_line
+from reports.pages.sections.sites import reached
+from reports.text.caveats import caveats_of, faults_not_tried
+from reports.text.log_warnings import logged_errors
 from reports.wording import count, joined, span
 
 PASS_ROWS = 12

@@ -176,7 +176,7 @@ def _judge_change(options: dict[str, Any], jobs: int, store: Path, as_json: bool
     from harness.paxos.gate.judge import Options, judge
     from harness.paxos.gate.sources import project_root
     from harness.record.store import ensure_writable
-    from harness.systems.find import DEFAULT_SYSTEM
+    from harness.systems.loading.find import DEFAULT_SYSTEM
 
     ensure_writable(store / "gate")
     budget_s = options["budget"] / 1e9 if options["budget"] else BUDGET_S
@@ -244,7 +244,7 @@ def _system_and_files(options: dict[str, Any]) -> tuple[PlanOptions | None, Path
     from harness.regression import gate
     from harness.regression.system_plans import default_files
     from harness.runs.system_plan import PlanOptions, system_used
-    from harness.systems.find import DEFAULT_SYSTEM
+    from harness.systems.loading.find import DEFAULT_SYSTEM
 
     own = options["system"] not in (None, DEFAULT_SYSTEM)
     only_with("--system", own, "settings", "workload", "nodes", "duration", "build", "known")

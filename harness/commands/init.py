@@ -19,7 +19,7 @@ from harness.commands.output import emit_result
 from harness.errors import UserError
 
 if TYPE_CHECKING:
-    from harness.systems.compose import Compose
+    from harness.systems.from_compose.system_file import Compose
 
 TEMPLATE = "my_store.py"
 SPECIFICATION_TEMPLATE = "hotel.py"
@@ -142,7 +142,7 @@ def _translate(
         if profile or env_file or once or node:
             raise UserError("--profile, --env-file, --once and --node describe a Compose file; add --compose FILE")
         return None
-    from harness.systems.compose import Compose
+    from harness.systems.from_compose.system_file import Compose
 
     for file in env_file:
         if not file.is_file():

@@ -145,7 +145,7 @@ def _runs(store: Path) -> list[dict[str, Any]]:
 
 
 def _profile_row(directory: Path) -> dict[str, Any]:
-    from reports.index import profile_summary
+    from reports.pages.index import profile_summary
 
     try:
         summary = profile_summary(directory)
@@ -165,7 +165,7 @@ def _run_row(run: Path) -> dict[str, Any]:
 
 
 def _campaign_row(directory: Path) -> dict[str, Any]:
-    from reports.campaign import read_campaign
+    from reports.pages.campaign import read_campaign
 
     try:
         campaign = read_campaign(directory)
@@ -176,7 +176,7 @@ def _campaign_row(directory: Path) -> dict[str, Any]:
 
 def _plan_of(system: str) -> Plan:
     from harness.runs.system_plan import PlanOptions, base_plan
-    from harness.systems.find import DEFAULT_SYSTEM
+    from harness.systems.loading.find import DEFAULT_SYSTEM
     from harness.workers.time_limit import loading
     from nemesis.plan import Plan
 
@@ -305,7 +305,7 @@ def _models() -> list[dict[str, Any]]:
 
 
 def _systems() -> list[dict[str, Any]]:
-    from harness.systems.find import BUNDLED, DEFAULT_SYSTEM, load
+    from harness.systems.loading.find import BUNDLED, DEFAULT_SYSTEM, load
     from nemesis.plan import DEFAULT_MIX, SystemUsed
 
     more = {"txn", "transfer", "balances", "add", "members", "increment", "count", "generate", "enqueue", "dequeue"}

@@ -19,7 +19,7 @@ from harness.errors import UserError
 from harness.maelstrom.command_line import ProgramError, maelstrom_words
 from harness.maelstrom.setting import LATENCIES
 from harness.maelstrom.topology import TOPOLOGIES
-from nemesis.validation import MAX_NODES
+from nemesis.plan.validation import MAX_NODES
 
 WORKLOADS = (
     *("echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counter", "lin-kv", "kafka"),

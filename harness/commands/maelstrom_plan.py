@@ -36,7 +36,7 @@ SETTINGS = {"key_count": "keys", "max_txn_length": "steps", "max_writes_per_key"
 
 def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan:
     """The plan for the options. ``note`` reports options that have no effect. Raises UserError."""
-    from harness.systems.maelstrom import WORKLOADS, Maelstrom
+    from harness.systems.bundled.maelstrom import WORKLOADS, Maelstrom
     from nemesis.strategies.torture import TIMING
 
     listed = [*options.get("nodes", ()), *options.get("node", ())]
@@ -87,7 +87,7 @@ def _logged_messages(*, sent: bool, received: bool) -> str:
 
 def _settle_s(workload: str, faulted: bool) -> float:
     """How long clients may wait for an answer when the load is over."""
-    from harness.systems.maelstrom import Maelstrom
+    from harness.systems.bundled.maelstrom import Maelstrom
 
     if faulted:
         return Maelstrom.recovery_s

@@ -92,7 +92,7 @@ def _announce_verdict(
 
 def _draw_messages(directory: Path, results: Results, as_json: bool) -> None:
     """Write the message diagram. A failure is only a warning, and never changes the verdict."""
-    from reports.messages import write_messages_page
+    from reports.pages.messages import write_messages_page
 
     try:
         path = write_messages_page(directory, results)

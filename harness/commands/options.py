@@ -31,7 +31,7 @@ class Duration(click.ParamType[int]):
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
         if isinstance(value, int):
             return value
-        from nemesis.durations import parse_duration, positive_duration
+        from nemesis.plan.durations import parse_duration, positive_duration
 
         try:
             return parse_duration(str(value), "s") if self._zero else positive_duration(str(value))

@@ -15,11 +15,19 @@ from harness.commands.wrapping import wrapped_to
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CHECK_PREFIX, CheckResult, Results, Verdict
 from nemesis.faults import KINDS
-from nemesis.narrative import noun, plain_noun
-from reports import log_warnings
-from reports.caveats import NEVER, NO_REQUESTS, VARIANT_WORDS, Outcome, caveats_of, faults_not_tried, situation_rows
-from reports.line_coverage import summary_line
-from reports.sites import reached
+from nemesis.wording.injected_faults import noun, plain_noun
+from reports.pages.sections.line_coverage import summary_line
+from reports.pages.sections.sites import reached
+from reports.text import log_warnings
+from reports.text.caveats import (
+    NEVER,
+    NO_REQUESTS,
+    VARIANT_WORDS,
+    Outcome,
+    caveats_of,
+    faults_not_tried,
+    situation_rows,
+)
 from reports.wording import count, joined, printed, share, span
 
 BOOKKEEPING_CHECKS = ("record", "set-up", "evidence")

@@ -110,7 +110,7 @@ def command(stored: tuple[Path, ...], names: tuple[str, ...], store: Path, as_js
     from harness.profiling.earlier import inherited_options
     from harness.profiling.session import make_page
     from harness.record.profile import read_profiles
-    from harness.systems.find import DEFAULT_SYSTEM
+    from harness.systems.loading.find import DEFAULT_SYSTEM
     from reports.wording import shown
 
     profiles = [profile for path in stored for profile in read_profiles(path)]

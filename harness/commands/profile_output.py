@@ -11,8 +11,8 @@ from harness.commands.wrapping import wrapped
 from harness.profiling.session import Page
 from harness.record.profile import VERSION, Profile, verdict_of
 from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, Verdict
-from reports import profile_text
-from reports.profile_text import Figures
+from reports.text import profile_text
+from reports.text.profile_text import Figures
 from reports.wording import shown
 
 ALONE = ("served", "median", "vs healthy", "longest gap", "normal after", "elections")

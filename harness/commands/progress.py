@@ -17,7 +17,7 @@ from harness.commands.display import DISPLAY, View
 from harness.commands.progress_views import LONGEST_BAR, BusyView, CampaignView, RunView, WorkView
 from harness.commands.wrapping import wrapped
 from harness.failures.reproducing.plan_size import size_of, unit_of
-from harness.systems.resolve import named_system
+from harness.systems.loading.from_plan import named_system
 from reports.wording import count
 
 if TYPE_CHECKING:

@@ -22,7 +22,7 @@ from harness.commands.options import (
 from harness.commands.output import emit_result
 from harness.commands.progress import Terminal
 from harness.commands.run_output import print_next, print_tries
-from reports.failure import command_after_replay
+from reports.text.failure import command_after_replay
 from reports.wording import shown
 
 if TYPE_CHECKING:

@@ -50,7 +50,7 @@ def command(run: Path, baseline: Path | None, as_json: bool) -> int:
 
 def _report_campaign(directory: Path, as_json: bool) -> int:
     from harness.campaigns.views import write_all_reports
-    from reports.campaign import read_campaign
+    from reports.pages.campaign import read_campaign
 
     try:
         campaign = read_campaign(directory)

@@ -55,7 +55,7 @@ class DirectoryName(click.ParamType[str]):
     name = "text"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        from nemesis.validation import is_name
+        from nemesis.plan.validation import is_name
 
         if not is_name(value):
             self.fail(f"{value!r} cannot name a directory; use letters, digits, '.', '_' and '-'", param, ctx)

@@ -11,12 +11,12 @@ from harness.commands.wrapping import terminal_columns, wrapped
 from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, Results, Verdict, checks_by_severity, limited
-from reports import failure
-from reports.caveats import Caveats, ExcuseRow, caveats_of, situation_rows, situations_as_json
-from reports.explanation import MORE, NOTE, explanation_lines
-from reports.line_coverage import summary_line
-from reports.log_warnings import terminal_lines
-from reports.sites import reached
+from reports.pages.sections.line_coverage import summary_line
+from reports.pages.sections.sites import reached
+from reports.text import failure
+from reports.text.caveats import Caveats, ExcuseRow, caveats_of, situation_rows, situations_as_json
+from reports.text.explanation import MORE, NOTE, explanation_lines
+from reports.text.log_warnings import terminal_lines
 from reports.wording import instant, printed, shown
 
 if TYPE_CHECKING:

@@ -153,7 +153,7 @@ def _print_plan(result: ShrinkResult) -> None:
 
 def _print(result: ShrinkResult, warnings: list[str]) -> None:
     from harness.failures.reproducing.runner import runner_for
-    from reports.failure import explain_command
+    from reports.text.failure import explain_command
 
     explanation = _explanation(result)
     _print_failure(result, explanation)

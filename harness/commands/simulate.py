@@ -98,7 +98,7 @@ def perform(terminal: Terminal, lockstep: int, **options: Any) -> tuple[Campaign
     """Do the command's work, in its click context. Also returns how many plans were confirmed in lockstep."""
     from harness.api.running import simulate
     from harness.backends.probe.abilities import require_linux
-    from harness.systems.find import DEFAULT_SYSTEM
+    from harness.systems.loading.find import DEFAULT_SYSTEM
 
     if lockstep and (options["system"] not in (None, DEFAULT_SYSTEM) or options["plan"] is not None):
         raise UserError("--lockstep works only with generated plans of the built-in Paxos, not with --system or --plan")

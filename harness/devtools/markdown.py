@@ -1,6 +1,6 @@
 """Markdown tables for generated pages.
 
-Cells must be trusted text; for output of a tested system, see ``reports.summary``.
+Cells must be trusted text; for output of a tested system, see ``reports.formats.summary``.
 """
 
 import re

@@ -9,6 +9,7 @@ import harness
 from harness.api.options import Options
 from harness.campaigns.tally import CampaignResult
 from harness.checkers.recording import InjectedFault, Op, Recording
+from harness.consensus.system import Consensus
 from harness.devtools.markdown import markdown_table
 from harness.documents.docstrings import field_descriptions
 from harness.failures.bundles.writing import Bundle
@@ -19,7 +20,6 @@ from harness.findings.finding import Finding
 from harness.record.explanation import Explanation
 from harness.record.log_lines import LogLine
 from harness.runs.result import RunResult
-from harness.systems.consensus import Consensus
 from harness.systems.containers.compose.variables import Variables
 from harness.systems.image import Image
 from harness.systems.service import Service

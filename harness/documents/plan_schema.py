@@ -6,10 +6,10 @@ from typing import Any
 import msgspec
 
 from harness.documents.docstrings import field_descriptions
-from nemesis.durations import OFFSET_PATTERN, PATTERN
 from nemesis.faults import KINDS, TARGETS, Fault, ParameterSpec
 from nemesis.plan import Plan
-from nemesis.shorthand import FOREVER
+from nemesis.plan.durations import OFFSET_PATTERN, PATTERN
+from nemesis.plan.shorthand import FOREVER
 
 Schema = dict[str, Any]
 DURATION: Schema = {"type": "string", "pattern": f"^{PATTERN}$", "examples": ["3s", "500ms"]}

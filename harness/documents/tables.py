@@ -21,19 +21,19 @@ from harness.documents.commands import EXIT_CODES
 from harness.documents.docstrings import field_descriptions
 from harness.paxos.checkers.registry import CHECKERS
 from harness.record.excuses import RULES, Rule
-from harness.systems import maelstrom
+from harness.systems.bundled import maelstrom
 from harness.workloads.catalogue import WORKLOADS
-from nemesis.calls import Call
-from nemesis.episodes.steps import EVENTS as STEP_EVENTS
-from nemesis.episodes.steps import STEP
-from nemesis.episodes.steps import TARGETS as STEP_TARGETS
 from nemesis.faults import KINDS, TARGETS
 from nemesis.faults.fault import Fault
 from nemesis.plan import Costs, Plan
-from nemesis.steps import Step
+from nemesis.plan.client_script import Call
+from nemesis.plan.clockless_steps import Step
 from nemesis.strategies import STRATEGIES
 from nemesis.strategies.names import descriptive
 from nemesis.triggers import BLACK_BOX_EVENTS, WATCHABLE
+from nemesis.triggers.printed_steps import EVENTS as STEP_EVENTS
+from nemesis.triggers.printed_steps import STEP
+from nemesis.triggers.printed_steps import TARGETS as STEP_TARGETS
 
 _MARKERS = re.compile(r"(?P<begin><!-- table: (?P<name>[a-z ]+) -->\n).*?(?P<end><!-- end of table -->)", re.DOTALL)
 Row = Sequence[str]
@@ -76,7 +76,7 @@ def events() -> str:
     rows = ((f"`{name}`", about) for name, about in WATCHABLE.items() if name in BLACK_BOX_EVENTS)
     table = markdown_table(("event", "happens when"), rows)
     others = ", ".join(f"`{name}`" for name in WATCHABLE if name not in BLACK_BOX_EVENTS)
-    return f"{table}\n`nemesis/triggers.py` describes the events that only the built-in Paxos has: {others}.\n"
+    return f"{table}\n`nemesis/triggers/` describes the events that only the built-in Paxos has: {others}.\n"
 
 
 def step_events() -> str:

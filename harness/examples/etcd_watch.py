@@ -11,7 +11,7 @@ import socket
 from base64 import b64decode, b64encode
 from urllib.request import urlopen
 
-from harness.systems.etcd import Etcd
+from harness.systems.bundled.etcd import Etcd
 
 
 class Watched(Etcd):

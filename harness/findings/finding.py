@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from harness.findings.signature import Cause
 from harness.record.explanation import Explanation, find_explanation
 from harness.record.safety import is_safety_rule
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 
 NEW = "new"
 KNOWN = "known"

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from harness.findings.random_names import is_random
 from harness.record.log_lines import Logs
-from nemesis.reproducer import Spelling
+from nemesis.plan.reproducer import Spelling
 
 TRACE_LINES = 40
 PYTHON_FRAME_LINES = 3

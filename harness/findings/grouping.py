@@ -28,7 +28,7 @@ from harness.findings.symptoms import (
     title,
 )
 from harness.record.safety import safety_first
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 
 MAX_WAITING = 200
 """Further failures of an open group are only counted."""

@@ -14,7 +14,7 @@ from harness.files import write_atomically
 from harness.findings.crash_output import is_generic
 from harness.findings.signature import Cause, Signature
 from nemesis.faults import KINDS
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 from nemesis.suggest import unknown_name
 
 MAX_BYTES = 4 << 20

@@ -14,14 +14,14 @@ from collections.abc import Iterable
 import msgspec
 
 from harness.findings.symptoms import is_independent_of_faults, is_same, is_similar, is_specific
-from nemesis.aim import fails_one_call, is_failed_call
 from nemesis.faults import Fault, Trait, has_trait, kinds_with
 from nemesis.faults.interleave import named_places
-from nemesis.file_names import NUMBER
-from nemesis.phases import split_anchor
-from nemesis.reproducer import Symptom
-from nemesis.sites import FILE, LINE, PREFIXES, moment_of, step_of
+from nemesis.plan.reproducer import Symptom
 from nemesis.triggers import event_of
+from nemesis.triggers.file_names import NUMBER
+from nemesis.triggers.file_phases import split_anchor
+from nemesis.triggers.single_call import fails_one_call, is_failed_call
+from nemesis.triggers.sites import FILE, LINE, PREFIXES, moment_of, step_of
 
 DISRUPTION = "disruption"
 PAUSE = "pause"

@@ -21,7 +21,7 @@ from harness.record.log_lines import Logs
 from harness.record.results import Violation, times_ns
 from harness.record.safety import is_safety_rule
 from nemesis.plan import SECOND
-from nemesis.reproducer import Spelling, Symptom
+from nemesis.plan.reproducer import Spelling, Symptom
 
 CRASH = "crash"
 OUTAGE = "outage"

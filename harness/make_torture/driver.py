@@ -30,7 +30,7 @@ from harness.make_torture.screen import COLUMNS, brief, result_screen
 from harness.make_torture.system_parts import as_words, given_options, system_parts
 from harness.record.results import EXIT_INTERRUPTED
 from harness.runs.result import RunResult
-from harness.systems import find
+from harness.systems.loading import find
 from harness.workers.interrupt import INTERRUPTS, deferred_interrupts
 
 if TYPE_CHECKING:

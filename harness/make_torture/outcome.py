@@ -14,7 +14,7 @@ from harness.record.results import EXIT_CODES, EXIT_INTERRUPTED, EXIT_USAGE, Ver
 from harness.record.safety import is_safety_rule
 from harness.record.situations import SituationLine
 from harness.record.store import LATEST
-from reports.log_warnings import logged_errors
+from reports.text.log_warnings import logged_errors
 from reports.wording import count
 
 if TYPE_CHECKING:
@@ -86,7 +86,7 @@ def _measured_ns(results: Results) -> int:
 
 
 def outcome_of_run(title: str, run: RunResult) -> Outcome:
-    from reports import failure
+    from reports.text import failure
 
     results = run.results
     outcome = Outcome(
@@ -122,7 +122,7 @@ def outcome_of_run(title: str, run: RunResult) -> Outcome:
 def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
     from harness.checkers.anomalies.causes import without_faults
     from harness.findings.finding import NEW
-    from reports.caveats import caveats_of
+    from reports.text.caveats import caveats_of
 
     outcome = Outcome(
         title,
@@ -183,7 +183,7 @@ def _replay(run: Path) -> str:
 
 
 def _excuse_warnings(result: Results | CampaignResult) -> list[str]:
-    from reports.caveats import caveats_of
+    from reports.text.caveats import caveats_of
 
     return [f"{row.example} ({row.frequency} {row.rule})" for row in caveats_of(result).warnings]
 

@@ -37,7 +37,7 @@ class _Section(NamedTuple):
 
 def write_summary(store: Path, outcomes: Sequence[Outcome], repeat: str) -> Path:
     """Returns the page's path. Raises OSError if it cannot be written."""
-    from reports.templating import render, write_page
+    from reports.pages.templating import render, write_page
 
     store.mkdir(parents=True, exist_ok=True)
     sections = [_section(outcome, store) for outcome in outcomes]
@@ -73,7 +73,7 @@ def _meaning(kind: str) -> str:
 
 def _plots(run: Path, store: Path) -> dict[str, _Plot]:
     """A missing or damaged picture is left out."""
-    from reports.picture_header import without_header
+    from reports.figures.picture_header import without_header
 
     plots = {}
     for name in PLOTS:

@@ -18,7 +18,7 @@ from harness.make_torture.leader_costs import LEADER_FAULTS, Cost, Miss
 from harness.make_torture.outcome import ERROR, FAILED, INCONCLUSIVE, PASSED, Outcome, leading_outcome
 from harness.record.outage_causes import LABELS
 from harness.record.results import EXIT_INTERRUPTED, EXIT_USAGE
-from reports.caveats import NEVER, situation_rows
+from reports.text.caveats import NEVER, situation_rows
 from reports.wording import count, printed, share, shown, span
 
 COLUMNS = 80

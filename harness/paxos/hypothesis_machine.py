@@ -17,9 +17,9 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from harness.paxos.backends.simulated.process import SimulatedProcess
 from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation
 from harness.record.results import Violation
+from nemesis.backend_interface import LinkRule
 from nemesis.faults import KINDS
 from nemesis.plan import MILLISECOND, Plan, Workload
-from nemesis.port import LinkRule
 from paxos_impl.parts import Parts
 
 SMALL = Plan(settle_ns=1500 * MILLISECOND, workload=Workload(clients=3, rate=100.0, keys=2))

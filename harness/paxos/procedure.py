@@ -7,8 +7,8 @@ from harness.paxos.system import make_parts
 from harness.record.availability import READS
 from harness.record.rows import UNPLANNED
 from harness.runs.run import Run
+from nemesis.backend_interface import Evidence
 from nemesis.plan import Plan
-from nemesis.port import Evidence
 
 
 class PaxosProcedure:

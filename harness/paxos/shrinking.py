@@ -33,8 +33,8 @@ from harness.workers.time_limit import Hang, time_limit
 from nemesis.draws import Draw, below, between, choice, sample, stream
 from nemesis.faults import ALL_CLIENTS, Fault
 from nemesis.plan import MILLISECOND, Plan, members
+from nemesis.plan.variations import variation
 from nemesis.triggers import SIMULATOR_ONLY, WATCHABLE, ordinal, parse_trigger
-from nemesis.variations import variation
 from paxos_impl.mutants.registry import MutantError
 from paxos_impl.parts import CORRECT
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from harness.failures.reproducing.runner import Best, Move
 from harness.failures.reproducing.shrinking.moves import sweep
 from nemesis.plan import Plan
-from nemesis.steps import Step
+from nemesis.plan.clockless_steps import Step
 
 
 def reduce_steps(best: Best) -> None:

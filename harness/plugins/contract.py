@@ -176,6 +176,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """``(case) -> str``: a clause that may explain faults without effect, or ""."""
     disputed_instance: EntryPoint | None = None
     """``(violation) -> str``: the instance whose ballots explain the violation, or ""."""
+    dispute_account: EntryPoint | None = None
+    """``(subject, evidence) -> account``: explains that instance; see ``harness/failures/explaining/black_box.py``."""
     slots: EntryPoint | None = None
     """``(run model) -> Slots | None``: the report's grid of learned values, if the nodes trace no protocol."""
     excused_calls: EntryPoint | None = None

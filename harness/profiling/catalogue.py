@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from harness.errors import UserError
 from harness.record.profile import Cell
-from nemesis.durations import parse_duration
 from nemesis.faults import KINDS, Parameter
 from nemesis.plan import MILLISECOND
+from nemesis.plan.durations import parse_duration
 from nemesis.suggest import did_you_mean
 
 LEADER = "leader"

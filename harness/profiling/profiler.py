@@ -22,11 +22,11 @@ from harness.profiling.service import service_of
 from harness.record.profile import HEALTHY, Cell, CellRun, Profile, Service, Setup
 from harness.redaction.masking import concealed_arguments
 from harness.runs.checking import move_run, render
-from harness.systems.resolve import named_system
+from harness.systems.loading.from_plan import named_system
 from harness.workers.interrupt import deferred_interrupts
 from harness.workers.pool import Pool, WorkerDied, local_executor
 from nemesis.plan import DEFAULT_MIX, SECOND, Plan, encode_plan
-from reports.profile_text import cell_name, strength_text
+from reports.text.profile_text import cell_name, strength_text
 from reports.wording import joined, share, span
 
 RATES = (40.0, 20.0, 10.0, 5.0)

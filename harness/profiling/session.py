@@ -90,7 +90,7 @@ def _unique_names(usual: Sequence[str], given: Sequence[str]) -> list[str]:
 def _write_page(directory: Path, profiles: Sequence[Profile]) -> list[str]:
     """Returns warnings: an error in the report never changes the verdict."""
     try:
-        from reports.profile import write_profile_page
+        from reports.pages.profile import write_profile_page
 
         write_profile_page(directory, profiles)
     except Exception as error:

@@ -12,8 +12,8 @@ from harness.errors import UserError
 from harness.failures.reproducing.backend_choice import deterministic_backend, named_backend
 from harness.plugins.registry import plugin_for
 from harness.profiling.profiler import Subject, system_text
-from harness.systems.find import parse_settings
-from harness.systems.resolve import system_of
+from harness.systems.loading.find import parse_settings
+from harness.systems.loading.from_plan import system_of
 from nemesis.plan import Plan
 
 

@@ -11,12 +11,12 @@ from typing import Any, Literal, NamedTuple
 from harness.plugins.registry import plugin_for
 from harness.record.periods import Period
 from harness.record.rows import AgentEvent, FaultEvent, joint_evidence, with_final_restart
-from nemesis.children import HIT
-from nemesis.evidence import NOT_LANDED
 from nemesis.faults import ALL_CLIENTS, KINDS, KindsWhere, Parameter, Trait, fault_params, has_trait, kinds_with
+from nemesis.faults.evidence import NOT_LANDED
 from nemesis.faults.messages import WHICH_LINKS, WITHIN
 from nemesis.faults.partition import CUT_LINKS
 from nemesis.plan import Plan, members
+from nemesis.targets.child_processes import HIT
 
 CLIENTS = ALL_CLIENTS
 """The clients, as one end of a link."""

@@ -30,7 +30,7 @@ from harness.record.conditions import Conditions, Quorum
 from harness.record.fault_reach import NodeEvent, Obstacle, obstacles
 from harness.record.periods import Period, merged
 from harness.record.rows import FaultEvent
-from harness.systems.declared import QUORUM_NOTE
+from harness.systems.loading.declared import QUORUM_NOTE
 from nemesis.plan import Plan, members, playing
 
 

@@ -33,8 +33,8 @@ from typing import Any, Literal, TypeVar
 
 import msgspec
 
-from nemesis.evidence import BEGUN_AGAIN
-from nemesis.port import UNPLANNED as UNPLANNED
+from nemesis.backend_interface import UNPLANNED as UNPLANNED
+from nemesis.faults.evidence import BEGUN_AGAIN
 
 MALFORMED_SERIAL = (1 << 32) - 1
 """The serial number of the client that sends malformed requests, which must be refused."""
@@ -233,7 +233,7 @@ def _joined(first: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:
 
 
 def last_tries(events: Iterable[FaultEvent]) -> list[FaultEvent]:
-    """Drop the events of attempts that had no effect and were retried by ``nemesis/adaptive_scheduler.py``."""
+    """Drop the events of attempts that had no effect and were retried by ``nemesis/scheduling/retrying_scheduler.py``."""
     events = list(events)
     restarted_at = {event.fault: position for position, event in enumerate(events) if BEGUN_AGAIN in event.evidence}
     return [event for position, event in enumerate(events) if position >= restarted_at.get(event.fault, 0)]

@@ -5,7 +5,7 @@ from collections import Counter
 import msgspec
 from msgspec.structs import replace
 
-from nemesis.fault_model import describe_messages
+from nemesis.tolerance.fault_model import describe_messages
 
 
 class Scope(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -23,7 +23,7 @@ from harness.record.unmasked_logs import has_unmasked_logs
 from harness.redaction.credentials import PRIVATE_KEY, private_keys_in
 from harness.redaction.masking import Mask
 from harness.redaction.secret_files import has_secret_name, likely_secret_files, secrets_in_files
-from nemesis.file_names import NUMBER
+from nemesis.triggers.file_names import NUMBER
 
 TEXT_BYTES_MAX = 64 << 20
 SNIFF_BYTES = 8192

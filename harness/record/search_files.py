@@ -12,9 +12,9 @@ from msgspec.structs import replace
 
 from harness.files import write_atomically
 from harness.record.campaign_database import read_document
-from nemesis.storm.memory import Memory
-from nemesis.storm.old_memory import with_tallies
 from nemesis.strategies.steering import Yield
+from nemesis.strategies.storm.memory import Memory
+from nemesis.strategies.storm.old_memory import with_tallies
 
 SITES = "sites.json"
 SEARCH = "search.json"

@@ -10,7 +10,7 @@ from harness.regression import text
 from harness.regression.history import Entry, entries_of, tracked_findings
 from harness.regression.result import Broken, Finding, GateResult
 from harness.regression.units import change_between, written
-from reports.templating import render, write_page
+from reports.pages.templating import render, write_page
 
 PAGE = "report.html"
 WEEK_S = 7 * 24 * 3600

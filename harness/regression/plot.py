@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from harness.regression.result import DECISION_WORDS, Comparison, Finding, GateResult
 from harness.regression.text import notable, title
-from reports.palette import GRID, INK, QUIET, VERDICT_COLOURS, VERDICT_WORDS
+from reports.figures.palette import GRID, INK, QUIET, VERDICT_COLOURS, VERDICT_WORDS
 from reports.plots import DPI, STYLE, WIDTH_INCHES, png_bytes
 from reports.wording import ascii_shown, count
 

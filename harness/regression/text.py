@@ -10,9 +10,9 @@ from harness.regression.acceptance import SYNTAX, TRAILER, parse
 from harness.regression.proposals import proposed_lines
 from harness.regression.result import DECISION_WORDS, Broken, Comparison, Finding, GateResult
 from harness.regression.units import written
-from reports.junit_document import Case, CaseOutcome, junit_document
-from reports.palette import VERDICT_SIGNS
-from reports.summary import code, table, text
+from reports.figures.palette import VERDICT_SIGNS
+from reports.formats.junit_document import Case, CaseOutcome, junit_document
+from reports.formats.summary import code, table, text
 from reports.wording import count, joined, shown
 
 DECISION_SIGNS = {"same": "✓", "better": "✓", "worse": "✕", "unknown": "?"}

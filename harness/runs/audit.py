@@ -14,9 +14,9 @@ from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack
 from harness.runs.run import Run
 from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Workload
-from nemesis.deadline import Deadline
 from nemesis.faults.clients import ClientHost
 from nemesis.plan import SECOND
+from nemesis.recovery.deadline import Deadline
 
 RESUMED_LOAD_NS = 2 * SECOND
 

@@ -2,7 +2,7 @@
 
 The system is ready when clients are served, has recovered when it passes a verification, and is durable if every
 acknowledged write is still there after the last power cut. A *verification* tests that the nodes serve requests again
-(``nemesis/verification.py``). A *note* is a row of the record, from which the checkers learn what happened here.
+(``nemesis/recovery/verification.py``). A *note* is a row of the record, from which the checkers learn what happened here.
 """
 
 from typing import cast
@@ -21,33 +21,33 @@ from harness.runs.read_back import FINAL_READS_FACTOR, ReadBack, successful_oper
 from harness.runs.run import Run
 from harness.runs.start_order import ServiceHost, StartOrder
 from harness.runs.supervisor import Supervisor
-from harness.systems import declared
-from harness.systems.error_handlers import may_swallow_errors
-from harness.systems.extras import with_extras
-from harness.systems.hooks import (
+from harness.systems.launching.placement import service_of
+from harness.systems.launching.trusted import trusted_programs
+from harness.systems.loading import declared
+from harness.systems.loading.from_plan import is_bundled, system_used
+from harness.systems.loading.hooks import (
     has_hook,
     images_of,
     services_of,
     specifications_of,
     undoing_actions,
 )
-from harness.systems.placement import service_of
-from harness.systems.requirements import check_workload_settings
-from harness.systems.resolve import is_bundled, system_used
-from harness.systems.trusted import trusted_programs
+from harness.systems.validation.error_handlers import may_swallow_errors
+from harness.systems.validation.ineffective_settings import check_workload_settings
+from harness.systems.validation.sound_extras import with_extras
 from harness.workloads.catalogue import choose_workload, find_workload, with_options
 from harness.workloads.extras import has_watchers, lease_ms, side_loads_of
 from harness.workloads.specified.calls import recorded_name
 from harness.workloads.specified.scripted import mismatches
 from harness.workloads.specified.workload import SpecifiedWorkload
 from harness.workloads.workload import Workload as WorkloadClass
-from nemesis.chained_scheduler import GRID_NS
+from nemesis.backend_interface import UNPLANNED, Evidence
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.verify import VERIFY
-from nemesis.halted_nodes import NEEDS_RESTART
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, SECOND, Plan, PlanError, Workload
-from nemesis.port import UNPLANNED, Evidence
-from nemesis.storm.scheduler import StormScheduler
+from nemesis.recovery.halted_nodes import NEEDS_RESTART
+from nemesis.scheduling.chained_scheduler import GRID_NS
+from nemesis.strategies.storm.scheduler import StormScheduler
 
 LISTEN_NS = 10 * SECOND
 SILENCE_FACTOR = 2

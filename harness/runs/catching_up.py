@@ -13,12 +13,12 @@ from harness.clients.black_box import CHECK_S
 from harness.record.rows import RecordedRun
 from harness.runs.backlog import Backlog
 from harness.runs.run import Run
-from harness.systems.hooks import trusted_names
+from harness.systems.loading.hooks import trusted_names
 from harness.systems.system import System
 from harness.workloads.answers import comparable
-from nemesis.deadline import Deadline
 from nemesis.plan import SECOND
-from nemesis.storm.scheduler import StormScheduler
+from nemesis.recovery.deadline import Deadline
+from nemesis.strategies.storm.scheduler import StormScheduler
 
 MAX_PERIODS = 5
 """While the results keep changing, the time for recovery is granted up to this often."""

@@ -143,7 +143,7 @@ def render_campaign(directory: Path, failures: list[Path]) -> list[str]:
     """Write the page of a campaign and the reports of the failures that it kept; returns warnings."""
     warnings = [warning for run in failures if (run / "results.json").is_file() for warning in render(run)]
     try:
-        from reports.campaign import write_campaign_page
+        from reports.pages.campaign import write_campaign_page
 
         write_campaign_page(directory)
     except Exception as error:
@@ -154,7 +154,7 @@ def render_campaign(directory: Path, failures: list[Path]) -> list[str]:
 def index_store(store: Path) -> list[str]:
     """Write the page that lists the store's runs; returns warnings."""
     try:
-        from reports.index import write_index
+        from reports.pages.index import write_index
 
         write_index(store)
     except Exception as error:

@@ -12,7 +12,7 @@ from harness.backends.contract import Backend, HasProcesses
 from harness.backends.exits import KILL_NOTE, fatal_signal
 from harness.files import is_disk_full
 from harness.runs.watchdog import TICK_S
-from nemesis.port import Evidence
+from nemesis.backend_interface import Evidence
 
 NO_SPACE = tuple(os.strerror(number) for number in (errno.ENOSPC, errno.EDQUOT))
 _TICKS_PER_LOOK = round(1 / TICK_S)

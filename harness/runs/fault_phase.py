@@ -9,11 +9,11 @@ from harness.backends.contract import Backend
 from harness.runs import early_end
 from harness.runs.progress import ServedDuringFaults
 from harness.runs.watchdog import Watchdog
-from nemesis.chained_scheduler import ChainedScheduler
+from nemesis.backend_interface import Evidence
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
-from nemesis.port import Evidence
-from nemesis.scheduler import Scheduler
+from nemesis.scheduling.chained_scheduler import ChainedScheduler
+from nemesis.scheduling.scheduler import Scheduler
 
 MAX_OVERTIME_NS = 60 * SECOND
 """How long a run may continue after its planned end, until the faults of a generated plan have taken effect."""

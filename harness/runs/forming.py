@@ -9,10 +9,10 @@ from harness.backends.startup import SetUp
 from harness.record.store import write_plan
 from harness.runs.fault_phase import deliver_events
 from harness.runs.run import Run
-from harness.systems.hooks import has_hook
+from harness.systems.loading.hooks import has_hook
+from nemesis.backend_interface import Evidence
 from nemesis.plan import MILLISECOND, SECOND
-from nemesis.port import Evidence
-from nemesis.scheduler import Edge, Scheduler
+from nemesis.scheduling.scheduler import Edge, Scheduler
 
 TRIGGER_WAIT_NS = 10 * SECOND
 """The remaining triggers are given up when no fault has begun or ended for this long."""

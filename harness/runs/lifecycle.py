@@ -20,16 +20,16 @@ from harness.record.unstarted import NOTE as UNSTARTED
 from harness.runs.opened_files import planned_cluster
 from harness.runs.run import Run
 from harness.runs.scheduling import check_targets, unavailable_kinds
-from harness.systems import declared
-from harness.systems.container import image_digests
-from harness.systems.hooks import roles_of, trusted_names
-from harness.systems.requirements import check_server_version
-from harness.systems.resolve import system_of, system_used
-from harness.systems.trusted import trust_in, trusted_programs
-from nemesis.calls import SKIPPED_CALLS
+from harness.systems.launching.container import image_digests
+from harness.systems.launching.trusted import trust_in, trusted_programs
+from harness.systems.loading import declared
+from harness.systems.loading.from_plan import system_of, system_used
+from harness.systems.loading.hooks import roles_of, trusted_names
+from harness.systems.validation.ineffective_settings import check_server_version
+from nemesis.backend_interface import Evidence
 from nemesis.faults.clients import ClientHost
 from nemesis.plan import SECOND, Plan
-from nemesis.port import Evidence
+from nemesis.plan.client_script import SKIPPED_CALLS
 from nemesis.suggest import did_you_mean
 
 CLIENTS_START_NS = 30 * SECOND

@@ -33,7 +33,7 @@ from harness.maelstrom.messages import BAD_LINES
 from harness.maelstrom.setting import read_setting
 from harness.record.results import Results, Verdict
 from harness.record.rows import RecordedRun
-from harness.systems.resolve import system_used
+from harness.systems.loading.from_plan import system_used
 from nemesis.plan import load_plan
 
 # Maelstrom's exit codes.

@@ -23,11 +23,11 @@ from harness.backends.virtual.fingerprint import file_hashes
 from harness.errors import UserError
 from harness.own_files import file_of, is_own_file
 from harness.record.store import read_environment
-from harness.systems.find import located
-from harness.systems.hooks import has_hook
-from harness.systems.incarnation import client_command, commands_of, make_cluster
-from harness.systems.resolve import system_of, system_used
-from harness.systems.sources import imported_files, string_literals
+from harness.systems.launching.node_command import client_command, commands_of, make_cluster
+from harness.systems.loading.find import located
+from harness.systems.loading.from_plan import system_of, system_used
+from harness.systems.loading.hooks import has_hook
+from harness.systems.loading.imported_files import imported_files, string_literals
 from harness.systems.system import Cluster, System
 from nemesis.plan import Plan, members
 

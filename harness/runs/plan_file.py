@@ -24,8 +24,8 @@ from harness.own_files import file_of, is_own_file, name_of
 from harness.runs.bundle_file import is_bundle, unpack_bundle
 from harness.runs.stored_code import announce_code
 from harness.runs.system_plan import PlanOptions, base_plan, processor_counts, system_used
-from harness.systems.find import defines_machine, load, named
-from harness.systems.resolve import system_used as with_located_workload
+from harness.systems.loading.find import defines_machine, load, named
+from harness.systems.loading.from_plan import system_used as with_located_workload
 from harness.systems.settings import allows
 from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import SECOND, Plan, SystemUsed, decode_plan, read_plan_bytes

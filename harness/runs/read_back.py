@@ -6,8 +6,8 @@ from harness.backends.contract import BlackBoxBackend
 from harness.checkers.blackbox.read_series import EARLY_ROUND, FINAL_ROUND
 from harness.runs.catching_up import CatchingUp
 from harness.runs.run import Run
+from nemesis.backend_interface import Evidence
 from nemesis.plan import SECOND
-from nemesis.port import Evidence
 
 FINAL_READS_FACTOR = 10
 """The final reads may take this multiple of the recovery time, as long as answers keep coming."""

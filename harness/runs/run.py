@@ -47,11 +47,11 @@ from harness.runs.stall_detector import StallDetector
 from harness.runs.supervisor import Supervisor
 from harness.runs.variables import with_variables
 from harness.runs.watchdog import Aborted, Watchdog
-from harness.systems.secret_values import collecting_given_secrets, secrets_of
-from nemesis.deadline import Deadline
+from harness.systems.loading.secret_values import collecting_given_secrets, secrets_of
+from nemesis.backend_interface import UNPLANNED, Evidence
 from nemesis.plan import MILLISECOND, SECOND, Plan, longest_operation_ns, scaled, validate
-from nemesis.port import UNPLANNED, Evidence
-from nemesis.scheduler import Edge
+from nemesis.recovery.deadline import Deadline
+from nemesis.scheduling.scheduler import Edge
 
 PROGRESS_NS = 100 * MILLISECOND
 INTERRUPTED_WAIT_NS = 400 * MILLISECOND

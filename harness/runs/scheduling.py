@@ -14,33 +14,33 @@ from msgspec.structs import replace
 from harness.backends.contract import Backend, BlackBoxBackend
 from harness.errors import UserError
 from harness.record.search_files import SITES, write_json
-from harness.systems.declared import quorums_of
-from harness.systems.hooks import client_nodes, has_hook, images_of, trusted_names, undoing_actions
-from harness.systems.incarnation import commands_of, process_names
-from harness.systems.resolve import system_of, system_used
+from harness.systems.launching.node_command import commands_of, process_names
+from harness.systems.launching.trusted import trust_in
+from harness.systems.loading.declared import quorums_of
+from harness.systems.loading.from_plan import system_of, system_used
+from harness.systems.loading.hooks import client_nodes, has_hook, images_of, trusted_names, undoing_actions
 from harness.systems.system import Cluster, Node, System, defines_leader, replaces_nodes
-from harness.systems.trusted import trust_in
 from harness.workloads.catalogue import specified_workload
-from nemesis.adaptive_scheduler import AdaptiveScheduler
-from nemesis.chained_scheduler import ChainedScheduler
-from nemesis.children import CHILD, ChildHost, is_child
-from nemesis.exclusions import ruled_out
 from nemesis.faults import KINDS, KINDS_ON_CHILD, KindsWhere, Trait, kinds_with
 from nemesis.faults.messages import WITHIN
 from nemesis.faults.processes import ProcessHost
 from nemesis.faults.verify import VERIFY
-from nemesis.phases import split_anchor
 from nemesis.plan import SECOND, Plan
-from nemesis.request_steps import is_request
-from nemesis.scheduler import Record
-from nemesis.sites import BEFORE, CODE, operation_of
-from nemesis.storage import reordering_modes
-from nemesis.storm.kinds import ONLY_ON_REQUEST
-from nemesis.storm.memory import Memory
-from nemesis.storm.offer import Offer
-from nemesis.storm.scheduler import StormScheduler
+from nemesis.scheduling.chained_scheduler import ChainedScheduler
+from nemesis.scheduling.retrying_scheduler import RetryingScheduler
+from nemesis.scheduling.scheduler import Record
+from nemesis.strategies.storm.kinds import ONLY_ON_REQUEST
+from nemesis.strategies.storm.memory import Memory
+from nemesis.strategies.storm.offer import Offer
+from nemesis.strategies.storm.scheduler import StormScheduler
 from nemesis.suggest import did_you_mean
+from nemesis.targets.child_processes import CHILD, ChildHost, is_child
+from nemesis.tolerance.excluded_faults import ruled_out
+from nemesis.tolerance.storage_promises import reordering_modes
 from nemesis.triggers import ROLES, event_of, parse_trigger
+from nemesis.triggers.file_phases import split_anchor
+from nemesis.triggers.request_steps import is_request
+from nemesis.triggers.sites import BEFORE, CODE, operation_of
 
 WITHIN_NEEDS_VIRTUAL_TIME = (
     "only virtual time can disturb the messages between the processes of one node; use torture simulate --system"
@@ -75,7 +75,7 @@ def scheduler_for(
         known = _KNOWN_SITES.get()
         return StormScheduler(plan, backend, record, offer_of(plan, backend), served, known(), keep)
     if adaptive:
-        return AdaptiveScheduler(plan, backend, record, served)
+        return RetryingScheduler(plan, backend, record, served)
     return ChainedScheduler(plan, backend, record)
 
 

@@ -16,13 +16,13 @@ from harness.backends.startup import SetUp
 from harness.clients.health import HEALTHY, run_health_checks
 from harness.errors import UserError
 from harness.runs.run import Run
-from harness.systems.container import containers
-from harness.systems.placement import first_to_start, image_of, service_of
-from harness.systems.restart_policy import forbidding_policy, restart_delay_ns
+from harness.systems.launching.container import containers
+from harness.systems.launching.placement import first_to_start, image_of, service_of
+from harness.systems.launching.restart_policy import forbidding_policy, restart_delay_ns
 from harness.systems.service import Condition
 from harness.systems.system import Cluster, Node
+from nemesis.backend_interface import Evidence
 from nemesis.plan import SECOND
-from nemesis.port import Evidence
 
 LISTEN_NS = 5 * SECOND
 """How long a service waits for a started one to listen.

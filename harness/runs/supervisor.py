@@ -18,14 +18,14 @@ from harness.checkers.blackbox.excused_exits import START_NS
 from harness.checkers.blackbox.exposure import AFFECTS_ONLY_CLIENTS
 from harness.checkers.blackbox.facts import EXIT_CAUSE, FIRST_BOOT, KEPT_DOWN_BY, node_of, starts
 from harness.record.rows import FaultEvent
-from harness.systems.placement import service_of
-from harness.systems.restart_policy import forbidding_policy, restart_delay_ns
+from harness.systems.launching.placement import service_of
+from harness.systems.launching.restart_policy import forbidding_policy, restart_delay_ns
+from harness.systems.launching.trusted import trusted_programs
 from harness.systems.service import Service
-from harness.systems.trusted import trusted_programs
-from nemesis.chained_scheduler import ChainedScheduler
+from nemesis.backend_interface import Evidence
 from nemesis.faults import Trait, kinds_with
 from nemesis.plan import SECOND, Plan
-from nemesis.port import Evidence
+from nemesis.scheduling.chained_scheduler import ChainedScheduler
 
 FIRST_DELAY_NS = SECOND // 4
 """Without a restart policy. The delay doubles with each failed start, up to a quarter of the time for recovery."""

@@ -16,11 +16,11 @@ from msgspec.structs import replace
 from harness.errors import UserError
 from harness.own_files import is_own_file
 from harness.plugins.registry import plugin_for, plugin_of
-from harness.systems import resolve
-from harness.systems.container import image_digests
-from harness.systems.declared import must_have_quorums
-from harness.systems.find import load, must_have_packages, named, parse_settings
-from harness.systems.hooks import default_nodes, default_workload, node_roles, other_sizes, trusted_names
+from harness.systems.launching.container import image_digests
+from harness.systems.loading import from_plan
+from harness.systems.loading.declared import must_have_quorums
+from harness.systems.loading.find import load, must_have_packages, named, parse_settings
+from harness.systems.loading.hooks import default_nodes, default_workload, node_roles, other_sizes, trusted_names
 from harness.systems.planned_load import PlannedLoad
 from harness.systems.settings import drawn_settings
 from harness.systems.system import System, defines_leader, offers, set_planned_load
@@ -28,17 +28,17 @@ from harness.workloads.catalogue import WORKLOADS, find_workload, likely_workloa
 from harness.workloads.extras import drawn_extras
 from harness.workloads.specified.examples import Examples, examples_for
 from harness.workloads.specified.keys import PROVABLE_UNANSWERED, keys_retire
-from nemesis import storage
-from nemesis.dates import fixed_date
 from nemesis.draws import choice, stream
-from nemesis.exclusions import ruled_out
+from nemesis.faults.clock_dates import fixed_date
 from nemesis.plan import SECOND, Cluster, Pace, Plan, Storm, SystemUsed, Virtual, Workload, validate
+from nemesis.plan.validation import PROCESSOR_S_TEXT, SIZES_MB, SIZES_MB_TEXT, is_name
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.steering import Yield
 from nemesis.strategies.storm import varied_load
 from nemesis.strategies.torture import TIMING
-from nemesis.validation import PROCESSOR_S_TEXT, SIZES_MB, SIZES_MB_TEXT, is_name
+from nemesis.tolerance import storage_promises
+from nemesis.tolerance.excluded_faults import ruled_out
 
 DEFAULT_STRATEGY = "storm"
 RATE = 200.0
@@ -91,7 +91,7 @@ class PlanOptions(msgspec.Struct, frozen=True):
     pace: Pace | None = None
     """The program's latency and timeouts, as measured by the plug-in's trial."""
     yields: dict[str, Yield] = {}
-    """The costs of the runs so far and the situations that they reached, for each arm. The campaign updates them."""
+    """The costs of the runs so far and the situations that they reached, by variant. The campaign updates them."""
 
 
 def system_used(asked: PlanOptions) -> SystemUsed:
@@ -139,7 +139,7 @@ def base_plan(asked: PlanOptions) -> Plan:
             multicast=True,
             whole_requests=bool(trusted_names(system)),
             mysql_names=bool(trusted_names(system)),
-            cached_failed_pages=storage.DROPS_FAILED_PAGES not in system.storage_promises,
+            cached_failed_pages=storage_promises.DROPS_FAILED_PAGES not in system.storage_promises,
         ),
     )
     with_defaults = plugin_of(system).with_defaults
@@ -163,12 +163,12 @@ def _workload_spec(asked: PlanOptions, used: SystemUsed, system: System) -> str:
 
 
 def _examples(plan: Plan, seed: int) -> Examples:
-    workload = specified_workload(resolve.system_used(plan).workload)
+    workload = specified_workload(from_plan.system_used(plan).workload)
     return examples_for(workload.description, seed) if workload else {}
 
 
 def _has_lasting_keys(plan: Plan) -> bool:
-    workload = specified_workload(resolve.system_used(plan).workload)
+    workload = specified_workload(from_plan.system_used(plan).workload)
     return workload is not None and workload.description.linearizable and not keys_retire(workload.description)
 
 
@@ -226,7 +226,7 @@ def _virtual(plan: Plan, system: System) -> Virtual:
 
 def _with_varied_size(base: Plan, seed: int) -> Plan:
     """The sizes take turns, because a short campaign has too few runs to leave them to chance."""
-    system = resolve.system_of(base)
+    system = from_plan.system_of(base)
     sizes = other_sizes(system)
     for size in sizes:
         node_roles(system, size)  # raises with every seed if the roles do not fit
@@ -261,7 +261,7 @@ def plan_for(asked: PlanOptions) -> Plan:
         plan = _storm(plan, asked)
     elif asked.kinds is not None:
         plan = _with_only(plan, set(asked.kinds), asked)
-    used = resolve.system_used(plan)
+    used = from_plan.system_used(plan)
     system = load(used)
     plan = replace(plan, system=replace(used, settings=drawn_settings(system.settings, seed) | used.settings))
     if not used.workload:
@@ -277,7 +277,7 @@ def _plan_without_strategy(base: Plan, asked: PlanOptions, with_faults: Callable
         raise UserError(
             "--strategy: this kind of system has a search of its own; choose faults with --faults or --plan"
         )
-    used = resolve.system_used(base)
+    used = from_plan.system_used(base)
     system = load(used)
     plan = replace(base, system=replace(used, settings=drawn_settings(system.settings, base.seed) | used.settings))
     plan = with_faults(plan, asked)
@@ -295,9 +295,9 @@ def _storm(plan: Plan, asked: PlanOptions) -> Plan:
     load_is_fixed = asked.rate is not None or asked.clients is not None  # a surge would exceed what the user chose
     surges = not load_is_fixed and _has_surges(plan, asked)
     varied = varied_load(plan.seed, asked.virtual, surges)
-    if asked.virtual and surges and trusted_names(resolve.system_of(plan)):
+    if asked.virtual and surges and trusted_names(from_plan.system_of(plan)):
         varied = APPLICATION_LOAD
-    rate = min(varied.rate, resolve.system_of(plan).max_rate) if asked.rate is None else asked.rate
+    rate = min(varied.rate, from_plan.system_of(plan).max_rate) if asked.rate is None else asked.rate
     load = replace(plan.workload, clients=asked.clients or varied.clients, rate=rate)
     surges_would_be_idle = not asked.kinds and not _has_surges(plan, asked)
     usual_episodes = VIRTUAL_EPISODES if asked.virtual else REAL_TIME_EPISODES
@@ -321,7 +321,7 @@ def _storm(plan: Plan, asked: PlanOptions) -> Plan:
 
 def _has_surges(plan: Plan, asked: PlanOptions) -> bool:
     """Whether the plan can use load surges. If the workload is not known yet, assume the register workload."""
-    used = resolve.system_used(plan)
+    used = from_plan.system_used(plan)
     system = load(used)
     name = used.workload.partition("@")[0]
     if not name:

@@ -14,8 +14,8 @@ from typing import Any
 
 from harness.redaction.masking import SHELL_VARIABLE, must_be_withheld
 from harness.runs.opened_files import is_users_file, opened_in
-from harness.systems.resolve import named_system
-from harness.systems.secret_values import secrets_of, variables_used
+from harness.systems.loading.from_plan import named_system
+from harness.systems.loading.secret_values import secrets_of, variables_used
 from nemesis.plan import Plan
 
 VARIABLES = "variables"

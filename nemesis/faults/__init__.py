@@ -8,14 +8,14 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from importlib import import_module
 from typing import Any, TypeVar
 
-from nemesis.children import is_child
+from nemesis.backend_interface import NotSupported, Parameter
 from nemesis.faults.disks import DiskCondition, DiskSteps
 from nemesis.faults.fault import Device, Fault, ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import ALL_CLIENTS
 from nemesis.faults.steps import Steps
 from nemesis.faults.traits import Trait
-from nemesis.port import NotSupported, Parameter
+from nemesis.targets.child_processes import is_child
 
 __all__ = ["ALL_CLIENTS", "KINDS", "TARGETS", "Device", "Fault", "Kind", "Parameter", "ParameterSpec", "Trait"]
 

@@ -9,10 +9,10 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from nemesis.children import HIT, Child, ChildHost, matching
+from nemesis.backend_interface import Evidence, NotSupported
 from nemesis.draws import below
 from nemesis.faults.steps import Active, Crash, Nodes, Steps
-from nemesis.port import Evidence, NotSupported
+from nemesis.targets.child_processes import HIT, Child, ChildHost, matching
 
 NO_CHILDREN = "its children: none"
 _LISTED_CHILDREN = 12

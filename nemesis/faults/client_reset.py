@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
+from nemesis.backend_interface import AgentView, Evidence, Parameter
 from nemesis.draws import Draw
 from nemesis.faults.clients import client_host
 from nemesis.faults.fault import ParameterSpec
@@ -9,7 +10,6 @@ from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import CLIENTS, Link, OnLinks, OnMessages
 from nemesis.faults.steps import Active, Nodes
 from nemesis.faults.traits import Trait
-from nemesis.port import AgentView, Evidence, Parameter
 
 
 class ClientReset(OnMessages):

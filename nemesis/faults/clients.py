@@ -6,12 +6,12 @@ These are operator actions, surges of load, and clients that stall or are cut of
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol, runtime_checkable
 
+from nemesis.backend_interface import Evidence, LinkRule, NotSupported, Parameter
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import CLIENTS
 from nemesis.faults.steps import Active, Nodes, Steps
 from nemesis.faults.traits import Trait
-from nemesis.port import Evidence, LinkRule, NotSupported, Parameter
 
 RUNNING, DONE = "running", "done"
 """Outcomes of an action.

@@ -1,6 +1,6 @@
 """The fault ``clock_jump``: a node's clock jumps forwards or backwards."""
 
-from nemesis.dates import YEAR_NS
+from nemesis.faults.clock_dates import YEAR_NS
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import OnClock

@@ -1,10 +1,10 @@
 """Messages arrive later."""
 
+from nemesis.backend_interface import Parameter
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import JITTER, WHICH_MESSAGES, OnMessages
 from nemesis.faults.traits import Trait
-from nemesis.port import Parameter
 
 
 class Delay(OnMessages):

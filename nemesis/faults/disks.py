@@ -3,8 +3,8 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from nemesis.backend_interface import Evidence, Parameter
 from nemesis.faults.steps import Active, Crash, Nodes, Steps
-from nemesis.port import Evidence, Parameter
 
 AFFECTED_CALLS = "met"
 """In the evidence of a healed ``DiskCondition``: for each target, how many of its operations the fault has affected."""

@@ -4,7 +4,7 @@ from typing import Literal
 
 import msgspec
 
-from nemesis.port import Parameter
+from nemesis.backend_interface import Parameter
 
 Device = Literal["process", "link", "disk", "clock", "members", "memory", "clients", "lifecycle", "simulation"]
 LONGEST_NS = 10_000_000_000

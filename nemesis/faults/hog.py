@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from nemesis.backend_interface import Evidence, Parameter
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Slowdown
 from nemesis.faults.traits import Trait
-from nemesis.port import Evidence, Parameter
 
 if TYPE_CHECKING:
     from nemesis.processes import ProcessFaults, Victim

@@ -6,13 +6,13 @@ They need a backend that schedules threads and simulates the network itself.
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol, runtime_checkable
 
+from nemesis.backend_interface import Evidence, NotSupported, Parameter
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Active, Nodes, Steps
 from nemesis.faults.traits import Trait
-from nemesis.port import Evidence, NotSupported, Parameter
-from nemesis.request_steps import is_request
 from nemesis.triggers import event_of
+from nemesis.triggers.request_steps import is_request
 
 NEEDS_VIRTUAL_TIME = "only virtual time can target a connection or a thread; use torture simulate --system"
 NO_THREAD = (

@@ -6,11 +6,11 @@ A *place* is a source line or function, written as in a trigger, or a system cal
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from nemesis.backend_interface import Parameter
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.interference import Interference
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.traits import Trait
-from nemesis.port import Parameter
 
 CALL = "call:"
 WAKE = CALL + "wake"

@@ -2,11 +2,11 @@
 
 from collections.abc import Mapping
 
+from nemesis.backend_interface import Parameter
 from nemesis.faults.disks import DiskCondition
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.traits import Trait
-from nemesis.port import Parameter
 
 ALL_OPERATIONS = 10**12
 

@@ -2,12 +2,12 @@
 
 from collections.abc import Mapping, Sequence
 
+from nemesis.backend_interface import AgentView, Evidence, MemberChange, Parameter
 from nemesis.draws import Draw, sample
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Active, Nodes, Steps
 from nemesis.faults.traits import Trait
-from nemesis.port import AgentView, Evidence, MemberChange, Parameter
 
 
 class ChangeMembers(Steps):

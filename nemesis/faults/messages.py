@@ -10,10 +10,10 @@ from typing import Any, ClassVar
 
 from msgspec.structs import replace
 
+from nemesis.backend_interface import AgentView, Evidence, LinkRule, Parameter
 from nemesis.draws import Draw, stream
 from nemesis.faults.fault import LONGEST_NS, Fault, ParameterSpec
 from nemesis.faults.steps import Active, Nodes, Steps
-from nemesis.port import AgentView, Evidence, LinkRule, Parameter
 
 CLIENTS = -1
 """The id that represents all clients as one endpoint of a link."""

@@ -6,15 +6,15 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
+from nemesis.backend_interface import AgentView, Evidence, Parameter
 from nemesis.draws import Draw, between, choice, sample
-from nemesis.episodes.steps import PROCESSES
 from nemesis.faults.fault import LONGEST_NS, Fault, ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import CLIENTS, Link, OnLinks, OnMessages
 from nemesis.faults.steps import Active, Nodes
 from nemesis.faults.traits import Trait
-from nemesis.port import AgentView, Evidence, Parameter
 from nemesis.targets import majority_size, minority_size, voters
+from nemesis.triggers.printed_steps import PROCESSES
 
 CUT_LINKS = "cut_links"
 """In the evidence of a shape that has no sides: for each node, the nodes that its messages do not reach."""

@@ -3,12 +3,12 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from nemesis.backend_interface import Evidence
 from nemesis.faults.children import PauseChild
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.processes import PauseProcess
 from nemesis.faults.steps import Active, Nodes, Steps, held_only_by
 from nemesis.faults.traits import Trait
-from nemesis.port import Evidence
 
 
 class Pause(Steps):

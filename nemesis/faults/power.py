@@ -3,11 +3,11 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from nemesis.backend_interface import Evidence
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Active, Crash, Nodes
 from nemesis.faults.traits import Trait
-from nemesis.port import Evidence
 
 UNSYNCED = ParameterSpec(
     "lost",

@@ -1,14 +1,14 @@
-"""Graceful stops, and faults on one named process of a node. These need more than the primitives in ``port.py``."""
+"""Graceful stops, and faults on one named process of a node. They need more than ``backend_interface.py`` offers."""
 
 from typing import Protocol, runtime_checkable
 
 from msgspec.structs import replace
 
+from nemesis.backend_interface import Evidence, NotSupported
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Active, Crash, Nodes, ProcessState, Steps
 from nemesis.faults.traits import Trait
-from nemesis.port import Evidence, NotSupported
 
 
 @runtime_checkable

@@ -1,10 +1,10 @@
 """The fault ``rot``: one entry of a node's state is corrupted in memory."""
 
+from nemesis.backend_interface import Evidence
 from nemesis.faults.fault import ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Active, Nodes, Steps
 from nemesis.faults.traits import Trait
-from nemesis.port import Evidence
 
 
 class Rot(Steps):

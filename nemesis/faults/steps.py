@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
+from nemesis.backend_interface import AgentView, Evidence, FaultHost, NotSupported, Parameter
 from nemesis.draws import Draw, below
 from nemesis.faults.fault import Fault
-from nemesis.port import AgentView, Evidence, FaultHost, NotSupported, Parameter
 
 if TYPE_CHECKING:
     from nemesis.processes import ProcessFaults, Victim

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from nemesis.backend_interface import Evidence, Parameter
 from nemesis.faults.children import StutterChild, StutterProcess
 from nemesis.faults.fault import LONGEST_NS, ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Slowdown
 from nemesis.faults.traits import Trait
-from nemesis.port import Evidence, Parameter
 
 if TYPE_CHECKING:
     from nemesis.processes import ProcessFaults, Victim

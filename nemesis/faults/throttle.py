@@ -4,11 +4,11 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
+from nemesis.backend_interface import Parameter
 from nemesis.faults.fault import LONGEST_NS, Fault, ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import WHICH_LINKS, OnLinks, OnMessages
 from nemesis.faults.traits import Trait
-from nemesis.port import Parameter
 
 
 class Throttle(OnMessages):

@@ -1,13 +1,13 @@
-"""The step ``verify``: a health check between the faults of a plan. ``nemesis/verification.py`` runs it."""
+"""The step ``verify``: a health check between the faults of a plan. ``nemesis/recovery/verification.py`` runs it."""
 
 from collections.abc import Iterable
 
+from nemesis.backend_interface import Evidence, NotSupported
 from nemesis.faults.clients import ClientHost
 from nemesis.faults.fault import Fault
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.steps import Active, Nodes, Steps
 from nemesis.faults.traits import Trait
-from nemesis.port import Evidence, NotSupported
 
 VERIFY = "verify"
 

@@ -13,13 +13,13 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from harness.plugins.registry import plugin_for
-from nemesis.aliases import LEADER
 from nemesis.draws import Draw, between, choice, sample, stream
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.strategies.frame import Frame, stepped
 from nemesis.strategies.names import released
 from nemesis.strategies.torture import real_time_plan
+from nemesis.targets.aliases import LEADER
 from nemesis.triggers import ordinal
 
 DURATION_NS = 30 * SECOND

@@ -13,9 +13,9 @@ from nemesis.draws import Draw, between, choice, stream, weighted
 from nemesis.faults import Fault
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, Cluster, Disk, Limits, Network, Plan, Timing, Workload
-from nemesis.plan_data import Deployment, Heal, Reads
+from nemesis.plan.data import Deployment, Heal, Reads
+from nemesis.plan.validation import MAX_MESSAGE_BYTES
 from nemesis.strategies.names import released
-from nemesis.validation import MAX_MESSAGE_BYTES
 
 STEP_NS = 100_000
 """Generated times are multiples of this."""

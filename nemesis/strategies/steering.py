@@ -1,6 +1,6 @@
 """Steers the search of a consensus program towards the scenarios and time scales that reach rare situations.
 
-An *arm* is a scenario at one scale. A situation is necessary for some mistakes, but never sufficient. So only every other
+A *variant* is a scenario at one scale. A situation is necessary for some mistakes, but never sufficient. So only every other
 run is steered, and the others take the scenarios in turn.
 """
 
@@ -12,11 +12,11 @@ import msgspec
 from nemesis.draws import Draw, weighted
 
 SHARPNESS = 2
-"""An arm's chance is proportional to this power of its worth."""
+"""A variant's chance is proportional to this power of its worth."""
 
 
 class Yield(msgspec.Struct):
-    """The cost of one arm's runs, and the situations that they have reached."""
+    """The cost of one variant's runs, and the situations that they have reached."""
 
     runs: int = 0
     calls: int = 0
@@ -29,7 +29,7 @@ class Yield(msgspec.Struct):
             self.situations[name] = self.situations.get(name, 0) + count
 
 
-def promising_arm(yields: Mapping[str, Yield], draw: Draw) -> str | None:
+def promising_variant(yields: Mapping[str, Yield], draw: Draw) -> str | None:
     """None if no run has reached anything.
 
     Each situation is worth the same in total, so one occurrence of a rare one counts for more.
@@ -38,8 +38,8 @@ def promising_arm(yields: Mapping[str, Yield], draw: Draw) -> str | None:
     for one in yields.values():
         totals.update(one.situations)
     weights = {}
-    for arm, one in sorted(yields.items()):
+    for variant, one in sorted(yields.items()):
         worth = sum(count / totals[name] for name, count in one.situations.items() if count)
         if worth:
-            weights[arm] = (worth / max(1, one.calls)) ** SHARPNESS
+            weights[variant] = (worth / max(1, one.calls)) ** SHARPNESS
     return weighted(draw, weights) if weights else None

@@ -18,7 +18,7 @@ from harness.checkers.blackbox.logged_values import claims, has_value, logged_va
 from harness.checkers.learned_values import LearnedValues
 from harness.plugins.registry import plugin_for_stored
 from harness.record.rows import Command
-from harness.systems.declared import ROLES_NOTE
+from harness.systems.loading.declared import ROLES_NOTE
 from reports.model import RunModel
 from reports.wording import joined, value_text
 

@@ -15,12 +15,7 @@ from typing import NamedTuple, TypeVar
 
 from harness.record.results import Violation
 from harness.record.rows import Ballot
-from reports.model import ProtocolEvent, RunModel
-from reports.paxos.commitments import SentAt
-from reports.paxos.counterexample import counterexample
-from reports.paxos.explain import FAULT, NO_SLOT, VERDICT, Commitment, Letters, Remark, promise_text, votes_recovered
-from reports.paxos.relevant_steps import SLOT_KINDS
-from reports.spacetime_layout import (
+from reports.figures.spacetime_layout import (
     LETTER_WIDTH,
     LOST_ARROW_SHARE,
     MARK_RADIUS,
@@ -31,6 +26,11 @@ from reports.spacetime_layout import (
     Layout,
     Step,
 )
+from reports.model import ProtocolEvent, RunModel
+from reports.paxos.commitments import SentAt
+from reports.paxos.counterexample import counterexample
+from reports.paxos.explain import FAULT, NO_SLOT, VERDICT, Commitment, Letters, Remark, promise_text, votes_recovered
+from reports.paxos.relevant_steps import SLOT_KINDS
 from reports.wording import ballot_name, shown, span
 
 MAX_MESSAGES = 80

@@ -18,7 +18,7 @@ from harness.api.planning import task_maker
 from harness.backends.registry import BACKENDS
 from harness.documents.pages import DOCS
 from harness.examples import my_store
-from harness.systems.resolve import system_of
+from harness.systems.loading.from_plan import system_of
 from nemesis.plan import SECOND, decode_plan, encode_plan
 
 EXAMPLES = re.findall(r"```python\n(.*?)```", (DOCS / "reference/api.md").read_text("utf-8"), re.DOTALL)
@@ -75,7 +75,7 @@ def test_an_object_of_a_local_class_keeps_its_state_in_another_process(tmp_path:
     (tmp_path / "plan.json").write_bytes(encode_plan(plan_of(Local(77), settings={"sync": "off"})))
     program = """
 from pathlib import Path
-from harness.systems.resolve import system_of
+from harness.systems.loading.from_plan import system_of
 from nemesis.plan import load_plan
 print(*system_of(load_plan(Path("plan.json"))).command(None, None))
 """

@@ -24,7 +24,7 @@ LAYERS = (
     {"harness.cli"},
     {"harness.commands"},
     {"harness.devtools"},
-    {"harness.paxos"},
+    {"harness.paxos", "harness.consensus"},
     {"harness.regression", "harness.profiling"},
     {"harness.api"},
     {"harness.campaigns"},
@@ -48,16 +48,7 @@ LAYER_OF = {package: layer for layer, packages in enumerate(LAYERS) for package 
 PAXOS = ("harness.paxos", "paxos_impl")
 SHARED_BY_PAXOS = ("paxos_impl.ipc", "paxos_impl.defaults")
 """Every backend uses these queues and timeouts."""
-OTHER_CONSENSUS_MODULES = (
-    "harness.clients.submissions",
-    "harness.clients.typist",
-    "harness.examples.own_paxos",
-    "harness.failures.explaining.disputes",
-    "harness.failures.reproducing.shrinking.noisy_plans",
-    "harness.systems.consensus_mistakes",
-    "reports.paxos.instances",
-)
-"""The parts of the plug-in for a ``Consensus`` whose names do not show it."""
+CONSENSUS_EXAMPLE = "harness.examples.own_paxos"
 VIRTUAL = "harness.backends.virtual"
 OWN_MODULES = "the parts that are not listed"
 INNER_LAYERS = {
@@ -102,9 +93,10 @@ TYPES_ONLY = {
 """The only imports that may point upwards or close a cycle, and only for mypy. A thread knows its machine, and a machine
 its threads, its disk and the network."""
 MAX_FILES_IN_TYPE_CYCLE = 15
+MAX_MODULES_AT_TOP = {"nemesis": 15, "reports": 15, "harness/consensus": 15, "harness/systems": 20}
 LOADED_BY_SHORT_NAME = {
     "harness.commands": "harness/cli.py",
-    "harness.systems": "harness/systems/find.py",
+    "harness.systems.bundled": "harness/systems/loading/find.py",
     "harness.devtools.known_bugs.releases.signs": "harness/devtools/known_bugs/releases/bugs/*.toml",
     "harness.paxos.meters": "harness/paxos/gate/revision.py",
     "harness.paxos.strategies": "harness/plugins/paxos.toml",
@@ -215,6 +207,11 @@ def test_architecture_page_has_the_same_layers() -> None:
     assert documented == [layer for layer in folders if layer]
 
 
+@pytest.mark.parametrize("folder", MAX_MODULES_AT_TOP)
+def test_top_of_a_folder_stays_readable(folder: str) -> None:
+    assert 0 < len(list((ROOT / folder).glob("*.py"))) <= MAX_MODULES_AT_TOP[folder], "put the module into a package"
+
+
 def test_no_module_is_imported_by_its_old_path() -> None:
     assert [edge for edge in edges() if edge[1] not in imports()] == []
 
@@ -296,11 +293,13 @@ def test_generic_code_does_not_import_the_built_in_paxos() -> None:
     found = [edge for edge in edges() if is_paxos(edge[1]) and package_of(edge[0]) not in allowed]
     about_state_machines = ("harness.workloads.specified.machines", "harness.examples.job_queue")
     found = [edge for edge in found if edge[0] not in about_state_machines]
-    assert found == [("harness.systems.paxos_server", "paxos_impl")], "only that system's client uses the public API"
+    assert found == [("harness.systems.bundled.paxos_server", "paxos_impl")], (
+        "only that system's client uses the public API"
+    )
 
 
 def is_consensus(module: str) -> bool:
-    return "consensus" in module.split(".") or module.startswith(OTHER_CONSENSUS_MODULES)
+    return "consensus" in module.split(".") or module.startswith(CONSENSUS_EXAMPLE)
 
 
 def test_generic_code_does_not_import_the_code_of_consensus() -> None:
@@ -308,9 +307,6 @@ def test_generic_code_does_not_import_the_code_of_consensus() -> None:
     allowed = ("harness.documents", "harness._compat")
     found = [edge for edge in edges() if is_consensus(edge[1]) and not is_consensus(edge[0])]
     found = [edge for edge in found if package_of(edge[0]) not in allowed]
-    found.remove(
-        ("harness.failures.explaining.black_box", "harness.failures.explaining.disputes.account")
-    )  # see `disputed_instance`
     assert found == [], "add a capability or an entry point to harness/plugins/contract.py"
 
 
@@ -346,7 +342,7 @@ def test_special_case_for_consensus_is_found_in_code_but_not_in_comments(code: s
 
 @pytest.mark.slow
 def test_generic_code_does_not_name_the_plugin_of_consensus() -> None:
-    exempt = ("harness.plugins.registry", "nemesis.plan_data", "harness.documents", "harness._compat")
+    exempt = ("harness.plugins.registry", "nemesis.plan.data", "harness.documents", "harness._compat")
     generic = [module for module in sources() if not module.startswith(exempt) and not is_consensus(module)]
     generic.remove("harness")  # it exports the class
     found = [(module, line) for module in generic for line in special_cases_for_consensus(text_of(sources()[module]))]
@@ -365,8 +361,8 @@ def test_generic_code_never_branches_on_the_system_under_test() -> None:
     question = re.compile(r"\.built_in\b|\.system is (not )?None|if (not )?\S*plan\.system[: ]|[\"']harness\.paxos")
     exempt = (
         *PAXOS,
-        "nemesis.plan_data",
-        "harness.systems.resolve",
+        "nemesis.plan.data",
+        "harness.systems.loading.from_plan",
         "harness.devtools",
         "harness.documents",
         "harness._compat",
@@ -396,6 +392,6 @@ def test_running_a_users_system_loads_nothing_of_the_built_in_paxos(tmp_path: Pa
     assert done.returncode == 0, done.stdout
     printed = done.stderr + "".join(path.read_text() for path in (tmp_path / "latest" / "logs").glob("*.log"))
     loaded = {line.rpartition("|")[2].strip() for line in printed.splitlines() if "import time:" in line}
-    assert {"reports.page", "harness.backends.boxes.switch", "harness.clients.final_reads"} <= loaded
+    assert {"reports.pages.run_page", "harness.backends.boxes.switch", "harness.clients.final_reads"} <= loaded
     loaded.discard("paxos_impl")  # the parent of the queues and the defaults
     assert [module for module in loaded if is_paxos(module)] == []

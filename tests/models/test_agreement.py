@@ -9,11 +9,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.checkers.blackbox import log_agreement
-from harness.checkers.consensus import agreement, validity
 from harness.checkers.learned_values import LearnedValues
+from harness.consensus.checkers import agreement, validity
 from harness.record.results import Verdict
 from tests.harness.checkers.blackbox.recordings import Run
-from tests.harness.checkers.consensus.test_checks import Record
+from tests.harness.consensus.checkers.test_checks import Record
 from tests.models.scripts import examples
 
 NODES = ("n1", "n2", "n3")

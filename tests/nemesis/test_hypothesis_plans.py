@@ -66,5 +66,5 @@ def test_every_fault_kind_is_generated_with_times_and_triggers(kind: str) -> Non
 
 @pytest.mark.slow
 def test_other_modules_do_not_import_hypothesis() -> None:
-    code = "import sys, nemesis.scheduler, harness.paxos.strategies.portfolio; print('hypothesis' in sys.modules)"
+    code = "import sys, nemesis.scheduling.scheduler, harness.paxos.strategies.portfolio; print('hypothesis' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout == "False\n"

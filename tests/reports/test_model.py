@@ -12,9 +12,9 @@ import pytest
 from harness.record.results import Verdict
 from harness.record.rows import Operation, RowWriter
 from nemesis.faults import KINDS
+from reports.figures.palette import DEVICE_COLOURS
 from reports.loading import load
 from reports.model import device
-from reports.palette import DEVICE_COLOURS
 
 MakeRun = Callable[..., Path]
 MS = 1_000_000

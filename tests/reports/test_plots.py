@@ -15,8 +15,8 @@ from matplotlib.figure import Figure
 from PIL import Image
 
 from harness.runs.checking import render
+from reports.figures.palette import OUTCOME_COLOURS
 from reports.loading import load
-from reports.palette import OUTCOME_COLOURS
 from reports.plots import _label_decades, _lane_names, _plain_number
 from reports.render import PICTURES, draw_all
 
@@ -124,7 +124,7 @@ def test_a_picture_that_cannot_be_drawn_is_a_warning(make_run: MakeRun, monkeypa
 @pytest.mark.slow
 @pytest.mark.sampled
 def test_no_window_system_and_no_global_figure_are_used() -> None:
-    code = "import sys, reports.plots, reports.spacetime_plot; print('matplotlib.pyplot' in sys.modules)"
+    code = "import sys, reports.plots, reports.figures.spacetime_plot; print('matplotlib.pyplot' in sys.modules)"
     answer = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert answer.stdout.strip() == "False"
 

@@ -12,8 +12,10 @@ from matplotlib.colors import to_hex
 from harness.paxos.simulated_run import write_simulated_run
 from harness.record.rows import RecordedRun
 from harness.runs.plan_file import complete_plan
-from reports import loading, page, plots, tables, timeline
-from reports.lanes import node_lanes
+from reports import loading, plots
+from reports.figures.lanes import node_lanes
+from reports.pages import run_page
+from reports.pages.sections import tables, timeline
 from reports.wording import span
 
 TIMEOUT_MS = 400
@@ -134,7 +136,7 @@ def test_page_draws_the_same_points_and_percentiles(model, everything):
 
 
 def test_key_figures_and_metrics_count_all_due_operations(model, points, everything):
-    figures = {name: (value, remark) for name, value, remark in page.headline(model)}
+    figures = {name: (value, remark) for name, value, remark in run_page.headline(model)}
     p50_ns, p90_ns, p99_ns = (round(percentile(everything, share) * 1e6) for share in (0.5, 0.9, 0.99))
     assert figures["latency p50"] == (span(p50_ns), f"p99 {span(p99_ns)}")
     assert model.results.metrics["due_latency_ns"].items() >= {"p50": p50_ns, "p90": p90_ns, "p99": p99_ns}.items()

@@ -59,24 +59,24 @@ from harness.errors import HarnessFault, UserError
 from harness.plugins.registry import plugin_for
 from harness.record import assertions
 from harness.redaction.masking import PLACEHOLDER, Mask
-from harness.systems.container import containers, hostnames
 from harness.systems.containers.images.signals import signal_name
-from harness.systems.find import folder_of
-from harness.systems.hooks import images_of, log_files_of
-from harness.systems.incarnation import make_cluster
-from harness.systems.placement import first_to_start, machines_of
-from harness.systems.resolve import system_of
-from harness.systems.secret_values import secrets_of
+from harness.systems.launching.container import containers, hostnames
+from harness.systems.launching.node_command import make_cluster
+from harness.systems.launching.placement import first_to_start, machines_of
+from harness.systems.loading.find import folder_of
+from harness.systems.loading.from_plan import system_of
+from harness.systems.loading.hooks import images_of, log_files_of
+from harness.systems.loading.secret_values import secrets_of
 from harness.systems.system import Cluster, Node, System, replaces_nodes
-from nemesis.damage import replacement_evidence
+from nemesis.backend_interface import AgentView, Evidence, LinkRule, NotSupported
 from nemesis.faults import KINDS, Parameter, beyond_disks, steps_as
 from nemesis.faults.disks import DiskSteps
 from nemesis.faults.interference import NEEDS_VIRTUAL_TIME
 from nemesis.plan import Plan, encode_plan, members
-from nemesis.port import AgentView, Evidence, LinkRule, NotSupported
 from nemesis.processes import Victim
-from nemesis.sites import LOG, Sighting
+from nemesis.tolerance.damaged_nodes import replacement_evidence
 from nemesis.triggers import SAID
+from nemesis.triggers.sites import LOG, Sighting
 from paxos_impl.ipc.seq_queue import SeqQueue
 
 NO_CLOCKS = "boxes cannot change a program's clock; leave clock faults out, or use torture simulate"
@@ -331,7 +331,7 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
         return Mask(secrets_of(self.plan))
 
     def sites_seen(self) -> list[Sighting]:
-        """See ``nemesis.sites.SiteHost``."""
+        """See ``nemesis.triggers.sites.SiteHost``."""
         host = self._host
         assert host is not None
         host.sightings = None

@@ -1,4 +1,4 @@
-"""Faults on single processes of a boxed node. This implements ``nemesis.children.ChildHost``."""
+"""Faults on single processes of a boxed node. This implements ``nemesis.targets.child_processes.ChildHost``."""
 
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager, suppress
@@ -9,10 +9,10 @@ import psutil
 from harness.backends.boxes.members import BoxedNode
 from harness.backends.contract import Note
 from harness.backends.exits import KILL_NOTE
-from nemesis.children import Child
+from nemesis.backend_interface import Evidence, Parameter
 from nemesis.faults.stutter import Stutter
-from nemesis.port import Evidence, Parameter
 from nemesis.processes import GONE, ProcessFaults, Tree, Victim
+from nemesis.targets.child_processes import Child
 
 
 class ChildFaults:

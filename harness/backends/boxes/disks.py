@@ -10,10 +10,10 @@ from contextlib import contextmanager
 
 from harness.backends.boxes.disk.control import CLOSE_S, MOMENTS, DiskControl, DiskGone
 from harness.backends.contract import WatchedEvent
+from nemesis.backend_interface import Evidence
 from nemesis.faults import Parameter, fault_counts, injected_errors
 from nemesis.faults.disks import DISK_ERRORS, Conditions, DiskCondition, DiskSteps
-from nemesis.port import Evidence
-from nemesis.sites import FILE, Sighting
+from nemesis.triggers.sites import FILE, Sighting
 
 
 class Disks:

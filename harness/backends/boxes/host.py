@@ -17,10 +17,10 @@ from harness.backends.boxes.supervisor import Supervisor
 from harness.backends.client_processes import Helper
 from harness.backends.contract import BackendError, LimitReached, Note
 from harness.backends.exits import BUG_LINES, KILL_NOTE, check_not_killed, exit_evidence
-from harness.systems.incarnation import source_name
-from nemesis.port import Evidence
+from harness.systems.launching.node_command import source_name
+from nemesis.backend_interface import Evidence
 from nemesis.processes import Tree
-from nemesis.sites import Sighting
+from nemesis.triggers.sites import Sighting
 from paxos_impl.ipc.seq_queue import SeqQueue
 
 

@@ -23,10 +23,10 @@ from harness.errors import UserError
 from harness.record import assertions
 from harness.record.log_lines import last_lines
 from harness.record.unmasked_logs import unmasked
-from harness.systems.container import Container
-from harness.systems.incarnation import Incarnation, Process, incarnation, source_name
+from harness.systems.launching.container import Container
+from harness.systems.launching.node_command import Incarnation, Process, incarnation, source_name
 from harness.systems.system import Cluster, Node, System
-from nemesis.port import Evidence
+from nemesis.backend_interface import Evidence
 from nemesis.processes import ProcessFaults, Tree
 
 

@@ -9,7 +9,7 @@ import msgspec
 
 from harness.backends.restored_files import Restoration
 from harness.systems.containers.images.root import Root
-from nemesis.sites import Sighting
+from nemesis.triggers.sites import Sighting
 
 Role = Literal["node", "process", "helper", "switch", "disk", "exec"]
 """The kinds of process below the supervisor. In a notice, ``number`` is that of the helper, or else of the node."""
@@ -128,7 +128,7 @@ class StartHelper(msgspec.Struct, frozen=True, tag=True):
 
 
 class Watch(msgspec.Struct, frozen=True, tag=True):
-    """Report the log lines that match these sites (``log:`` trigger patterns, see ``nemesis.sites``), and no others."""
+    """Report the log lines that match these sites (``log:`` patterns, see ``nemesis.triggers.sites``), and no others."""
 
     sites: list[str]
 

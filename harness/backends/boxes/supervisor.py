@@ -56,7 +56,7 @@ from harness.record.unmasked_logs import private_directories
 from harness.redaction.masking import Mask, secrets_of_program
 from harness.redaction.secret_files import secrets_in_texts
 from harness.systems import node_exec
-from nemesis.sites import SIGHTINGS_PER_MESSAGE, SiteWatcher
+from nemesis.triggers.sites import SIGHTINGS_PER_MESSAGE, SiteWatcher
 from paxos_impl.ipc.seq_queue import SeqQueue
 
 CLIENTS = "clients"

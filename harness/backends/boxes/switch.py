@@ -3,7 +3,7 @@
 Rules
 * While no link fault is active, the kernel forwards packets, and the switch sees none (``isolation/network.py``).
 * Otherwise every IP packet between boxes passes through it, and is forwarded at once unless its link has a fault.
-* ``nemesis.links`` decides whether a packet is dropped, duplicated or delayed. All clients count as one endpoint.
+* ``nemesis.faults.active_links`` decides whether a packet is dropped, duplicated or delayed. All clients count as one endpoint.
 * A UDP multicast or broadcast always passes through it, and is copied to every other box over their link.
 * With a shared localhost, so does every packet that a box sends to itself (``localhost.py``).
 * It also relays Unix sockets, if they are shared (``unix_links.py``).

@@ -11,8 +11,8 @@ from harness.backends.disk_model.data_log import DataLog
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.ranges import PAGE, written_ranges
 from harness.backends.disk_model.unsynced import SECTOR_BYTES
+from nemesis.backend_interface import Evidence
 from nemesis.draws import Draw, below, choice
-from nemesis.port import Evidence
 
 MISDIRECTION_TRIES = 16
 """How many pairs of blocks are drawn in search of two that differ."""

@@ -9,9 +9,9 @@ from harness.backends.disk_model.backing import BackingFiles
 from harness.backends.disk_model.data_log import DataLog
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.journal import Journal
+from nemesis.backend_interface import Evidence
 from nemesis.draws import Draw, below
 from nemesis.faults.power import OUT_OF_ORDER
-from nemesis.port import Evidence
 
 
 class PowerCut(msgspec.Struct):

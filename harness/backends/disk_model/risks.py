@@ -1,4 +1,4 @@
-"""Finds the risky states of one disk (``nemesis.disk_risks``) as they arise. It only observes, and changes nothing."""
+"""Finds the risky states of one disk (``nemesis.triggers.disk_risks``) as they arise. It only observes, and changes nothing."""
 
 import stat
 from bisect import bisect_right
@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from harness.backends.disk_model.inodes import EXPIRE_NS, Inode, NameChange
 from harness.backends.disk_model.unsynced import SECTOR_BYTES
-from nemesis import disk_risks
+from nemesis.triggers import disk_risks
 
 FILES_MAX = 16
 """A sync or a message is compared with this many files, the most recently changed, so that its cost is bounded."""

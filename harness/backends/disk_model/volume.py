@@ -38,9 +38,9 @@ from harness.backends.disk_model.journal import Journal
 from harness.backends.disk_model.ranges import gaps, merge, whole_pages, written_ranges
 from harness.backends.disk_model.risks import Moment, RiskFinder
 from harness.backends.disk_model.unsynced import END_OF_FILE, Change
-from nemesis.disk_risks import RENAME_UNSYNCED
+from nemesis.backend_interface import Evidence
 from nemesis.draws import Draw
-from nemesis.port import Evidence
+from nemesis.triggers.disk_risks import RENAME_UNSYNCED
 
 NAME_BYTES_MAX = 255
 TOP = 1
@@ -68,7 +68,7 @@ class Volume:
         self.top = Inode(TOP, stat.S_IFDIR | 0o755, uid, gid, self.now_ns())
         self.top.links = 1
         self.observer: Callable[..., None] | None = None
-        """Called after each operation with its name and its paths, in the form that ``nemesis.sites`` expects."""
+        """Called after each operation with its name and its paths, in the form that ``nemesis.triggers.sites`` expects."""
         self.full = False
         self.refused = 0
         """The number of calls that failed or were cut short because the disk was full."""

@@ -11,7 +11,7 @@ from functools import lru_cache
 from itertools import pairwise
 
 from harness.backends.lines.table import LineTable, Outline
-from nemesis.reproducer import SourceLine
+from nemesis.plan.reproducer import SourceLine
 
 LARGEST_SIZE = 255
 """The distance to the next line's code says nothing once it leaves the function."""

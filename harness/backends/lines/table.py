@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from nemesis.sites import FUNCTION, LINE
 from nemesis.suggest import did_you_mean
+from nemesis.triggers.sites import FUNCTION, LINE
 
 
 class Function(NamedTuple):

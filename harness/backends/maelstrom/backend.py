@@ -32,13 +32,13 @@ from harness.backends.restored_files import RESTORATION
 from harness.ipc.children import wait_or_kill
 from harness.maelstrom.messages import BAD_LINES, HOST, line_of
 from harness.maelstrom.setting import read_setting
-from harness.systems.maelstrom import CLIENTS
-from harness.systems.resolve import system_of
+from harness.systems.bundled.maelstrom import CLIENTS
+from harness.systems.loading.from_plan import system_of
 from harness.systems.system import Cluster, Node, System, functions_of
 from harness.temporary import TemporaryDirectory
+from nemesis.backend_interface import Evidence, LinkRule, NotSupported
 from nemesis.faults import KindsWhere, Parameter, Trait, kinds_with
 from nemesis.plan import Plan, encode_plan, members
-from nemesis.port import Evidence, LinkRule, NotSupported
 from nemesis.processes import Tree
 from paxos_impl.ipc.seq_queue import SeqQueue
 

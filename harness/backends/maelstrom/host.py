@@ -53,11 +53,11 @@ from harness.maelstrom.messages import HOST, SERVICES, Envelope, encode, read_en
 from harness.maelstrom.services import Services
 from harness.maelstrom.setting import MESSAGES_LOG, read_setting
 from harness.maelstrom.topology import neighbours
-from harness.systems.maelstrom import ENVELOPE
-from harness.systems.resolve import system_used
+from harness.systems.bundled.maelstrom import ENVELOPE
+from harness.systems.loading.from_plan import system_used
 from harness.systems.system import Cluster
+from nemesis.faults.active_links import UNTOUCHED
 from nemesis.faults.messages import NOBODY_TALKS
-from nemesis.links import UNTOUCHED
 from nemesis.plan import decode_plan
 from paxos_impl.ipc.frames import CONTROL_ADDRESS, decode_control, encode_frames
 from paxos_impl.ipc.seq_queue import SeqQueue

@@ -10,11 +10,11 @@ import heapq
 from collections import defaultdict
 from collections.abc import Callable
 
-from nemesis.evidence import CONTRADICTED
+from nemesis.backend_interface import Evidence, LinkRule
 from nemesis.faults import Trait, has_trait
+from nemesis.faults.active_links import Links
+from nemesis.faults.evidence import CONTRADICTED
 from nemesis.faults.messages import Link, OnMessages, Tally
-from nemesis.links import Links
-from nemesis.port import Evidence, LinkRule
 
 IMPOSSIBLE = 1e-12
 """Chance does not explain an outcome that is less likely than this."""

@@ -9,14 +9,14 @@ from pathlib import Path
 import psutil
 
 from harness.backends.observers.watch import Check, Watch
-from nemesis.evidence import CONTRADICTED, NOT_OBSERVED, OVERSHADOWED_BY
+from nemesis.backend_interface import Evidence
 from nemesis.faults import KINDS, Trait, has_trait
+from nemesis.faults.evidence import CONTRADICTED, NOT_OBSERVED, OVERSHADOWED_BY
 from nemesis.faults.hog import Hog
 from nemesis.faults.pause import Pause
 from nemesis.faults.steps import Active
 from nemesis.faults.stutter import Stutter
 from nemesis.plan import SECOND
-from nemesis.port import Evidence
 from nemesis.processes import GONE, Tree, Victim
 
 EXIT_S = 3.0

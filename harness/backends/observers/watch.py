@@ -2,10 +2,10 @@
 
 from collections.abc import Callable, Sequence
 
-from nemesis.evidence import CONTRADICTED, NOT_LANDED
+from nemesis.backend_interface import Evidence
+from nemesis.faults.evidence import CONTRADICTED, NOT_LANDED
+from nemesis.faults.observation import Observer
 from nemesis.faults.steps import Active
-from nemesis.observation import Observer
-from nemesis.port import Evidence
 
 
 class Check(Observer):

@@ -19,7 +19,7 @@ Action = Callable[[], None]
 
 
 class Host(Protocol):
-    """The event loop and the network of a backend. Machines have the numbers of ``nemesis.links``."""
+    """The event loop and the network of a backend. Machines have the numbers of ``nemesis.faults.active_links``."""
 
     def now_ns(self) -> int: ...
 

@@ -48,23 +48,23 @@ from harness.errors import UserError
 from harness.own_files import file_of
 from harness.plugins.registry import plugin_for
 from harness.record import assertions
-from harness.systems.container import containers, hostnames
-from harness.systems.find import located
-from harness.systems.hooks import log_files_of
-from harness.systems.incarnation import make_cluster, source_name
-from harness.systems.placement import first_to_start, machines_of
-from harness.systems.resolve import system_of, system_used
-from harness.systems.secret_values import secrets_of
+from harness.systems.launching.container import containers, hostnames
+from harness.systems.launching.node_command import make_cluster, source_name
+from harness.systems.launching.placement import first_to_start, machines_of
+from harness.systems.launching.trusted import trust_in
+from harness.systems.loading.find import located
+from harness.systems.loading.from_plan import system_of, system_used
+from harness.systems.loading.hooks import log_files_of
+from harness.systems.loading.secret_values import secrets_of
 from harness.systems.system import Cluster
-from harness.systems.trusted import trust_in
-from nemesis.episodes.steps import PrintedStep
+from nemesis.backend_interface import AgentView, Evidence, MemberChange, NotSupported
 from nemesis.faults import Parameter
 from nemesis.faults.messages import CLIENTS
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
-from nemesis.port import AgentView, Evidence, MemberChange, NotSupported
 from nemesis.processes import Tree
-from nemesis.sites import operation_of
 from nemesis.triggers import event_of
+from nemesis.triggers.printed_steps import PrintedStep
+from nemesis.triggers.sites import operation_of
 
 GRID_NS = 50 * MILLISECOND
 Result = TypeVar("Result")

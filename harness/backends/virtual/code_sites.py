@@ -32,9 +32,9 @@ from harness.errors import UserError
 from nemesis.faults import Fault, Parameter
 from nemesis.faults.interleave import named_places
 from nemesis.plan import Plan
-from nemesis.reproducer import SourceLine
-from nemesis.sites import CODE, LINE
+from nemesis.plan.reproducer import SourceLine
 from nemesis.triggers import event_of
+from nemesis.triggers.sites import CODE, LINE
 
 if TYPE_CHECKING:
     from harness.backends.virtual.remote import RemoteBreakpoints

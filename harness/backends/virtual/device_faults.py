@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 from harness.backends.virtual.code_sites import CodeSites
 from harness.backends.virtual.messages import DiskSetting
 from harness.backends.virtual.nodes import MachineControl
+from nemesis.backend_interface import Evidence, LinkRule, NotSupported
 from nemesis.faults import KINDS, Parameter, beyond_disks
 from nemesis.faults.interleave import INTERLEAVE
-from nemesis.port import Evidence, LinkRule, NotSupported
 
 if TYPE_CHECKING:
     from harness.backends.virtual.remote import RemoteSimulation

@@ -19,9 +19,9 @@ from harness.backends.restored_files import Restoration
 from harness.backends.virtual.questions import CoverageHit
 from harness.record.observations import Watch
 from harness.systems.containers.images.root import Root
-from nemesis.episodes.steps import PrintedStep
-from nemesis.plan_data import Virtual
-from nemesis.trust import Trust
+from nemesis.plan.data import Virtual
+from nemesis.tolerance.trusted_programs import Trust
+from nemesis.triggers.printed_steps import PrintedStep
 
 BOOT_NS = 1000 * 10**9
 """The monotonic clock at the start of a run."""

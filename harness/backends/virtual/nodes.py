@@ -30,14 +30,14 @@ from harness.record.contacts import CONTACTS
 from harness.record.log_lines import last_lines
 from harness.record.unmasked_logs import unmasked
 from harness.redaction.masking import cut
-from harness.systems.container import Container
 from harness.systems.containers.images.signals import signal_name
-from harness.systems.incarnation import Incarnation, Process, incarnation, source_name
+from harness.systems.launching.container import Container
+from harness.systems.launching.node_command import Incarnation, Process, incarnation, source_name
 from harness.systems.system import Cluster, Node, System
+from nemesis.backend_interface import Evidence
 from nemesis.faults import Parameter, fault_counts, injected_errors, steps_as
 from nemesis.faults.disk_full import ALL_CALLS
 from nemesis.faults.disks import DISK_ERRORS, Conditions, DiskCondition, DiskSteps
-from nemesis.port import Evidence
 
 if TYPE_CHECKING:
     from harness.backends.virtual.remote import RemoteSimulation

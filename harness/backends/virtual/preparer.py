@@ -20,9 +20,9 @@ from harness.backends.virtual.tracer_handle import Tracer
 from harness.record import assertions
 from harness.systems.system import System
 from harness.temporary import TemporaryDirectory
-from nemesis.dates import date_ns
+from nemesis.faults.clock_dates import date_ns
 from nemesis.plan import MILLISECOND, SECOND
-from nemesis.plan_data import Virtual
+from nemesis.plan.data import Virtual
 
 POLL_NS = 100 * MILLISECOND
 SHUTDOWN_NS = 10 * SECOND

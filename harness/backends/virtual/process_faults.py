@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from harness.backends.virtual.nodes import MachineControl, ProgramState
 from harness.backends.virtual.traced_clients import TracedClients, Wait
-from nemesis.port import Evidence
+from nemesis.backend_interface import Evidence
 
 if TYPE_CHECKING:
     from harness.backends.virtual.remote import RemoteSimulation

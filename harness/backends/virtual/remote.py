@@ -13,7 +13,7 @@ from harness.backends.virtual.prepared.capture import Capture
 from harness.backends.virtual.tracer.breakpoints import Breakpoints
 from harness.backends.virtual.tracer.imaging import Imaging
 from harness.backends.virtual.tracer.simulation import Simulation
-from nemesis.links import Links
+from nemesis.faults.active_links import Links
 
 Part = TypeVar("Part")
 Result = TypeVar("Result")

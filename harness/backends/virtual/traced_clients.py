@@ -19,9 +19,9 @@ from harness.backends.virtual.tracer.client_starter import RUN_DIRECTORY
 from harness.clients.context import call_in_context
 from harness.clients.processes import replace_node, run_load, run_probe
 from harness.systems.system import Cluster, Node, System, defines_leader, replaces_nodes
-from nemesis.damage import replacement_evidence
+from nemesis.backend_interface import Evidence
 from nemesis.plan import SECOND, Plan, Virtual, encode_plan
-from nemesis.port import Evidence
+from nemesis.tolerance.damaged_nodes import replacement_evidence
 from paxos_impl.ipc.seq_queue import SeqQueue
 
 if TYPE_CHECKING:

@@ -20,13 +20,13 @@ from harness.campaigns.crash_images.source import Source
 from harness.campaigns.memory import CampaignMemory
 from harness.runs.crash_images.plans import Variant
 from harness.runs.crash_images.taking import Found
-from nemesis.aim import FILE_WAYS, Cell
-from nemesis.sites import operation_of
-from nemesis.storm.features import BASIC_FEATURES, avoided_features, kinds_of
-from nemesis.storm.table.cells import State, entries
-from nemesis.storm.table.counts import MAX_SITUATIONS, Counts, Table, Tested
-from nemesis.storm.table.first_pass import crashed_steps
-from nemesis.storm.table.situations import REPLAYED
+from nemesis.strategies.storm.features import BASIC_FEATURES, avoided_features, kinds_of
+from nemesis.strategies.storm.table.cells import State, entries
+from nemesis.strategies.storm.table.counts import MAX_SITUATIONS, Counts, Table, Tested
+from nemesis.strategies.storm.table.first_pass import crashed_steps
+from nemesis.strategies.storm.table.situations import REPLAYED
+from nemesis.triggers.single_call import FILE_WAYS, Cell
+from nemesis.triggers.sites import operation_of
 
 LOG = "crash-tests.jsonl"
 RUN_BYTES = 256 << 20

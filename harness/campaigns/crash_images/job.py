@@ -33,8 +33,8 @@ from harness.temporary import TemporaryDirectory
 from harness.workers.own_process import call_in_own_process
 from harness.workers.transfer import archived, must_have_code
 from nemesis.plan import Plan, load_plan
-from nemesis.reproducer import Symptom
-from nemesis.storm.table.cells import State
+from nemesis.plan.reproducer import Symptom
+from nemesis.strategies.storm.table.cells import State
 
 _STAYED_DOWN = ("outage/damaged-node", "exit/reordered-writes")
 RECOVERIES = 5

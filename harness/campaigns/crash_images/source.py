@@ -14,7 +14,7 @@ from harness.record.scrubbing import WIRE
 from harness.runs.crash_images.earlier_record import read_record
 from harness.runs.crash_images.taking import Found, Harvest, taking_images
 from harness.workloads.catalogue import find_workload
-from nemesis.storm.table.situations import FIRST_START
+from nemesis.strategies.storm.table.situations import FIRST_START
 
 READING_NS = 20_000
 """A client may need this long from the arrival of a reply until it has recorded the answer."""

@@ -15,9 +15,9 @@ from harness.checkers.linearizability.specified.diagnosis.mistake import (
 from harness.checkers.recording import InjectedFault, Op, Recording, listed, seconds
 from harness.record.results import Reruns
 from harness.record.rows import UNPLANNED
-from nemesis.describe import human_ns
 from nemesis.faults import Fault, Trait, aftermath_ns, has_trait, kinds_with
-from nemesis.narrative import noun
+from nemesis.wording.injected_faults import noun
+from nemesis.wording.planned_faults import human_ns
 
 CRASHES = kinds_with(Trait.RESTARTS | Trait.FAILS_DISK_CALLS, without=Trait.FILLS_DISK)
 """Faults that can destroy a write."""

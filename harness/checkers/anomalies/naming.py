@@ -27,7 +27,7 @@ from harness.checkers.linearizability.result import DIAGNOSIS
 from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
 from harness.checkers.recording import InjectedFault, Op, Recording, event_of, seconds, shortened
 from harness.record.results import RERUNS, CheckResult, Reruns, Verdict, Violation
-from nemesis.verification import PASSED
+from nemesis.recovery.verification import PASSED
 
 LOST = "Lost write"
 MAY_BE_LOST = "; the newer value was not read again, so it may also be lost"

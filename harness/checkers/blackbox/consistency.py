@@ -19,7 +19,7 @@ from harness.checkers.recorded.linearizable import check_history
 from harness.consistency_levels import WEAK
 from harness.record.excuses import Excuse, in_one_run
 from harness.record.results import CheckResult, Verdict
-from harness.systems.resolve import located_name
+from harness.systems.loading.from_plan import located_name
 
 
 def check(case: Case, *, explains: bool = True) -> CheckResult | None:

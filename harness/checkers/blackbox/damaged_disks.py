@@ -11,9 +11,9 @@ from collections.abc import Collection
 from harness.checkers.blackbox.disk_faults import REACTION_NS, DiskFault, damages
 from harness.checkers.blackbox.facts import first_write_ns, node_of, note, removals, restarts, starts, verifications
 from harness.checkers.case import Case
-from harness.systems.declared import QUORUM_NOTE
-from nemesis.damage import was_replaced
-from nemesis.verification import PASSED
+from harness.systems.loading.declared import QUORUM_NOTE
+from nemesis.recovery.verification import PASSED
+from nemesis.tolerance.damaged_nodes import was_replaced
 
 _NAMES_DAMAGE = re.compile(
     r"corrupt|damage|checksum|crc|integrity|mismatch|magic|invalid|\bbad\b|malformed|truncat|short read|\bEOF"

@@ -7,7 +7,7 @@ from harness.checkers.case import Case
 from harness.record.excuses import DATA_ELSEWHERE, Excuse
 from harness.record.results import FaultResult
 from nemesis.faults import KindsWhere, Trait
-from nemesis.narrative import noun
+from nemesis.wording.injected_faults import noun
 
 DISK_FAULTS = KindsWhere(lambda kind: kind.device == "disk" or kind.has(Trait.CUTS_POWER))
 

@@ -22,7 +22,7 @@ from harness.checkers.recording import Exit, Recording, listed, seconds
 from harness.findings.crash_output import QUOTED_CHARACTERS
 from harness.record.excuses import BROKEN_DEPENDENCY, Excuse
 from harness.record.results import CheckResult, Verdict, Violation, times_ns
-from harness.systems.declared import SILENT_NOTE
+from harness.systems.loading.declared import SILENT_NOTE
 from nemesis.faults import KINDS
 
 NAME = "dependencies"

@@ -11,9 +11,9 @@ from typing import Any, NamedTuple
 from harness.checkers.blackbox.facts import IO_ERRORS, LOSES_DATA, hits, node_of, notes, restarts
 from harness.checkers.case import Case
 from harness.record.rows import FaultEvent, joint_evidence
-from nemesis.evidence import NOT_LANDED
 from nemesis.faults import Trait, has_trait
 from nemesis.faults.disks import AFFECTED_CALLS, DISK_ERRORS
+from nemesis.faults.evidence import NOT_LANDED
 
 DISK_ERROR = re.compile(r"input/output error|i/o error|no space left on device|\bEIO\b|\bENOSPC\b", re.IGNORECASE)
 REACTION_NS = 5_000_000_000

@@ -17,8 +17,8 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.recording import seconds
 from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
-from nemesis.deadline import STARVED
 from nemesis.plan import Plan
+from nemesis.recovery.deadline import STARVED
 
 NAME = "eventually"
 ABOUT = "Reads that may lag become right within the recovery time, without the help of a restart."

@@ -35,10 +35,10 @@ from harness.checkers.case import Case
 from harness.record.contacts import CONTACTS, Contacts
 from harness.record.periods import merged
 from harness.record.rows import FaultEvent
-from harness.systems.declared import NOTE
+from harness.systems.loading.declared import NOTE
+from nemesis.backend_interface import Evidence
 from nemesis.faults import KINDS, Trait, has_trait
-from nemesis.port import Evidence
-from nemesis.verification import PASSED
+from nemesis.recovery.verification import PASSED
 
 START_NS = 10_000_000_000
 """The longest that a start can last."""

@@ -1,4 +1,4 @@
-"""List what the verifications of a run did not demand (``nemesis/verification.py``), for the check ``recovery``."""
+"""List what the verifications of a run did not demand (``nemesis/recovery/verification.py``), for the check ``recovery``."""
 
 from collections.abc import Iterator
 
@@ -10,8 +10,8 @@ from harness.record.excuses import Excuse
 from harness.record.results import Violation
 from harness.record.rows import FaultEvent
 from nemesis.faults import Trait, kinds_with
-from nemesis.halted_nodes import NEEDS_RESTART
-from nemesis.verification import IS_LATE, PASSED, TIMED_OUT
+from nemesis.recovery.halted_nodes import NEEDS_RESTART
+from nemesis.recovery.verification import IS_LATE, PASSED, TIMED_OUT
 
 _LOSES_PACKETS = kinds_with(Trait.LOSES_PACKETS)
 

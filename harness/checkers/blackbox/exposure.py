@@ -12,8 +12,8 @@ from harness.checkers.blackbox.facts import hits, node_of, restarts, trusted
 from harness.checkers.case import Case
 from harness.record.contacts import LATE_NS, Connection, Contacts
 from harness.record.rows import FaultEvent, joint_evidence
-from nemesis.evidence import NOT_LANDED, NOT_OBSERVED, took_effect
 from nemesis.faults import KINDS, Trait, has_trait, kinds_with
+from nemesis.faults.evidence import NOT_LANDED, NOT_OBSERVED, took_effect
 
 AFFECTS_ONLY_CLIENTS = kinds_with(
     Trait.ADDS_REQUESTS | Trait.PAUSES_CLIENTS | Trait.CUTS_OFF_CLIENTS | Trait.RESETS_CLIENTS,

@@ -19,12 +19,12 @@ from harness.record import rewrites
 from harness.record.log_lines import LogFile
 from harness.record.periods import Period
 from harness.record.rows import FaultEvent
-from harness.systems.declared import NOTE, ROLES_NOTE, TRUSTED_NOTE, Declared
+from harness.systems.loading.declared import NOTE, ROLES_NOTE, TRUSTED_NOTE, Declared
 from harness.workloads.answers import is_unreadable
-from nemesis.children import HIT
 from nemesis.faults import KINDS, Trait, kinds_with
 from nemesis.faults.disks import DiskCondition
 from nemesis.faults.verify import VERIFY
+from nemesis.targets.child_processes import HIT
 
 FINAL_FAULTS = kinds_with(Trait.CRASHES)
 """The kinds of the fault that ends a run: power loss on all nodes, or a kill where the backend cannot cut the power."""

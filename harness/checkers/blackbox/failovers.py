@@ -16,9 +16,9 @@ from harness.checkers.case import Case
 from harness.checkers.recording import Recording
 from harness.record.results import CheckResult, Coverage, Verdict
 from harness.record.rows import NO_NODE, UNPLANNED, FaultEvent
-from nemesis.elections import winner_events
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY
+from nemesis.triggers.election_events import winner_events
 
 NAME = "failover"
 ABOUT = "The faults made another node take over from the leader."

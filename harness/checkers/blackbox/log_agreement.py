@@ -50,7 +50,7 @@ from harness.record.excuses import WITHHELD, Excuse, in_one_run
 from harness.record.line_matches import swallows_another
 from harness.record.log_lines import LONGEST_WHOLE_LINE, LogLine
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
-from harness.systems.declared import groups
+from harness.systems.loading.declared import groups
 
 NAME = "agreement"
 ABOUT = "Values that nodes log agree or never decrease, and their state digests are equal after healing."

@@ -8,7 +8,7 @@ from harness.checkers.learned_values import LearnedValues
 from harness.checkers.printed_steps import Printed, is_confirmed, must_differ
 from harness.record.log_lines import LogLine, Logs
 from harness.record.printed_text import captured, captured_numbers
-from harness.systems.declared import groups
+from harness.systems.loading.declared import groups
 
 AGENT = "agent"
 """The optional group that tells the learners of one node apart."""

@@ -45,7 +45,7 @@ from harness.own_files import is_own_file
 from harness.record.availability import READS
 from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
-from harness.systems.resolve import located_name
+from harness.systems.loading.from_plan import located_name
 from harness.workloads.register import trial_key
 
 NAME = "durability"

@@ -53,9 +53,9 @@ from harness.checkers.recording import listed, seconds
 from harness.record.excuses import Excuse, in_one_run
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.record.rows import NO_NODE
-from nemesis.deadline import STARVED
 from nemesis.faults.verify import VERIFY
-from nemesis.verification import DEAD_CONNECTIONS, FAILED
+from nemesis.recovery.deadline import STARVED
+from nemesis.recovery.verification import DEAD_CONNECTIONS, FAILED
 
 NAME = "recovery"
 ABOUT = "After the faults, every kind of operation succeeds again and every node is back, within the recovery time."

@@ -12,8 +12,8 @@ from harness.checkers.blackbox.disk_faults import damages
 from harness.checkers.blackbox.facts import node_of, notes, restarts
 from harness.checkers.case import Case
 from harness.record.rows import FaultEvent
-from nemesis.damage import minority_of
 from nemesis.faults.power import OUT_OF_ORDER
+from nemesis.tolerance.damaged_nodes import minority_of
 
 START_NS = 10_000_000_000
 """A node refuses its disk within this time of its start."""

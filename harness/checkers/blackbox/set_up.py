@@ -15,7 +15,7 @@ from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.record.results import CheckResult, Coverage, Verdict
 from harness.record.rows import TIMED_OUT
-from nemesis.dates import CERTIFICATE_DATE, certificate_advice
+from nemesis.faults.clock_dates import CERTIFICATE_DATE, certificate_advice
 
 NAME = "set-up"
 ABOUT = "Clients are served, and the program keeps its files in the folder that power cuts affect."

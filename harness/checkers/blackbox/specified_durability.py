@@ -21,7 +21,7 @@ from harness.checkers.linearizability.specified.visibility import Visibility
 from harness.checkers.recording import listed
 from harness.errors import UserError
 from harness.record.results import CheckResult, Coverage, Verdict
-from harness.systems.resolve import located_name
+from harness.systems.loading.from_plan import located_name
 from harness.workloads.specified.calls import operation_name
 from harness.workloads.specified.states import Copier
 from harness.workloads.specified.values import error_of

@@ -14,9 +14,9 @@ from harness.checkers.recording import InjectedFault, Op, Recording, seconds
 from harness.record.availability import kind_of
 from harness.record.majority import ConditionsOverTime
 from harness.record.results import CheckResult, Verdict, Violation
-from harness.systems.declared import QUORUM_NOTE
+from harness.systems.loading.declared import QUORUM_NOTE
 from nemesis.plan import SECOND
-from nemesis.verification import PASSED
+from nemesis.recovery.verification import PASSED
 
 RULE = "recovery/majority-stalled"
 LEAST_WRITES = 5

@@ -21,7 +21,7 @@ from harness.findings.masking import masked
 from harness.record.excuses import Excuse, notable
 from harness.record.results import Violation
 from harness.record.rows import FaultEvent
-from nemesis.verification import DEAD_CONNECTIONS
+from nemesis.recovery.verification import DEAD_CONNECTIONS
 
 MAX_VALUE_LENGTH = 100
 """Messages shorten longer values."""

@@ -1,6 +1,6 @@
 """Explain a failed verification, for the check ``recovery``.
 
-A *verification* (``nemesis/verification.py``) waits, with no fault active, until every kind of operation succeeds
+A *verification* (``nemesis/recovery/verification.py``) waits, with no fault active, until every kind of operation succeeds
 again. If it times out, its row in the fault log lists the (kind, node) pairs that were still missing.
 """
 
@@ -15,7 +15,7 @@ from harness.record.results import Violation
 from harness.record.rows import NO_NODE, FaultEvent
 from harness.workloads.version_replies import DELETE, WATCH, WRITE, parse_batch
 from harness.workloads.watch import STREAM_KEY
-from nemesis.verification import DEAD_CONNECTIONS, STREAM
+from nemesis.recovery.verification import DEAD_CONNECTIONS, STREAM
 
 
 def stuck_operations(case: Case, verification: FaultEvent) -> Iterable[Violation]:

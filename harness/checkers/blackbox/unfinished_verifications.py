@@ -9,10 +9,10 @@ from collections.abc import Iterator
 from harness.checkers.blackbox.facts import verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording, listed, seconds
+from nemesis.backend_interface import Evidence
 from nemesis.plan import SECOND
-from nemesis.port import Evidence
+from nemesis.recovery.verification import DEAD_CONNECTION_NS, DEAD_CONNECTIONS, SKIPPED, TIMED_OUT
 from nemesis.triggers import VERIFIED
-from nemesis.verification import DEAD_CONNECTION_NS, DEAD_CONNECTIONS, SKIPPED, TIMED_OUT
 
 STAGES = 2
 """Operations succeed, then digests agree. Each stage has the whole time limit."""

@@ -10,7 +10,7 @@ from harness.checkers.recording import seconds
 from harness.record.excuses import Excuse
 from harness.record.results import Violation
 from harness.record.rewrites import NOTE, Rejection, Rewritten
-from nemesis.deadline import STARVED
+from nemesis.recovery.deadline import STARVED
 
 RULE = "recovery/key-unwritable"
 

@@ -16,9 +16,9 @@ from harness.errors import UserError
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.unmasked_checks import masked_result
 from harness.redaction.masking import Mask
-from harness.systems.declared import checker_name
-from harness.systems.resolve import system_of
-from harness.systems.secret_values import secrets_of
+from harness.systems.loading.declared import checker_name
+from harness.systems.loading.from_plan import system_of
+from harness.systems.loading.secret_values import secrets_of
 
 
 def check_all(case: Case, taken: Iterable[str]) -> Iterator[CheckResult]:

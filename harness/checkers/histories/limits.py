@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from harness.checkers.histories.events import FormatError
-from nemesis.nesting import MAX_DEPTH, Nesting
+from nemesis.plan.json_depth import MAX_DEPTH, Nesting
 
 MB = 1 << 20
 MAX_LINE_BYTES = 128 * MB

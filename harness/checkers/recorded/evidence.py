@@ -3,7 +3,7 @@
 A pass means something only if they did. The run is INCONCLUSIVE if a planned fault did not begin, is unsupported,
 failed or affected nothing, or if no operation succeeded during any fault. A link fault took effect if it touched a
 message; any other fault, if its target was running. In real time, an observer must also have seen the effect
-(``nemesis/observation.py``). Nothing excuses a fault that an observer has contradicted.
+(``nemesis/faults/observation.py``). Nothing excuses a fault that an observer has contradicted.
 
 A fault without effect is excused in three cases: other faults had already taken down all its targets or dropped all its
 messages; it belongs to a generated scenario, which includes faults that may have no effect; or its trigger can fire
@@ -27,11 +27,11 @@ from harness.plugins.registry import plugin_for
 from harness.record.excuses import Excuse, in_one_run
 from harness.record.results import CheckResult, Coverage, FaultResult, Verdict
 from harness.record.rows import UNPLANNED
-from nemesis.aliases import uses_aliases
-from nemesis.calls import SKIPPED_CALLS
 from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.faults.children import NO_CHILDREN
 from nemesis.faults.messages import WITHIN
+from nemesis.plan.client_script import SKIPPED_CALLS
+from nemesis.targets.aliases import uses_aliases
 from nemesis.triggers import SIMULATOR_ONLY, parse_trigger
 
 NAME = "evidence"

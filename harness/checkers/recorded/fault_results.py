@@ -9,10 +9,10 @@ from harness.checkers.case import Case
 from harness.checkers.recorded.missed_targets import MissedTargets
 from harness.record.results import FaultResult
 from harness.record.rows import FaultEvent, joint_evidence
-from nemesis.describe import describe
-from nemesis.evidence import MISSED, NOT_LANDED, took_effect
 from nemesis.faults import KINDS, Fault, Trait, kinds_with
+from nemesis.faults.evidence import MISSED, NOT_LANDED, took_effect
 from nemesis.faults.verify import VERIFY
+from nemesis.wording.planned_faults import describe
 
 MIN_WINDOW_NS = 50_000_000
 """The shortest period in which operations count as during a fault.

@@ -10,11 +10,11 @@ from harness.checkers.blackbox.facts import declared, notes
 from harness.checkers.case import Case
 from harness.plugins.registry import plugin_for
 from harness.record.results import FaultResult
-from nemesis.aliases import uses_aliases
-from nemesis.elections import winner_events
-from nemesis.evidence import LEADER
 from nemesis.faults import KINDS, Fault, ignores_target
+from nemesis.faults.evidence import LEADER
 from nemesis.plan import SECOND, Plan
+from nemesis.targets.aliases import uses_aliases
+from nemesis.triggers.election_events import winner_events
 
 NOTICED_NS = SECOND // 2
 """The time that polling may take to notice that a leader has lost its role."""

@@ -16,7 +16,7 @@ from harness.paxos.mutation.summary import MatrixRow
 from harness.paxos.mutation.trial import is_equivalent
 from paxos_impl.mutants.pairs import PAIRS
 from paxos_impl.mutants.registry import Mutant, MutantError, find
-from reports import templating
+from reports.pages import templating
 
 ALWAYS = "always"
 SOMETIMES = "sometimes"

@@ -8,14 +8,14 @@ from typing import Any
 from harness.record.explanation import Explanation
 from harness.record.results import Results
 from harness.runs.bundle_file import Manifest
-from harness.systems.requirements import version_output
-from harness.systems.resolve import named_system, system_title
+from harness.systems.loading.from_plan import named_system, system_title
 from harness.systems.system import System
+from harness.systems.validation.ineffective_settings import version_output
 from nemesis.faults import Fault
 from nemesis.faults.verify import without_verifications
 from nemesis.plan import SECOND, Plan, members
-from nemesis.step_words import describe_step
-from reports.explanation import explanation_text
+from nemesis.wording.clockless_steps import describe_step
+from reports.text.explanation import explanation_text
 
 FAULTS_SHOWN = 12
 

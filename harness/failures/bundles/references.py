@@ -14,10 +14,10 @@ from harness.files import is_shared_directory
 from harness.own_files import file_of, is_own_file
 from harness.runs.opened_files import command_words
 from harness.systems.containers.images.cache import local_image
-from harness.systems.find import folder_of, load, located
-from harness.systems.hooks import images_of, services_of
-from harness.systems.resolve import system_of
-from harness.systems.sources import imported_files, string_literals
+from harness.systems.loading.find import folder_of, load, located
+from harness.systems.loading.from_plan import system_of
+from harness.systems.loading.hooks import images_of, services_of
+from harness.systems.loading.imported_files import imported_files, string_literals
 from harness.systems.system import System
 from nemesis.plan import Plan, SystemUsed
 

@@ -39,9 +39,9 @@ from harness.runs.opened_files import opened_in
 from harness.runs.run_secrets import secrets_of_run
 from harness.runs.variables import HIDDEN, VARIABLES
 from harness.systems.containers.compose.variables import BUNDLED_VALUES, Usage
-from harness.systems.find import folder_of, load
-from harness.systems.resolve import named_system
-from harness.systems.secret_values import setting_secrets, variables_used
+from harness.systems.loading.find import folder_of, load
+from harness.systems.loading.from_plan import named_system
+from harness.systems.loading.secret_values import setting_secrets, variables_used
 from nemesis.plan import Plan, SystemUsed, encode_plan, load_plan
 
 

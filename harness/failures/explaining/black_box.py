@@ -6,6 +6,7 @@ from contextlib import suppress
 from functools import partial
 from itertools import chain
 from pathlib import Path
+from typing import Protocol
 
 from msgspec.structs import replace
 
@@ -21,7 +22,6 @@ from harness.failures.explaining.clues import Clue, Clues
 from harness.failures.explaining.counters import add_forgotten_counter
 from harness.failures.explaining.crashes import add_crash
 from harness.failures.explaining.differences import describe_differences
-from harness.failures.explaining.disputes.account import Account
 from harness.failures.explaining.evidence import Evidence
 from harness.failures.explaining.explain import MAX_LINES, Progress
 from harness.failures.explaining.fault_lines import FaultLines
@@ -50,15 +50,16 @@ from harness.failures.explaining.walk import walk
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.replay import changed_programs
+from harness.plugins.registry import plugin_for
 from harness.record.explanation import Explanation
 from harness.record.observations import DISK_AT_START, read_observations
 from harness.record.store import read_environment
-from harness.systems.hooks import node_roles, trusted_names
-from harness.systems.resolve import named_system, system_of
+from harness.systems.loading.from_plan import named_system, system_of
+from harness.systems.loading.hooks import node_roles, trusted_names
 from harness.temporary import TemporaryDirectory
 from nemesis.faults import Trait, has_trait
 from nemesis.plan import Plan
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 
 USUAL_LINES = 20
 """An explanation is longer than usual only if the failure depends on each of its lines directly."""
@@ -139,7 +140,7 @@ def _unobserved(subject: Subject, replayer: Replayer, why: str) -> Explanation:
     """What the record alone shows."""
     roots = Clues(notes=[f"{why} These events come from the record alone."])
     if subject.disputed_instance:
-        return _of_dispute(Account(subject, Evidence(())), Taken(), replayer, roots.notes)
+        return _of_dispute(_account_of(subject, Evidence(())), Taken(), replayer, roots.notes)
     scene = Scene(subject, Evidence(()))
     add_proof(subject, roots)
     add_states(subject, roots)
@@ -151,7 +152,7 @@ def _unobserved(subject: Subject, replayer: Replayer, why: str) -> Explanation:
 def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, notes: list[str]) -> Explanation:
     evidence = read_evidence(replay, subject)
     if subject.disputed_instance:
-        account = Account(subject, evidence)
+        account = _account_of(subject, evidence)
         taken = take_stacks(subject, evidence, account.proposal_clues(), replay, replayer)
         return _of_dispute(account, taken, replayer, notes)
     if _application_roles(subject.plan) and (drawn := SideBySide(subject, replay).draw()):
@@ -192,7 +193,22 @@ def _observed(subject: Subject, replay: Path, run: Path, replayer: Replayer, not
     return replace(_assemble(subject, roots, selection, replayer, exact=not notes), sources=sources)
 
 
-def _of_dispute(account: Account, taken: Taken, replayer: Replayer, why_inexact: list[str]) -> Explanation:
+class _Account(Protocol):
+    """A plug-in's account of a disputed instance."""
+
+    def proposal_clues(self) -> list[Clue]: ...
+
+    def explanation(self, taken: Taken) -> Explanation: ...
+
+
+def _account_of(subject: Subject, evidence: Evidence) -> _Account:
+    make_account = plugin_for(subject.plan).dispute_account
+    assert make_account is not None, "a plug-in with `disputed_instance` needs it"
+    account: _Account = make_account(subject, evidence)
+    return account
+
+
+def _of_dispute(account: _Account, taken: Taken, replayer: Replayer, why_inexact: list[str]) -> Explanation:
     explanation = account.explanation(taken)
     notes = [*why_inexact, *explanation.notes, *dict.fromkeys(taken.problems), *_settings_note(replayer.plan)]
     sources = find_sources(replayer.plan, explanation.events, chain.from_iterable(taken.stacks.values()), notes)

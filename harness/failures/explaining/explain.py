@@ -11,7 +11,7 @@ from harness.record.explanation import Explanation, write_explanation
 from harness.redaction.masking import Mask
 from harness.runs.run_secrets import secrets_of_run
 from nemesis.plan import Plan
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 
 MAX_LINES = 40
 Progress = Callable[[str], None]

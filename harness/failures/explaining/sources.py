@@ -9,9 +9,9 @@ from harness.backends.virtual.stacks.stack import Call, Stack, own_frames
 from harness.own_files import file_of
 from harness.record.explanation import Event, Source
 from harness.redaction.masking import Mask
-from harness.systems.find import located
-from harness.systems.resolve import system_used
-from harness.systems.secret_values import secrets_of
+from harness.systems.loading.find import located
+from harness.systems.loading.from_plan import system_used
+from harness.systems.loading.secret_values import secrets_of
 from nemesis.plan import Plan
 
 AROUND_LINES = 5

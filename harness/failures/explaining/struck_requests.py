@@ -8,9 +8,9 @@ from harness.checkers.recording import InjectedFault
 from harness.failures.explaining.subject import Subject
 from harness.record.observations import ServiceRequest
 from harness.record.rows import UNPLANNED, RecordedRun
-from nemesis.aim import CALL, LONG_HOLD, cell_of
-from nemesis.describe import human_ns
 from nemesis.faults import Trait, kinds_with
+from nemesis.triggers.single_call import CALL, LONG_HOLD, cell_of
+from nemesis.wording.planned_faults import human_ns
 
 EARLIER_FAULT_FACTOR = 10
 """A fault that the work has outlived must be this much nearer to its end than a later one."""

@@ -21,7 +21,7 @@ from harness.record.results import Results, Violation, leading_violation, read_r
 from harness.record.rows import RecordedRun
 from harness.workloads.specified.calls import is_call
 from nemesis.plan import MILLISECOND, SECOND, Plan, load_plan
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 
 MAX_VALUES = 2
 BEFORE_VERDICT_NS = 60 * MILLISECOND

@@ -13,8 +13,8 @@ from harness.failures.explaining.trials import SAME_TIME_NS, is_shrunk, plan_wit
 from harness.record.rows import UNPLANNED
 from nemesis.faults import Fault, Trait, fault_params, has_trait
 from nemesis.faults.disk_full import SHORT_WRITE
-from nemesis.sites import operation_of
 from nemesis.triggers import event_of
+from nemesis.triggers.sites import operation_of
 
 _POWER_CUTS = {
     "garbled": "a power cut leaves garbage in a file",

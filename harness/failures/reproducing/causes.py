@@ -6,7 +6,7 @@ from harness.findings.signature import Cause, Signature, Step, cause_of
 from harness.findings.symptoms import is_specific
 from nemesis.faults.verify import without_verifications
 from nemesis.plan import Plan
-from nemesis.storm.kinds import CRASHES
+from nemesis.strategies.storm.kinds import CRASHES
 
 FINAL_CUT = Step("power")
 EARLIER_RESTART = Step("kill")

@@ -20,11 +20,11 @@ from harness.failures.reproducing.own_build import reject_old_checkout, reject_s
 from harness.plugins.registry import plugin_for
 from harness.redaction.masking import Mask
 from harness.runs.variables import HIDDEN, is_own_code, names_used_by
-from harness.systems.incarnation import commands_of, make_cluster
-from harness.systems.resolve import named_system, system_of
-from harness.systems.secret_values import secrets_of
+from harness.systems.launching.node_command import commands_of, make_cluster
+from harness.systems.loading.from_plan import named_system, system_of
+from harness.systems.loading.secret_values import secrets_of
 from nemesis.plan import Plan, Plant, SystemUsed, members
-from nemesis.reproducer import FailingBuild
+from nemesis.plan.reproducer import FailingBuild
 
 NAMES_SHOWN = 5
 

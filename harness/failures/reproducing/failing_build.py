@@ -16,7 +16,7 @@ from harness.runs.plan_file import plan_path
 from harness.runs.variables import VARIABLES, variables_of_run
 from harness.workers.transfer import code_hash
 from nemesis.plan import Plan
-from nemesis.reproducer import FailingBuild
+from nemesis.plan.reproducer import FailingBuild
 
 HASH_DIGITS = 16
 BUILT_IN = "the harness's own code"

@@ -8,8 +8,8 @@ from harness.failures.reproducing.runner import Attempt
 from harness.failures.reproducing.trials import missed_faults
 from harness.record.results import read_results
 from harness.runs.plan_file import plan_path
-from nemesis.describe import describe
 from nemesis.plan import Plan
+from nemesis.wording.planned_faults import describe
 
 
 def missed_by_failing_run(plan: Plan, target: Path) -> frozenset[int]:

@@ -8,7 +8,7 @@ from bisect import bisect_left
 from math import ceil, exp, lgamma
 from typing import NamedTuple
 
-from nemesis.reproducer import Reproducer
+from nemesis.plan.reproducer import Reproducer
 
 TARGET_CHANCE = 1e-4
 """A retest goes on until an unfixed bug would pass it with at most this probability."""

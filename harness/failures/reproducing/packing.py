@@ -17,12 +17,12 @@ from harness.failures.reproducing.shrinking.excerpt import is_throughout, moved,
 from harness.failures.reproducing.trials import missed_faults
 from harness.findings.symptoms import CRASH, DISAGREEMENT, WRONG_DATA
 from harness.plugins.registry import plugin_for
-from harness.systems.resolve import system_of
+from harness.systems.loading.from_plan import system_of
 from nemesis.faults import Fault, Trait, kinds_with
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
-from nemesis.removed_nodes import REMOVES_NODE
-from nemesis.reproducer import Packs, Reproducer
+from nemesis.plan.reproducer import Packs, Reproducer
+from nemesis.recovery.removed_nodes import REMOVES_NODE
 
 BACKEND = "virtual"
 VERIFY_NS = 500 * MILLISECOND

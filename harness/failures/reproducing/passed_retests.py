@@ -16,7 +16,7 @@ from harness.failures.reproducing.failing_build import build_of
 from harness.failures.reproducing.retest import PlanRetest
 from harness.files import write_atomically
 from harness.record.results import Verdict
-from harness.systems.resolve import named_system
+from harness.systems.loading.from_plan import named_system
 from nemesis.plan import Plan
 
 FOLDER = ".passed-retests"

@@ -30,10 +30,10 @@ from harness.runs.execute import execute
 from harness.runs.opened_files import opened_in
 from harness.temporary import TemporaryDirectory
 from harness.workloads.specified.workload import SPECIFICATION_ATTRIBUTE
+from nemesis.backend_interface import UNPLANNED
 from nemesis.faults.interleave import INTERLEAVE, places_held
 from nemesis.plan import Plan, load_plan
-from nemesis.port import UNPLANNED
-from nemesis.reproducer import SourceLine, Symptom
+from nemesis.plan.reproducer import SourceLine, Symptom
 
 MISMATCH_TRIES = 3
 DATA, NO_RECOVERY = "lost or wrong data", "no recovery"

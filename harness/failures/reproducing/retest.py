@@ -24,7 +24,7 @@ from harness.record.excuses import WITHHELD
 from harness.record.results import EXIT_CODES, Verdict, worst
 from harness.record.safety import is_safety_rule
 from nemesis.plan import Plan
-from nemesis.reproducer import Reproducer, Symptom
+from nemesis.plan.reproducer import Reproducer, Symptom
 from nemesis.triggers import FAULT, event_of
 from reports.wording import count
 

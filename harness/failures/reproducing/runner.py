@@ -23,7 +23,7 @@ from harness.record.log_warnings import LogWarnings
 from harness.record.results import Results, Verdict, Violation
 from harness.record.scope import Scope
 from nemesis.plan import Plan
-from nemesis.reproducer import SourceLine, Symptom
+from nemesis.plan.reproducer import SourceLine, Symptom
 
 HANG_S = 60.0
 """An in-memory run that takes longer than this in real time is considered hung."""

@@ -7,7 +7,7 @@ leader with a wrong epoch would report operations as failed although other nodes
 from random import Random
 from typing import Any
 
-from nemesis.port import Evidence
+from nemesis.backend_interface import Evidence
 from paxos_impl.extensions.epochs import EPOCH_KEY
 from paxos_impl.learner import Learner
 from paxos_impl.node import Node

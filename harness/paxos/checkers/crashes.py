@@ -27,8 +27,8 @@ from harness.paxos.checkers.last_members import electorate_of
 from harness.paxos.checkers.positions import final_positions
 from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Verdict, Violation
-from nemesis.evidence import NOT_LANDED
 from nemesis.faults import Trait, kinds_with
+from nemesis.faults.evidence import NOT_LANDED
 
 NAME = "crashes"
 ABOUT = "No node exits on its own, unless a planned fault broke its disk."

@@ -6,8 +6,8 @@ Each membership fault has one.
 from collections.abc import Sequence
 
 from harness.paxos.system import agent_specs, agents_playing
+from nemesis.backend_interface import Evidence, MemberChange
 from nemesis.plan import Plan
-from nemesis.port import Evidence, MemberChange
 from paxos_impl.extensions.operator import ChangeRequest, Operator
 from paxos_impl.messages import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, NO_NODE, ChangeMembers, MembersReply
 

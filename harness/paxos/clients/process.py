@@ -23,9 +23,9 @@ from harness.paxos.clients.operator import Operators
 from harness.paxos.system import make_client_config, make_parts
 from harness.paxos.workload import MixedWorkload
 from harness.record.rows import Operation, RowWriter
+from nemesis.backend_interface import MemberChange
 from nemesis.draws import stream
 from nemesis.plan import Plan, Workload
-from nemesis.port import MemberChange
 from paxos_impl.ipc.frames import decode_control
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, MembersReply

@@ -30,7 +30,7 @@ from harness.record.store import read_environment
 from harness.workers.deadline import seconds_left
 from harness.workers.time_limit import Hang, time_limit
 from nemesis.plan import Plan
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 from reports.loading import load
 from reports.model import RunModel, run_time
 from reports.wording import count

@@ -28,7 +28,7 @@ from harness.regression.gate import PLANS
 from harness.regression.repository import Commit, Repository
 from harness.runs.plan_file import without_defaults
 from nemesis.plan import Plan, decode_plan
-from nemesis.reproducer import Reproducer, Symptom
+from nemesis.plan.reproducer import Reproducer, Symptom
 
 MAX_RUNS = 5000
 RunTrial = Callable[[Revision, int], Trial]

@@ -23,7 +23,7 @@ CHECK_OPTIONS = ("--duration", "10s", "--rate", "30")
 
 
 def check(request: CheckServer) -> Checked | Failed:
-    if not Path("harness", "systems", f"{SYSTEM}.py").exists():
+    if not any(Path("harness", "systems").rglob(f"{SYSTEM}.py")):  # its folder depends on the revision
         return Checked(runs=0)
     printed = _run(Path(tempfile.mkdtemp(dir=request.store)), "--seed", str(request.seed), *CHECK_OPTIONS)
     if printed.get("verdict") in (None, "ERROR"):

@@ -13,7 +13,7 @@ from nemesis.plan import Plan, members
 
 if TYPE_CHECKING:
     from nemesis.faults import Fault
-    from nemesis.steps import Step
+    from nemesis.plan.clockless_steps import Step
 
 MAX_CHANGES = 3
 MAX_STEPS = 80

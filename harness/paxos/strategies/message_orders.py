@@ -1,4 +1,4 @@
-"""Message orders: a short run without a clock, as a list of steps (``nemesis/steps.py``).
+"""Message orders: a short run without a clock, as a list of steps (``nemesis/plan/clockless_steps.py``).
 
 Most bugs in agreement need a few leaders that each reach only some nodes, and then one message or crash at the wrong
 moment. A timed run spends nearly all of its events elsewhere. Here every step is such a move. The plan's theme

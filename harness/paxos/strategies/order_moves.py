@@ -10,7 +10,7 @@ from typing import Any
 from harness.paxos.strategies.order_themes import Theme
 from nemesis.draws import Draw, below, between, choice, sample, stream, weighted
 from nemesis.plan import Plan, members, playing
-from nemesis.steps import CLIENTS, DISK_DAMAGES, LEADER, MANNERS, PHASE_1_ROUNDS, Action, Step
+from nemesis.plan.clockless_steps import CLIENTS, DISK_DAMAGES, LEADER, MANNERS, PHASE_1_ROUNDS, Action, Step
 
 ENOUGH_ROUNDS = 12
 """An exchange normally falls silent before this many rounds."""

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, fields
 from typing import Any
 
 from nemesis.draws import Draw, choice, weighted
-from nemesis.steps import POWER_CUTS
+from nemesis.plan.clockless_steps import POWER_CUTS
 
 BLENDED = 0.2
 """The share of plans that have two themes."""

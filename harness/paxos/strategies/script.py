@@ -3,7 +3,7 @@
 A strategy turns a seed into a plan. ``draw`` is its random stream, and ``frame`` holds the settings that the caller has
 fixed. A seed must keep giving the same plan, so the order of draws matters, even of those whose result is not used.
 
-A *trigger* such as "3rd agent r0 accepted" starts a fault at a protocol step (``nemesis/triggers.py``). The target "it"
+A *trigger* such as "3rd agent r0 accepted" starts a fault at a protocol step (``nemesis/triggers/``). The target "it"
 is the node that took that step.
 """
 

@@ -19,7 +19,7 @@ from harness.regression.bisecting.metrics import Metric
 from harness.regression.bisecting.search import Conclusion, Search, Untestable
 from harness.regression.bisecting.slowdown import SlowdownQuestion
 from harness.regression.repository import Commit, Repository
-from nemesis.reproducer import Reproducer
+from nemesis.plan.reproducer import Reproducer
 from reports.wording import count, shown
 
 EXIT_INCONCLUSIVE = 3

@@ -11,7 +11,7 @@ from harness.failures.reproducing.odds import chance_of_passing
 from harness.findings.symptoms import is_same, title
 from harness.regression.bisecting.journal import Journal, NotShown, Trial
 from harness.regression.bisecting.search import Standing, Untestable
-from nemesis.reproducer import Reproducer, Symptom
+from nemesis.plan.reproducer import Reproducer, Symptom
 from reports.wording import count
 
 HIGHEST_RATE = 2 / 3

@@ -11,7 +11,7 @@ from harness.record import state_file
 from harness.regression.bisecting.graph import Graph
 from harness.regression.bisecting.search import Untestable
 from harness.regression.repository import Commit
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 
 FILE = "runs.jsonl"
 

@@ -32,11 +32,11 @@ from harness.regression.system.failover import FAILOVER, with_takeover
 from harness.regression.system.recovery import measure_plan
 from harness.runs.current_system import current_system
 from harness.runs.system_plan import PlanOptions
-from harness.systems.find import named
+from harness.systems.loading.find import named
 from harness.temporary import TemporaryDirectory
 from harness.workers.pool import WorkerDied
 from nemesis.plan import SECOND, Plan, SystemUsed
-from nemesis.reproducer import Reproducer, Symptom
+from nemesis.plan.reproducer import Reproducer, Symptom
 
 MAX_RUNS = 200
 JOURNAL_VERSION = 2

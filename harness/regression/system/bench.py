@@ -14,7 +14,7 @@ from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.regression.provenance import Provenance
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions, base_plan
-from harness.systems.resolve import system_of
+from harness.systems.loading.from_plan import system_of
 from nemesis.plan import MILLISECOND, Plan
 
 USUAL_LATENCY_NS = 50 * MILLISECOND

@@ -20,10 +20,10 @@ from harness.regression.result import Failover
 from harness.regression.system.bench import Bench, Fit, Takeover
 from harness.regression.system.runs import CostRun, failed_run, recorded
 from harness.regression.system.service import Request, Service
-from harness.systems.resolve import system_of
-from nemesis.chained_scheduler import GRID_NS
+from harness.systems.loading.from_plan import system_of
 from nemesis.draws import between, stream
 from nemesis.plan import MILLISECOND, SECOND
+from nemesis.scheduling.chained_scheduler import GRID_NS
 from reports.wording import span
 
 FAILOVER = "failover"

@@ -31,7 +31,7 @@ from harness.regression.survival import Reached, has_rare_situation
 from harness.regression.system.bench import Bench, Notebook, given_options
 from harness.regression.system.changed_functions import Aimed, executed_lines, without_aimed
 from harness.temporary import TemporaryDirectory
-from reports.caveats import caveats_of
+from reports.text.caveats import caveats_of
 
 FOLDER = "gate"
 LEAST_SHARE = 0.5

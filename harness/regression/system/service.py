@@ -6,8 +6,8 @@ from typing import NamedTuple
 from harness.checkers.case import Case
 from harness.record.service_level import attempts_in
 from harness.runs.opened_files import planned_cluster
-from harness.systems.hooks import trusted_names
-from harness.systems.resolve import system_of, tolerates
+from harness.systems.loading.from_plan import system_of, tolerates
+from harness.systems.loading.hooks import trusted_names
 from harness.systems.system import defines_leader
 from nemesis.faults import Fault
 from nemesis.plan import Plan

@@ -16,7 +16,7 @@ from harness.record.printed_text import CONTROL_SEQUENCE, decoded, searchable
 from harness.record.rows import NO_NODE, FaultEvent, Operation, RecordedRun, RowWriter
 from harness.redaction.masking import PLACEHOLDER
 from harness.runs.crash_images.plans import RECENT_CHANGES, Moment
-from harness.systems import declared
+from harness.systems.loading import declared
 from harness.workloads.catalogue import find_workload
 from harness.workloads.extras import PREFIX, SIDE_LOADS
 from harness.workloads.register import Registers, is_trial_key

@@ -7,13 +7,13 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from nemesis.aim import FILE_WAYS
 from nemesis.faults import Fault, Trait, has_trait
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan
-from nemesis.storage import REORDERING_MODES
-from nemesis.storm.table.situations import FIRST_START
+from nemesis.strategies.storm.table.situations import FIRST_START
+from nemesis.tolerance.storage_promises import REORDERING_MODES
 from nemesis.triggers import ENDED, FAULT, SERVED, event_of
+from nemesis.triggers.single_call import FILE_WAYS
 
 DOWN_NS = 10 * MILLISECOND
 ERROR_NS = 100 * MILLISECOND

@@ -28,11 +28,11 @@ from harness.runs.crash_images.taking import Found, Image
 from harness.runs.lifecycle import CLIENTS_START_NS
 from harness.runs.opened_files import with_opened_files
 from harness.runs.run import Run, scrub
-from harness.systems.secret_values import collecting_given_secrets, secrets_of
-from nemesis.chained_scheduler import ChainedScheduler
-from nemesis.damage import minority_of
+from harness.systems.loading.secret_values import collecting_given_secrets, secrets_of
+from nemesis.backend_interface import Evidence
 from nemesis.plan import MILLISECOND, Plan
-from nemesis.port import Evidence
+from nemesis.scheduling.chained_scheduler import ChainedScheduler
+from nemesis.tolerance.damaged_nodes import minority_of
 
 if TYPE_CHECKING:  # the backend can be imported only on Linux
     from harness.backends.virtual.backend import VirtualBackend

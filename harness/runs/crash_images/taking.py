@@ -15,15 +15,15 @@ from harness.runs.crash_images.plans import Moment, Variant
 from harness.runs.crash_images.variants import REORDERING, variants_of
 from harness.runs.run import STEPPER, Run
 from harness.runs.scheduling import offer_of
-from harness.systems.hooks import has_hook
-from nemesis.aim import FILE_WAYS
-from nemesis.damage import may_reorder
+from harness.systems.loading.hooks import has_hook
 from nemesis.faults import Fault, Trait, has_trait
 from nemesis.plan import MILLISECOND
-from nemesis.removed_nodes import REMOVES_NODE
-from nemesis.storm.table.situations import FIRST_START
+from nemesis.recovery.removed_nodes import REMOVES_NODE
+from nemesis.recovery.verification import Past
+from nemesis.strategies.storm.table.situations import FIRST_START
+from nemesis.tolerance.damaged_nodes import may_reorder
 from nemesis.triggers import ENDED, FAULT
-from nemesis.verification import Past
+from nemesis.triggers.single_call import FILE_WAYS
 
 if TYPE_CHECKING:  # the backend can be imported only on Linux
     from harness.backends.virtual.backend import VirtualBackend

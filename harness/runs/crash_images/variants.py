@@ -8,13 +8,13 @@ from harness.backends.disk_model.copies import VolumeCopy, digest_after_cut
 from harness.backends.memory import memory_directory
 from harness.backends.virtual.crash_images import Situation
 from harness.runs.crash_images.plans import Moment, Variant, plan_for
-from nemesis.aim import FILE_WAYS
-from nemesis.disk_risks import SEND_UNSYNCED
 from nemesis.faults.steps import next_seed
-from nemesis.scheduler import fault_stream
-from nemesis.sites import operation_of
-from nemesis.storage import REORDERING_MODES
-from nemesis.storm.table.situations import FIRST_START
+from nemesis.scheduling.scheduler import fault_stream
+from nemesis.strategies.storm.table.situations import FIRST_START
+from nemesis.tolerance.storage_promises import REORDERING_MODES
+from nemesis.triggers.disk_risks import SEND_UNSYNCED
+from nemesis.triggers.single_call import FILE_WAYS
+from nemesis.triggers.sites import operation_of
 
 KILL = "kill"
 LOST = "power-lost"

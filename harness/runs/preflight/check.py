@@ -21,8 +21,8 @@ from harness.runs.preflight.client import client_places, unmarked_methods
 from harness.runs.preflight.comparison import Step
 from harness.runs.preflight.other_process import check_in_other_process
 from harness.runs.run import record_run
-from harness.systems.hooks import trusted_names
-from harness.systems.resolve import system_of, system_used
+from harness.systems.loading.from_plan import system_of, system_used
+from harness.systems.loading.hooks import trusted_names
 from harness.workloads.catalogue import find_workload, with_options
 from harness.workloads.specified.calls import operation_name, show_call, show_result
 from harness.workloads.specified.description import Description, Operation

@@ -1,1 +1,1 @@
-"""The parts of ``harness/systems/compose.py``, which translates a Compose project into a system file."""
+"""Translates a Compose project into a system file. ``system_file.py`` puts the parts together."""

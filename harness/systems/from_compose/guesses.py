@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 
 from harness.systems.from_compose.translation import Translation
-from harness.systems.likely_dependencies import is_well_known
+from harness.systems.validation.likely_dependencies import is_well_known
 
 
 def _any_word(words: str) -> re.Pattern[str]:

@@ -45,7 +45,7 @@ SECONDS = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 class Translation:
     """A Compose service (``definition``) as the ``image`` and ``service`` of a system file.
 
-    Later steps of ``systems/compose.py`` replace these two with refined copies. Raises ValueError or TypeError.
+    Later steps of ``system_file.py`` replace these two with refined copies. Raises ValueError or TypeError.
 
     A *template* is a text that may contain ``${VARIABLES}``; ``deferred.py`` keeps their values out of the file.
     """

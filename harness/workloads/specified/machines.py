@@ -60,7 +60,7 @@ def describe_machine(machine: type[StateMachine]) -> Description:
     if not has_typed_commands(machine):
         raise UserError(
             f"{place} has its own apply, so its commands are unknown; make them annotated methods, or derive a system "
-            "from harness.systems.paxos_server.PaxosServer, with a workload and a MachineClient"
+            "from harness.systems.bundled.paxos_server.PaxosServer, with a workload and a MachineClient"
         )
     if issubclass(machine, Specification):
         raise UserError(f"{place} is its own specification already; do not derive it from Specification too")

@@ -1,4 +1,4 @@
-"""Turns the calls of a plan's script (``nemesis/calls.py``) into requests of a specification."""
+"""Turns the calls of a plan's script (``nemesis/plan/client_script.py``) into requests of a specification."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
@@ -8,7 +8,7 @@ from harness.workloads.specified.description import Description
 from harness.workloads.specified.requests import request_for
 from harness.workloads.specified.values import as_annotated, decode, encode, error_of, plain
 from harness.workloads.workload import Request
-from nemesis.calls import Call, Reference, reference_in
+from nemesis.plan.client_script import Call, Reference, reference_in
 from nemesis.suggest import unknown_name
 
 

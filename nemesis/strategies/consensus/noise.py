@@ -6,13 +6,13 @@ Equal noise on all links mostly slows the protocol down, so most scenarios distu
 from collections.abc import Iterator, Sequence
 
 from nemesis.draws import choice, sample, stream
-from nemesis.fault_model import FaultModel, named_nodes
 from nemesis.faults import Fault, Parameter
 from nemesis.faults.fault import LONGEST_NS, UNTIL_THE_END
 from nemesis.faults.messages import WITHIN
 from nemesis.plan import MILLISECOND, SECOND
 from nemesis.strategies.consensus.one_by_one import crash_stop_victims, on_agent
 from nemesis.strategies.consensus.time_scale import TimeScale
+from nemesis.tolerance.fault_model import FaultModel, named_nodes
 
 RESTARTS = 4
 PAUSES = 3

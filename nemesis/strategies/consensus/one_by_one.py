@@ -5,12 +5,12 @@ from itertools import cycle, product
 
 from msgspec.structs import replace
 
-from nemesis.children import ANY, CHILD
 from nemesis.draws import sample, stream
-from nemesis.fault_model import FaultModel
 from nemesis.faults import KINDS, KINDS_ON_CHILD, Fault, Trait, has_trait
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import MILLISECOND, SECOND
+from nemesis.targets.child_processes import ANY, CHILD
+from nemesis.tolerance.fault_model import FaultModel
 
 LEAST_SLOTS = 5
 SLOT_NS = 2500 * MILLISECOND

@@ -10,25 +10,24 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from nemesis.draws import Draw, between, choice, sample
-from nemesis.episodes import steps
-from nemesis.episodes.steps import RIVAL, STEP
-from nemesis.fault_model import FaultModel, named_nodes
 from nemesis.faults import Fault, Parameter
 from nemesis.faults.fault import LONGEST_NS, UNTIL_THE_END
 from nemesis.faults.partition import HELD, IN_FLIGHT, LOST
 from nemesis.plan import MILLISECOND
 from nemesis.strategies.consensus.time_scale import TimeScale
-from nemesis.triggers import FAULT, ordinal
+from nemesis.tolerance.fault_model import FaultModel, named_nodes
+from nemesis.triggers import FAULT, ordinal, printed_steps
+from nemesis.triggers.printed_steps import RIVAL, STEP
 
-VOTE = STEP + steps.VOTE
-QUORUM = STEP + steps.QUORUM
-PROMISE_QUORUM = STEP + steps.PROMISE_QUORUM
-RIVAL_VOTE = STEP + RIVAL + steps.VOTE
-RIVAL_QUORUM = STEP + RIVAL + steps.QUORUM
-RIVAL_PROMISE_QUORUM = STEP + RIVAL + steps.PROMISE_QUORUM
-DECIDED = STEP + steps.DECIDED
-REPLY = STEP + steps.REPLY
-NEXT_ROUND = STEP + steps.NEXT_ROUND
+VOTE = STEP + printed_steps.VOTE
+QUORUM = STEP + printed_steps.QUORUM
+PROMISE_QUORUM = STEP + printed_steps.PROMISE_QUORUM
+RIVAL_VOTE = STEP + RIVAL + printed_steps.VOTE
+RIVAL_QUORUM = STEP + RIVAL + printed_steps.QUORUM
+RIVAL_PROMISE_QUORUM = STEP + RIVAL + printed_steps.PROMISE_QUORUM
+DECIDED = STEP + printed_steps.DECIDED
+REPLY = STEP + printed_steps.REPLY
+NEXT_ROUND = STEP + printed_steps.NEXT_ROUND
 
 PARTITION = "partition"
 OTHER_REMOVAL_SHARE = 0.1

@@ -10,7 +10,6 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from nemesis.draws import stream
-from nemesis.fault_model import USUAL_KINDS, FaultModel
 from nemesis.faults import Fault
 from nemesis.faults.fault import LONGEST_NS
 from nemesis.faults.partition import HELD
@@ -19,7 +18,8 @@ from nemesis.strategies.consensus.noise import Noise, on_links
 from nemesis.strategies.consensus.one_by_one import one_by_one
 from nemesis.strategies.consensus.scenarios import Printed, Writer
 from nemesis.strategies.consensus.time_scale import TimeScale
-from nemesis.strategies.steering import Yield, promising_arm
+from nemesis.strategies.steering import Yield, promising_variant
+from nemesis.tolerance.fault_model import USUAL_KINDS, FaultModel
 
 NOISE_FACTORS = (1, 0.5, 1, 4, 0.5, 2, 0.1)
 """The scales of consecutive rounds, as multiples of the measured one."""
@@ -58,7 +58,7 @@ class RunKind(NamedTuple):
     factors: tuple[float, ...] = (1,)
 
 
-class Arm(NamedTuple):
+class Variant(NamedTuple):
     kind: RunKind
     factor: float
 
@@ -110,21 +110,23 @@ _TURNS = tuple(kind for noise in _NOISES for kind in (_STEPS, _RESTARTS, _BUSY_S
 _MORE_NOISE = tuple(kind for noise in _NOISES for kind in (_STEPS, _NOISES[0], _RESTARTS, _BUSY_STEPS, noise))
 
 
-def choose_arm(model: FaultModel, scale: TimeScale, seed: int, yields: Mapping[str, Yield]) -> Arm:
-    """``yields``: the name of an arm -> what its runs have reached so far."""
+def choose_variant(model: FaultModel, scale: TimeScale, seed: int, yields: Mapping[str, Yield]) -> Variant:
+    """``yields``: the name of a variant -> what its runs have reached so far."""
     turns = _MORE_NOISE if scale.needs_every_agent else _TURNS
     if not _can_take_agents_away(model, scale):
         turns = _NOISES
-    arms = {arm.name: arm for kind in turns for arm in (Arm(kind, factor) for factor in kind.factors)}
-    known = {name: one for name, one in yields.items() if name in arms}
+    variants = {
+        variant.name: variant for kind in turns for variant in (Variant(kind, factor) for factor in kind.factors)
+    }
+    known = {name: one for name, one in yields.items() if name in variants}
     has_evidence = sum(one.runs for one in known.values()) >= RUNS_BEFORE_STEERING
-    if has_evidence and seed % 2 and (name := promising_arm(known, stream(f"{seed}/arm"))):
-        return arms[name]
+    if has_evidence and seed % 2 and (name := promising_variant(known, stream(f"{seed}/arm"))):
+        return variants[name]
     round_, turn = divmod(seed, len(turns))
     kind = turns[turn]
     if kind is _EVERYTHING and round_ % 2 and _may_be_absent_for_long(model):
         kind = _LONG_ABSENCE
-    return Arm(kind, kind.factors[round_ % len(kind.factors)])
+    return Variant(kind, kind.factors[round_ % len(kind.factors)])
 
 
 def _can_take_agents_away(model: FaultModel, scale: TimeScale) -> bool:
@@ -136,8 +138,8 @@ def _may_be_absent_for_long(model: FaultModel) -> bool:
     return model.has_declared_quorum and "kill" in model.kinds and any(map(model.may_lose, model.roles))
 
 
-def search_faults(arm: Arm, run: Run) -> tuple[Fault, ...]:
-    faults = list(arm.kind.faults(run, arm.factor)) or list(_EVERYTHING.faults(run, arm.factor))
+def search_faults(variant: Variant, run: Run) -> tuple[Fault, ...]:
+    faults = list(variant.kind.faults(run, variant.factor)) or list(_EVERYTHING.faults(run, variant.factor))
     faults += one_by_one(run.model, sorted(run.model.kinds - USUAL_KINDS), run.seed, run.duration_ns)
     in_order = sorted(faults, key=lambda fault: (fault.episode, fault.at_ns or 0))
-    return tuple(fault if fault.episode else replace(fault, scenario=arm.name) for fault in in_order)
+    return tuple(fault if fault.episode else replace(fault, scenario=variant.name) for fault in in_order)

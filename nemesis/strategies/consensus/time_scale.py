@@ -3,8 +3,8 @@
 Most are multiples of one *unit*: the time for which a message can be late before the program reacts.
 """
 
-from nemesis.describe import human_ns
 from nemesis.plan import MILLISECOND, SECOND, Pace
+from nemesis.wording.planned_faults import human_ns
 
 USUAL_UNIT_NS = 200 * MILLISECOND
 LEAST_UNIT_NS = 40 * MILLISECOND

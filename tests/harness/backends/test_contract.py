@@ -24,7 +24,7 @@ from harness.record.rows import RecordedRun
 from harness.runs import watchdog
 from harness.runs.execute import execute
 from harness.runs.progress import Status
-from harness.systems.find import named
+from harness.systems.loading.find import named
 from harness.temporary import TemporaryDirectory
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Disk, Plan, SystemUsed, Timing, Workload

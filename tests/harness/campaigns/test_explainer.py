@@ -13,7 +13,7 @@ from harness.campaigns.explainer import Explainer
 from harness.commands.campaign_output import campaign_summary, print_campaign
 from harness.failures.reproducing.runner import runner_for
 from harness.findings.finding import NEW, Finding
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 from tests.harness.failures.explaining.test_explain import KILL, SLOW_DISK, run
 
 pytestmark = pytest.mark.slow

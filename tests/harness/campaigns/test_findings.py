@@ -26,8 +26,8 @@ from harness.findings.symptoms import Failure
 from harness.workers.pool import local_executor
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan, Workload, load_plan
-from nemesis.reproducer import Reproducer
-from reports.campaign import write_campaign_page
+from nemesis.plan.reproducer import Reproducer
+from reports.pages.campaign import write_campaign_page
 from tests.harness.failures.reproducing.bug_model import LOST, LUCKY_SEED, PANIC, SITE, BugModel, plan_of
 
 pytestmark = pytest.mark.usefixtures("unwatched_source")
@@ -181,7 +181,7 @@ def test_race_that_no_fault_caused_is_provoked_with_a_stall():
 @pytest.mark.slow
 def test_shrinking_adds_no_fault_that_the_system_excludes(monkeypatch):
     system = SimpleNamespace(excluded_faults=("stall",))
-    monkeypatch.setattr("harness.systems.resolve.system_of", lambda _: system)
+    monkeypatch.setattr("harness.systems.loading.from_plan.system_of", lambda _: system)
     plan = Shrinker(RaceModel.lucky, 400, runs=ShrinkRuns(RaceModel())).shrink().plan
     assert plan.faults == RaceModel.lucky.faults
 

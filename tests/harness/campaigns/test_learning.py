@@ -12,7 +12,7 @@ from harness.campaigns.memory import CampaignMemory, remembering
 from harness.errors import UserError
 from harness.record.search_files import read_search, read_sites
 from nemesis.faults import Fault
-from nemesis.narrative import narrative
+from nemesis.wording.injected_faults import narrative
 
 STORE = str(Path(__file__).with_name("compacting_store.py"))
 needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")

@@ -9,11 +9,11 @@ from harness.backends.lines.coverage import Coverage, ProgramCoverage, pack_outl
 from harness.backends.lines.table import Function, Line, Outline
 from harness.campaigns.memory import LIMIT_EVERY_RUNS, CampaignMemory
 from harness.record.search_files import MAX_STEPS, read_search
-from nemesis.storm import forgetting
-from nemesis.storm.features import avoided_features
-from nemesis.storm.knowledge import Knowledge
-from nemesis.storm.memory import OTHER, STEADY, Hits, Memory
-from reports.sites import reached
+from nemesis.strategies.storm import forgetting
+from nemesis.strategies.storm.features import avoided_features
+from nemesis.strategies.storm.knowledge import Knowledge
+from nemesis.strategies.storm.memory import OTHER, STEADY, Hits, Memory
+from reports.pages.sections.sites import reached
 
 SYNC = "file:sync wal"
 OLD_MESSAGE = "log:compacting: * keys"

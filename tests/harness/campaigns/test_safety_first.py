@@ -27,11 +27,11 @@ from harness.findings.symptoms import failures_in
 from harness.make_torture.outcome import leading_outcome, outcome_of_campaign, outcome_of_run
 from harness.record.results import write_results
 from nemesis.plan import load_plan
-from nemesis.reproducer import Reproducer
-from reports.campaign import write_campaign_page
-from reports.junit import junit_xml
+from nemesis.plan.reproducer import Reproducer
+from reports.formats.junit import junit_xml
+from reports.formats.summary import github_annotations
 from reports.loading import load
-from reports.summary import github_annotations
+from reports.pages.campaign import write_campaign_page
 from tests.harness.campaigns.provoked_bugs import BUGS, UNSAFE_RULES, InThisProcess, ProvokedBugs, results_with
 from tests.harness.failures.reproducing.bug_model import plan_of
 

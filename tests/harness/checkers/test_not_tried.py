@@ -8,10 +8,10 @@ from harness.campaigns.tasks import Task, undecided_row
 from harness.checkers.not_tried import not_tried as untried_faults
 from harness.commands.run_output import print_verdict, summary
 from harness.record.results import Verdict
-from nemesis.aim import aimed
 from nemesis.plan import Plan
-from reports.caveats import caveats_of
+from nemesis.triggers.single_call import aimed
 from reports.render import render_run
+from reports.text.caveats import caveats_of
 from tests.harness.checkers.blackbox.recordings import Run
 
 

@@ -10,12 +10,12 @@ from harness.commands.campaign_output import print_campaign
 from harness.findings.finding import NEW, NOT_CONFIRMED, STEP_IS_GONE, Finding
 from harness.record.search_files import SITES
 from nemesis.faults import Fault
-from nemesis.reproducer import Symptom
-from nemesis.storm.memory import Memory
-from nemesis.storm.table.summary import summarize
-from reports.fault_table import table_lines
-from reports.sites import Curve, reached
-from tests.nemesis.test_storm import plan_of
+from nemesis.plan.reproducer import Symptom
+from nemesis.strategies.storm.memory import Memory
+from nemesis.strategies.storm.table.summary import summarize
+from reports.pages.sections.fault_table import table_lines
+from reports.pages.sections.sites import Curve, reached
+from tests.nemesis.strategies.storm.test_storm import plan_of
 
 ROWS = {"request:add: * -> SET a": {"ways": {"lost-reply": {"seen": 1, "calls": 1, "passed": 26}}}}
 SECTION = {"context": ["requests", "web", "", [], ""], "rows": ROWS}

@@ -6,7 +6,7 @@ from click.testing import CliRunner
 
 from harness.cli import torture
 from harness.errors import UserError
-from harness.systems.find import load, named
+from harness.systems.loading.find import load, named
 from harness.systems.system import System
 from harness.workloads.catalogue import find_workload
 

@@ -21,9 +21,9 @@ from harness.record.results import CheckResult, Verdict
 from harness.record.search_files import SITES
 from harness.record.situations import COMPETING, DURING_ABSENCE, MISTAKES, SECOND_BALLOT, situation_lines
 from nemesis.faults import KINDS
-from nemesis.storm.memory import Memory
-from reports.caveats import NO_REQUESTS, caveats_of
+from nemesis.strategies.storm.memory import Memory
 from reports.loading import load
+from reports.text.caveats import NO_REQUESTS, caveats_of
 from tests.harness.checkers.test_not_tried import run_with_torn_writes
 
 COLUMNS = 100

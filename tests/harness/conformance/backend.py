@@ -34,8 +34,8 @@ from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.system import Cluster, Node, Refused, System
 from harness.workloads import lease
 from harness.workloads.catalogue import find_workload
+from nemesis.backend_interface import AgentView
 from nemesis.plan import MILLISECOND, SECOND, Fault
-from nemesis.port import AgentView
 from tests.harness.conformance.event_loop import EventLoop
 from tests.harness.conformance.stores import NODES, Declined
 

@@ -13,7 +13,7 @@ from harness.workloads.specified import read_plan, requests
 from harness.workloads.specified.description import describe
 from nemesis.draws import stream
 from nemesis.plan import encode_plan
-from reports.caveats import caveats_of
+from reports.text.caveats import caveats_of
 from tests.guilty_twins import guilty_twin
 from tests.harness.conformance.generated import SHAPES, Cell, Service, excused, results_of, rules_of, specified
 from tests.harness.conformance.rows import Row

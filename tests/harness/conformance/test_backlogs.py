@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from nemesis.chained_scheduler import ChainedScheduler
+from nemesis.scheduling.chained_scheduler import ChainedScheduler
 from tests.guilty_twins import guilty_twin
 from tests.harness.conformance.generated import SHAPES, Service, excused, generate, results_of, specified
 from tests.harness.conformance.rows import Row

@@ -4,9 +4,9 @@ import pytest
 
 from harness.errors import UserError
 from harness.runs.system_plan import PlanOptions, plan_for
-from harness.systems.etcd import Client, Etcd
-from harness.systems.extras import with_extras
+from harness.systems.bundled.etcd import Client, Etcd
 from harness.systems.system import System, functions_of
+from harness.systems.validation.sound_extras import with_extras
 from harness.workloads import register
 from harness.workloads.catalogue import find_workload
 from tests.harness.conformance.backend import run

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from reports.caveats import caveats_of
+from reports.text.caveats import caveats_of
 from tests.harness.conformance.generated import SEEDS, Service, generate, results_of
 
 

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from harness.checkers.blackbox import crashes
 from harness.findings.known import Known, add_known, read_known
 from harness.findings.symptoms import failures_in, is_same, is_similar
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 from tests.harness.checkers.blackbox.recordings import ZERO_NS, Run
 
 CRASHES = Path(__file__).with_name("crashes")

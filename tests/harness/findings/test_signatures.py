@@ -15,9 +15,9 @@ from harness.findings.masking import masked
 from harness.findings.signature import Signature, Step, cause_of
 from harness.findings.symptoms import failures_in, is_same
 from harness.record.results import Violation
-from nemesis.aim import aimed
 from nemesis.plan import SECOND
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
+from nemesis.triggers.single_call import aimed
 from tests.any_text import any_text
 from tests.harness.failures.reproducing.bug_model import LOST, PANIC
 

@@ -10,7 +10,7 @@ import pytest
 
 from harness.errors import UserError
 from harness.maelstrom.services import Services
-from harness.systems import maelstrom as system
+from harness.systems.bundled import maelstrom as system
 from nemesis.plan import PlanError, decode_plan, encode_plan, members
 from tests.harness.maelstrom.test_maelstrom import maelstrom
 from tests.harness.maelstrom.test_maelstrom_plan import plan_of

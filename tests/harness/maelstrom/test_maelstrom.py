@@ -14,7 +14,7 @@ from harness.cli import torture
 from harness.commands.maelstrom import WORKLOADS
 from harness.record.rows import RecordedRun
 from nemesis.plan import load_plan
-from reports.messages import page_data
+from reports.pages.messages import page_data
 
 NODE = str(Path(__file__).parent / "nodes" / "node.py")
 

@@ -11,7 +11,7 @@ from PIL.PngImagePlugin import PngInfo
 
 from harness.make_torture.page import write_summary
 from harness.make_torture.screen import STATUSES
-from reports.picture_header import HEADER_ROWS
+from reports.figures.picture_header import HEADER_ROWS
 from tests.harness.make_torture.test_result_screen import crowded_outcomes
 
 

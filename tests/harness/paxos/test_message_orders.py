@@ -19,13 +19,13 @@ from harness.paxos.planning import plant_of
 from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import Verdict, Violation
 from nemesis.plan import Cluster, Limits, Plan, PlanError, Timing, Workload, decode_plan, encode_plan, validate
-from nemesis.step_words import describe_step
-from nemesis.steps import Step
+from nemesis.plan.clockless_steps import Step
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
+from nemesis.wording.clockless_steps import describe_step
 from paxos_impl.mutants.registry import find, plant
 from paxos_impl.parts import CORRECT, Parts
-from reports.caveats import caveats_of
+from reports.text.caveats import caveats_of
 
 STRATEGY = "message-orders"
 ALL = ("r0", "r1", "r2", "clients")

@@ -15,8 +15,8 @@ from harness.record.log_lines import LONGEST_WHOLE_LINE
 from harness.record.scrubbing import scrub_run
 from harness.redaction.credentials import credentials_in
 from harness.redaction.masking import Mask, cut, looks_secret
-from harness.systems.find import load
-from harness.systems.pickling import stored
+from harness.systems.loading.find import load
+from harness.systems.loading.pickling import stored
 
 
 @pytest.mark.parametrize(

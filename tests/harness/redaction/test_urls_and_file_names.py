@@ -11,7 +11,7 @@ import pytest
 from harness import cli
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.redaction.masking import Mask, must_be_withheld, secrets_of_program
-from harness.systems.secret_values import secrets_of
+from harness.systems.loading.secret_values import secrets_of
 from nemesis.plan import Cluster, Plan, SystemUsed
 
 URLS = [

@@ -15,7 +15,7 @@ from harness.regression.result import Broken, Comparison, GateResult, Reach
 from harness.regression.samples import USUAL_PAIRS, Cost, Scenario
 from harness.regression.text import junit_xml, lines, markdown
 from harness.regression.units import change_between, written
-from reports.index import write_index
+from reports.pages.index import write_index
 
 SYNCS = Cost("syncs", "", 0.05)
 

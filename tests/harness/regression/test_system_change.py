@@ -13,9 +13,9 @@ from harness.cli import main
 from harness.regression.change import find_change
 from harness.regression.repository import Repository
 from harness.regression.system.changed_functions import changed_numbers, executed_lines, lines_to_aim_at, without_aimed
-from nemesis.storm.episode import Episode, Opening
-from nemesis.storm.memory import BASELINE, Memory
-from nemesis.storm.selection import preference
+from nemesis.strategies.storm.episode import Episode, Opening
+from nemesis.strategies.storm.memory import BASELINE, Memory
+from nemesis.strategies.storm.selection import preference
 from tests.harness.regression.repositories import commit, git, new_repository
 
 needs_programs = pytest.mark.skipif(

@@ -14,7 +14,7 @@ from harness.cli import main
 from harness.examples import my_store
 from harness.record.figures import Figures
 from harness.regression.measure import Measured
-from harness.systems.resolve import system_of
+from harness.systems.loading.from_plan import system_of
 from nemesis.plan import SECOND, Plan
 
 

@@ -6,13 +6,13 @@ from harness.failures.reproducing.shrinking.rewrites import may_add
 from harness.regression.system.recovery import numbered_plan
 from harness.runs.scheduling import excluded_kinds
 from harness.runs.system_plan import PlanOptions
-from harness.systems.resolve import system_of
+from harness.systems.loading.from_plan import system_of
 from nemesis.faults import KINDS, Fault, Trait, has_trait
 from nemesis.plan import SECOND, Storm, validate
-from nemesis.storm.offer import Offer
-from nemesis.storm.scheduler import StormScheduler
+from nemesis.strategies.storm.offer import Offer
+from nemesis.strategies.storm.scheduler import StormScheduler
 from tests.harness.runs.habits import plan_with
-from tests.nemesis.test_storm import ACTIONS, OFFERED, Model, plan_of
+from tests.nemesis.strategies.storm.test_storm import ACTIONS, OFFERED, Model, plan_of
 
 EFFECTS = {
     "kill": lambda fault: KINDS[fault.kind].leaves == "down" or has_trait(fault.kind, Trait.FAILS_DISK_CALLS),

@@ -21,7 +21,7 @@ from harness.record.rows import RecordedRun
 from harness.runs import watchdog
 from harness.runs.checking import check_run
 from harness.runs.execute import Execution, execute
-from harness.systems.find import named
+from harness.systems.loading.find import named
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Plan, Workload
 from tests.harness.runs.toy_backend import EPOCH_NS, Toy

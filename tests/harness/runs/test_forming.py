@@ -13,9 +13,9 @@ from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions
 from nemesis.draws import stream
 from nemesis.plan import PlanError
-from nemesis.storm.dice import Dice
-from nemesis.storm.forming import forming_faults
-from nemesis.storm.offer import Offer
+from nemesis.strategies.storm.dice import Dice
+from nemesis.strategies.storm.forming import forming_faults
+from nemesis.strategies.storm.offer import Offer
 
 SERVER = """
 import os, socket, sys

@@ -15,7 +15,7 @@ from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.findings.symptoms import CRASH, is_similar
 from harness.runs.checking import check_run
 from nemesis.plan import SECOND
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 from tests.harness.runs.habits import BACKENDS, plan_with, results_of, violations
 
 pytestmark = list(BACKENDS[0].marks)

@@ -11,7 +11,7 @@ import pytest
 from harness.errors import UserError
 from harness.runs.plan_file import read_plan, stale_copy_note
 from harness.runs.system_plan import PlanOptions, plan_for
-from harness.systems.resolve import system_used
+from harness.systems.loading.from_plan import system_used
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan, PlanError, SystemUsed, decode_plan, encode_plan
 

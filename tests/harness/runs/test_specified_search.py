@@ -23,7 +23,7 @@ from harness.workloads.specified.workload import SpecifiedWorkload, workload_of
 from harness.workloads.workload import Request
 from nemesis.draws import stream
 from nemesis.plan import MILLISECOND, SECOND, Fault, Plan, load_plan
-from nemesis.storm.memory import Memory
+from nemesis.strategies.storm.memory import Memory
 
 needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
 needs_links = pytest.mark.skipif("drop" in unsupported(), reason="needs boxes with a network")

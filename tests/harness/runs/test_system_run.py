@@ -12,7 +12,7 @@ from harness.errors import UserError
 from harness.record.results import Results, Verdict
 from harness.runs.checking import check_run
 from harness.runs.run import record_run
-from harness.systems.find import named
+from harness.systems.loading.find import named
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, Timing, Workload
 

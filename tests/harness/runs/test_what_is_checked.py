@@ -8,7 +8,7 @@ from harness.checkers.histories.files import check_file
 from harness.errors import UserError
 from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
-from harness.systems.find import load, named
+from harness.systems.loading.find import load, named
 from nemesis.plan import MILLISECOND, Fault, load_plan
 from tests.harness.runs.habits import BACKENDS, plan_with, results_of, violations
 

@@ -9,11 +9,11 @@ from typing import Any
 
 from harness.backends.contract import Note
 from harness.record.rows import Operation, RowWriter
-from harness.systems.resolve import system_of
+from harness.systems.loading.from_plan import system_of
 from harness.systems.system import Cluster, Node
+from nemesis.backend_interface import AgentView
 from nemesis.faults import KINDS
 from nemesis.plan import MILLISECOND, Plan, members
-from nemesis.port import AgentView
 
 EPOCH_NS = 3 * 10**18
 """No real monotonic clock is that far."""

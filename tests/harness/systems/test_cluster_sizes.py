@@ -6,7 +6,7 @@ from harness import UserError
 from harness.runs.system_plan import PlanOptions, plan_for
 
 SUBCLASS = """
-from harness.systems.etcd import Etcd
+from harness.systems.bundled.etcd import Etcd
 
 class Store(Etcd):
     {}

@@ -6,7 +6,7 @@ import pytest
 
 from harness import Between, OneOf, UserError
 from harness.runs.system_plan import PlanOptions, plan_for
-from harness.systems.resolve import system_of
+from harness.systems.loading.from_plan import system_of
 from harness.systems.settings import drawn_settings
 from nemesis.plan import Plan, SystemUsed
 

@@ -4,8 +4,8 @@ import pytest
 
 from harness.record.explanation import write_explanation
 from reports.loading import load
-from reports.page import report_html
-from reports.templating import write_page
+from reports.pages.run_page import report_html
+from reports.pages.templating import write_page
 from tests.reports import explanations, failures
 from tests.reports.browser.test_in_browser import OUTSIDE, PALE
 

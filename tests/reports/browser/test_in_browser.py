@@ -15,8 +15,8 @@ import pytest
 
 from harness.devtools.kill_matrix.page import write_page
 from harness.devtools.kill_matrix.record import read_recorded
-from reports.campaign import write_campaign_page
-from reports.index import write_index
+from reports.pages.campaign import write_campaign_page
+from reports.pages.index import write_index
 from reports.render import render_run
 from tests.reports.conftest import write_run
 

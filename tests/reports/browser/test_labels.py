@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from reports.loading import load
-from reports.page import report_html, write_page
+from reports.pages.run_page import report_html, write_page
 from tests.reports import failures
 
 pytestmark = pytest.mark.slow

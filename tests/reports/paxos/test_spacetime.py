@@ -11,8 +11,8 @@ from harness.record.results import Violation
 from harness.record.rows import AgentEvent, Ballot, Command
 from reports.loading import load
 from reports.model import ProtocolEvent, RunModel, run_time
-from reports.operations import operation_diagram, operation_text
-from reports.page import violations
+from reports.pages.run_page import violations
+from reports.pages.sections.operations import operation_diagram, operation_text
 from reports.paxos.explain import Reader, Remark
 from reports.paxos.spacetime import MAX_STEPS, Arrow, Durable, _clear_of_notes, diagram
 

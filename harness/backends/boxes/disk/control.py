@@ -17,8 +17,8 @@ from typing import Any, Literal
 import msgspec
 
 from harness.errors import HarnessFault
-from nemesis.port import Evidence
-from nemesis.sites import FILE
+from nemesis.backend_interface import Evidence
+from nemesis.triggers.sites import FILE
 
 ANSWER_S = 60.0
 """The timeout for a reply. It is long because a power cut takes seconds on gigabytes of data."""
@@ -42,7 +42,7 @@ class DiskEvent(msgspec.Struct, frozen=True, tag=True):
     """A watched event. The disk is blocked until ``release_hold``, ``release_all`` or ``power_off``."""
 
     kind: str
-    """One of ``MOMENTS``, or a file site: a trigger pattern such as ``file:rename *.tmp`` (see ``nemesis.sites``)."""
+    """One of ``MOMENTS``, or a file site: a trigger pattern such as ``file:rename *.tmp`` (see ``nemesis.triggers.sites``)."""
     number: int
     """The sequence number of the write or sync on this disk, starting at 1."""
     file: str

@@ -33,9 +33,9 @@ from harness.backends.boxes.disk.protocol import ROOT_NODE, Operation
 from harness.backends.boxes.disk.requests import WRITE_BYTES_MAX, Reply, Requests
 from harness.backends.disk_model.data_log import Coverage
 from harness.backends.disk_model.inodes import Inode
+from nemesis.backend_interface import Evidence
 from nemesis.draws import stream
-from nemesis.port import Evidence
-from nemesis.sites import SIGHTINGS_PER_MESSAGE, Sighting, SiteWatcher
+from nemesis.triggers.sites import SIGHTINGS_PER_MESSAGE, Sighting, SiteWatcher
 
 HOLD_S = 2.0
 COUNTERS = ("writes", "written_bytes", "syncs", "syncs_failed", "syncs_slowed", "holds_expired")
@@ -113,7 +113,7 @@ class Server:
         """False after a hold has expired, until the next command from the harness."""
         self._sites = SiteWatcher()
         self._reached_sites: list[str] = []
-        """The watched sites (trigger patterns, see ``nemesis.sites``) that the current operation has matched."""
+        """The watched sites (trigger patterns, see ``nemesis.triggers.sites``) that the current operation has matched."""
         self.volume.observer = self._on_file_operation
 
         # Faults

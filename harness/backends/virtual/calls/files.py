@@ -25,7 +25,7 @@ from harness.backends.virtual.kernel.descriptors import UNLOGGED, Result
 from harness.backends.virtual.kernel.seccomp import When
 from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from nemesis.aim import AFTER
+from nemesis.triggers.single_call import AFTER
 
 _PUNCH_HOLE = 2  # FALLOC_FL_PUNCH_HOLE
 _ZERO_RANGE = 16  # FALLOC_FL_ZERO_RANGE

@@ -13,8 +13,8 @@ from typing import NamedTuple
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.ranges import PAGE
 from harness.backends.disk_model.volume import Volume
-from nemesis.port import Evidence
-from nemesis.sites import BEFORE, BEFORE_DIVISIBLE, BEFORE_GROWING
+from nemesis.backend_interface import Evidence
+from nemesis.triggers.sites import BEFORE, BEFORE_DIVISIBLE, BEFORE_GROWING
 
 
 class FileCall(NamedTuple):

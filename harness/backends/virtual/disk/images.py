@@ -7,7 +7,7 @@ from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.crash_images import DiskImage
 from harness.backends.virtual.disk.node_disk import Disk
 from harness.backends.virtual.kernel.identity import Owner
-from nemesis.port import Evidence
+from nemesis.backend_interface import Evidence
 
 
 def save(disk: Disk) -> DiskImage:

@@ -6,7 +6,7 @@ from typing import Literal, Protocol
 from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.kernel.tracee import Thread
-from nemesis.port import Evidence
+from nemesis.backend_interface import Evidence
 
 
 class FileObserverInterface(Protocol):

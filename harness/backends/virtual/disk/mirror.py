@@ -19,7 +19,7 @@ from harness.backends.virtual.disk.mappings import Mappings
 from harness.backends.virtual.kernel.machine import Machine
 from harness.systems.containers.images.layers import resolve_in
 from harness.systems.containers.images.root import Root
-from nemesis.port import Evidence
+from nemesis.backend_interface import Evidence
 
 
 class Mirror:

@@ -39,10 +39,10 @@ from harness.backends.virtual.kernel.tracee import Spans, Thread, Waiting
 from harness.backends.virtual.kernel.waiting import end_short_sleeps
 from harness.ipc.syscalls import RWF_APPEND, RWF_DSYNC, RWF_SYNC
 from harness.record.file_operations import MAX_OPERATIONS, FileOperation
+from nemesis.backend_interface import Evidence
 from nemesis.draws import stream
 from nemesis.faults.messages import CLIENTS
 from nemesis.faults.power import OUT_OF_ORDER
-from nemesis.port import Evidence
 
 SYNC_TIMES_NS = (200_000, 1_000_000, 1_000_000, 5_000_000)
 """Typical sync durations. Each run picks one, and each sync takes between half and twice that value."""

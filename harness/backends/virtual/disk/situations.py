@@ -21,11 +21,11 @@ from harness.backends.disk_model.unsynced import SECTOR_BYTES
 from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.crash_images import Situation
 from harness.backends.virtual.disk.file_calls import FileCall
-from nemesis.aim import AFTER, FILE_WAYS
-from nemesis.disk_risks import SEND_UNSYNCED
-from nemesis.file_names import shape_of
-from nemesis.sites import BEFORE, CALLS, FILE, file_pattern, operation_of
 from nemesis.triggers import ordinal
+from nemesis.triggers.disk_risks import SEND_UNSYNCED
+from nemesis.triggers.file_names import shape_of
+from nemesis.triggers.single_call import AFTER, FILE_WAYS
+from nemesis.triggers.sites import BEFORE, CALLS, FILE, file_pattern, operation_of
 
 RECOVERY = "recovery"
 SENT = "sent"

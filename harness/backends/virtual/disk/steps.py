@@ -1,4 +1,4 @@
-"""Counts the steps of a node's disk, and finds the calls that must be held for a trigger (``nemesis/aim.py``).
+"""Counts the steps of a node's disk, and finds the calls that must be held for a trigger (``nemesis/triggers/single_call.py``).
 
 The harness begins its fault while the call is held. The thread then runs before any other, so the fault meets exactly
 that call. Holding takes no virtual time.
@@ -13,11 +13,11 @@ from harness.backends.disk_model.inodes import Inode
 from harness.backends.disk_model.volume import Volume
 from harness.backends.virtual.disk.file_calls import FileCall
 from harness.backends.virtual.disk.situations import Situations
-from nemesis.aim import StepSighting
-from nemesis.call_marks import Call, Marks
 from nemesis.faults.disk_full import SHORT_WRITE
-from nemesis.file_names import FileNames
-from nemesis.sites import FILE, RENAMED_TO, SIGHTINGS_MAX, SiteWatcher
+from nemesis.triggers.call_marks import Call, Marks
+from nemesis.triggers.file_names import FileNames
+from nemesis.triggers.single_call import StepSighting
+from nemesis.triggers.sites import FILE, RENAMED_TO, SIGHTINGS_MAX, SiteWatcher
 
 
 @dataclass

@@ -14,10 +14,10 @@ from harness.backends.virtual.kernel.holds import Holds
 from harness.backends.virtual.kernel.injected_code import NO_SHORTCUTS
 from harness.backends.virtual.kernel.tracee import Process, Thread
 from harness.backends.virtual.kernel.usage import Usage
-from nemesis.dates import date_ns
+from nemesis.faults.clock_dates import date_ns
 from nemesis.faults.messages import CLIENTS
-from nemesis.plan_data import Virtual
-from nemesis.trust import Trust
+from nemesis.plan.data import Virtual
+from nemesis.tolerance.trusted_programs import Trust
 
 if TYPE_CHECKING:
     from harness.backends.virtual.disk.node_disk import Disk

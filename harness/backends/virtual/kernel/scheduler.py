@@ -18,7 +18,7 @@ from harness.backends.virtual.kernel.tracee import Process, Thread, Waiting
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
 from harness.backends.virtual.messages import BOOT_NS
 from nemesis.faults.messages import CLIENTS
-from nemesis.sites import SiteWatcher
+from nemesis.triggers.sites import SiteWatcher
 
 CALL_NS = 2_000
 """The virtual time that a system call takes. Computing takes none."""

@@ -8,10 +8,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-from nemesis.episodes.steps import Party
+from nemesis.faults.active_links import Links
 from nemesis.faults.messages import CLIENTS
 from nemesis.faults.partition import Cut
-from nemesis.links import Links
+from nemesis.triggers.printed_steps import Party
 
 WireRow = list[Any]
 """A message in the record: its kind, the times at which it was sent and has arrived, and more."""

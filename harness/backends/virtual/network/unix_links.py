@@ -5,8 +5,8 @@ import select
 from harness.backends.unix_relay.lanes import Action
 from harness.backends.virtual.network.arrivals import Message
 from harness.backends.virtual.network.links import Network
-from nemesis.episodes.steps import Party
-from nemesis.fault_model import UNIX
+from nemesis.tolerance.fault_model import UNIX
+from nemesis.triggers.printed_steps import Party
 
 
 class UnixLinks:

@@ -24,7 +24,7 @@ from harness.record.observations import (
 )
 from harness.redaction.masking import CONTEXT_BYTES
 from harness.redaction.secret_files import SECRET_BYTES_MAX
-from nemesis.port import Evidence
+from nemesis.backend_interface import Evidence
 
 MAX_COMPARED_WRITES = 200
 _NAME_CHANGES: dict[str, Operation] = {"create": "create", "remove": "remove", "rename": "rename"}

@@ -21,11 +21,11 @@ from harness.backends.virtual.requests.subjects import Subjects
 from harness.backends.virtual.requests.tally import Tally
 from harness.backends.virtual.requests.work import Operation, Work, Works
 from harness.record.observations import ServiceRequest
-from nemesis.aim import AFTER
+from nemesis.backend_interface import Evidence
 from nemesis.plan import Virtual
-from nemesis.port import Evidence
-from nemesis.request_steps import RequestStep, is_request
-from nemesis.sites import BEFORE, moment_of
+from nemesis.triggers.request_steps import RequestStep, is_request
+from nemesis.triggers.single_call import AFTER
+from nemesis.triggers.sites import BEFORE, moment_of
 
 MAX_COMMANDS = 4
 """A pipeline is one request, and is named after its first commands."""

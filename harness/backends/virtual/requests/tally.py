@@ -2,8 +2,8 @@
 
 from collections import Counter
 
-from nemesis.request_steps import RequestSighting, RequestStep
-from nemesis.sites import SIGHTINGS_MAX
+from nemesis.triggers.request_steps import RequestSighting, RequestStep
+from nemesis.triggers.sites import SIGHTINGS_MAX
 
 UNIQUE_NAMES = 4
 """If a verb has this many names that never recur, they contain ids that the masking has missed."""

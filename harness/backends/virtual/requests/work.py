@@ -18,7 +18,7 @@ from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.network.tcp import TcpSocket
 from harness.backends.virtual.network.tcp_segments import CLOSED
-from nemesis.request_steps import BACKGROUND, FIRST
+from nemesis.triggers.request_steps import BACKGROUND, FIRST
 
 MAX_POSITION = 12
 """The later requests of an unknown protocol share one step, so that a polling loop has finitely many."""

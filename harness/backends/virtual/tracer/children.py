@@ -7,8 +7,8 @@ from collections.abc import Iterator, Mapping
 
 from harness.backends.virtual.kernel.machine import Machine
 from harness.backends.virtual.kernel.tracee import Process, Thread
-from nemesis.children import Child
-from nemesis.port import Evidence, Parameter
+from nemesis.backend_interface import Evidence, Parameter
+from nemesis.targets.child_processes import Child
 
 
 def children_of(machine: Machine) -> list[Child]:

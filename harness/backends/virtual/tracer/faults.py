@@ -16,9 +16,9 @@ from harness.backends.virtual.network.tcp_segments import OPEN
 from harness.backends.virtual.network.withholding import Withholding
 from harness.backends.virtual.runtimes.go_patches import go_program
 from harness.backends.virtual.tracer.children import pause_process, stutter_process
+from nemesis.backend_interface import Evidence, Parameter
 from nemesis.faults.interference import WHOLE_PROCESS
-from nemesis.port import Evidence, Parameter
-from nemesis.sites import CODE
+from nemesis.triggers.sites import CODE
 
 Injection = Iterator[Evidence]
 Params = Mapping[str, Parameter]

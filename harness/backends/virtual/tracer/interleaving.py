@@ -22,8 +22,8 @@ from harness.backends.virtual.kernel.tracee import Thread, Waiting
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
 from harness.backends.virtual.tracer.breakpoints import Breakpoints, Sites
 from harness.backends.virtual.tracer.faults import Injection
+from nemesis.backend_interface import Evidence, Parameter
 from nemesis.faults.interleave import CALL, HOLDS, PLACES, WAKE, WATCHING, named_places
-from nemesis.port import Evidence, Parameter
 
 SHORTEST_SHARE = 1 / 30
 """The shortest hold, as a share of ``longest_ns``. The lengths of the holds are log-uniform."""

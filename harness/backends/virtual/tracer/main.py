@@ -6,7 +6,7 @@ after that, and runs without address randomization, so every tracer and every cl
 
 import errno
 import gc
-import importlib
+import importlib.util
 import os
 import pickle
 import resource
@@ -78,6 +78,8 @@ def launch_tracers(requests: socket.socket, packages: list[str], began_s: float)
     for name in (*PRELOADED, *packages):
         with suppress(Exception):  # the client process will report the import error
             importlib.import_module(name)
+    # Otherwise the clients would list that folder, which takes virtual time and so changes the digests of stored runs.
+    importlib.util.find_spec("harness.systems.bundled.tcp_client")
     if _has_compiled_modules(since_s=began_s):
         os.execv(sys.executable, sys.orig_argv)  # compiling a module and loading its bytecode leave different heaps
     socket_module_patches()  # fills a cache that the clients inherit

@@ -11,8 +11,8 @@ from harness.backends.virtual.calls.descriptor_lookup import describe
 from harness.backends.virtual.kernel.descriptors import Description
 from harness.backends.virtual.kernel.streams import Stream
 from harness.backends.virtual.kernel.tracee import Thread, Waiting
-from nemesis.episodes.steps import Party
 from nemesis.faults.partition import Cut
+from nemesis.triggers.printed_steps import Party
 
 
 class PipeTraffic:

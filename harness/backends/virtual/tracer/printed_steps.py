@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from harness.backends.virtual.kernel.scheduler import Scheduler
 from harness.backends.virtual.network.arrivals import Arrivals
 from harness.record.printed_text import captured, captured_numbers, decoded, searchable
-from nemesis.episodes.steps import OF_MESSAGES, REPLIED, STEP, Party, PrintedStep
+from nemesis.triggers.printed_steps import OF_MESSAGES, REPLIED, STEP, Party, PrintedStep
 
 _FIELDS = ("agent", "instance", "ballot")
 _REPLIES = [STEP + event for event in OF_MESSAGES]

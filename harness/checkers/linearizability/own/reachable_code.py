@@ -11,7 +11,7 @@ from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
 from harness.checkers.linearizability.sequential import Illegal
-from harness.systems.references import all_names
+from harness.systems.loading.used_names import all_names
 
 MAX_OBJECTS = 50_000
 _NOT_THE_USERS = sys.stdlib_module_names | {"harness", "nemesis"}

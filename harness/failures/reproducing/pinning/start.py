@@ -14,8 +14,8 @@ from harness.failures.reproducing.pinning.pins import PinList, Pins
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Runner
 from harness.runs.opened_files import command_words, files_named_by, is_users_file, python_files
+from harness.systems.loading.from_plan import system_of
 from harness.systems.programs import search_path
-from harness.systems.resolve import system_of
 from nemesis.plan import Plan
 
 DIRECTORY = "pinned"

@@ -1,6 +1,6 @@
 """Finds the sites that a node had just passed when a fault began.
 
-A *site* is a step of a program, such as ``log:starting snapshot *`` or ``file:rename *.tmp`` (``nemesis/sites.py``).
+A *site* is a step of a program, such as ``log:starting snapshot *`` or ``file:rename *.tmp`` (``nemesis/triggers/sites.py``).
 
 A fault at a fixed time hits a narrow window by luck, and any change to the plan or the program moves that window. A
 fault that waits for the site at the start of the window hits it every time.
@@ -14,9 +14,9 @@ from typing import NamedTuple
 from harness.failures.reproducing.runner import Anchor
 from harness.record.file_operations import read_file_operations
 from harness.record.log_lines import Logs
-from nemesis.disk_risks import risk_of
 from nemesis.plan import MILLISECOND
-from nemesis.sites import FILE, SITE_BYTES_MAX, file_site, log_site
+from nemesis.triggers.disk_risks import risk_of
+from nemesis.triggers.sites import FILE, SITE_BYTES_MAX, file_site, log_site
 
 LOOK_BACK_NS = 300 * MILLISECOND
 CONCURRENT_NS = 150 * MILLISECOND

@@ -1,4 +1,4 @@
-"""Short plans from the faults of a failed run that were aimed at one call (``nemesis/aim.py``).
+"""Short plans from the faults of a failed run that were aimed at one call (``nemesis/triggers/single_call.py``).
 
 Such a fault finds its call again at any time and under any seed, so it often fails the system by itself.
 """
@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from harness.failures.reproducing.shrinking.excerpt import WARM_UP_NS, FailedRun
 from harness.failures.reproducing.shrinking.rewrites import on_plain_machines
-from nemesis.aim import cell_of
 from nemesis.faults import Trait, has_trait
 from nemesis.plan import Plan
+from nemesis.triggers.single_call import cell_of
 
 MOST_CELLS = 3
 

@@ -8,7 +8,7 @@ import msgspec
 from harness.failures.reproducing.runner import Attempt, Runner, discard_record
 from harness.files import write_atomically
 from nemesis.plan import Plan, encode_plan
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 
 CHECKPOINT = "shrink-checkpoint.json"
 

@@ -10,13 +10,13 @@ from collections.abc import Collection, Iterable, Sequence
 from msgspec.structs import replace
 
 from harness.failures.reproducing.runner import Attempt, Begun
-from nemesis.aim import is_failed_call
-from nemesis.aliases import FOLLOWERS, LEADER, bind_aliases, follower_aliases
 from nemesis.faults import Fault
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
+from nemesis.plan.variations import with_occurrence
+from nemesis.targets.aliases import FOLLOWERS, LEADER, bind_aliases, follower_aliases
 from nemesis.triggers import ENDED, FAULT, event_of, parse_trigger
-from nemesis.variations import with_occurrence
+from nemesis.triggers.single_call import is_failed_call
 
 WARM_UP_NS = SECOND
 """How long the load runs before the first fault."""

@@ -7,7 +7,7 @@ from harness.failures.reproducing.runner import Attempt
 from harness.findings.signature import Signature
 from harness.findings.symptoms import is_damage, is_same
 from nemesis.plan import Plan
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 
 
 class Goal(NamedTuple):

@@ -15,7 +15,7 @@ from harness.failures.reproducing.shrinking.rewrites import harshness
 from nemesis.faults.interleave import INTERLEAVE, named_places
 from nemesis.faults.verify import without_verifications
 from nemesis.plan import Plan, members
-from nemesis.steps import Step
+from nemesis.plan.clockless_steps import Step
 
 
 class KeptPlan:

@@ -13,7 +13,7 @@ from harness.failures.reproducing.trials import missed_faults
 from harness.findings.symptoms import is_same
 from harness.record.results import Verdict
 from nemesis.plan import Plan
-from nemesis.reproducer import Reproducer
+from nemesis.plan.reproducer import Reproducer
 
 ENOUGH_FAILURES = 5
 MAX_MEASURED_FACTOR = 5

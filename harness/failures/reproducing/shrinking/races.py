@@ -11,10 +11,10 @@ from msgspec.structs import replace
 from harness.failures.reproducing.shrinking import rewrites
 from harness.failures.reproducing.shrinking.excerpt import WARM_UP_NS, FailedRun, start_ns
 from harness.findings.symptoms import is_damage
-from nemesis.aliases import LEADER
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan
-from nemesis.storm.kinds import CRASHES, STALL
+from nemesis.strategies.storm.kinds import CRASHES, STALL
+from nemesis.targets.aliases import LEADER
 from nemesis.triggers import FAULT, event_of
 
 STALL_NS = 300 * MILLISECOND

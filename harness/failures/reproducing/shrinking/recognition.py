@@ -12,7 +12,7 @@ from harness.failures.reproducing.shrinking.excerpt import FailedRun
 from harness.findings.signature import Signature
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import Plan
-from nemesis.storm.kinds import STALL
+from nemesis.strategies.storm.kinds import STALL
 
 
 def resembles(run: FailedRun, finding: Signature) -> bool:

@@ -17,7 +17,7 @@ from harness.failures.reproducing.shrinking.rewrites import FEW_FAULTS
 from harness.failures.reproducing.shrinking.state import ShrinkState, outline_of
 from nemesis.faults.verify import count_faults
 from nemesis.plan import SECOND, Plan
-from nemesis.variations import variation
+from nemesis.plan.variations import variation
 
 GOOD_RATE = 0.6
 """A plan that fails this often needs no tuning."""

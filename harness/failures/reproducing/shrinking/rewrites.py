@@ -14,13 +14,13 @@ from harness.failures.reproducing.shrinking.amplifiers import is_slow_disk
 from harness.failures.reproducing.shrinking.excerpt import GAP_NS, FailedRun, start_ns
 from harness.failures.reproducing.shrinking.moves import with_fault
 from harness.plugins.registry import plugin_for
-from nemesis.aim import is_failed_call, only_first_call
 from nemesis.faults import KINDS, Fault, Parameter, Trait, fault_params, has_trait, kinds_with
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.verify import VERIFY, count_faults
 from nemesis.plan import MILLISECOND, SECOND, Plan
-from nemesis.sites import CODE, FILE, PREFIXES
 from nemesis.triggers import ENDED, FAULT, event_of
+from nemesis.triggers.single_call import is_failed_call, only_first_call
+from nemesis.triggers.sites import CODE, FILE, PREFIXES
 
 FEW_FAULTS = 4
 """A plan of this size is easy to understand, so its failure rate matters more than another removal."""

@@ -23,13 +23,13 @@ from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.scripting.steps import Steps, steps_of
 from harness.record.results import Verdict
-from harness.systems.resolve import system_used
+from harness.systems.loading.from_plan import system_used
 from harness.workers.deadline import OutOfTime
-from nemesis.describe import describe
 from nemesis.faults.verify import VERIFY, count_faults
-from nemesis.narrative import narrative
 from nemesis.plan import Plan
-from nemesis.step_words import describe_step
+from nemesis.wording.clockless_steps import describe_step
+from nemesis.wording.injected_faults import narrative
+from nemesis.wording.planned_faults import describe
 
 BUDGET = 400
 SEEDS_TO_REPRODUCE = 8

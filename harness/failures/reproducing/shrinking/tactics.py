@@ -14,7 +14,7 @@ Steps 2 to 4 repeat while the plan has many faults or rarely fails.
 With a specification, a script of calls replaces the load as soon as it fails too (``scripting/``), and steps 2 to 4 then
 happen there. That is tried before and after step 1 if the plan has few faults, and in any case at the end.
 
-The plan of a ``Consensus`` has steps of its own (``noisy_plans.py``).
+The plan of a ``Consensus`` has steps of its own (``harness/consensus/shrinking.py``).
 """
 
 import itertools
@@ -37,7 +37,7 @@ from harness.failures.reproducing.shrinking.state import ShrinkState
 from harness.plugins.registry import plugin_for
 from nemesis.faults.verify import count_faults
 from nemesis.plan import Plan, Workload
-from nemesis.variations import variation
+from nemesis.plan.variations import variation
 
 TRIES = 5
 ROUNDS = 6

@@ -28,8 +28,8 @@ from harness.paxos.backends.simulated.network import Sender
 from harness.paxos.backends.simulated.process import MakeTrace, SimulatedProcess
 from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation
 from harness.paxos.system import AgentSpec
+from nemesis.backend_interface import Evidence
 from nemesis.plan import Plan
-from nemesis.port import Evidence
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import AnyMessage
 from paxos_impl.parts import CORRECT, Parts

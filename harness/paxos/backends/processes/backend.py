@@ -38,10 +38,10 @@ from harness.paxos.backends.processes.node import ClockFault, ProcessNode
 from harness.paxos.backends.processes.panel import PANEL_BYTES, WATCH_BITS, Word
 from harness.paxos.backends.processes.power import lose_unsynced
 from harness.paxos.system import agent_specs, agents_playing
+from nemesis.backend_interface import Evidence, MemberChange, NotSupported
 from nemesis.draws import stream
 from nemesis.faults import KINDS, Parameter, beyond_disks
 from nemesis.plan import Plan, encode_plan
-from nemesis.port import Evidence, MemberChange, NotSupported
 from nemesis.processes import Victim
 from nemesis.triggers import SIMULATOR_ONLY
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS

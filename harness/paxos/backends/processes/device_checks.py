@@ -10,12 +10,12 @@ from harness.backends.observers.watch import Check, Watch
 from harness.paxos.backends.processes.ledger import SyncLedger
 from harness.paxos.backends.processes.node import ProcessNode
 from harness.paxos.backends.processes.panel import Word
-from nemesis.evidence import CONTRADICTED
+from nemesis.backend_interface import Evidence
 from nemesis.faults import KINDS, Trait
 from nemesis.faults.disks import DiskDamage
+from nemesis.faults.evidence import CONTRADICTED
 from nemesis.faults.power import PowerCut
 from nemesis.faults.steps import OnClock
-from nemesis.port import Evidence
 
 RATE_SAMPLE_S = 0.002
 ROUNDING_NS = 100

@@ -15,10 +15,10 @@ from harness.paxos.backends.processes.ledger import SyncLedger
 from harness.paxos.backends.processes.panel import Panel, Word
 from harness.paxos.backends.processes.power import erase, flip_synced_bit
 from harness.paxos.system import AgentSpec
+from nemesis.backend_interface import Evidence
 from nemesis.draws import stream
 from nemesis.faults import Parameter, steps_as
 from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
-from nemesis.port import Evidence
 from paxos_impl.process.host import EXIT_STORAGE
 
 

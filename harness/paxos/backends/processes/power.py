@@ -9,8 +9,8 @@ from pathlib import Path
 from harness.backends.disk_model.unsynced import Change, Loss, cut, written_bytes
 from harness.paxos.backends.newest_record import newest_record
 from harness.paxos.backends.processes.ledger import Listing, SyncLedger, data_end_of
+from nemesis.backend_interface import Evidence
 from nemesis.draws import Draw, below
-from nemesis.port import Evidence
 from paxos_impl.storage.marker import is_marker
 
 

@@ -1,6 +1,6 @@
 """The switchboard: the router of the ``processes`` backend, with link faults. No fault kills it.
 
-``nemesis.links`` decides whether a link fault drops, delays or duplicates a frame. Delayed frames wait in a heap.
+``nemesis.faults.active_links`` decides whether a link fault drops, delays or duplicates a frame. Delayed frames wait in a heap.
 
 The harness sends commands to ``SWITCHBOARD_ADDRESS`` as ``[name, number, …]``, and gets ``["answer", number, result]``.
 """
@@ -9,8 +9,8 @@ import socket
 import time
 
 from harness.backends.link_proxy import SWITCHBOARD_ADDRESS, LinkProxy, answer_frames
+from nemesis.faults.active_links import UNTOUCHED
 from nemesis.faults.messages import CLIENTS, Link
-from nemesis.links import UNTOUCHED
 from paxos_impl.ipc.frames import CONTROL_ADDRESS, decode_control
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS

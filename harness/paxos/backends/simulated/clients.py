@@ -14,8 +14,8 @@ from harness.paxos.clients.open_loop import OpenLoop
 from harness.paxos.clients.operator import Operators
 from harness.paxos.system import make_client_config
 from harness.paxos.workload import MixedWorkload
+from nemesis.backend_interface import Evidence, MemberChange
 from nemesis.plan import Plan
-from nemesis.port import Evidence, MemberChange
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, MembersReply
 from paxos_impl.parts import Parts
 

@@ -9,16 +9,16 @@ from harness.paxos.backends.simulated.process import Died, SimulatedProcess
 from harness.paxos.backends.simulated.processor import USUAL_STEP_NS
 from harness.paxos.backends.simulated.stutters import Stutters
 from harness.record.rows import FaultEvent
+from nemesis.backend_interface import AgentView, Evidence, LinkRule, MemberChange, NotSupported
 from nemesis.faults import Parameter, fault_params, steps_as
 from nemesis.faults.disks import DiskSteps
 from nemesis.faults.steps import Slowdown
-from nemesis.port import AgentView, Evidence, LinkRule, MemberChange, NotSupported
-from nemesis.scheduler import Scheduler
+from nemesis.scheduling.scheduler import Scheduler
 from paxos_impl.messages import NO_BALLOT
 
 
 class SimulatedNemesis:
-    """Implements ``nemesis.port.FaultHost``."""
+    """Implements ``nemesis.backend_interface.FaultHost``."""
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self.cluster = cluster

@@ -1,9 +1,9 @@
 """The simulated network: when, how often and whether a message arrives.
 
-Injects: a latency with jitter on every link (which alone reorders messages), and the link faults of ``nemesis.links``:
-loss, duplicates, delay, reordering, one-way cuts, throttle. A message that is in flight when a partition begins still
-arrives, and so do messages that an agent sent before it was restarted. Does not inject: damaged messages, loss without
-a fault, a limit on the number of messages in flight.
+Injects: a latency with jitter on every link (which alone reorders messages), and the link faults of
+``nemesis.faults.active_links``: loss, duplicates, delay, reordering, one-way cuts, throttle. A message that is in
+flight when a partition begins still arrives, and so do messages that an agent sent before it was restarted. Does not
+inject: damaged messages, loss without a fault, a limit on the number of messages in flight.
 
 There is one random stream for each directed link, so that removing a fault from a plan does not change the other links.
 """
@@ -14,8 +14,8 @@ from math import floor
 from random import Random
 
 from harness.paxos.backends.simulated.loop import Act, EventLoop
+from nemesis.faults.active_links import UNTOUCHED, Links
 from nemesis.faults.messages import CLIENTS, Link
-from nemesis.links import UNTOUCHED, Links
 from nemesis.plan import Plan
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, AnyMessage
 

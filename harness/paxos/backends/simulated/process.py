@@ -16,7 +16,7 @@ from harness.paxos.backends.simulated.disk import SimulatedDisk
 from harness.paxos.backends.simulated.network import Sender
 from harness.paxos.backends.simulated.processor import Processor
 from harness.paxos.system import AgentSpec
-from nemesis.port import Evidence
+from nemesis.backend_interface import Evidence
 from paxos_impl.messages import NO_BALLOT, AnyMessage, Ballot
 from paxos_impl.node import Node
 from paxos_impl.parts import Parts

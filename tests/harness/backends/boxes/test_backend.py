@@ -8,7 +8,7 @@ import pytest
 
 from harness.backends.boxes.backend import NO_CLOCKS
 from harness.systems.system import Node
-from nemesis.port import NotSupported
+from nemesis.backend_interface import NotSupported
 from tests.harness.backends.boxes import echo
 from tests.harness.backends.boxes.conftest import BYSTANDER, Running, echo_command
 from tests.processes import is_alive

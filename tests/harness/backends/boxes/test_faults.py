@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from harness.systems.system import Node
+from nemesis.backend_interface import LinkRule
 from nemesis.faults import Fault, fault_params
 from nemesis.faults.messages import CLIENTS
-from nemesis.port import LinkRule
 from tests.harness.backends.boxes.conftest import BYSTANDER, Running
 
 

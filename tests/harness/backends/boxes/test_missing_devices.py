@@ -4,7 +4,7 @@ import pytest
 
 from harness.backends.boxes import backend as world
 from harness.backends.probe.abilities import Abilities
-from nemesis.port import LinkRule, NotSupported
+from nemesis.backend_interface import LinkRule, NotSupported
 from tests.harness.backends.boxes.conftest import Start
 
 

@@ -7,9 +7,9 @@ from types import SimpleNamespace
 import pytest
 
 from harness.backends.boxes.starvation import starved_ns, thread_times
-from nemesis.deadline import MAX_EXTENSION, STARVED
-from nemesis.port import AgentView
-from nemesis.verification import FAILED, SKIPPED, Verification
+from nemesis.backend_interface import AgentView
+from nemesis.recovery.deadline import MAX_EXTENSION, STARVED
+from nemesis.recovery.verification import FAILED, SKIPPED, Verification
 
 
 @pytest.mark.parametrize(

@@ -15,10 +15,10 @@ import pytest
 from harness.backends.boxes.switch import Switch
 from harness.backends.isolation.network import CLIENTS_ADDRESS
 from harness.backends.link_proxy import ProxyConnection
+from nemesis.backend_interface import Evidence, LinkRule
 from nemesis.faults import Fault, fault_params
 from nemesis.faults.messages import CLIENTS
 from nemesis.plan import SECOND
-from nemesis.port import Evidence, LinkRule
 from paxos_impl.ipc.seq_queue import SeqQueue
 
 NODES = {"10.77.0.1": 0, "10.77.0.2": 1}

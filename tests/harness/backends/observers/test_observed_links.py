@@ -6,10 +6,10 @@ from itertools import combinations
 import pytest
 
 from harness.backends.observers.links import ObservedLinks
-from nemesis.evidence import CONTRADICTED
+from nemesis.backend_interface import LinkRule
 from nemesis.faults import KINDS, Fault, fault_params
+from nemesis.faults.evidence import CONTRADICTED
 from nemesis.plan import MILLISECOND
-from nemesis.port import LinkRule
 
 LINK = (0, 1)
 ON_LINKS = [kind.name for kind in KINDS.values() if kind.device == "link"]

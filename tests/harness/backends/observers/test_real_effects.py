@@ -13,11 +13,11 @@ from harness.backends.probe.abilities import why_no_boxes
 from harness.paxos.backends.processes.backend import ProcessesBackend
 from harness.record.rows import FaultEvent, joint_evidence
 from harness.runs.system_plan import PlanOptions, base_plan
-from nemesis.adaptive_scheduler import AdaptiveScheduler
-from nemesis.evidence import CONTRADICTED, OVERSHADOWED_BY, took_effect
 from nemesis.faults import KINDS, Fault
+from nemesis.faults.evidence import CONTRADICTED, OVERSHADOWED_BY, took_effect
 from nemesis.plan import SECOND, Cluster, Plan
-from nemesis.scheduler import Scheduler
+from nemesis.scheduling.retrying_scheduler import RetryingScheduler
+from nemesis.scheduling.scheduler import Scheduler
 from nemesis.strategies.torture import TIMING
 from tests.harness.backends.boxes.conftest import Echo
 from tests.harness.maelstrom.test_maelstrom import NODE
@@ -164,6 +164,6 @@ def test_contradicted_fault_is_not_tried_again(paxos, impatient, monkeypatch):
     monkeypatch.setattr(psutil.Process, "suspend", ignore)
     edges = []
     plan = Plan(faults=(Fault("pause", "one", at_ns=0, duration_ns=0),))
-    scheduler = AdaptiveScheduler(plan, paxos, lambda edge, *rest: edges.append(edge), lambda: True)
+    scheduler = RetryingScheduler(plan, paxos, lambda edge, *rest: edges.append(edge), lambda: True)
     scheduler.advance(0)
     assert edges == ["begin", "end"]

@@ -16,7 +16,7 @@ from harness.errors import UserError
 from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
-from harness.systems.find import BUNDLED
+from harness.systems.loading.find import BUNDLED
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, load_plan
 from tests.harness.runs.habits import plan_with

@@ -11,8 +11,8 @@ from harness.campaigns.memory import CampaignMemory
 from harness.runs.crash_images.plans import Moment, Variant
 from harness.runs.crash_images.taking import Found
 from nemesis.plan import Plan
-from nemesis.storm.table.cells import State
-from nemesis.storm.table.summary import summarize
+from nemesis.strategies.storm.table.cells import State
+from nemesis.strategies.storm.table.summary import summarize
 
 WAYS = ("power-lost", "kill")
 WRITES = [f"file:write table-{letter}" for letter in "abcde"]

@@ -22,10 +22,10 @@ from harness.runs.crash_images.plans import plan_for
 from harness.runs.crash_images.taking import Harvest, taking_images
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, load_plan
-from nemesis.storm.table.cells import State
-from nemesis.storm.table.situations import FIRST_START, REPLAYED, all_cells
-from nemesis.storm.table.summary import summarize
-from reports.caveats import caveats_of
+from nemesis.strategies.storm.table.cells import State
+from nemesis.strategies.storm.table.situations import FIRST_START, REPLAYED, all_cells
+from nemesis.strategies.storm.table.summary import summarize
+from reports.text.caveats import caveats_of
 from tests.guilty_twins import guilty_twin
 
 pytestmark = pytest.mark.slow

@@ -13,8 +13,8 @@ from harness.checkers.verdict import assemble
 from harness.record.results import CheckResult, Results, Violation, write_results
 from harness.record.rows import FaultEvent, Operation, RecordedRun
 from harness.record.store import write_plan, write_rows
-from harness.systems.declared import NOTE, declared_by
-from harness.systems.find import load
+from harness.systems.loading.declared import NOTE, declared_by
+from harness.systems.loading.find import load
 from nemesis.plan import Cluster, Fault, Plan, SystemUsed
 
 ZERO_NS = 500 * 10**9

@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from harness.checkers.blackbox import unfinished_verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
-from nemesis.narrative import narrative
 from nemesis.plan import SECOND
+from nemesis.wording.injected_faults import narrative
 from tests.harness.checkers.blackbox.recordings import Run
 
 DIGEST = "def digest(self, node, cluster): ..."

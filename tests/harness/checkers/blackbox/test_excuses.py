@@ -8,10 +8,10 @@ from msgspec.structs import replace
 from harness.record import rewrites
 from harness.record.excuses import RULES, Excuse, added_up
 from harness.record.results import Verdict
-from nemesis.damage import replacement_evidence
-from nemesis.deadline import STARVED
 from nemesis.plan import Timing
-from reports.caveats import caveats_of
+from nemesis.recovery.deadline import STARVED
+from nemesis.tolerance.damaged_nodes import replacement_evidence
+from reports.text.caveats import caveats_of
 from tests.guilty_twins import excuses_with_marked_twins, guilty_twin
 from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
 
@@ -562,7 +562,7 @@ LISTED = [
     ("outage/tcp-backoff", {"took_s": 3, "limit_ns": 9 * 10**9, "backoff_ns": 7 * 10**9}, {"took_s": 2}),
     ("outage/removed-node", {"removed": {"n2": "remove"}}, {"removed": {"n3": "remove"}}),
 ]
-"""The run itself enforces these edges; see tests/nemesis/test_verification.py."""
+"""The run itself enforces these edges; see tests/nemesis/recovery/test_verification.py."""
 
 
 @pytest.mark.parametrize(("excuse", "needed", "not_needed"), LISTED)

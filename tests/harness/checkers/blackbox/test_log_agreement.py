@@ -11,7 +11,7 @@ from harness.clients import digests
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.record.log_lines import ABRIDGED, LEFT_OUT
 from harness.record.results import Verdict
-from harness.systems.declared import ROLES_NOTE
+from harness.systems.loading.declared import ROLES_NOTE
 from harness.systems.system import Cluster, Node, System
 from tests.guilty_twins import guilty_twin
 from tests.harness.checkers.blackbox.recordings import NODES, Run

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from reports.caveats import caveats_of
+from reports.text.caveats import caveats_of
 from tests.guilty_twins import guilty_twin
 from tests.harness.checkers.blackbox.recordings import NODES, Run
 

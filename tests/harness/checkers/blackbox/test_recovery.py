@@ -10,7 +10,7 @@ from harness.checkers.blackbox import recovery
 from harness.checkers.calls import Call
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
-from nemesis.deadline import STARVED
+from nemesis.recovery.deadline import STARVED
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from harness.record.results import Verdict
-from harness.systems.find import SystemMistake
+from harness.systems.loading.find import SystemMistake
 from tests.harness.checkers.blackbox.recordings import Run
 
 SERVED_WHILE_FENCED = '''

@@ -18,8 +18,8 @@ from harness.checkers.histories import limits
 from harness.checkers.histories.files import check_file
 from harness.cli import main
 from harness.record.results import Verdict
-from nemesis.nesting import MAX_DEPTH, Nesting
 from nemesis.plan import MAX_FAULTS, MAX_PROBLEMS, PlanError, decode_plan
+from nemesis.plan.json_depth import MAX_DEPTH, Nesting
 
 DEEP = "[" * 5000 + "]" * 5000
 RECORD = '{"op": "write", "value": %s, "start": 1, "end": 2}\n'

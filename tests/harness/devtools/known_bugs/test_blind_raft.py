@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness.systems.raft_kv import SERVER
+from harness.systems.bundled.raft_kv import SERVER
 from tests.blind_bugs.raft import BUGS, source_with
 
 

@@ -19,7 +19,7 @@ from harness.devtools.known_bugs.trial import OutOfTime, found
 from harness.errors import UserError
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.state_file import append
-from harness.systems.find import load, named
+from harness.systems.loading.find import load, named
 from harness.systems.system import offers
 from harness.workloads.catalogue import find_workload
 from nemesis.faults import KINDS

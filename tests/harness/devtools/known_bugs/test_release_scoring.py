@@ -16,7 +16,7 @@ from harness.failures.reproducing.retest import PlanRetest
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import FaultEvent
-from harness.systems.find import load, named
+from harness.systems.loading.find import load, named
 
 LOST = "durability/lost-write"
 OUTAGE = "recovery/node-lost"

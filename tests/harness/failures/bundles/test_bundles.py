@@ -21,9 +21,9 @@ from harness.runs.plan_file import read_plan
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.runs.variables import HIDDEN, variables_of_run
 from harness.systems.containers.images.cache import obtain
-from harness.systems.find import named
+from harness.systems.loading.find import named
 from nemesis.plan import Plan, Plant, encode_plan
-from nemesis.reproducer import Reproducer, Symptom
+from nemesis.plan.reproducer import Reproducer, Symptom
 from tests.reports.explanations import lost_write
 
 SECRETS = {"STORE_SEED": "sh3ll-va1ue", "CLI_TOKEN": "t0ken-in-argv"}

@@ -9,9 +9,9 @@ from harness.backends.probe.abilities import why_no_virtual_time
 from harness.failures.reproducing.runner import Attempt, Begun
 from harness.failures.reproducing.shrinking.cells import cells_alone
 from harness.failures.reproducing.shrinking.excerpt import FailedRun
-from nemesis.aim import aimed
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Plan
+from nemesis.triggers.single_call import aimed
 from tests.harness.backends.virtual.test_early_end import SYSTEM
 from tests.harness.failures.explaining.recording import record
 

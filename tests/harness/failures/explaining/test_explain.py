@@ -13,7 +13,7 @@ from harness.errors import UserError
 from harness.record.explanation import read_explanation
 from harness.runs.execute import execute
 from nemesis.plan import MILLISECOND, Plan
-from reports.explanation import explanation_text
+from reports.text.explanation import explanation_text
 from tests.harness.failures.explaining.recording import record
 
 MIRROR = Path(__file__).with_name("mirror.py")

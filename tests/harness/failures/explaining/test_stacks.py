@@ -18,7 +18,7 @@ from harness.failures.explaining import replayer
 from harness.record.observations import Watch
 from harness.record.store import read_environment
 from nemesis.plan import load_plan
-from reports.explanation import explanation_text
+from reports.text.explanation import explanation_text
 from tests.harness.failures.explaining.recording import record
 from tests.harness.systems.containers.images.building import docker_archive, entry, tar
 

@@ -12,7 +12,7 @@ from harness.findings.symptoms import CRASH, WRONG_DATA, Failure
 from harness.record.results import Verdict, Violation
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Plan, SystemUsed, encode_plan
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 
 LOST = Symptom("durability/lost-write", WRONG_DATA, "Lost write")
 PANIC = Symptom("crash/panic", CRASH, "Panic", "log not found")

@@ -14,9 +14,9 @@ from harness.failures.reproducing.shrinking.scripting.origins import find_origin
 from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall
 from harness.workloads.specified.description import describe
 from harness.workloads.specified.scripted import mismatches, request_of
-from nemesis.calls import Call
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, SystemUsed, validate
+from nemesis.plan.client_script import Call
 
 CONCERT = describe(Concert)
 QUERIES = frozenset({"buyers"})

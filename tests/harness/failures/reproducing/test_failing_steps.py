@@ -10,10 +10,10 @@ from harness.api.listener import Listener
 from harness.campaigns.retester import Retester
 from harness.failures.reproducing.trials import Trials
 from harness.record.results import CheckResult, FaultResult, Results, Verdict, Violation, write_results
-from nemesis.describe import describe
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, encode_plan
-from nemesis.reproducer import Reproducer
+from nemesis.plan.reproducer import Reproducer
+from nemesis.wording.planned_faults import describe
 from tests.harness.failures.reproducing.bug_model import LOST, BugModel, plan_of
 
 RENAME = Fault("kill", "it", trigger="file:rename a -> b", from_ns=SECOND, duration_ns=SECOND, scenario="1")

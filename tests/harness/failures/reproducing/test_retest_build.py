@@ -20,9 +20,9 @@ from harness.failures.reproducing.changes import Changes
 from harness.failures.reproducing.failing_build import build_of
 from harness.failures.reproducing.runner import Attempt
 from harness.runs.system_plan import PlanOptions, base_plan, plan_for
-from harness.systems.resolve import system_of
+from harness.systems.loading.from_plan import system_of
 from nemesis.plan import encode_plan
-from nemesis.reproducer import Reproducer
+from nemesis.plan.reproducer import Reproducer
 from tests.harness.failures.explaining.recording import record
 from tests.harness.failures.reproducing.bug_model import LOST, BugModel
 

@@ -18,7 +18,7 @@ from harness.record.store import write_plan
 from nemesis.plan import MILLISECOND, Plan, Workload
 from nemesis.strategies import generate
 from nemesis.strategies.frame import Frame
-from reports.explanation import explanation_text
+from reports.text.explanation import explanation_text
 
 EDITS = Path(__file__).with_name("edits.py")
 

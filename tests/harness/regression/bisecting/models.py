@@ -9,7 +9,7 @@ from harness.regression.bisecting.journal import Journal, Trial
 from harness.regression.bisecting.search import Search, Untestable
 from harness.regression.bisecting.slowdown import SlowdownQuestion
 from harness.regression.repository import Commit
-from nemesis.reproducer import Reproducer, Symptom
+from nemesis.plan.reproducer import Reproducer, Symptom
 
 LOST = Symptom("durability/lost", "wrong data", "Lost write")
 STALE = Symptom("linearizability/stale", "wrong data", "Stale read")

@@ -14,7 +14,7 @@ from harness.regression.bisecting.graph import read_graph
 from harness.regression.bisecting.metrics import find_metric
 from harness.regression.builds import BuildFailed, PrivateTree
 from harness.regression.system.costs import COSTS, SCENARIOS
-from harness.systems.find import named
+from harness.systems.loading.find import named
 from tests.harness.regression.repositories import commit, new_repository
 
 needs_programs = pytest.mark.skipif(

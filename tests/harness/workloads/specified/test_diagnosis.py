@@ -8,7 +8,7 @@ from harness.checkers.linearizability.specified import verdicts
 from harness.checkers.recording import Op
 from harness.findings.grouping import Grouping, Member
 from harness.findings.symptoms import WRONG_DATA, Failure
-from nemesis.reproducer import Symptom
+from nemesis.plan.reproducer import Symptom
 from tests.harness.workloads.specified import faulty
 from tests.harness.workloads.specified.simulated import check, history_of
 from tests.harness.workloads.specified.specifications import Bank, Hotel, Jobs, Orders, Queue, Tickets

@@ -12,9 +12,9 @@ from harness.checkers.linearizability.specified.model import SpecifiedModel
 from harness.errors import UserError
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions, plan_for
-from harness.systems.find import load, named
-from harness.systems.hooks import default_workload
-from harness.systems.resolve import system_used
+from harness.systems.loading.find import load, named
+from harness.systems.loading.from_plan import system_used
+from harness.systems.loading.hooks import default_workload
 from harness.workloads.catalogue import find_workload
 from harness.workloads.specified.dry_run import dry_run
 from harness.workloads.specified.examples import examples_for
@@ -297,7 +297,7 @@ def test_weight_zero_leaves_a_command_out(write):
 )
 def test_server_uses_its_machine_unless_it_has_a_workload_or_a_client(write, tmp_path, member, expected):
     server = f"""
-from harness.systems.paxos_server import PaxosServer
+from harness.systems.bundled.paxos_server import PaxosServer
 
 class Server(PaxosServer):
     machine = Machine

@@ -16,13 +16,13 @@ from harness.failures.reproducing.shrinking.rewrites import CONDITIONS
 from harness.failures.reproducing.shrinking.scripting.origins import Origins
 from harness.failures.reproducing.shrinking.scripting.timeline import GAP_NS, Span, Timeline
 from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall
-from nemesis.aliases import FOLLOWERS, LEADER, bind_aliases, uses_aliases
-from nemesis.calls import Call, Reference
 from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.plan import MILLISECOND, Plan, members
-from nemesis.request_steps import is_request
+from nemesis.plan.client_script import Call, Reference
+from nemesis.plan.variations import with_occurrence
+from nemesis.targets.aliases import FOLLOWERS, LEADER, bind_aliases, uses_aliases
 from nemesis.triggers import ENDED, FAULT, event_of, parse_trigger
-from nemesis.variations import with_occurrence
+from nemesis.triggers.request_steps import is_request
 
 ARMING_NS = MILLISECOND // 10
 """A trigger is armed this long before the call that is to fire it."""

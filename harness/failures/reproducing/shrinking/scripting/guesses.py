@@ -11,12 +11,12 @@ from harness.failures.reproducing.shrinking.scripting.draft import Aim, Draft, O
 from harness.failures.reproducing.shrinking.scripting.origins import find_origins, with_created_keys
 from harness.failures.reproducing.shrinking.scripting.shared_ids import sharing_ids
 from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall, Transcript, read_transcript
-from harness.systems.resolve import system_of, system_used
+from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.settings import Between
 from harness.workloads.catalogue import find_workload
 from harness.workloads.specified.workload import SpecifiedWorkload
-from nemesis.calls import KINDS_WITH_OWN_LOAD
 from nemesis.plan import Plan
+from nemesis.plan.client_script import KINDS_WITH_OWN_LOAD
 
 FEW_CALLS = 6
 RECENT_CHANGES = 30

@@ -11,12 +11,12 @@ from harness.failures.reproducing.shrinking.scripting.guesses import workload_an
 from harness.failures.reproducing.shrinking.scripting.shared_ids import sharing_ids
 from harness.failures.reproducing.shrinking.scripting.transcript import RecordedCall, Transcript
 from harness.record.rows import TIMED_OUT
-from harness.systems.hooks import trusted_names
-from harness.systems.resolve import system_of
+from harness.systems.loading.from_plan import system_of
+from harness.systems.loading.hooks import trusted_names
 from harness.workloads.specified.calls import show_call, show_result
 from nemesis.faults import KINDS, Fault, ignores_target
-from nemesis.narrative import noun, place_in_words, processes_of, silences_connections, what_happened
 from nemesis.plan import Plan, members
+from nemesis.wording.injected_faults import noun, place_in_words, processes_of, silences_connections, what_happened
 from reports.wording import count
 
 MAX_STEPS = 40

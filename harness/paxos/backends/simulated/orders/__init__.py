@@ -1,1 +1,1 @@
-"""Runs the steps of a plan without a clock (``nemesis/steps.py``), on the simulator's nodes, disks and oracles."""
+"""Runs a plan without a clock (``nemesis/plan/clockless_steps.py``) on the simulator's nodes, disks and oracles."""

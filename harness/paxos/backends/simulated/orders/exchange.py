@@ -7,7 +7,7 @@ from harness.paxos.backends.simulated.orders.cluster import OrderedCluster
 from harness.paxos.backends.simulated.orders.network import Packet
 from harness.paxos.backends.simulated.process import SimulatedProcess
 from nemesis.draws import below
-from nemesis.steps import PHASE_1_ROUNDS, Step
+from nemesis.plan.clockless_steps import PHASE_1_ROUNDS, Step
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, Detour, Relayed
 
 BATCHED = 0.5

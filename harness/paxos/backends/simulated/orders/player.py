@@ -10,9 +10,9 @@ from harness.paxos.backends.simulated.process import SimulatedProcess
 from harness.paxos.oracles.events import Unused
 from harness.paxos.system import agents_playing
 from harness.record.rows import UNPLANNED, FaultEvent
-from nemesis.port import MemberChange
-from nemesis.step_words import describe_step
-from nemesis.steps import CLIENTS, DISK_DAMAGES, LEADER, POWER_CUTS, STEP_NOTE, Step
+from nemesis.backend_interface import MemberChange
+from nemesis.plan.clockless_steps import CLIENTS, DISK_DAMAGES, LEADER, POWER_CUTS, STEP_NOTE, Step
+from nemesis.wording.clockless_steps import describe_step
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, NO_NODE
 
 PRE_VOTE_ROUNDS = 2

@@ -15,7 +15,7 @@ import pytest
 
 from harness.backends.isolation.namespaces import Space, become_user, die_with_parent, enter, unshare
 from harness.backends.isolation.network import make_shared_network
-from harness.systems.etcd import CLIENTS, Etcd
+from harness.systems.bundled.etcd import CLIENTS, Etcd
 from harness.systems.system import Cluster, Node
 from tests.harness.backends.boxes.disk.conftest import Disk, inside
 

@@ -6,8 +6,8 @@ from contextlib import suppress
 import pytest
 
 from harness.backends.disk_model.volume import EXPIRE_NS, Volume
-from nemesis.disk_risks import RISKS
 from nemesis.draws import stream
+from nemesis.triggers.disk_risks import RISKS
 
 
 class Node:

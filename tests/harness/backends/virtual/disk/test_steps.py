@@ -7,8 +7,8 @@ import pytest
 
 from harness.backends.virtual.nodes import MachineControl
 from harness.systems.system import Cluster, Node, System
-from nemesis.aim import FILE_WAYS, aimed
 from nemesis.faults import fault_params
+from nemesis.triggers.single_call import FILE_WAYS, aimed
 
 PROGRAM = Path(__file__).with_name("step_program.py")
 

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from harness.record.scrubbing import WIRE
-from nemesis.port import LinkRule
+from nemesis.backend_interface import LinkRule
 from tests.harness.backends import neighbours
 
 COMMAND = (sys.executable, "-S", neighbours.__file__)

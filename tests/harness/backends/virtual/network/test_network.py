@@ -9,8 +9,8 @@ import pytest
 from harness.errors import UserError
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
+from nemesis.backend_interface import LinkRule
 from nemesis.plan import SECOND, PlanError, Virtual, decode_plan, encode_plan
-from nemesis.port import LinkRule
 
 LISTEN = "peer = socket.create_server(('', PORT)).accept()[0]"
 CONNECT = "time.sleep(0.1); peer = socket.create_connection((N1, PORT))"

@@ -5,8 +5,8 @@ import sys
 
 import pytest
 
+from nemesis.backend_interface import LinkRule
 from nemesis.faults import Fault, fault_params
-from nemesis.port import LinkRule
 from tests.harness.backends import unix_neighbours, unix_parity
 
 PROGRAM = (sys.executable, "-S", unix_neighbours.__file__)

@@ -6,7 +6,7 @@ import pytest
 
 from harness import cli
 from harness.backends.probe.abilities import why_no_virtual_time
-from nemesis.storm.table.summary import TableSummary
+from nemesis.strategies.storm.table.summary import TableSummary
 
 
 @pytest.fixture

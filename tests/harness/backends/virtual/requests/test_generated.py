@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from nemesis.storm.table.requests import WATCH_NS
+from nemesis.strategies.storm.table.requests import WATCH_NS
 from tests.guilty_twins import guilty_twin
 from tests.harness.backends.virtual.requests.queue_stack import BUGS, DESIGNS
 

@@ -13,8 +13,8 @@ from harness.backends.virtual.requests.sql import statements_in
 from harness.backends.virtual.requests.subjects import Subjects
 from harness.backends.virtual.requests.tally import Tally
 from harness.redaction.masking import Mask
-from nemesis.request_steps import RequestStep
 from nemesis.triggers import event_of
+from nemesis.triggers.request_steps import RequestStep
 
 TRICKY = st.lists(st.sampled_from(["'", "\\", '"', ";", "--", "/*", "(", ")", "$$", " from leak ", "\r\n", "é"])).map(
     "".join

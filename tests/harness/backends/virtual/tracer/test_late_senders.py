@@ -7,9 +7,9 @@ import pytest
 
 from harness.errors import UserError
 from harness.runs.execute import execute
+from nemesis.backend_interface import LinkRule
 from nemesis.faults import Fault, fault_params
 from nemesis.plan import MILLISECOND, Plan
-from nemesis.port import LinkRule
 
 MAILBOXES = Path(__file__).parents[1] / "programs" / "mailboxes.py"
 THREADS = MAILBOXES.with_name("threads.py")

@@ -11,7 +11,7 @@ from harness.backends.contract import CannotRun
 from harness.backends.virtual.calls import ABSENT, HANDLERS, PASSED
 from harness.backends.virtual.kernel import call_log, x86_64
 from harness.backends.virtual.kernel.call_log import first_difference
-from nemesis.port import LinkRule
+from nemesis.backend_interface import LinkRule
 
 LOSE_ALL = {"probability": 1.0, "limit": 0}
 

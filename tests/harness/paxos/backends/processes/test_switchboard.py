@@ -15,8 +15,8 @@ import pytest
 
 from harness.backends.link_proxy import ProxyConnection
 from harness.paxos.backends.processes.switchboard import Switchboard
+from nemesis.backend_interface import LinkRule
 from nemesis.faults import KINDS, Parameter
-from nemesis.port import LinkRule
 from paxos_impl.ipc.frames import CONTROL_ADDRESS, decode_control
 from paxos_impl.ipc.seq_queue import SeqQueue
 from paxos_impl.messages import Command, Prepare, Reply, Request

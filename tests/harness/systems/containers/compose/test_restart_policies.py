@@ -3,8 +3,8 @@
 import pytest
 
 from harness.errors import UserError
-from harness.systems.compose import Compose
-from harness.systems.restart_policy import forbidding_policy, restart_delay_ns
+from harness.systems.from_compose.system_file import Compose
+from harness.systems.launching.restart_policy import forbidding_policy, restart_delay_ns
 
 
 def translated(folder, setting):

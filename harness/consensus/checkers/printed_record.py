@@ -1,0 +1,285 @@
+"""What the agents of a ``Consensus`` system have printed, and which values were submitted.
+
+An *agent* is a node, one of its named processes, or whatever a pattern's group ``agent`` names within those. Times count
+from the start of the load.
+"""
+
+import re
+from collections import Counter, defaultdict, deque
+from functools import cached_property
+from operator import attrgetter
+from pathlib import Path
+from typing import NamedTuple
+from weakref import WeakKeyDictionary
+
+import msgspec
+
+from harness.checkers.blackbox.facts import note
+from harness.checkers.case import Case
+from harness.checkers.learned_values import LearnedValues
+from harness.checkers.printed_steps import (
+    LineTest,
+    Printed,
+    is_confirmed,
+    must_differ,
+    printed_steps,
+    whole_at_clean_exit,
+)
+from harness.checkers.recording import shortened
+from harness.consensus.system import NOTE, PATTERNS, Declaration
+from harness.record.log_lines import LogLine, Logs
+from harness.record.printed_text import captured, captured_numbers
+from harness.record.rows import NO_NODE, SUBMISSIONS, Operation, read_rows
+
+REDIRECTED_NOTE = "redirected_output"
+"""At the end: node -> the names of its processes whose standard output is a pipe or a file."""
+ONLY_INSTANCE = "1"
+MAX_SHOWN_CHARACTERS = 80
+_FIELDS = ("agent", "instance", "ballot", "value")
+_NOUNS = {"learned": "learner", "promised": "acceptor", "accepted": "acceptor"}
+
+
+class Step(NamedTuple):
+    """A match of one of the patterns. A line may have several. A field is empty if the pattern has no such group."""
+
+    line: LogLine
+    agent: str
+    instance: str
+    ballot: str
+    value: str
+    open_field: str = ""
+    """In a line that may have been cut short: the field that may be incomplete."""
+
+    @property
+    def time_ns(self) -> int:
+        return self.line.time_ns
+
+
+class Request(NamedTuple):
+    value: str
+    time_ns: int
+    node: int = NO_NODE
+    error: str = ""
+    """What the hook that submitted it has raised."""
+    is_refused: bool = False
+    learned_ns: int | None = None
+    refusals: tuple[tuple[int, int], ...] = ()
+    """(time, node) of each earlier offer of this value, which was refused. The other fields describe the last offer."""
+    redirected_ns: int = 0
+    """How long those offers took."""
+
+
+class ConsensusRecord:
+    def __init__(
+        self, declared: Declaration, logs: Logs, directory: Path, started_ns: int, is_whole: LineTest = lambda _: False
+    ) -> None:
+        """``is_whole`` says whether a line without a newline is complete."""
+        self.declared = declared
+        self.logs = logs
+        self._directory = directory
+        self._started_ns = started_ns
+        self._is_whole = is_whole
+        self.redirected_output: dict[str, list[str]] = {}
+        self._printed: dict[str, list[Printed]] = {}
+        self._all_steps: dict[str, list[Step]] = {}
+
+    def pattern(self, pattern_name: str) -> re.Pattern[str]:
+        return re.compile(getattr(self.declared, pattern_name))
+
+    def group_names(self, pattern_name: str, group: str) -> list[str]:
+        """Such as ``ballot`` and ``ballot2``, the most significant first."""
+        return sorted(name for name in self.pattern(pattern_name).groupindex if _field_of(name) == group)
+
+    def has_group(self, pattern_name: str, group: str) -> bool:
+        return bool(self.group_names(pattern_name, group))
+
+    def applies_to(self, pattern_name: str, line: LogLine) -> bool:
+        roles = self.declared.learner_roles
+        return pattern_name != "learned" or not roles or self.declared.roles[line.node] in roles
+
+    def printed(self, pattern_name: str) -> list[Printed]:
+        """The matches of a pattern, including those in cut lines."""
+        if pattern_name not in self._printed:
+            pattern = self.pattern(pattern_name)
+            found = printed_steps(self.logs, pattern, self._is_whole) if pattern.pattern else []
+            self._printed[pattern_name] = [one for one in found if self.applies_to(pattern_name, one.line)]
+        return self._printed[pattern_name]
+
+    def steps(self, pattern_name: str) -> list[Step]:
+        """Without those that a cut line leaves uncertain."""
+        steps = self._with_cut_steps(pattern_name)
+        return [step for step in steps if not step.open_field or self._is_certain(pattern_name, step)]
+
+    @cached_property
+    def uncertain_steps(self) -> list[Step]:
+        steps = ((name, step) for name in PATTERNS for step in self._with_cut_steps(name))
+        return [step for name, step in steps if step.open_field and not self._is_certain(name, step)]
+
+    def _with_cut_steps(self, pattern_name: str) -> list[Step]:
+        if pattern_name not in self._all_steps:
+            steps = self._with_names(self._parsed(pattern_name), _NOUNS.get(pattern_name, "agent"))
+            needs_positions = pattern_name == "learned" and not self.has_numbered_instances
+            self._all_steps[pattern_name] = _with_positions(steps) if needs_positions else steps
+        return self._all_steps[pattern_name]
+
+    def _parsed(self, pattern_name: str) -> list[Step]:
+        agents, instances, ballots, values = (self.group_names(pattern_name, field) for field in _FIELDS)
+        steps = []
+        for line, match, open_group in self.printed(pattern_name):
+            instance = ONLY_INSTANCE if self.declared.single_decree else captured_numbers(match, instances)
+            agent, ballot, value = captured(match, agents), captured(match, ballots), captured(match, values)
+            open_field = _field_of(open_group) if _field_of(open_group) in _FIELDS else ""
+            steps.append(Step(line, agent, instance, ballot, value, open_field))
+        return steps
+
+    def _is_certain(self, pattern_name: str, step: Step) -> bool:
+        """Whether complete lines confirm the open field of a cut line, or contradict it however it would go on."""
+        field = step.open_field
+        if field == "agent":
+            return False
+        shared = attrgetter(*(name for name in ("instance", "ballot", "value") if name != field))
+        rivals = [other for other in self._with_cut_steps(pattern_name) if shared(other) == shared(step)]
+        whole = {getattr(other, field) for other in rivals if not other.open_field}
+        if field != "value":
+            return is_confirmed(getattr(step, field), whole)
+        cut = {other.value for other in rivals if other.open_field == field}
+        if step.instance and pattern_name in _NOUNS and must_differ(step.value, whole, cut):
+            return True
+        return is_confirmed(step.value, whole or self._whole_values(pattern_name, step))
+
+    def _whole_values(self, pattern_name: str, step: Step) -> set[str]:
+        """The values that complete lines show for its instance; for a request, all that were learned."""
+        steps = [one for name in ("learned", "accepted") for one in self._with_cut_steps(name) if not one.open_field]
+        if pattern_name in _NOUNS:
+            return {one.value for one in steps if one.instance == step.instance}
+        return {item for one in steps for item in self.items_of(one.value)}
+
+    def _with_names(self, steps: list[Step], noun: str) -> list[Step]:
+        """An agent that has a process to itself goes by the name of that."""
+        is_alone = len(self.declared.roles) == 1
+        agents = Counter(source for source, _ in {(step.line.source, step.agent) for step in steps})
+        named = []
+        for step in steps:
+            source = step.line.source
+            name = step.agent if noun in step.agent.lower() else f"{noun} {step.agent}"
+            if not step.agent or (agents[source] == 1 and not is_alone):
+                name = source
+            elif not is_alone or step.line.process:
+                name = f"{name} of {source}"
+            named.append(step._replace(agent=name))
+        return named
+
+    @cached_property
+    def has_numbered_instances(self) -> bool:
+        """If not, a value's position in a learner's output is its instance."""
+        return self.declared.single_decree or self.has_group("learned", "instance")
+
+    @cached_property
+    def decisions(self) -> list[Step]:
+        return self.steps("learned")
+
+    @cached_property
+    def values(self) -> LearnedValues[str, Step]:
+        values: LearnedValues[str, Step] = LearnedValues()
+        for step in self.decisions:
+            if step.instance:
+                values.add(step.agent, step.instance, step.value, step)
+        return values
+
+    @cached_property
+    def learners(self) -> dict[str, str]:
+        return self.agents_like(self.decisions, self.declared.learner_roles)
+
+    def agents_like(self, steps: list[Step], roles: tuple[str, ...] = ()) -> dict[str, str]:
+        """Agent -> its node, for those that took these steps, and for the silent nodes of their roles."""
+        role_of = self.declared.roles
+        agents = {step.agent: step.line.node for step in steps}
+        wanted = {*roles, *(role_of[node] for node in agents.values())}
+        silent = {node: node for node in role_of if role_of[node] in wanted and node not in agents.values()}
+        return dict(sorted((agents | silent).items()))
+
+    def is_printed_before(self, first: LogLine, second: LogLine) -> bool:
+        """The lines of one write have the same time, but still have an order."""
+        if first.time_ns != second.time_ns:
+            return first.time_ns < second.time_ns
+        return self._positions[first] < self._positions[second]
+
+    @cached_property
+    def _positions(self) -> dict[LogLine, int]:
+        return {line: position for position, line in reversed(list(enumerate(self.logs.lines)))}
+
+    def items_of(self, value: str) -> list[str]:
+        """The submitted values that a learned one claims to hold."""
+        declared = self.declared
+        if self._is_no_op(value):
+            return []
+        matches = re.finditer(declared.items, value) if declared.items else ()
+        items = [match.groupdict().get("value") or match[0] for match in matches if match[0]]
+        return [item for item in items or [value] if not self._is_no_op(item)]
+
+    def _is_no_op(self, value: str) -> bool:
+        return bool(self.declared.no_op and re.fullmatch(self.declared.no_op, value))
+
+    @cached_property
+    def requests(self) -> list[Request]:
+        """In the order of time. If a value is submitted twice, each request needs an instance of its own."""
+        learned_ns: dict[str, deque[int]] = defaultdict(deque)
+        seen: set[tuple[str, str]] = set()
+        for step in self.decisions:
+            if (step.instance, step.value) not in seen:
+                seen.add((step.instance, step.value))
+                for item in self.items_of(step.value):
+                    learned_ns[item].append(step.time_ns)
+        requests = []
+        for request in self._submissions():
+            times_ns = learned_ns[request.value]
+            requests.append(request._replace(learned_ns=times_ns.popleft() if times_ns else None))
+        return requests
+
+    def _submissions(self) -> list[Request]:
+        if not self.declared.has_load:
+            return [Request(step.value, step.time_ns) for step in self.steps("submitted")]
+        path = self._directory / SUBMISSIONS
+        rows = read_rows(path, Operation)[0] if path.exists() else []
+        requests: dict[int, Request] = {}
+        for row in rows:
+            if row.type == "invoke":
+                request = Request(row.value, row.time_ns - self._started_ns, row.node)
+                if earlier := requests.get(row.seq):
+                    refusals = (*earlier.refusals, (earlier.time_ns, earlier.node))
+                    request = request._replace(refusals=refusals, redirected_ns=row.time_ns - row.intended_ns)
+                requests[row.seq] = request
+            else:
+                requests[row.seq] = requests[row.seq]._replace(error=row.error or "", is_refused=row.type == "fail")
+        return sorted(requests.values(), key=lambda request: request.time_ns)
+
+
+_RECORDS: WeakKeyDictionary[Case, ConsensusRecord] = WeakKeyDictionary()
+
+
+def record_of(case: Case) -> ConsensusRecord:
+    if case not in _RECORDS:
+        declared = msgspec.convert(note(case, NOTE), Declaration)
+        is_whole = whole_at_clean_exit(case)
+        _RECORDS[case] = ConsensusRecord(declared, case.logs, case.run.directory, case.started_ns, is_whole)
+        _RECORDS[case].redirected_output = dict(note(case, REDIRECTED_NOTE))
+    return _RECORDS[case]
+
+
+def quoted(text: str) -> str:
+    return f"`{shortened(text, MAX_SHOWN_CHARACTERS)}`"
+
+
+def _field_of(group_name: str) -> str:
+    return group_name.rstrip("0123456789")
+
+
+def _with_positions(decisions: list[Step]) -> list[Step]:
+    """A position is unknown after a restart, since a learner may go on or begin again. The instance is then empty."""
+    positions: Counter[str] = Counter()
+    numbered = []
+    for step in decisions:
+        positions[step.agent] += 1
+        instance = str(positions[step.agent]) if step.line.incarnation == 1 else ""
+        numbered.append(step._replace(instance=instance))
+    return numbered

@@ -1,0 +1,86 @@
+"""The checks of a ``Consensus`` system. The first one that fails gives the headline."""
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from harness.checkers.blackbox import assertions, complete_record, crashes, log_agreement, recovery, user_checkers
+from harness.checkers.blackbox.facts import note
+from harness.checkers.case import Case, conclude
+from harness.checkers.coverage import all_of
+from harness.checkers.recorded import availability
+from harness.checkers.registry import entries, guarded, run_all
+from harness.consensus.checkers import agreement, liveness, validity, votes
+from harness.consensus.checkers.pattern_errors import without_misreadings
+from harness.consensus.checkers.printed_record import record_of
+from harness.consensus.checkers.suspicious_steps import descents_in
+from harness.consensus.system import CATCH_UP, NOTE, PROGRESS
+from harness.record.excuses import in_one_run
+from harness.record.results import CHECK_PREFIX, CheckResult, Verdict, Violation
+
+LOG_INVARIANTS = "invariants"
+"""The name of the check of ``agreement`` and ``never_decreases``, whose usual name is taken."""
+
+
+def check_consensus(case: Case) -> list[CheckResult]:
+    checkers = [
+        (complete_record.NAME, complete_record.ABOUT, _check_record),
+        *entries((agreement, validity)),
+        (votes.NAME, votes.ABOUT, _check_votes),
+        *entries((assertions,)),
+        (crashes.NAME, crashes.ABOUT, _check_crashes),
+        (PROGRESS, liveness.ABOUT_PROGRESS, liveness.check_progress),
+        (CATCH_UP, liveness.ABOUT_CATCH_UP, liveness.check_catch_up),
+    ]
+    if case.calls:
+        checkers += entries((availability,))
+    results = without_misreadings(case, run_all(checkers, case))
+    if invariants := guarded(LOG_INVARIANTS, log_agreement.ABOUT, log_agreement.check_beside_learners, case):
+        results.append(replace(invariants, name=LOG_INVARIANTS))
+    return [*results, *user_checkers.check_all(case, taken=[result.name for result in results])]
+
+
+def not_tried(case: Case, untried: Sequence[str], checks: Sequence[CheckResult]) -> tuple[str, ...]:
+    """The kinds outside the fault model are no gap, but a skipped check is. A campaign has its own advice for ``votes``."""
+    in_model = note(case, NOTE).get("kinds", untried)
+    skipped = (CHECK_PREFIX + check.name for check in checks if check.not_tested and check.name != votes.NAME)
+    return (*(name for name in untried if name in in_model), *skipped)
+
+
+def disputed_instance(violation: Violation) -> str:
+    """Empty for a rule of liveness."""
+    if violation.rule.startswith((CATCH_UP, PROGRESS)):
+        return ""
+    return str(violation.details.get("instance", ""))
+
+
+def _check_votes(case: Case) -> CheckResult:
+    """A suspicious step is worth a warning only if it has broken no rule."""
+    result = votes.check(case)
+    if result.verdict is not Verdict.PASS:
+        return result
+    warnings = (descent.as_warning() for descent in descents_in(case))
+    return replace(result, excused=in_one_run([*result.excused, *warnings]))
+
+
+def _check_crashes(case: Case) -> CheckResult:
+    """``crashes`` leaves some exits to ``recovery``, of which a ``Consensus`` needs only that rule."""
+    result = crashes.check(case)
+    if result.violations or case.healed_ns is None:
+        return result
+    if ended := list(recovery.ended_nodes(case)):
+        return conclude(crashes.NAME, crashes.ABOUT, case, (), ended, "", result.stats, result.coverage)
+    return result
+
+
+def _check_record(case: Case) -> CheckResult:
+    """The history may be empty, because the evidence is in the logs."""
+    record = record_of(case)
+    lines = len(record.logs.lines)
+    gaps = record.logs.unreadable("")
+    summary = f"{lines:,} printed lines, {len(case.calls):,} requests"
+    name, about = complete_record.NAME, complete_record.ABOUT
+    if gaps:
+        summary = "a line over 5 MiB or a log over 16 MB has lost its middle, which was not checked; print less"
+        return CheckResult(name, Verdict.INCONCLUSIVE, summary, stats={"unreadable": gaps}, about=about)
+    return conclude(name, about, case, ("history", "faults", "end"), [], summary, coverage=all_of(lines, "lines"))

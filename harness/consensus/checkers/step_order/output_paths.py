@@ -1,0 +1,174 @@
+"""Tells from the recorded activity how an agent's lines get out.
+
+Its lines are *prompt* if the thread that prints them also sends, or hands the reply to another thread. They are *relayed*
+if that thread only prints, or if it prints for several agents in other processes. A thread that does both may still
+*buffer* its lines. Whenever the evidence is weak, the answer is the one that trusts the lines less.
+"""
+
+from bisect import bisect_left
+from collections import Counter, defaultdict
+from dataclasses import dataclass, field
+from functools import cached_property
+from itertools import pairwise, permutations
+from operator import itemgetter
+
+from harness.consensus.checkers.printed_record import Step
+from harness.consensus.checkers.step_order.activity_timelines import (
+    BEGINNING,
+    NEVER,
+    NEXT_INPUT,
+    OUTPUTS,
+    Process,
+    Thread,
+    Timelines,
+)
+from harness.record.activity import Act
+from harness.record.log_lines import LogLine
+
+HABIT_SHARE = 1 / 4
+"""What follows this share of the prints is no accident, such as a wake at the release of a lock."""
+
+
+@dataclass(eq=False)
+class Printer:
+    """All that was printed for one agent."""
+
+    timelines: Timelines
+    lines: dict[int, set[LogLine]] = field(default_factory=lambda: defaultdict(set))
+    """By the moment of their write."""
+    samples: list[int] = field(default_factory=list)
+    """The writes that show its habits: those with a new step, and not only with repeats or recovered state."""
+    is_shared: bool = False
+    """Whether one of its threads prints for another agent too."""
+    neighbours: list["Printer"] = field(default_factory=list)
+    """Those of the other agents in its processes."""
+
+    @cached_property
+    def writes(self) -> list[int]:
+        return sorted(self.lines)
+
+    @cached_property
+    def threads(self) -> dict[Process, set[Thread]]:
+        threads = defaultdict(set)
+        for thread in map(self.timelines.thread_at, self.writes):
+            threads[thread.process].add(thread)
+        return dict(threads)
+
+    @property
+    def is_thread(self) -> bool:
+        """Whether the agent has threads of its own beside other agents. Its inputs may then be in memory, and unseen."""
+        return bool(self.neighbours) and not self.is_shared
+
+    def last_write(self, process: Process, before: int) -> int:
+        """``BEGINNING`` unless it was in this process."""
+        position = bisect_left(self.writes, min(before, process.end))
+        is_own = position and self.timelines.thread_at(self.writes[position - 1]).process is process
+        return self.writes[position - 1] if is_own else BEGINNING
+
+    def is_answered(self, write: int) -> bool:
+        """Whether its thread sends something before it turns to its next input."""
+        thread = self.timelines.thread_at(write)
+        return thread.has(OUTPUTS, write, thread.first(NEXT_INPUT, write))
+
+    def is_held_back(self, write: int) -> bool:
+        """Whether it may be a flush: it has several lines, or neither follows an input nor leads to a reply."""
+        process = self.timelines.thread_at(write).process
+        has_cause = process.has((Act.RECEIVE, Act.SYNC), process.last((Act.REST,), write), write)
+        return len(self.lines[write]) > 1 or not (has_cause or self.is_thread or self.is_answered(write))
+
+    @cached_property
+    def answered_writes(self) -> int:
+        return sum(map(self.is_answered, self.samples))
+
+    @cached_property
+    def has_batches(self) -> bool:
+        """Whether it has ever written several lines at once."""
+        return any(len(self.lines[write]) > 1 for write in self.samples)
+
+    @cached_property
+    def prints_in_runs(self) -> bool:
+        """Whether it has ever printed two steps with no input and no store between them."""
+        processes = (
+            (self.timelines.thread_at(later).process, earlier, later) for earlier, later in pairwise(self.samples)
+        )
+        inputs = (Act.RECEIVE, Act.STORE)
+        return self.has_batches or any(
+            process.start < earlier and not process.has(inputs, earlier, later) for process, earlier, later in processes
+        )
+
+    @cached_property
+    def is_relayed(self) -> bool:
+        others = (other for process in self.threads for other in process.life.processes if other is not process)
+        if self.is_shared and any(other.has((Act.SEND, Act.PASS)) for other in others):
+            return True
+        if any(thread.has((Act.SEND,)) for threads in self.threads.values() for thread in threads):
+            return False
+        # Of several replies to one thread, only the first wakes it.
+        rivals = self.neighbours if self.is_thread else []
+        return sum(printer.answered_writes for printer in (self, *rivals)) <= HABIT_SHARE * len(self.samples)
+
+    @cached_property
+    def is_elsewhere(self) -> bool:
+        """Whether a node that sends nothing prints for agents on other nodes."""
+        is_mute = not any(process.life.has((Act.SEND, Act.PASS, Act.WAKE)) for process in self.threads)
+        return self.is_shared and is_mute and len(self.timelines.lives) > 1
+
+
+class Printers:
+    """Agents of one kind run the same code, so their habits are counted together."""
+
+    def __init__(self, timelines: Timelines, moments: dict[Step, int]) -> None:
+        self.of: dict[str, Printer] = defaultdict(lambda: Printer(timelines))
+        agents: dict[Thread, set[str]] = defaultdict(set)
+        seen = set()
+        for step, moment in sorted(moments.items(), key=itemgetter(1)):
+            printer = self.of[step.agent]
+            printer.lines[moment].add(step.line)
+            identity = (step.agent, step.instance, step.ballot, step.value)
+            if identity not in seen and moment not in printer.samples[-1:]:
+                printer.samples.append(moment)
+            seen.add(identity)
+            agents[timelines.thread_at(moment)].add(step.agent)
+        for names in agents.values():
+            for name in names:
+                self.of[name].is_shared |= len(names) > 1
+        for one, other in permutations(self.of.values(), 2):
+            if not one.threads.keys().isdisjoint(other.threads):
+                one.neighbours.append(other)
+        self.threads = set(agents)
+        prompt = [printer for printer in self.of.values() if not printer.is_relayed]
+        writes = sum(len(printer.samples) for printer in prompt)
+        held_back = sum(printer.is_held_back(write) for printer in prompt for write in printer.samples)
+        self.buffer_lines = held_back > HABIT_SHARE * writes
+        self.reply_at_once = 2 * sum(printer.answered_writes for printer in prompt) > writes
+        self._are_some_relayed = len(prompt) < len(self.of)
+        self._timelines = timelines
+
+    def is_relayed(self, agent: str) -> bool:
+        printer = self.of[agent]
+        return printer.is_relayed if printer.writes else self._are_some_relayed
+
+    @cached_property
+    def deferred_commit(self) -> Act | None:
+        """The act with which their nodes commit, if most commits wait for a timer and then release the replies."""
+        nodes = {thread.process.life.node for thread in self.threads}
+        processes = [process for node in nodes for life in self._timelines.lives[node] for process in life.processes]
+        commit = Act.SYNC if any(_commits_after_input(process, Act.SYNC) for process in processes) else Act.STORE
+        kinds = Counter(
+            self._is_deferred(process, moment)
+            for process in processes
+            for moment in _commits_after_input(process, commit)
+        )
+        return commit if kinds[True] > kinds[False] else None
+
+    def _is_deferred(self, process: Process, commit: int) -> bool:
+        request = process.last((Act.RECEIVE,), commit)
+        put_aside = self._timelines.thread_at(request).first(NEXT_INPUT, request)
+        releases_replies = process.has(process.sends, commit, process.first((Act.REST,), commit))
+        return put_aside != NEVER and process.has((Act.REST,), put_aside, commit) and releases_replies
+
+
+def _commits_after_input(process: Process, act: Act) -> list[int]:
+    """Without those of its start."""
+    first_input = process.first((Act.RECEIVE,), process.start - 1)
+    return [moment for moment in process.moments[act] if moment > first_input]

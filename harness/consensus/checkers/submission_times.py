@@ -1,0 +1,65 @@
+"""When each value came into being: when the harness first offered it, or when the program printed its submission."""
+
+import math
+from collections import defaultdict
+from functools import cached_property
+
+from harness.checkers.case import Case
+from harness.consensus.checkers.printed_record import Step, record_of
+from harness.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
+from harness.consensus.checkers.step_order.best_evidence import uncertainty_in
+from harness.consensus.checkers.step_order.uncertainty import Uncertainty
+
+
+class Submissions:
+    """A value that every node has refused was not submitted."""
+
+    def __init__(self, case: Case) -> None:
+        self._case = case
+        self._record = record = record_of(case)
+        self._steps = record.steps("submitted")
+        self._agents = record.agents_like(self._steps)
+        self._lines: dict[str, list[Step]] = defaultdict(list)
+        for step in self._steps:
+            self._lines[step.value].append(step)
+        self._offered_ns: dict[str, float] = {}
+        for request in record.requests if record.declared.has_load else ():
+            if not request.is_refused:
+                offers_ns = [request.time_ns, *(time_ns for time_ns, _ in request.refusals)]
+                self._offered_ns.setdefault(request.value, min(offers_ns) - ROUNDING_NS)
+
+    @cached_property
+    def _uncertainty(self) -> Uncertainty:
+        return uncertainty_in(self._case, self._agents, self._steps)
+
+    def recorded_ns(self, value: str) -> float:
+        """Infinite if nothing shows a submission."""
+        return min([self._offered_ns.get(value, math.inf), *(step.time_ns for step in self._lines[value])])
+
+    def earliest_ns(self, value: str) -> float:
+        """The same, with allowance for a line that is late."""
+        return min([self.recorded_ns(value), *(self._uncertainty.earliest_ns(step) for step in self._lines[value])])
+
+    def is_recorded_before(self, value: str, decision: Step) -> bool:
+        if self._offered_ns.get(value, math.inf) <= decision.time_ns:
+            return True
+        return any(not self._record.is_printed_before(decision.line, step.line) for step in self._lines[value])
+
+    def may_precede(self, value: str, decision: Step) -> bool:
+        """Whether it may have been submitted before the decision, although its lines come later or are missing."""
+        if not self._steps:
+            return False
+        lines = self._lines[value]
+        if any(self._may_be_late(step, decision) for step in lines):
+            return True
+        gaps = [gap for agent in self._agents for gap in self._uncertainty.gaps(agent) if gap.has_replied]
+        if lines:  # an agent that has restarted may submit a value again
+            gaps = [gap for gap in gaps if gap.until_ns < lines[0].time_ns]
+        return any(gap.known_ns <= decision.time_ns for gap in gaps)
+
+    def _may_be_late(self, submission: Step, decision: Step) -> bool:
+        is_early_enough = self._uncertainty.earliest_ns(submission) <= decision.time_ns
+        return is_early_enough and not self._uncertainty.keeps_order(decision, submission)
+
+    def reason(self) -> str:
+        return self._uncertainty.reason(())

@@ -1,0 +1,61 @@
+"""Reads from one run's record which transports and which cluster it had."""
+
+from collections import Counter
+
+from harness.checkers.blackbox.facts import note
+from harness.checkers.case import Case
+from harness.consensus.checkers.printed_record import ConsensusRecord, record_of
+from harness.record.scope import Scope
+from nemesis.plan import Pace
+from nemesis.strategies.consensus.time_scale import pace_in_words
+
+ENOUGH_ACCEPTORS = 5
+"""With fewer, a proposer's own vote and one more are a quorum, which hides mistakes in counting."""
+
+
+def scope_of(case: Case) -> Scope:
+    record = record_of(case)
+    declared = record.declared
+    plan = case.plan
+    crashes, _, _messages = declared.fault_model.partition("; ")
+    transports = note(case, "network").get("transports" if len(declared.roles) > 1 else "loopback_transports")
+    return Scope(
+        crashes=crashes,
+        kinds=declared.kinds,
+        transports=None if transports is None else tuple(transports),
+        sizes={_cluster_in_words(record): 1},
+        size_advice=_size_advice(record),
+        pace=pace_in_words(plan.pace or Pace()) if plan.pace or (plan.strategy and plan.virtual.poll_ns) else "",
+    )
+
+
+def _cluster_in_words(record: ConsensusRecord) -> str:
+    declared = record.declared
+    roles = Counter(declared.roles.values())
+    nodes = "one program" if roles.total() == 1 else f"{roles.total()} nodes"
+    if declared.acceptors:
+        return f"{nodes} with {declared.acceptors} acceptors"
+    if len(roles) > 1:
+        return f"{nodes} ({', '.join(f'{number} {role}' for role, number in roles.items())})"
+    return nodes
+
+
+def _size_advice(record: ConsensusRecord) -> str:
+    """Without votes, the acceptors are unknown, and only a role of five nodes could be enough."""
+    declared = record.declared
+    roles = Counter(declared.roles.values())
+    voting_roles = Counter(declared.roles[vote.line.node] for vote in record.steps("accepted"))
+    [(role, _)] = (voting_roles or roles).most_common(1)
+    acceptors = declared.acceptors or roles[role]
+    nodes = roles.total()
+    if acceptors >= ENOUGH_ACCEPTORS:
+        return ""
+    if declared.acceptors or nodes == 1:
+        return "some mistakes need five acceptors: let your program start that many"
+    if len(roles) > 1 and not voting_roles:
+        return "some mistakes need five acceptors: set `cluster_sizes`, which resizes the first role"
+    if role != next(iter(roles)):
+        return f"some mistakes need five acceptors: list {role} first in `roles`, and set `cluster_sizes`"
+    larger = nodes - acceptors + ENOUGH_ACCEPTORS
+    what = "acceptors" if len(roles) > 1 else "nodes"
+    return f"some mistakes need five {what}: set `cluster_sizes = ({nodes}, {larger})`"

@@ -1,0 +1,60 @@
+"""Validity: only submitted values are learned.
+
+Rules
+-----
+* validity/not-submitted: a learned value, or each of its `items`, was submitted earlier and not refused, unless it is
+  a `no_op`.
+"""
+
+import math
+from itertools import islice
+
+from msgspec.structs import replace
+
+from harness.checkers.case import Case, conclude
+from harness.checkers.coverage import all_of
+from harness.checkers.recording import Recording, seconds
+from harness.consensus.checkers.agreement import no_match
+from harness.consensus.checkers.printed_record import Step, quoted, record_of
+from harness.consensus.checkers.submission_times import Submissions
+from harness.record.excuses import STEP_IN_DOUBT, Excuse
+from harness.record.results import CheckResult, Coverage, Verdict, Violation
+
+NAME = "validity"
+ABOUT = "Only submitted values are learned."
+RULE = "validity/not-submitted"
+
+
+def check(case: Case) -> CheckResult:
+    record = record_of(case)
+    if not record.declared.has_load and not record.declared.submitted:
+        why = "the program makes its own values; to check them and to measure latency, set `submitted`"
+        return CheckResult(NAME, Verdict.PASS, why, about=ABOUT, coverage=Coverage(0, 0, "values", why=why))
+    if record.decisions and not record.requests and not record.declared.has_load:
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, no_match(record, "submitted"), about=ABOUT)
+    learned = [(item, step) for step in record.decisions for item in record.items_of(step.value)]
+    submissions = Submissions(case)
+    early = [(item, step) for item, step in learned if not submissions.is_recorded_before(item, step)]
+    invented = ((item, step) for item, step in early if not submissions.may_precede(item, step))
+    violations = [_violation(case, item, step, submissions) for item, step in islice(invented, 1)]
+    excused = [_excuse(list(dict(early)), submissions)] if early and not violations else []
+    coverage = all_of(len(dict(learned)), "learned values")
+    return conclude(NAME, ABOUT, case, (), violations, "each learned value was submitted", None, coverage, excused)
+
+
+def _excuse(items: list[str], submissions: Submissions) -> Excuse:
+    text = f"{quoted(items[0])} was learned before any line had submitted it, but {submissions.reason()}"
+    return Excuse(STEP_IN_DOUBT, text, count=len(items))
+
+
+def _violation(case: Case, item: str, step: Step, submissions: Submissions) -> Violation:
+    where = f" in instance {step.instance}" if step.instance else ""
+    if math.isfinite(submitted_ns := submissions.recorded_ns(item)):
+        why = f"it was not submitted until {seconds(int(submitted_ns))}"
+    elif any(request.value == item for request in record_of(case).requests):
+        why = "its submission was refused"
+    else:
+        why = "nobody submitted it (if it fills a gap, set no_op)"
+    text = f"{step.agent} learned {quoted(item)}{where} at {seconds(step.time_ns)}, but {why}"
+    violation = Recording(case).violation(text, step.line, rule=RULE, anomaly="Invented value")
+    return replace(violation, details={"instance": step.instance})

@@ -1,0 +1,252 @@
+"""Applies the rules of ``votes.py`` to printed promises and votes, for one order of the ballots."""
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import chain
+from typing import NamedTuple
+
+from harness.checkers import vote_rules
+from harness.checkers.recording import listed
+from harness.consensus.checkers.ballot_order import Ballot, Reading
+from harness.consensus.checkers.printed_record import Step, quoted
+from harness.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES, HiddenSteps
+from harness.consensus.checkers.step_order.uncertainty import Uncertainty
+
+
+class Breach(NamedTuple):
+    rule: str
+    anomaly: str
+    text: str
+    """What happened, and how a disagreement would follow."""
+    steps: tuple[Step, ...]
+    """The evidence. The last step breaks the rule."""
+
+
+@dataclass
+class Tally:
+    """The votes of one ballot in one instance."""
+
+    first: Step
+    voters: dict[str, Step] = field(default_factory=dict)
+
+    def is_for(self, value: object) -> bool:
+        return self.first.value == value
+
+
+class _Promises:
+    """Keeps those that have raised an acceptor's ballot. They are therefore in the order of both time and ballot."""
+
+    def __init__(self, reading: Reading, promises: list[Step]) -> None:
+        self._reading = reading
+        self._rising: dict[tuple[str, str], list[Step]] = defaultdict(list)
+        self._by_instance: dict[str, list[Step]] = defaultdict(list)
+        for promise in sorted(promises, key=self._ballot):
+            self._by_instance[promise.instance].append(promise)
+        for promise in promises:
+            rising = self._rising[promise.agent, promise.instance]
+            if not rising or self._ballot(promise) > self._ballot(rising[-1]):
+                rising.append(promise)
+
+    def _ballot(self, step: Step) -> Ballot:
+        return self._reading[step.ballot]
+
+    def just_below(self, vote: Step) -> Step | None:
+        """A promise of the next lower ballot that has been started in the vote's instance."""
+        promises = self._by_instance.get(vote.instance) or self._by_instance[ALL_INSTANCES]
+        position = bisect_left(promises, self._ballot(vote), key=self._ballot)
+        return promises[position - 1] if position else None
+
+    def of_ballot(self, vote: Step) -> Iterator[Step]:
+        """The promises of the vote's ballot: for its instance, and for all instances."""
+        ballot = self._ballot(vote)
+        for instance in (vote.instance, ALL_INSTANCES):
+            promises = self._by_instance.get(instance, [])
+            begin = bisect_left(promises, ballot, key=self._ballot)
+            yield from promises[begin : bisect_right(promises, ballot, key=self._ballot)]
+
+    def against(self, acceptor: str, vote: Step) -> Iterator[Step]:
+        """The acceptor's earliest promises that forbid such a vote: for its instance, and for all instances."""
+        for instance in (vote.instance, ALL_INSTANCES):
+            rising = self._rising.get((acceptor, instance), [])
+            position = bisect_right(rising, self._ballot(vote), key=self._ballot)
+            yield from rising[position : position + 1]
+
+
+def first_of_each_rule(breaches: list[Breach]) -> list[Breach]:
+    firsts: dict[str, Breach] = {}
+    for breach in breaches:
+        firsts.setdefault(breach.rule, breach)
+    return list(firsts.values())
+
+
+class VoteRules:
+    """A step that a crash may have lost counts only in the program's favour."""
+
+    def __init__(
+        self,
+        acceptors: list[str],
+        quorum: int,
+        reading: Reading,
+        uncertainty: Uncertainty,
+        submitted_ns: Mapping[str, float],
+        promises: list[Step],
+        votes: list[Step],
+    ) -> None:
+        self._acceptors = acceptors
+        self._quorum = quorum
+        self._reading = reading
+        self._uncertainty = uncertainty
+        self._hidden = HiddenSteps(quorum, reading, uncertainty, submitted_ns, promises, votes)
+        self._has_promises = bool(promises)
+        self._printed_promises = _Promises(reading, promises)
+        self._kept_promises = _Promises(reading, [step for step in promises if not uncertainty.may_be_lost(step)])
+        self._kept_votes = [step for step in votes if not uncertainty.may_be_lost(step)]
+        self.instances = self._tallies(self._kept_votes)
+        self._printed_votes: dict[tuple[str, str], dict[Ballot, Tally]] = defaultdict(dict)
+        """By instance and value."""
+        for vote in votes:
+            self._count(self._printed_votes[vote.instance, vote.value], vote)
+
+    def _tallies(self, votes: list[Step]) -> dict[str, dict[Ballot, Tally]]:
+        instances: dict[str, dict[Ballot, Tally]] = {}
+        for vote in votes:
+            self._count(instances.setdefault(vote.instance, {}), vote)
+        return instances
+
+    def _count(self, tallies: dict[Ballot, Tally], vote: Step) -> None:
+        tally = tallies.setdefault(self._reading[vote.ballot], Tally(vote))
+        if tally.is_for(vote.value):
+            tally.voters.setdefault(vote.agent, vote)
+
+    def breaches(self, decisions: list[Step]) -> list[Breach]:
+        """The earliest first."""
+        breaches = chain(self._reused_ballots(), self._broken_promises(), self._unsafe(), self._unchosen(decisions))
+        return sorted(breaches, key=lambda breach: max(step.time_ns for step in breach.steps))
+
+    def _reused_ballots(self) -> Iterator[Breach]:
+        for vote in self._kept_votes:
+            first = self.instances[vote.instance][self._reading[vote.ballot]].first
+            if first.value != vote.value:
+                text = (
+                    f"{first.agent} voted for {quoted(first.value)} and {vote.agent} for {quoted(vote.value)}, both in "
+                    f"ballot {vote.ballot}. A later proposer cannot tell which was chosen, and may pick the other"
+                )
+                yield Breach("vote/two-values", "Reused ballot", text, (first, vote))
+
+    def _broken_promises(self) -> Iterator[Breach]:
+        """Only an acceptor's first vote in a ballot counts, because it may answer a repeated request again."""
+        tallies = (tally for ballots in self._printed_votes.values() for tally in ballots.values())
+        for vote in (vote for tally in tallies for vote in tally.voters.values()):
+            for promise in self._kept_promises.against(vote.agent, vote):
+                if self._uncertainty.precedes(promise, vote) and not self._hidden.may_be_repeat(vote, promise):
+                    restarted = ", restarted" if promise.line.incarnation != vote.line.incarnation else ""
+                    text = (
+                        f"{vote.agent} promised ballot {promise.ballot}{restarted}, and then voted for "
+                        f"{quoted(vote.value)} in ballot {vote.ballot}. A promise cannot report a later vote, "
+                        "so this mistake could let two ballots choose different values"
+                    )
+                    yield Breach("promise/broken", "Broken promise", text, (promise, vote))
+
+    def _unsafe(self) -> Iterator[Breach]:
+        for tallies in self.instances.values():
+            for ballot, tally in tallies.items():
+                vote = tally.first
+                rival = vote_rules.rival_ballot(tallies, ballot, vote.value, partial(self._can_choose, vote))
+                if rival is not None:
+                    yield self._describe_unsafe(tallies[rival], vote)
+                elif ballot == min(self._printed_votes[vote.instance, vote.value]):
+                    yield from self._unprepared(vote)
+
+    def _unprepared(self, vote: Step) -> Iterator[Breach]:
+        """A lower ballot without votes may yet propose any value. A new value is safe only once that is shut out."""
+        lower = self._printed_promises.just_below(vote)
+        if lower is None:
+            return
+        free = self._free_to_vote(vote, Tally(lower))
+        if len(free) >= self._quorum:
+            text = (
+                f"ballot {vote.ballot} proposed {quoted(vote.value)} without enough promises: {listed(free)} had "
+                f"promised nothing above ballot {lower.ballot}, so a lower ballot could still choose another value"
+                f"{self._too_few_promises(vote)}"
+            )
+            yield Breach("promise/no-quorum", "Unsafe proposal", text, (lower, vote))
+
+    def _can_choose(self, vote: Step, tally: Tally) -> bool:
+        return len(tally.voters) + len(self._free_to_vote(vote, tally)) >= self._quorum
+
+    def _free_to_vote(self, vote: Step, tally: Tally) -> list[str]:
+        """The other acceptors that had certainly promised nothing above the tally's ballot at the time of the vote."""
+        free = []
+        for acceptor in self._acceptors if self._has_promises else ():
+            promises = self._printed_promises.against(acceptor, tally.first)
+            if acceptor in tally.voters or any(self._may_precede(promise, vote) for promise in promises):
+                continue
+            if not self._hidden.may_have_promised(acceptor, vote):
+                free.append(acceptor)
+        return free
+
+    def _may_precede(self, promise: Step, vote: Step) -> bool:
+        if promise.agent == vote.agent and self._uncertainty.precedes(vote, promise):
+            return False
+        return self._uncertainty.earliest_ns(promise) <= vote.time_ns
+
+    def _describe_unsafe(self, rival: Tally, vote: Step) -> Breach:
+        """The text orders the rival's votes by the vote, because nobody prints the proposal."""
+        earlier = sorted(agent for agent, step in rival.voters.items() if step.time_ns <= vote.time_ns)
+        later = sorted(rival.voters.keys() - earlier)
+        choice = f"for {quoted(rival.first.value)} in ballot {rival.first.ballot}"
+        text = f"ballot {vote.ballot} proposed {quoted(vote.value)}, which got a vote"
+        if not earlier:
+            text += f". Afterwards, {listed(later)} voted {choice}"
+        else:
+            text += f" after {listed(earlier)} had voted {choice}"
+            if later and len(earlier) < self._quorum:
+                text += f". Afterwards, {listed(later)} voted for that too"
+        if len(rival.voters) >= self._quorum:
+            rule = "vote/contradicts-quorum"
+            text += f", which makes a quorum{self._too_few_promises(vote)}"
+            text += ". If a quorum votes for a value, no higher ballot may have another"
+        else:
+            rule = "vote/unsafe-value"
+            free = listed(self._free_to_vote(vote, rival))
+            text += (
+                f"{self._too_few_promises(vote)}. {free} had promised nothing above ballot {rival.first.ballot}, "
+                "so both values could still be chosen"
+            )
+        return Breach(rule, "Unsafe proposal", text, (*rival.voters.values(), vote))
+
+    def _too_few_promises(self, vote: Step) -> str:
+        """A further sentence, if a whole quorum had printed no promise of the vote's ballot."""
+        promisers = {step.agent for step in self._printed_promises.of_ballot(vote) if step.time_ns <= vote.time_ns}
+        if not self._has_promises or len(self._acceptors) - len(promisers) < self._quorum:
+            return ""
+        who = f"only {listed(sorted(promisers))}" if promisers else "nobody"
+        return f". When ballot {vote.ballot} got a vote, {who} had printed a promise for it"
+
+    def _unchosen(self, decisions: list[Step]) -> Iterator[Breach]:
+        for decision in decisions:
+            tallies = self._printed_votes.get((decision.instance, decision.value)) or {(): Tally(decision)}
+            if vote_rules.is_chosen(tallies, decision.value, partial(self._may_be_quorum, decision)):
+                continue
+            votes = [vote for tally in tallies.values() for vote in tally.voters.values()]
+            earlier = [vote for vote in votes if vote.time_ns <= decision.time_ns]
+            cast = listed([f"{vote.agent} in {vote.ballot}" for vote in earlier]) or "none"
+            text = (
+                f"{decision.agent} learned {quoted(decision.value)} before {self._quorum} acceptors had voted for it "
+                f"in one ballot (votes: {cast}). A later ballot need not keep such a value"
+            )
+            yield Breach("decision/no-quorum", "Premature decision", text, (*earlier, decision))
+
+    def _may_be_quorum(self, decision: Step, tally: Tally) -> bool:
+        first_vote = tally.first if tally.voters else None
+        votes = 0
+        for acceptor in self._acceptors:
+            vote = tally.voters.get(acceptor)
+            if vote is not None and self._uncertainty.earliest_ns(vote) <= decision.time_ns:
+                votes += 1
+            else:
+                votes += self._hidden.may_have_voted(acceptor, first_vote, decision, prints_it_later=vote is not None)
+        return votes >= self._quorum

@@ -1,0 +1,1 @@
+"""The load of a ``Consensus`` system: the values that are submitted to it."""

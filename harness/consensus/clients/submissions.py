@@ -1,0 +1,269 @@
+"""The load of a ``Consensus`` system: it submits unique values on a schedule, and waits for no answer.
+
+It records only what it has submitted. The learners' output shows later what became of each value. The harness sends
+these commands: ``prepare`` (call ``setup`` and ``ready``), ``start``, ``avoid NODE``, ``restarted NODE``, ``probe`` (go on
+with one value at a time), ``quiet`` (sleep until a value is due), ``stop`` and ``finish``.
+
+An *offer* is one call that gives a value to a node. Each has an ``invoke`` row, and a second row if the call raised. Only
+``Refused`` says that the value was not taken. After any other error, even of the connection, it may have been.
+"""
+
+import math
+import os
+import queue
+import subprocess
+import threading
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from harness.clients.caller import close, describe_exception
+from harness.clients.context import current_context, open_system
+from harness.clients.operator_hooks import Restarts
+from harness.clients.rate_limit import RateLimit
+from harness.consensus.clients.standard_input import Typist
+from harness.consensus.system import Consensus, load_hook, probe_interval_s
+from harness.record.rows import SUBMISSIONS, Operation, OperationType, RowWriter
+from harness.systems.async_methods import awaited
+from harness.systems.launching.node_command import command_words
+from harness.systems.loading.find import as_system_mistake
+from harness.systems.loading.hooks import client_nodes
+from harness.systems.system import Cluster, Node, Refused
+from nemesis.draws import stream
+from nemesis.plan import SECOND, Plan, Workload
+from paxos_impl.ipc.seq_queue import SeqQueue
+
+FIRST_VALUE = 1_000_001
+"""Values are numbers, because some programs take nothing else. They are easy to tell from instances and ballots."""
+KEY = "1"
+"""The key for a client's ``write``."""
+TICK_S = 0.1
+QUIET_TICK_S = 3600.0
+MAX_THREADS = 1000
+READY = "ready"
+
+
+class Submitter:
+    """Calls the system's hook. That may block, so each call that finds all threads busy starts another."""
+
+    def __init__(self, system: Consensus, cluster: Cluster, writer: RowWriter, limit: RateLimit | None = None) -> None:
+        self._system = system
+        self._cluster = cluster
+        self._writer = writer
+        self._hook = load_hook(system)
+        self._programs: dict[Node, subprocess.Popen[bytes]] = {}
+        self._typists = {node: Typist(node, system.operation_timeout_s) for node in cluster.nodes}
+        self._waiting: queue.SimpleQueue[tuple[Operation, Sequence[Node]]] = queue.SimpleQueue()
+        self._idle = threading.Semaphore(0)
+        self._threads = 0
+        self._last_taker: Node | None = None
+        self.limit = limit or RateLimit()
+        self.submitted = 0
+
+    def start_programs(self) -> None:
+        if self._hook == "submit_command":
+            self._programs = {node: self._start_program(node) for node in client_nodes(self._system, self._cluster)}
+
+    def _start_program(self, node: Node) -> subprocess.Popen[bytes]:
+        context = current_context()
+        with as_system_mistake(self._system):
+            command = command_words(self._system, "submit_command()", self._system.submit_command(node, self._cluster))
+        program = subprocess.Popen(command, stdin=subprocess.PIPE, cwd=context.folder, env=context.environment)
+        assert program.stdin is not None
+        os.set_blocking(program.stdin.fileno(), False)
+        return program
+
+    def submit(self, node: Node, others: Sequence[Node] = ()) -> None:
+        """If the node refuses the value, it is offered to the ``others``."""
+        value = str(FIRST_VALUE + self.submitted)
+        self.submitted += 1
+        row = Operation("invoke", time.monotonic_ns(), 0, self.submitted, "submit", "", value, node=node.number)
+        self._writer.write([row])
+        if self._programs:
+            self._attempt(row)
+            return
+        self._waiting.put((row, others))
+        if not self._idle.acquire(blocking=False) and self._threads < MAX_THREADS:
+            self._threads += 1
+            threading.Thread(target=self._serve, daemon=True).start()
+
+    def _serve(self) -> None:
+        while True:
+            self._offer(*self._waiting.get())
+            self._idle.release()
+
+    def _offer(self, row: Operation, others: Sequence[Node]) -> None:
+        """Like a client that remembers the leader, it turns first to the node that last took a value."""
+        untried = list(others)
+        due_ns = row.time_ns
+        while self._attempt(row) == "fail" and untried:
+            due_ns += round(self.limit.wait_for_turn() * SECOND)  # that wait is no part of the system's latency
+            node = next((other for other in untried if other == self._last_taker), untried[0])
+            untried.remove(node)
+            row = msgspec.structs.replace(row, time_ns=time.monotonic_ns(), intended_ns=due_ns, node=node.number)
+            self._writer.write([row])
+
+    def _attempt(self, row: Operation) -> OperationType:
+        node = self._cluster.nodes[row.node]
+        try:
+            self._send(row.value, node)
+        except (Exception, SystemExit) as error:
+            outcome: OperationType = "fail" if isinstance(error, Refused) else "info"
+            self._writer.write([msgspec.structs.replace(row, type=outcome, error=describe_exception(error))])
+            if node == self._last_taker:
+                self._last_taker = None
+            return outcome
+        self._last_taker = node
+        return "ok"
+
+    def _send(self, value: str, node: Node) -> None:
+        if self._hook == "submit":
+            awaited(self._system.submit(value, node, self._cluster))
+        elif self._hook == "submit_command":
+            self._send_to_program(value, node)
+        elif self._hook == "submit_line":
+            self._typists[node].type(awaited(self._system.submit_line(value, node, self._cluster)))
+        else:
+            client: Any = awaited(self._system.connect(node, self._cluster))
+            try:
+                awaited(client.write(KEY, value))
+            finally:
+                close(client)
+
+    def _send_to_program(self, value: str, node: Node) -> None:
+        """A program that has ended is started again, since it may have lost its node."""
+        ended = self._programs[node]
+        if ended.poll() is not None:
+            close(ended.stdin)
+            self._programs[node] = self._start_program(node)
+        pipe = self._programs[node].stdin
+        assert pipe is not None
+        os.write(pipe.fileno(), f"{value}\n".encode())
+        if ended.returncode:
+            raise ChildProcessError(
+                f"the client program had exited with code {ended.returncode}; see logs/clients-0.log"
+            )
+
+    def close(self) -> None:
+        for program in self._programs.values():
+            program.kill()
+
+
+class _Load:
+    """The values come in bursts of ``workload.clients``, each for another node, so that proposers compete."""
+
+    def __init__(self, plan: Plan, system: Consensus, cluster: Cluster, submitter: Submitter) -> None:
+        self._workload = plan.workload
+        self._system = system
+        self._cluster = cluster
+        self._submitter = submitter
+        self._nodes = list(client_nodes(system, cluster))
+        self._restarts = Restarts(system, cluster)
+        self._draw = stream(f"{plan.seed}/load")
+        self._turns = count(plan.seed)
+        self._probe_s = probe_interval_s(plan.workload)
+        self._is_probing = False
+        self._started_s = 0.0
+        self.tick_s = TICK_S
+        self.due_s = math.inf
+        self.state = "starting"
+
+    def execute(self, command: str) -> None:
+        match command.split():
+            case ["prepare"]:
+                threading.Thread(target=self._prepare, daemon=True).start()
+            case ["start" | "probe"] if load_hook(self._system):
+                self._is_probing = command == "probe"
+                self._started_s = time.monotonic() if self._workload.slows_down else 0
+                self.due_s = time.monotonic() + TICK_S / 10
+            case ["quiet"]:
+                self.tick_s = QUIET_TICK_S
+            case ["stop"]:
+                self.due_s = math.inf
+            case ["avoid", number]:
+                self._nodes = [node for node in self._nodes if node.number != int(number)] or self._nodes
+            case ["restarted", number]:
+                self._restarts.begin(number)
+
+    def _prepare(self) -> None:
+        self.state = "setup() or ready() has not returned"
+        for step in (self._set_up, self._check_ready, self._submitter.start_programs):
+            while True:
+                try:
+                    step()
+                    break
+                except Exception as error:
+                    self.state = describe_exception(error)
+                    time.sleep(TICK_S)
+        self.state = READY
+
+    def _set_up(self) -> None:
+        awaited(self._system.setup(self._cluster))
+
+    def _check_ready(self) -> None:
+        for node in self._nodes:
+            if not awaited(self._system.ready(node, self._cluster)):
+                raise TimeoutError(f"ready() is false for {node.name}")
+
+    def submit_due(self) -> None:
+        if time.monotonic() < self.due_s:
+            return
+        burst = self._burst()
+        if burst and not self._submitter.limit.admits(burst):
+            self.due_s = self._submitter.limit.free_s
+            return
+        for _ in range(burst):
+            self._submit_to_next_node()
+        mean_s = self._probe_s if self._is_probing else self._workload.clients / self._workload.rate
+        if self._workload.slows_down:
+            mean_s = max(mean_s, self._workload.slows_down * (self.due_s - self._started_s))
+        self.due_s += mean_s * (0.5 + self._draw())
+
+    def _burst(self) -> int:
+        if self._is_probing:
+            return 1
+        if not self._workload.operations:
+            return self._workload.clients
+        remaining = max(0, self._workload.operations - self._submitter.submitted)
+        return min(self._workload.clients, remaining)
+
+    def _submit_to_next_node(self) -> None:
+        """A refused probe goes nowhere else, so that ``validity`` sees whether refusals are true."""
+        turn = next(self._turns) % len(self._nodes)
+        node, *others = self._nodes[turn:] + self._nodes[:turn]
+        offers_again = self._workload.offers_again and not self._is_probing
+        self._submitter.submit(node, others if offers_again else ())
+
+
+def _rate_limit(workload: Workload, system: Consensus) -> RateLimit:
+    """A higher rate in the plan is the user's own choice, and overrides ``max_rate``."""
+    if workload.keeps_rate and workload.rate <= system.max_rate:
+        return RateLimit(system.max_rate)
+    return RateLimit()
+
+
+def run_submissions(connection: SeqQueue, plan_text: bytes, cluster: Cluster, directory: str) -> None:
+    """The main function of the load process. Its reports also tell the harness that it is alive."""
+    plan, system, _ = open_system(plan_text)
+    assert isinstance(system, Consensus)
+    submitter = Submitter(system, cluster, RowWriter(Path(directory, SUBMISSIONS)), _rate_limit(plan.workload, system))
+    load = _Load(plan, system, cluster, submitter)
+    command = ""
+    command_number = 0
+    reported: dict[str, object] = {}
+    while command != "finish":
+        report = {"order": command_number, "state": load.state, "second": int(time.monotonic())}
+        if report != reported:
+            connection.put(msgspec.msgpack.encode(report))
+            reported = report
+        with suppress(queue.Empty):
+            wait_s = min(load.tick_s, max(0, load.due_s - time.monotonic()))
+            command, command_number = msgspec.msgpack.decode(connection.get(timeout=wait_s))
+            load.execute(command)
+        load.submit_due()
+    submitter.close()

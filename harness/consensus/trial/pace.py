@@ -1,0 +1,229 @@
+"""Measures the pace of a ``Consensus`` system in virtual time, so that the search can limit its waits.
+
+One *probe run* takes each agent away in turn, until the others have decided new values. It then loses the messages in
+flight once. Its load slows down as time passes, so the same plan fits timeouts of milliseconds and of minutes. If the
+others never go on, further runs try a pause and a kill instead of the partition.
+"""
+
+from bisect import bisect_right
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator
+from itertools import pairwise
+from statistics import quantiles
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.checkers.blackbox.facts import FINISHED_NOTE, note
+from harness.checkers.case import Case
+from harness.checkers.recording import InjectedFault, Recording
+from harness.consensus.checkers.crashed_agents import ALIVE_NOTE
+from harness.consensus.checkers.printed_record import ConsensusRecord, record_of
+from harness.record.file_operations import read_file_operations
+from harness.record.scrubbing import WIRE
+from nemesis.faults import Fault
+from nemesis.faults.fault import UNTIL_THE_END
+from nemesis.faults.messages import WITHIN
+from nemesis.faults.partition import IN_FLIGHT, LOST
+from nemesis.plan import MILLISECOND, SECOND, Pace, Plan
+from nemesis.strategies.consensus.scenarios import DECIDED, PARTITION, REPLY, can_restart
+from nemesis.strategies.consensus.time_scale import PATIENT_NS
+from nemesis.tolerance.fault_model import FaultModel, named_nodes
+from nemesis.triggers import ordinal
+from nemesis.triggers.printed_steps import STEP
+
+SCENARIO = "measuring the pace"
+SCRIPT_INSTANCES = 20
+LEAST_GAP_NS = 10 * MILLISECOND
+LATENCIES_PER_GAP = 5
+SLOWING = 1 / 24
+"""The time between two values, as a share of the time so far. It is also the error of a measured wait."""
+ENOUGH_DECISIONS = 3
+"""Fewer may have been under way when the agent left."""
+LONGEST_ABSENCE_NS = PATIENT_NS + 30 * SECOND
+SECOND_TRY_NS = 30 * SECOND
+SLOW_ABSENCE_STARTS = 30
+"""A slow program may need this many times as long for a takeover as for its first value."""
+MAX_CALLS = 40_000
+"""What the load of one run of the trial may cost, in system calls."""
+POLL_NS = 500 * MILLISECOND
+RETRY_WAIT_NS = 8 * SECOND
+
+
+class Observed(NamedTuple):
+    """A finished run of the trial."""
+
+    case: Case
+    calls: int
+
+    @property
+    def record(self) -> ConsensusRecord:
+        return record_of(self.case)
+
+    @property
+    def length_ns(self) -> int:
+        return max(SECOND, self.case.ended_ns - self.case.started_ns)
+
+    @property
+    def decided_ns(self) -> list[int]:
+        """When each instance was first learned, in order."""
+        return sorted(first.evidence.time_ns for first in self.record.values.first.values())
+
+    @property
+    def has_ended(self) -> bool:
+        return not note(self.case, ALIVE_NOTE) and bool(self.case.notes(FINISHED_NOTE))
+
+    @property
+    def latency_ns(self) -> int:
+        """The least of any value, because the others may have waited for the first election. 0 if none was learned."""
+        requests = self.record.requests
+        return min((one.learned_ns - one.time_ns for one in requests if one.learned_ns is not None), default=0)
+
+    def can_afford(self, duration_ns: int) -> bool:
+        """Whether a run of this length is cheap enough, even if it is as busy as this one."""
+        return self.calls * duration_ns / self.length_ns <= MAX_CALLS
+
+
+Run = Callable[[Plan], Observed | None]
+"""It returns None if the measurements must end."""
+
+
+def measure_pace(calm: Observed, model: FaultModel, max_rate: float, run: Run) -> Pace:
+    """``calm``: the run without faults."""
+    record = calm.record
+    if not calm.decided_ns:
+        return Pace()
+    pace = Pace(_rounded(calm.decided_ns[0]), _rounded(calm.latency_ns), reaction_ns=_rounded(_reaction_ns(calm)))
+    pace = replace(pace, forked=_forked(calm, model))
+    if not record.declared.has_load:
+        pace = replace(pace, script_ns=_rounded(calm.decided_ns[:SCRIPT_INSTANCES][-1]))
+    is_short = not record.declared.has_load and len(calm.decided_ns) < SCRIPT_INSTANCES
+    if record.declared.single_decree or is_short:  # it cannot show whether the others go on
+        return pace
+    gap_ns = max(LEAST_GAP_NS, LATENCIES_PER_GAP * pace.latency_ns, int(SECOND / max_rate))
+    for removal in _removals(model):
+        probe = run(_probe_plan(calm.case.plan, gap_ns, list(_probe_faults(calm, model, pace, removal))))
+        if probe is None:
+            return pace if pace.waited_ns else replace(pace, waited_ns=calm.length_ns)
+        pace = _with_probe(pace, probe, removal)
+        if pace.removal or not pace.waited_ns:
+            break
+    return pace
+
+
+def _rounded(number: int) -> int:
+    """To two significant digits."""
+    return round(max(0, number), 2 - len(str(max(0, number))))
+
+
+def _forked(calm: Observed, model: FaultModel) -> int:
+    if not model.is_one_program:
+        return 0
+    alive = max(map(len, note(calm.case, ALIVE_NOTE).values()), default=0)
+    return alive or max(0, len({line.pid for line in calm.record.logs.lines}) - 1)
+
+
+def _reaction_ns(calm: Observed) -> int:
+    """From a node's latest message to its vote, or else to its decision. Most steps are quicker than this."""
+    arrivals_ns = defaultdict(list)
+    for kind, _, arrived_ns, *rest in msgspec.json.Decoder().decode_lines(
+        (calm.case.run.directory / WIRE).read_bytes()
+    ):
+        if kind == "message" and arrived_ns is not None:
+            _, receiver, *_ = rest
+            arrivals_ns[receiver].append(arrived_ns - calm.case.started_ns)
+    for times_ns in arrivals_ns.values():
+        times_ns.sort()
+    waits_ns = [_longest_sync_ns(calm)] * 2
+    for step in calm.record.steps("accepted") or calm.record.decisions:
+        times_ns = arrivals_ns[step.line.node]
+        if earlier := bisect_right(times_ns, step.time_ns):
+            waits_ns.append(step.time_ns - times_ns[earlier - 1])
+    *_, upper_quartile_ns = quantiles(waits_ns, method="inclusive")
+    return max(int(upper_quartile_ns), waits_ns[0])
+
+
+def _longest_sync_ns(calm: Observed) -> int:
+    rows = msgspec.json.Decoder().decode_lines((calm.case.run.directory / WIRE).read_bytes())
+    return max((ended_ns - began_ns for kind, began_ns, ended_ns, *_ in rows if kind == "sync"), default=0)
+
+
+# -- the probe run
+
+
+def _removals(model: FaultModel) -> list[str]:
+    removals = [PARTITION] if model.in_flight else []
+    if "pause" in model.kinds and not model.is_one_program:
+        removals.append("pause")
+    if "kill" in model.kinds and can_restart(model):
+        removals.append("kill")
+    return removals
+
+
+def _probe_faults(calm: Observed, model: FaultModel, pace: Pace, removal: str) -> Iterator[Fault]:
+    if model.is_one_program:  # a link fault lets the tracer see who writes to whom
+        yield Fault("delay", "all", 0, duration_ns=UNTIL_THE_END, params={"delay_ns": 1, "jitter_ns": 0, "way": WITHIN})
+    targets = _absent_agents(calm, model, removal)
+    until = f"{ordinal(ENOUGH_DECISIONS)} {DECIDED}"
+    limit_ns = max(SECOND_TRY_NS if pace.waited_ns else LONGEST_ABSENCE_NS, SLOW_ABSENCE_STARTS * pace.start_ns)
+    for episode, target in enumerate(targets, 1):
+        params = {IN_FLIGHT: model.in_flight[0]} if removal == PARTITION else {}
+        fault = Fault(removal, target, trigger=DECIDED, until=until, duration_ns=limit_ns, episode=episode)
+        yield replace(fault, params=params)
+    if removal == PARTITION and LOST in model.in_flight and not model.is_one_program:
+        length_ns = 2 * pace.latency_ns + MILLISECOND
+        loss = Fault(PARTITION, "all", trigger=REPLY, duration_ns=length_ns, params={IN_FLIGHT: LOST})
+        yield replace(loss, episode=len(targets) + 1)
+
+
+def _absent_agents(calm: Observed, model: FaultModel, removal: str) -> list[str]:
+    """Each node that takes values, if the others may go on without it. The first learner goes first: it often leads."""
+    if model.is_one_program:
+        return [STEP + "proposer"] * 2
+    learned_first = Counter(first.evidence.line.node for first in calm.record.values.first.values())
+    nodes = [node for node in model.takers or model.nodes if model.may_be_absent(model.role_of(node))]
+    targets = [named_nodes([node]) for node in sorted(nodes, key=lambda node: -learned_first[node])]
+    return [STEP + "proposer"] if removal == "kill" and targets else targets
+
+
+def _probe_plan(calm: Plan, gap_ns: int, faults: list[Fault]) -> Plan:
+    return replace(
+        calm,
+        strategy=SCENARIO,
+        faults=tuple(replace(fault, scenario=SCENARIO) for fault in faults),
+        duration_ns=max(fault.duration_ns for fault in faults) if faults else gap_ns,
+        workload=replace(calm.workload, rate=SECOND / gap_ns, slows_down=SLOWING),
+        timing=replace(calm.timing, operation_timeout_ns=max(calm.timing.operation_timeout_ns, RETRY_WAIT_NS)),
+        virtual=replace(calm.virtual, poll_ns=POLL_NS, max_calls=MAX_CALLS),
+    )
+
+
+def _with_probe(pace: Pace, probe: Observed, removal: str) -> Pace:
+    planned = probe.case.plan.faults
+    faults = [fault for fault in Recording(probe.case).faults if fault.index >= 0 and planned[fault.index].episode]
+    decided_ns = probe.decided_ns
+    waits_ns, in_vain_ns = [], []
+    for fault in faults:
+        during_ns = [time_ns for time_ns in decided_ns if fault.start_ns < time_ns <= fault.end_ns]
+        if planned[fault.index].until is None:
+            pace = replace(pace, retry_ns=_rounded(_retry_ns(probe, fault)))
+        elif len(during_ns) >= ENOUGH_DECISIONS:
+            waits_ns.append(max(later - earlier for earlier, later in pairwise([fault.start_ns, *during_ns])))
+        elif not probe.has_ended:
+            in_vain_ns.append(fault.end_ns - fault.start_ns)
+    pace = replace(pace, renames=pace.renames or _has_renamed(probe))
+    if waits_ns and max(waits_ns) >= max(in_vain_ns, default=0):
+        return replace(pace, takeover_ns=_rounded(max(waits_ns)), removal=removal, waited_ns=0)
+    return replace(pace, waited_ns=max([pace.waited_ns, *map(_rounded, in_vain_ns)]))
+
+
+def _has_renamed(probe: Observed) -> bool:
+    operations = read_file_operations(probe.case.run.directory)
+    return any(one.operation == "rename" and one.time_ns > probe.case.started_ns for one in operations)
+
+
+def _retry_ns(probe: Observed, loss: InjectedFault) -> int:
+    """How long the values that were under way at the loss were held up."""
+    requests = (request for request in probe.record.requests if request.time_ns <= loss.end_ns)
+    return max(((request.learned_ns or 0) - loss.start_ns for request in requests), default=0)

@@ -1,0 +1,232 @@
+"""Tries a ``Consensus`` system before a search begins: to show the mistakes in its file, and to measure its pace."""
+
+import math
+import shutil
+import time
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from harness.backends.registry import BACKENDS
+from harness.checkers.blackbox.facts import FINISHED_NOTE
+from harness.checkers.case import Case
+from harness.checkers.recording import seconds
+from harness.consensus.checkers import agreement, validity, votes
+from harness.consensus.checkers.printed_record import quoted, record_of
+from harness.consensus.fault_model import planned_fault_model
+from harness.consensus.planning import STRATEGY
+from harness.consensus.system import load_hook
+from harness.consensus.trial.pace import SCRIPT_INSTANCES, Observed, measure_pace
+from harness.consensus.trial.unreached_addresses import failed_calls_hint
+from harness.errors import UserError
+from harness.plugins.contract import Trial
+from harness.record.log_lines import last_lines
+from harness.record.results import Results, Verdict, is_disagreement
+from harness.record.rows import RecordedRun
+from harness.record.store import new_run_directory
+from harness.record.unmasked_checks import has_unmasked_checks
+from harness.runs.execute import execute
+from harness.systems.loading.from_plan import named_system, system_of
+from nemesis.plan import SECOND, Plan
+
+DURATION_NS = SECOND
+SCRIPT_NS = 3 * SECOND
+"""The first try of a program that makes its own values, in virtual time."""
+LONGEST_SCRIPT_NS = 600 * SECOND
+LONGEST_LIFETIME_NS = 10 * SECOND
+RATE = 2.0
+GROWTH = 6
+"""A run that was too short is followed by one that is this much longer."""
+OVERLOAD_VALUES = 4
+FIRST_VALUE_BUDGETS = 3
+"""The wait for the first value may cost as much as this many measurements, because there is no search without it."""
+CLIENT_LOG = "clients-0.log"
+MEASURING_SHARE = 0.3
+"""After this share of the time limit, no measurement begins."""
+_SAFETY_CHECKS = (agreement.NAME, validity.NAME, votes.NAME)
+_LOAD_ADVICE = {
+    "": "No value was submitted. Unless the program makes its own, define submit(), submit_line() or submit_command().",
+    "submit": "submit() must send the value itself. To return a line for the standard input, define submit_line().",
+    "submit_line": "Check that the program accepts the line that submit_line() returns, and that the value is in it.",
+}
+
+
+def try_out(plan: Plan, backend: str, store: Path, limit_s: float = math.inf) -> Trial:
+    """Raises UserError if the checks would have nothing to look at."""
+    trial = _Trial(plan, backend, store, time.monotonic() + MEASURING_SHARE * limit_s)
+    try:
+        result = trial.in_virtual_time() if BACKENDS[backend].deterministic else trial.in_real_time()
+    finally:
+        trial.remove_runs()
+    return result
+
+
+class _Trial:
+    def __init__(self, plan: Plan, backend: str, store: Path, measures_until_s: float) -> None:
+        self._plan = plan
+        self._system = system_of(plan)
+        self._backend = backend
+        self._store = store
+        self._measures_until_s = measures_until_s
+        self._results: dict[Path, Results] = {}
+        self._failed: Plan | None = None
+
+    def in_real_time(self) -> Trial:
+        makes_values = not load_hook(self._system)
+        calm = self._run(self._calm_plan(LONGEST_LIFETIME_NS if makes_values else DURATION_NS))
+        self._must_be_checkable(calm)
+        if not makes_values or not calm.has_ended:
+            return Trial()
+        return Trial(lifetime_ns=calm.case.notes(FINISHED_NOTE)[-1].time_ns - calm.case.started_ns)
+
+    def in_virtual_time(self) -> Trial:
+        is_search = self._plan.strategy == STRATEGY
+        makes_values = not load_hook(self._system)
+        plan = self._calm_plan(SCRIPT_NS if makes_values and is_search else DURATION_NS)
+        # One seed serves for all, so that a seed gives the same plan alone as in a campaign.
+        calm = self._run(replace(plan, seed=0, virtual=replace(plan.virtual, limits_bursts=True)))
+        if is_search:
+            calm = self._wait_for_first_value(calm)
+        self._must_be_checkable(calm)
+        if not is_search:
+            return Trial()
+        calm = self._wait_for_script(calm) if makes_values else self._without_overload(calm)
+        pace = measure_pace(calm, planned_fault_model(self._plan), self._system.max_rate, self._measure)
+        return Trial(options={"pace": pace}, failed=self._failed)
+
+    def _calm_plan(self, duration_ns: int) -> Plan:
+        plan = self._plan
+        load = replace(plan.workload, clients=1, rate=min(plan.workload.rate, RATE), warms_up=False)
+        return replace(plan, faults=(), strategy="", duration_ns=duration_ns, workload=load)
+
+    def _wait_for_first_value(self, calm: Observed) -> Observed:
+        """A slow program may need longer than the usual recovery time for its first election."""
+        plan = calm.case.plan
+        settle_ns = GROWTH * plan.settle_ns
+        if calm.record.values.compared or calm.has_ended or self._is_broken(calm):
+            return calm
+        if not calm.can_afford(settle_ns // FIRST_VALUE_BUDGETS) or self._has_crashed(calm):
+            return calm
+        requests = calm.record.requests
+        if len({request.error for request in requests}) == 1 and requests[0].error:  # waiting would not mend the hook
+            return calm
+        slower = replace(plan, settle_ns=settle_ns, workload=replace(plan.workload, rate=plan.workload.rate / GROWTH))
+        return self._measure(slower) or calm
+
+    def _without_overload(self, calm: Observed) -> Observed:
+        """If many values came while the fastest was decided, its latency may be that of duelling proposers."""
+        plan = calm.case.plan
+        values_in_flight = plan.workload.rate * calm.latency_ns / SECOND
+        if values_in_flight < OVERLOAD_VALUES or not calm.can_afford(2 * calm.latency_ns):
+            return calm
+        load = replace(plan.workload, rate=SECOND / (2 * calm.latency_ns))
+        lighter = self._measure(replace(plan, duration_ns=calm.latency_ns, workload=load))
+        return lighter if lighter and 0 < lighter.latency_ns < calm.latency_ns else calm
+
+    def _wait_for_script(self, calm: Observed) -> Observed:
+        """A program that makes its own values gets more time while it goes on deciding."""
+        while 0 < len(calm.decided_ns) < SCRIPT_INSTANCES and not calm.has_ended:
+            duration_ns = GROWTH * calm.length_ns
+            is_first = calm.case.plan.duration_ns == SCRIPT_NS
+            goes_on = is_first or calm.decided_ns[-1] > calm.length_ns / GROWTH
+            if calm.record.declared.single_decree or not goes_on or duration_ns > LONGEST_SCRIPT_NS:
+                break
+            longer = replace(calm.case.plan, duration_ns=duration_ns)
+            if not calm.can_afford(duration_ns) or (observed := self._measure(longer)) is None:
+                break
+            calm = observed
+        return calm
+
+    def _measure(self, plan: Plan) -> Observed | None:
+        violations = [violation for results in self._results.values() for violation in results.violations]
+        if time.monotonic() > self._measures_until_s or any(map(is_disagreement, violations)):
+            return None
+        observed = self._run(plan)
+        return None if self._is_broken(observed) else observed
+
+    def _is_broken(self, observed: Observed) -> bool:
+        verdict = self._results[observed.case.run.directory].verdict
+        return verdict is Verdict.ERROR or bool(observed.case.notes("aborted"))
+
+    def _has_crashed(self, observed: Observed) -> bool:
+        violations = self._results[observed.case.run.directory].violations
+        return any(violation.rule.startswith("crash/") for violation in violations)
+
+    def _run(self, plan: Plan) -> Observed:
+        directory = new_run_directory(self._store, plan.name, plan.seed)
+        results = execute(plan, self._store, backend=self._backend, directory=directory, report=False).results
+        self._results[directory] = results
+        if results.interrupted:
+            raise KeyboardInterrupt
+        if any(check.violations for check in results.checks if check.name in _SAFETY_CHECKS):
+            self._failed = self._failed or plan
+        return Observed(Case(RecordedRun(directory), plan), results.environment.get("calls", 0))
+
+    def _must_be_checkable(self, calm: Observed) -> None:
+        directory = calm.case.run.directory
+        if mistake := _mistake(calm.case, self._results[directory]):
+            name = named_system(self._plan).name
+            if not calm.record.values.compared:
+                hints = _early_exit_hint(calm) + self._client_hint(calm) + failed_calls_hint(directory)
+                mistake += hints or self._silence_hint(calm)
+            del self._results[directory]  # it is kept
+            output = directory / "logs"
+            raise UserError(f"{name}: in a run without faults, {mistake}\n  The agents' output is in {output}")
+
+    def _silence_hint(self, calm: Observed) -> str:
+        """The likely causes if nothing was learned, although nothing failed."""
+        has_errors = any(request.error for request in calm.record.requests)
+        if calm.record.decisions or has_errors or self._has_crashed(calm) or self._is_broken(calm):
+            return ""
+        patience = f"If your program needs over {calm.length_ns // SECOND} s for its first value, raise recovery_s."
+        lines = [_LOAD_ADVICE.get(load_hook(self._system)), patience]
+        return "".join(f"\n  {line}" for line in lines if line)
+
+    def _client_hint(self, calm: Observed) -> str:
+        if load_hook(self._system) != "submit_command" or not any(request.error for request in calm.record.requests):
+            return ""
+        hint = "\n  The program of submit_command() must keep reading its input. It does not get environment()."
+        if printed := last_lines(calm.case.run.directory / "logs" / CLIENT_LOG, 1):
+            hint += f" Its last line in {CLIENT_LOG} is {quoted(printed[0])}."
+        return hint
+
+    def remove_runs(self) -> None:
+        for directory in self._results:
+            shutil.rmtree(directory, ignore_errors=True)
+
+
+def _early_exit_hint(calm: Observed) -> str:
+    if not calm.has_ended or calm.record.decisions:
+        return ""
+    exit_ns = calm.case.notes(FINISHED_NOTE)[-1].time_ns - calm.case.started_ns
+    return (
+        f"\n  The program had exited with code 0 by {seconds(max(0, exit_ns))}. If that is too early, let it wait for its "
+        "agents: daemon threads and goroutines end with main()."
+    )
+
+
+def _mistake(case: Case, results: Results) -> str:
+    record = record_of(case)
+    if results.verdict is Verdict.ERROR or any(map(is_disagreement, results.violations)):
+        return ""
+    if any(check.violations for check in results.checks if check.name == votes.NAME):  # the search begins with it
+        return ""
+    if case.notes("aborted"):
+        return str(case.notes("aborted")[0].evidence["why"])
+    crashes = [violation for violation in results.violations if violation.rule.startswith("crash/")]
+    if crashes and not record.values.compared:
+        crash = crashes[0].sentence.removeprefix(f"{crashes[0].anomaly}: ")
+        return f"{crash}\n  Each agent starts in an empty directory, so its files need their full paths."
+    for check in results.checks:
+        is_on_patterns = check.name in _SAFETY_CHECKS
+        if is_on_patterns and check.verdict is Verdict.INCONCLUSIVE and not check.not_tested:
+            return check.summary
+    if has_unmasked_checks(case.run.directory):  # the stored lines are not what the learners printed
+        return ""
+    if record.requests and all(request.learned_ns is None for request in record.requests):
+        return (
+            f"no submitted value was learned as it is: the first was {quoted(record.requests[0].value)}, and the "
+            f"learners printed {quoted(record.decisions[0].value)}. If they wrap or batch values, set `items` to a "
+            'pattern for each, such as r"\\b\\d{7}\\b"'
+        )
+    return ""

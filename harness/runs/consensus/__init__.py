@@ -1,1 +1,0 @@
-"""Plans and runs of a ``Consensus`` system."""

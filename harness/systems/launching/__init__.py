@@ -1,0 +1,1 @@
+"""What each node runs, on which machine, and when it is started again. The backends carry that out."""

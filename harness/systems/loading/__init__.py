@@ -1,0 +1,1 @@
+"""Finds a system by its name or its file, reads its members, and stores it in a plan."""

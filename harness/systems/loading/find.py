@@ -1,0 +1,311 @@
+"""Find a system, either by the name of a bundled one or in the user's file.
+
+``etcd`` names a module in ``bundled/``, ``my_store.py`` any file, and ``my_store.py:Second`` one of several classes in
+it. Further words are appended to the command of every node: ``etcd --unsafe-no-fsync``. The class may also
+be a ``StateMachine`` of the library.
+
+Any error in the user's file is reported as a user error, with its line. A plan contains a copy of the file, so it still
+runs if the file is moved or changed.
+"""
+
+import hashlib
+import importlib.util
+import linecache
+import os
+import shlex
+import sys
+import traceback
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from itertools import chain
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+import msgspec
+
+from harness.errors import UserError
+from harness.redaction.masking import concealed_arguments, reveal
+from harness.systems.loading.declared import invalid_declarations, invalid_settings
+from harness.systems.loading.pickling import unpickled
+from harness.systems.settings import Between, allows
+from harness.systems.system import System
+from harness.systems.validation.member_checks import invalid_class, invalid_members
+from harness.systems.validation.member_types import replace_none_by_zero, unusable_values
+from harness.workloads.specified.loading import is_state_machine
+from nemesis.plan import SystemUsed
+from nemesis.suggest import did_you_mean
+
+FOLDER = Path(__file__).parents[1] / "bundled"
+BUNDLED = (
+    *("etcd", "redis", "zookeeper", "rabbitmq", "nats", "beanstalkd", "gearmand", "mosquitto", "memcached"),
+    *("postgresql", "mariadb", "tarantool", "antietcd", "pysyncobj", "pyraft", "paxos_package", "raft_kv", "maelstrom"),
+    *("mongodb", "patroni", "ovsdb", "paxos_server"),
+)
+"""The bundled systems. Each is a module in ``FOLDER``, with one class."""
+DEFAULT_SYSTEM = "multi-paxos"
+"""The name of the built-in Paxos, which is tested if no system is named."""
+INSTALLED_AS = {"paho": "paho-mqtt", "psycopg": "'psycopg[binary]'", "pyraft": "--no-deps pyraft"}
+"""Import name -> the arguments of `pip install`, where they differ.
+
+pyraft pins old versions of redis and setuptools that its server does not use.
+"""
+_NAMED_AS = "__named_as__"
+"""A variable in the module of a system file: its path as the user wrote it. ``__file__`` is absolute."""
+SIMILARITY = 0.85
+"""How similar a name must be to a known one to count as misspelt."""
+
+
+class SystemMistake(UserError):
+    """The system cannot be used because of an error in its file or its name."""
+
+
+def named(text: str, settings: Sequence[str] = ()) -> SystemUsed:
+    """The plan's description of the system given by ``--system TEXT --set NAME=VALUE …``. Raises SystemMistake."""
+    return msgspec.structs.replace(_named(text), settings=parse_settings(settings))
+
+
+def parse_settings(settings: Sequence[str]) -> dict[str, str]:
+    """The values of ``--set NAME=VALUE …``. Raises SystemMistake."""
+    chosen = {}
+    for setting in settings:
+        name, equals, value = setting.partition("=")
+        if not equals:
+            raise SystemMistake(f"--set {setting!r}: write NAME=VALUE, for instance --set {setting or 'reads'}=replica")
+        chosen[name.strip()] = value.strip()
+    return chosen
+
+
+def _has_no_arguments(text: str) -> bool:
+    """Whether the text is just FILE or FILE:CLASS. The file's name may then contain spaces without quotes."""
+    file, colon, class_name = text.rpartition(":")
+    is_class = bool(colon) and class_name.isidentifier()
+    return os.path.isfile(file if is_class else text)  # noqa: PTH113 (Path raises an error for a long name)
+
+
+def _named(text: str) -> SystemUsed:
+    words = [text] if _has_no_arguments(text) else _words(text)
+    if not words:
+        raise SystemMistake("--system is empty; `torture list systems` lists the bundled ones")
+    name, *arguments = words
+    path, _, class_name = name.partition(".py:")
+    if name.endswith(".py") or class_name:
+        file = Path(path + ".py" if class_name else name)
+        directory = "" if file.is_absolute() else str(Path.cwd())
+        return SystemUsed(name, concealed_arguments(arguments), _text_of(file), directory=directory)
+    if name not in BUNDLED:
+        here = f"; for your own file, write ./{name}.py" if Path(f"{name}.py").is_file() else ""
+        known = (DEFAULT_SYSTEM, *BUNDLED)
+        raise SystemMistake(
+            f"unknown system {name!r}{did_you_mean(name, known)}{here}; the bundled systems are "
+            f"{', '.join(known)}. To test your own, start with `torture init my_store.py`"
+        )
+    return SystemUsed(name, concealed_arguments(arguments))
+
+
+def load(used: SystemUsed) -> System:
+    """The system that a plan names. Raises SystemMistake."""
+    if used.pickled:
+        system = unpickled(used)
+        _must_be_complete(type(system), Path(type(system).__module__))
+        return _with_settings(system, used)
+    path, _, class_name = used.name.partition(".py:")
+    if used.text is None:
+        if used.name not in BUNDLED:
+            raise SystemMistake(f"unknown system {used.name!r}{did_you_mean(used.name, BUNDLED)}")
+        file = FOLDER / f"{used.name}.py"
+        text = file.read_text()
+    else:
+        file = Path(path + ".py" if class_name else used.name)
+        text = used.text
+    class_ = _class_of(_module(file, text, located(file, used)), file, class_name)
+    arguments = tuple(map(reveal, used.arguments))
+    try:
+        system = class_(arguments)
+    except Exception as error:
+        raise SystemMistake(f"{_where(error, file)}: {class_.__name__}() fails: {_summary(error)}") from error
+    return _with_settings(system, used)
+
+
+def defines_machine(used: SystemUsed) -> bool:
+    """Whether the system's file holds the state machine that its nodes run. Raises SystemMistake."""
+    system = load(used)
+    machine: Any = getattr(system, "machine", None)
+    return is_state_machine(machine) and machine.__module__ == type(system).__module__
+
+
+def located(file: Path, used: SystemUsed) -> Path:
+    """The absolute path of a file that a plan names: in the current directory, or else where the plan was made."""
+    there = Path(used.directory, file)
+    return (there if there.exists() and not file.exists() else file).absolute()
+
+
+def _with_settings(system: System, used: SystemUsed) -> System:
+    if mistake := next(invalid_settings(system), ""):
+        raise SystemMistake(f"{used.name}: {type(system).__name__}.{mistake}")
+    for name, value in used.settings.items():
+        _must_be_setting(used.name, system.settings, name, value)
+    system.chosen = dict(used.settings)
+    replace_none_by_zero(system)
+    if mistake := next(chain(unusable_values(system), invalid_declarations(system), invalid_members(system)), ""):
+        raise SystemMistake(f"{used.name}: {type(system).__name__}.{mistake}")
+    return system
+
+
+@contextmanager
+def as_system_mistake(system: System) -> Iterator[None]:
+    """Turn an exception from a system's hooks into a SystemMistake that names the line of its file."""
+    try:
+        yield
+    except UserError:
+        raise
+    except Exception as error:
+        raise SystemMistake(describe_error(system, error)) from error
+
+
+def describe_error(system: System, error: BaseException) -> str:
+    """Describe an exception from one of the system's hooks, with the line of its file."""
+    return f"{_where(error, Path(file_of(system)))}: {_summary(error)}"
+
+
+def file_of(system: System) -> str:
+    """Return the system's file, as tracebacks name it."""
+    names = vars(sys.modules[type(system).__module__])
+    return str(names.get(_NAMED_AS) or names.get("__file__"))
+
+
+def folder_of(system: System) -> Path:
+    """The directory to which the system's paths are relative.
+
+    It is that of its file if it exists here, else the current one.
+    """
+    file = getattr(sys.modules.get(type(system).__module__), "__file__", None)
+    return Path(file).absolute().parent if file and Path(file).parent.is_dir() else Path.cwd()
+
+
+def _must_be_setting(system: str, settings: dict[str, tuple[str, ...]], name: str, value: str) -> None:
+    if name not in settings:
+        known = f"it has {', '.join(settings)}" if settings else "it has none"
+        raise SystemMistake(f"{system} has no setting {name!r}{did_you_mean(name, settings)}; {known}")
+    if not allows(settings[name], value):
+        if isinstance(settings[name], Between):
+            raise SystemMistake(f"--set {name}={value}: {system} takes a whole number, such as {settings[name][0]}")
+        values = " or ".join(f"{name}={choice}" for choice in settings[name])
+        raise SystemMistake(f"--set {name}={value}{did_you_mean(value, settings[name])}: {system} takes {values}")
+
+
+def must_have_packages(system: System) -> None:
+    """Raises SystemMistake if the system's clients need a package that is not installed."""
+    for package in system.packages:
+        if importlib.util.find_spec(package) is None:
+            raise SystemMistake(
+                f"{system.name}: its clients need the package {package}; install it where torture runs: "
+                f"{sys.executable} -m pip install {INSTALLED_AS.get(package, package)}"
+            )
+
+
+def _words(text: str) -> list[str]:
+    try:
+        return shlex.split(text)
+    except ValueError as error:
+        raise SystemMistake(f"--system {text!r} cannot be read: {error}") from None
+
+
+def _text_of(path: Path) -> str:
+    try:
+        return path.read_text("utf-8-sig")
+    except FileNotFoundError:
+        raise SystemMistake(f"{path}: no such file; `torture init {path}` creates an example") from None
+    except UnicodeDecodeError as error:
+        raise SystemMistake(f"{path} is not a UTF-8 Python file: {error}") from None
+    except OSError as error:
+        raise SystemMistake(f"{path} cannot be read: {error.strerror}") from None
+
+
+def _module(file: Path, text: str, path_here: Path) -> ModuleType:
+    """Run ``text`` as a module, once. Errors name ``file``, and imports are also searched beside ``path_here``."""
+    name = f"torture_system_{file.stem}_{hashlib.sha256(text.encode()).hexdigest()[:16]}"
+    if name in sys.modules and sys.modules[name].__file__ == str(path_here):
+        return sys.modules[name]
+    module = ModuleType(name)
+    module.__file__ = str(path_here)  # a node, which runs in its own folder, may be told to run this file
+    vars(module)[_NAMED_AS] = str(file)
+    sys.modules[name] = module  # where pickle and inspect look for its classes
+    # Tracebacks must quote the plan's copy of the text, and not what is in the file today.
+    linecache.cache[str(file)] = (len(text), None, text.splitlines(keepends=True), str(file))
+    directory = str(path_here.resolve().parent)
+    sys.path.insert(0, directory)
+    try:
+        exec(compile(text, str(file), "exec"), vars(module))
+    except (Exception, SystemExit) as error:
+        del sys.modules[name]
+        package = (error.name or "").partition(".")[0] if isinstance(error, ModuleNotFoundError) else ""
+        package = INSTALLED_AS.get(package, package)
+        advice = f"; install it where torture runs: {sys.executable} -m pip install {package}" if package else ""
+        if package and (Path(package).is_dir() or Path(f"{package}.py").is_file()):
+            advice = "; to import it from the current directory, put PYTHONPATH=$PWD before the command"
+        raise SystemMistake(f"{_where(error, file)}: {_summary(error)}{advice}") from error
+    finally:
+        if directory in sys.path:
+            sys.path.remove(directory)
+    return module
+
+
+def _where(error: BaseException, file: Path) -> str:
+    """The file, and the line in it that led to the error."""
+    if isinstance(error, SyntaxError) and error.filename == str(file):
+        return f"{file}, line {error.lineno}"
+    lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(file)]
+    return f"{file}, line {lines[-1]}" if lines else str(file)
+
+
+def _summary(error: BaseException) -> str:
+    if isinstance(error, UserError):
+        return str(error)
+    if isinstance(error, KeyError) and traceback.extract_tb(error.__traceback__)[-1].filename == "<frozen os>":
+        # It comes from os.environ[NAME].
+        return f"the variable {error.args[0]} is not set; set it in your shell"
+    if isinstance(error, SyntaxError):
+        return f"{error.msg}: {(error.text or '').strip()}".rstrip(": ")
+    return f"{type(error).__name__}: {error}".rstrip(": ")
+
+
+def _class_of(module: ModuleType, file: Path, class_name: str) -> type[System]:
+    """The class of that name, or else the file's only system that is not the base class of another.
+
+    A state machine stands for the library's server, if it is named or the file has no system.
+    """
+    classes = {
+        name: value
+        for name, value in vars(module).items()
+        if isinstance(value, type) and value.__module__ == module.__name__
+    }
+    systems = {name: value for name, value in classes.items() if issubclass(value, System)}
+    machines = {name: value for name, value in classes.items() if is_state_machine(value)}
+    own = systems | machines if class_name else systems or machines
+    if class_name and class_name not in own:
+        known = ", ".join(own) or "none"
+        raise SystemMistake(f"{file} has no system {class_name!r}{did_you_mean(class_name, own)}; it has {known}")
+    bases = {base for candidate in own.values() for base in candidate.__mro__[1:]}
+    names = [class_name] if class_name else [name for name, candidate in own.items() if candidate not in bases]
+    if not names:
+        advice = (
+            "derive a class from harness.System, harness.Consensus or paxos_impl.StateMachine, "
+            "or start with `torture init example.py`; add --paxos for a Paxos"
+        )
+        raise SystemMistake(f"{file} defines no system; {advice}")
+    if len(names) > 1:
+        which = " or ".join(f"--system {file}:{name}" for name in names)
+        raise SystemMistake(f"{file} defines {len(names)} systems; choose one: {which}")
+    if names[0] in machines:
+        from harness.systems.bundled.paxos_server import server_of  # other systems must not load the library
+
+        return server_of(machines[names[0]])
+    _must_be_complete(own[names[0]], file)
+    return own[names[0]]
+
+
+def _must_be_complete(class_: type[System], file: Path) -> None:
+    mistake = next(invalid_class(class_, file, SIMILARITY), "")
+    if mistake:
+        raise SystemMistake(mistake)

@@ -1,0 +1,255 @@
+"""Reads the optional members of a user's ``System``: its *hooks* (methods that the harness calls) and its attributes.
+
+A system file may predate a member and use its name for something else, such as a helper ``setup(node)`` that ``ready``
+calls, or a list ``roles``. To keep such files working, a member counts only if it has the expected signature or type.
+``validation/member_checks.py`` reports those that look like mistakes instead, and ``validation/ignored_members.py``
+warns of the rest.
+"""
+
+import inspect
+import os
+import sys
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from types import CodeType
+from typing import Any
+
+from harness.errors import UserError
+from harness.plugins.registry import base_class_of, plugin_of
+from harness.systems.image import Image
+from harness.systems.loading.used_names import all_names, own_attributes
+from harness.systems.service import Service
+from harness.systems.system import Cluster, Node, System
+from harness.workloads.catalogue import workload_name
+from harness.workloads.specified.declarations import Specification
+from harness.workloads.specified.loading import WORKLOAD_BASES
+
+MAX_NODES = 15
+CALLED_ONCE = ("setup", "prepare")
+"""If the class calls one of these itself, the harness does not."""
+PARAMETERS = {
+    "setup": ("cluster",),
+    "prepare": ("node", "cluster"),
+    "processes": ("node", "cluster"),
+    "after_restart": ("node", "cluster"),
+    "client_command": ("node", "cluster"),
+}
+OPPOSITES = {("add", "remove"), ("join", "leave"), ("promote", "demote"), ("enable", "disable"), ("resume", "suspend")}
+"""Verb pairs: an action whose name starts with the first verb undoes the one that starts with the second."""
+SETUP = "setup()"
+"""The prefix of a node's startup status message until ``setup`` has returned."""
+SETUP_IS_WRONG = f"{SETUP} cannot work"
+"""The prefix of that status message if ``setup`` failed and a retry would not help."""
+CLIENT_IS_WRONG = "the client program cannot work"
+INSTEAD_OF = {"processes": "command", "client_command": "connect"}
+"""Hook -> the method that it replaces. A class with both may use the first as a helper of the second."""
+
+
+def has_hook(system: System | type[System], name: str) -> bool:
+    """Whether the harness should call the method ``name``, which is one of ``PARAMETERS``."""
+    class_ = system if isinstance(system, type) else type(system)
+    own = own_members(class_)
+    if name not in own:
+        return False
+    may_be_helper = name in CALLED_ONCE or INSTEAD_OF.get(name) in own
+    if may_be_helper and _calls_own_hook(class_, name):
+        return False
+    return has_hook_signature(class_, name)
+
+
+def roles_of(system: System) -> dict[str, int]:
+    """Return the number of nodes in each role; empty if the system has no roles."""
+    roles: Any = system.roles
+    if isinstance(roles, dict) and all(type(n) is int and n > 0 for n in roles.values()):
+        return roles
+    return {}
+
+
+def images_of(system: System) -> dict[str, Image]:
+    """Role -> image, for the roles that have one. The role of a system without ``roles`` is the empty string."""
+    chosen: Any = system.image
+    by_role = chosen if isinstance(chosen, Mapping) else dict.fromkeys(roles_of(system) or [""], chosen)
+    images = {}
+    for role, image in by_role.items():
+        if isinstance(image, Image):
+            images[role] = image
+        elif image and isinstance(image, str | os.PathLike):
+            images[role] = Image(os.fspath(image))
+    return images
+
+
+def services_of(system: System) -> list[Service]:
+    """The system's services. An older system file may use the name ``services`` for something else."""
+    listed: Any = system.services
+    if isinstance(listed, list | tuple):
+        return [item for item in listed if isinstance(item, Service)]
+    return []
+
+
+def default_workload(system: System, directory: str = "") -> str:
+    """The system's default workload, or "" if the workload should be chosen from the methods that its clients offer."""
+    named: Any = system.workload
+    is_unused_class = isinstance(named, type) and "workload" not in referenced_names(type(system))
+    if is_unused_class or isinstance(named, WORKLOAD_BASES) or set(WORKLOAD_BASES) & set(getattr(named, "__mro__", ())):
+        return workload_name(named, directory)
+    if not named and (specification := _only_specification(system)):
+        return workload_name(specification, directory)
+    if has_hook(system, "client_command"):
+        return str(named or "plain-register")
+    if isinstance(named, str) and "workload" not in referenced_names(type(system)):  # else it has another purpose
+        return named
+    return ""
+
+
+def specifications_of(system: System) -> list[type]:
+    """The specification that the system names, or else those that its file defines or imports."""
+    module = sys.modules.get(type(system).__module__)
+    values = [system.workload] if system.workload or module is None else vars(module).values()
+    classes = {value for value in values if isinstance(value, type)}
+    return [class_ for class_ in classes if issubclass(class_, Specification) and class_ is not Specification]
+
+
+def _only_specification(system: System) -> type | None:
+    """Raises UserError if there are several."""
+    found = specifications_of(system)
+    if len(found) > 1:
+        names = sorted(class_.__name__ for class_ in found)
+        raise UserError(
+            f"{type(system).__name__} does not say which of {', '.join(names)} specifies it; "
+            f"add a line such as workload = {names[0]} to the class"
+        )
+    return found[0] if found else None
+
+
+def default_nodes(system: System) -> int:
+    return sum(roles_of(system).values()) or system.nodes
+
+
+def cluster_sizes(system: System) -> tuple[int, ...]:
+    """The declared sizes; empty if they are malformed, or an older system file uses the name for something else."""
+    sizes: Any = system.cluster_sizes
+    if not isinstance(sizes, tuple | list) or "cluster_sizes" in referenced_names(type(system)):
+        return ()
+    return tuple(sizes) if all(type(size) is int and 0 < size <= MAX_NODES for size in sizes) else ()
+
+
+def other_sizes(system: System) -> tuple[int, ...]:
+    """The cluster sizes besides the usual one. A subclass that chooses its own size may depend on it, and has none."""
+    members = ("cluster_sizes", "nodes", "roles")
+    latest = next(class_ for class_ in type(system).__mro__ if not vars(class_).keys().isdisjoint(members))
+    if "cluster_sizes" not in vars(latest):
+        return ()
+    return tuple(size for size in cluster_sizes(system) if size != default_nodes(system))
+
+
+def node_roles(system: System, nodes: int) -> list[str]:
+    """Return the role of each node. Other roles keep their counts; the first role gets the rest. Raises UserError."""
+    roles = roles_of(system)
+    if not roles:
+        return [""] * nodes
+    first, *others = roles
+    rest = [role for role in others for _ in range(roles[role])]
+    if nodes <= len(rest):
+        raise UserError(f"{nodes} nodes leave none for the role {first!r}: this system needs at least {len(rest) + 1}")
+    return [first] * (nodes - len(rest)) + rest
+
+
+def client_nodes(system: System, cluster: Cluster) -> tuple[Node, ...]:
+    return tuple(node for node in cluster.nodes if node.role in client_roles(system)) or cluster.nodes
+
+
+def client_roles(system: System) -> tuple[str, ...]:
+    return (system.client_roles,) if isinstance(system.client_roles, str) else system.client_roles
+
+
+def trusted_names(system: System) -> tuple[str, ...]:
+    """The declared names. If a method reads them and they name no part of the system, they have another purpose."""
+    declared: Any = system.trusted
+    names = (declared,) if isinstance(declared, str) else declared
+    if not declared or not isinstance(names, tuple | list | set | frozenset):
+        return ()
+    if not all(isinstance(name, str) for name in names):
+        return ()
+    is_read = "trusted" in referenced_names(type(system))
+    if is_read and not (system._planned_load.is_patient and _are_some_parts(system, set(names))):
+        return ()
+    return tuple(sorted(names))
+
+
+def _are_some_parts(system: System, names: set[str]) -> bool:
+    """Whether each name is that of a role, a service or a process, and some role is left to test."""
+    roles = roles_of(system)
+    if roles and names.issuperset(roles):
+        return False
+    others = names - {*roles, *(service.name for service in services_of(system))}
+    if not others or not has_hook(system, "processes"):
+        return not others
+    numbered = enumerate(node_roles(system, default_nodes(system)))
+    cluster = Cluster(tuple(Node(f"n{at + 1}", at, "127.0.0.1", Path(os.devnull), role=role) for at, role in numbered))
+    try:
+        return others <= {name for node in cluster.nodes for name in system.processes(node, cluster)}
+    except Exception:  # the hook needs the real nodes, with which ``trust_in`` checks the names
+        return True
+
+
+def log_files_of(system: System) -> tuple[str, ...]:
+    """Patterns for the files whose lines count as printed."""
+    declared = plugin_of(system).log_files
+    return declared(system) if declared else ()
+
+
+def own_members(class_: type[System]) -> dict[str, Any]:
+    """What the user's classes define, as opposed to what they inherit from ``System``."""
+    inherited = base_class_of(class_).__mro__
+    bases = [base for base in reversed(class_.__mro__) if base not in inherited]
+    return {name: value for base in bases for name, value in vars(base).items()}
+
+
+def _methods(class_: type[System]) -> Iterator[tuple[str, CodeType]]:
+    for name, member in own_members(class_).items():
+        function = getattr(member, "__func__", getattr(member, "fget", member))  # also in a class method or a property
+        if inspect.isfunction(function):
+            yield name, function.__code__
+
+
+def referenced_names(class_: type[System]) -> set[str]:
+    """Every name that the methods mention, on any object. A member that is not among them is certainly no helper.
+
+    A method's own name (a ``super()`` call) does not count.
+    """
+    return {used for name, code in _methods(class_) for used in all_names(code) if used != name}
+
+
+def _calls_own_hook(class_: type[System], hook: str) -> bool:
+    """Whether another method uses the system's own ``hook``, and not just a namesake such as ``session.prepare``."""
+    names_of_system = {"system", *(base.__name__ for base in class_.__mro__)}
+    return any(hook in own_attributes(code, names_of_system) for name, code in _methods(class_) if name != hook)
+
+
+def has_hook_signature(class_: type[System], name: str) -> bool:
+    """Whether the method ``name`` can be called with the arguments of the hook of that name."""
+    own_self = ("self",) if inspect.isfunction(inspect.getattr_static(class_, name)) else ()
+    try:
+        inspect.signature(getattr(class_, name)).bind(*own_self, *PARAMETERS[name])
+    except (TypeError, ValueError):
+        return False
+    return True
+
+
+def undoing_actions(system: System, *, with_cycles: bool = False) -> dict[str, str]:
+    """Map each action to the action that it undoes.
+
+    The pairs are declared, or guessed from names like ``add_x`` and ``remove_x``. A declared pair overrules the
+    guess of its reverse, except ``with_cycles``, which the replay of older plans needs.
+    """
+    guessed = {}
+    for undo in system.actions:
+        undo_verb, _, undo_object = undo.partition("_")
+        for done in system.actions:
+            done_verb, _, done_object = done.partition("_")
+            if undo_object == done_object and (undo_verb, done_verb) in OPPOSITES:
+                guessed[undo] = done
+    declared = {undo: done for undo, done in system.undoes.items() if {undo, done} <= set(system.actions)}
+    if not with_cycles:
+        guessed = {undo: done for undo, done in guessed.items() if declared.get(done) != undo}
+    return guessed | declared

@@ -1,0 +1,92 @@
+"""Stores a ``System`` object or class in a plan, so that other processes, other machines and later replays can load it.
+
+A class at the top level of an imported file is stored as that file's text, as with ``--system FILE``. Anything else is
+pickled by value: a class in a script, a notebook or a function, or an object with state of its own.
+"""
+
+import base64
+import inspect
+import pickle
+import sys
+from pathlib import Path
+
+from harness.errors import UserError
+from harness.redaction.masking import concealed_arguments, reveal
+from harness.systems.loading.secret_pickle import dumps_without_secrets, loads_with_secrets
+from harness.systems.system import System
+from nemesis.plan import SystemUsed
+
+_STANDARD_STATE = {"arguments", "chosen"}
+
+
+def stored(system: System | type[System]) -> SystemUsed:
+    """Return the description of the system that a plan stores. Raises UserError if the system cannot be stored."""
+    instance = _instance(system)
+    kind = type(instance)
+    arguments = concealed_arguments(getattr(instance, "arguments", ()))
+    settings = dict(instance.chosen)
+    module = sys.modules.get(kind.__module__)
+    file = Path(getattr(module, "__file__", None) or "")
+    plain = vars(instance).keys() <= _STANDARD_STATE and kind.__init__ is System.__init__
+    if plain and _is_loadable(kind, file):
+        return SystemUsed(f"{file}:{kind.__name__}", arguments, file.read_text("utf-8-sig"), settings=settings)
+    return SystemUsed(kind.name or kind.__name__, arguments, settings=settings, pickled=_pickled(instance))
+
+
+def _instance(system: System | type[System]) -> System:
+    if isinstance(system, System):
+        return system
+    try:
+        return system()
+    except TypeError as error:
+        raise UserError(f"{system.__name__}() fails: {error}; pass an object instead of the class") from error
+
+
+def _is_loadable(kind: type[System], file: Path) -> bool:
+    """Whether the class can be loaded by running its file.
+
+    A script would start its tests; a package module may fail.
+    """
+    module = inspect.getmodule(kind)
+    is_test = file.name.startswith(("test_", "conftest"))
+    if module is None or module.__name__ == "__main__" or module.__package__ or is_test:
+        return False
+    return file.suffix == ".py" and file.is_file() and getattr(module, kind.__name__, None) is kind
+
+
+def _pickled(instance: System) -> str:
+    import cloudpickle
+
+    module = inspect.getmodule(type(instance))
+    by_value = module is not None and module.__name__ != "__main__" and not module.__name__.startswith("harness.")
+    try:
+        if by_value:
+            cloudpickle.register_pickle_by_value(module)
+        paths = [str(Path(path).resolve()) for path in sys.path]
+        return base64.b64encode(pickle.dumps((sys.version_info[:2], paths, dumps_without_secrets(instance)))).decode()
+    except (pickle.PicklingError, TypeError, ValueError) as error:
+        raise UserError(
+            f"{type(instance).__name__} cannot be sent to the clients' process: {error}; create connections, locks and "
+            "files in connect(), not in the object or in globals that it uses"
+        ) from error
+    finally:
+        if by_value:
+            cloudpickle.unregister_pickle_by_value(module)
+
+
+def unpickled(used: SystemUsed) -> System:
+    """Load the pickled system of a plan. Raises UserError if it cannot be loaded in this process."""
+    try:
+        version, paths, data = pickle.loads(base64.b64decode(used.pickled))
+        if version != sys.version_info[:2]:
+            raise ValueError(f"it was stored by Python {version[0]}.{version[1]}")
+        sys.path += [path for path in paths if path not in sys.path]  # for the modules that it imports
+        system: System = loads_with_secrets(data)
+    except UserError:
+        raise
+    except Exception as error:
+        raise UserError(
+            f"the system {used.name} in this plan cannot be loaded: {error}; name its file with --system"
+        ) from error
+    system.arguments = tuple(map(reveal, used.arguments))
+    return system

@@ -1,0 +1,237 @@
+"""The secrets of a plan's system: in the variables that it uses, and in the files of its project.
+
+``harness/redaction/masking.py`` has the rule for variables, and ``harness/redaction/secret_files.py`` that for files.
+"""
+
+import base64
+import os
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from functools import lru_cache
+from pathlib import Path
+
+from harness.errors import UserError
+from harness.files import is_shared_directory
+from harness.plugins.registry import plugin_for
+from harness.redaction.credentials import (
+    PRIVATE_KEY,
+    can_be_secret,
+    credentials_in,
+    is_plain_word,
+    is_secret_name,
+    private_keys_in,
+    unused_name,
+)
+from harness.redaction.masking import PLACEHOLDER, SHELL_VARIABLE, looks_secret, secrets_of_program, shell_secrets
+from harness.redaction.secret_files import likely_secret_files, secrets_in_files, secrets_in_texts
+from harness.redaction.url_secrets import url_secrets
+from harness.systems.containers.compose.env_file import read_env_file
+from harness.systems.containers.compose.variables import Usage, usage_of, variables_of
+from harness.systems.image import Image
+from harness.systems.loading.find import folder_of, load
+from harness.systems.loading.from_plan import named_system
+from harness.systems.loading.hooks import images_of, services_of
+from harness.systems.loading.imported_files import imported_files, string_literals
+from harness.systems.service import Service
+from harness.systems.system import System
+from nemesis.plan import Plan, SystemUsed
+
+CONFIGURATION_BYTES_MAX = 256 << 10
+MOUNTED_FILES_MAX = 50
+"""How many files of a mounted directory are searched for credentials."""
+SOURCE_CODE = (".py", ".js", ".ts", ".go", ".rs", ".rb", ".java", ".c", ".h", ".cpp", ".lua", ".md")
+_GIVEN: ContextVar[dict[str, str] | None] = ContextVar("given_secrets", default=None)
+
+
+@contextmanager
+def collecting_given_secrets() -> Iterator[None]:
+    """Meanwhile ``secrets_of`` includes what the hooks have given to the nodes. They may compute it anew each time."""
+    token = _GIVEN.set({})
+    try:
+        yield
+    finally:
+        _GIVEN.reset(token)
+
+
+def note_given(commands: Iterable[Sequence[str]], environment: Mapping[str, str], files: Mapping[str, str]) -> None:
+    """Collect the secrets among what a node is started with."""
+    given = _GIVEN.get()
+    if given is not None:
+        given |= secrets_in_texts(files)
+        for command in commands:
+            given |= secrets_of_program(command, environment)
+
+
+def secrets_of(plan: Plan, files: Iterable[Path] = ()) -> dict[str, str]:
+    """The values that nothing may record or quote about a run of this plan, as value -> name. It loads the system.
+
+    ``files``: more files that may hold some, such as those that the run has opened.
+    """
+    secrets = setting_secrets(plan)
+    if plugin_for(plan).has_system_file:
+        for value, name in [*_file_secrets(named_system(plan), files).items(), *(_GIVEN.get() or {}).items()]:
+            secrets.setdefault(value, name)
+        return _url_parts(named_system(plan)) | secrets
+    return secrets
+
+
+def _url_parts(used: SystemUsed) -> dict[str, str]:
+    """The nodes inherit the shell, so its URLs count even if the system does not name them."""
+    parts: dict[str, str] = {}
+    for name, value in [*sorted(os.environ.items()), *sorted(variables_used(used).values)]:
+        parts |= dict.fromkeys([*url_secrets(value).in_place, *_private_values(value, used)], name)
+    return parts
+
+
+def _private_values(url: str, used: SystemUsed) -> list[str]:
+    return [value for value in url_secrets(url).alone if value not in (used.text or "")]
+
+
+def setting_secrets(plan: Plan) -> dict[str, str]:
+    """The secrets of the shell and of the system's settings. Unlike those in files, they can be set by their names."""
+    if not plugin_for(plan).has_system_file:
+        return shell_secrets()
+    return shell_secrets() | system_secrets(named_system(plan))
+
+
+def _file_secrets(used: SystemUsed, more: Iterable[Path]) -> dict[str, str]:
+    secrets = secrets_in_files(dict.fromkeys([*_project_files(used), *more]))
+    secrets |= dict.fromkeys(private_keys_in((used.text or "").encode(errors="replace")), PRIVATE_KEY)
+    # The variables that the system uses follow their own rule, although they come from a file such as .env.
+    variables = {value for _, value in variables_used(used).values} if secrets else set()
+    return {value: name for value, name in secrets.items() if value not in variables and not _is_public(value, used)}
+
+
+def _project_files(used: SystemUsed) -> Iterator[Path]:
+    """The files that the system names or mounts, and the likely ones in its directories, as a node may open any."""
+    folders = [Path(used.directory).absolute()]
+    strings = list(used.arguments)
+    if used.text is not None or used.pickled:
+        system = load(used)
+        folders.append(folder_of(system))
+        strings += _strings_in_code(used.text or "", folder_of(system))
+        for folder in dict.fromkeys(folders):
+            if not is_shared_directory(folder):
+                yield from likely_secret_files(folder)
+            elif folder == folder_of(system):
+                yield from likely_secret_files(folder, depth=0)
+        for mount in _mounts(system):
+            yield mount
+            yield from likely_secret_files(mount)
+    names = dict.fromkeys(name for string in strings for name in (string, *re.split(r"[\s=:,]", string)))
+    for folder in dict.fromkeys(folders):
+        paths = (os.path.join(folder, os.path.expanduser(name)) for name in names if "\0" not in name)  # noqa: PTH111, PTH118
+        yield from map(Path, filter(os.path.isfile, paths))
+
+
+def _is_public(value: str, used: SystemUsed) -> bool:
+    """The plan stores the system file anyway, and the file's patterns must still match the logs."""
+    return is_plain_word(value) and bool(re.search(rf"\b{re.escape(value)}\b", used.text or ""))
+
+
+def system_secrets(used: SystemUsed) -> dict[str, str]:
+    """The secrets that the system uses, as value -> name. Of a URL or a command, only parts are."""
+    if used.text is None and not used.pickled:  # a bundled system
+        return {}
+    settings = list(_settings_of_containers(load(used)))
+    usage = variables_used(used)
+    variables = {value: name for name, value in sorted(usage.values)}
+    found = [(name, value) for name, value in sorted(usage.values) if _is_secret_as_a_whole(name, value)]
+    found += [(file.name, text.strip()) for file, text in usage.secret_files.items() if can_be_secret(text)]
+    for name, value in [*sorted(usage.values), *settings]:
+        if is_secret_name(name) and can_be_secret(value):
+            found.append((name, value))
+        found += [(inner, value[start:end]) for start, end, inner in credentials_in(value)]
+    for name, value in sorted(usage.values):
+        known = [secret for _, secret in found]
+        found += [(f"{name}_PART", part) for part in _private_values(value, used) if part not in known]
+    secrets: dict[str, str] = {}
+    for name, value in found:
+        if value not in secrets and not _is_public(value, used):
+            secrets[value] = variables.get(value) or unused_name(name, {*secrets.values(), *variables.values()})
+    return secrets
+
+
+def _is_secret_as_a_whole(name: str, value: str) -> bool:
+    return looks_secret(name, value, used=True) and not credentials_in(value)
+
+
+def _settings_of_containers(system: System) -> Iterator[tuple[str, str]]:
+    """The name, if it has one, and the text of all that images and services pass to a program."""
+    for container in _containers(system):
+        yield from container.env.items()
+        for path, text in container.files.items():
+            yield ("SECRET" if path.startswith("/run/secrets/") else ""), text
+        for command in (container.entrypoint, container.cmd, container.healthcheck):
+            yield "", command if isinstance(command, str) else " ".join(map(_quoted, command or ()))
+    for mount in _mounts(system):
+        yield from (("", text) for text in _configuration(mount))
+
+
+def _containers(system: System) -> list[Image | Service]:
+    return [*images_of(system).values(), *services_of(system)]
+
+
+def _mounts(system: System) -> list[Path]:
+    sources = dict.fromkeys(source for container in _containers(system) for source in container.mounts.values())
+    return [folder_of(system) / os.path.expanduser(source) for source in sources]  # noqa: PTH111
+
+
+def _quoted(word: object) -> str:
+    """Quote a value with spaces, but not a script that is one word of a command."""
+    text = str(word)
+    return re.sub(r"^(-[\w.-]+=|)([^'=-]* [^'=-]*)$", r"\1'\2'", text)
+
+
+def _configuration(mount: Path) -> Iterator[str]:
+    """The texts of a mounted file, or of the files in a mounted directory."""
+    files = [mount]
+    with suppress(OSError):
+        files += sorted(mount.iterdir())[:MOUNTED_FILES_MAX]
+    for file in files:
+        with suppress(OSError, UnicodeDecodeError):
+            if file.suffix not in SOURCE_CODE and file.is_file() and file.stat().st_size <= CONFIGURATION_BYTES_MAX:
+                yield file.read_text("utf-8")
+
+
+def variables_used(used: SystemUsed) -> Usage:
+    """The values read through ``Variables``, and the shell and .env variables that the system's code names."""
+    total = Usage.empty()
+    if used.text is None and not used.pickled:  # a bundled system
+        return total
+    system = load(used)
+    folder = folder_of(system)
+    names = _words_in_strings(used.text or "", folder) | set(PLACEHOLDER.findall(" ".join(used.arguments)))
+    pickled = base64.b64decode(used.pickled)
+    for name, value in [*os.environ.items(), *_dot_env(folder).items()]:
+        if (name in names or os.fsencode(name) in pickled) and not SHELL_VARIABLE.fullmatch(name):
+            total.values.add((name, value))
+    for usage in map(usage_of, variables_of(type(system))):
+        total.values.update(usage.values)
+        for file, values in usage.env_files.items():
+            total.env_files.setdefault(file, {}).update(values)
+        total.secret_files.update(usage.secret_files)
+        total.raw_files.update(usage.raw_files)
+        total.compose_files.update(usage.compose_files)
+    return total
+
+
+@lru_cache(maxsize=16)
+def _words_in_strings(text: str, folder: Path) -> frozenset[str]:
+    return frozenset(re.findall(r"\w+", " ".join(_strings_in_code(text, folder))))
+
+
+@lru_cache(maxsize=16)
+def _strings_in_code(text: str, folder: Path) -> tuple[str, ...]:
+    """The string literals of a system file, and of the modules that it imports from its folder."""
+    sources = [text, *imported_files(text, folder).values()]
+    return tuple(string for source in sources for string in string_literals(source))
+
+
+def _dot_env(folder: Path) -> dict[str, str]:
+    """A system file may read .env with its own code. The file may also be missing, or belong to another tool."""
+    with suppress(UserError):
+        return read_env_file(folder / ".env", os.environ.get, lambda name: None)
+    return {}

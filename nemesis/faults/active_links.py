@@ -1,0 +1,154 @@
+"""Active link faults: what happens to a message on each directed link. Each kind is defined in its file in ``faults/``.
+
+The simulated network and the link proxy for real processes both use the class ``Links``.
+
+Rules
+-----
+* A link is directed: (source id, target id). All clients together count as one endpoint, ``CLIENTS``. The link from a
+  node to itself joins its processes, and only a fault with ``way = "within"`` affects it.
+* A message's fate is decided when it is sent. A message in flight when a partition begins still arrives. A delayed
+  message still arrives late after the fault ends, so healing is complete only when the longest delay has passed.
+* Several faults on one link act in the order of their stages: partition, drop, duplicate, delay, reorder, throttle.
+* Each fault draws from a random stream of its own on each link, so that removing one fault from a plan does not affect
+  the others. Partitions and throttles use no random numbers.
+* A message that one fault has dropped never reaches the faults after it. Their evidence says which fault dropped it.
+* A link without faults costs one dictionary look-up: ``links.by_link.get((source, target))`` is None. The dictionary is
+  never replaced, so a caller may cache its bound method ``get``.
+
+Not injected: damaged messages (a frame arrives whole or not at all), and loss in a pipe.
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from nemesis.backend_interface import Evidence, LinkRule
+from nemesis.faults import KINDS
+from nemesis.faults.messages import Link, OnMessages, Tally
+
+UNTOUCHED = (0,)
+LOST: tuple[int, ...] = ()
+
+
+def effect_names() -> list[str]:
+    """Counts in the evidence of a link fault that show an effect. If all are zero, it affected no message."""
+    return list(dict.fromkeys(kind.on_messages.effect for kind in KINDS.values() if kind.on_messages is not None))
+
+
+def _on_messages(kind: str) -> type[OnMessages]:
+    on_messages = KINDS[kind].on_messages
+    assert on_messages is not None, f"{kind} is not a link fault"
+    return on_messages
+
+
+def evidence_of(kind: str, tally: Tally) -> Evidence:
+    """A link fault's evidence.
+
+    It has its non-zero counts, the count of its intended effect, and why it had no effect, if so.
+    """
+    shown: Evidence = {"links": tally.links, "messages": tally.seen}
+    intended = _on_messages(kind).effect
+    shown |= {name: tally.effects[name] for name in effect_names() if tally.effects[name] or name == intended}
+    if tally.dropped_earlier:
+        shown |= {"taken_first": sum(tally.dropped_earlier.values()), "taken_by": sorted(tally.dropped_earlier)}
+    if not tally.affected:
+        shown["untouched"] = _why_untouched(kind, tally)
+    return shown
+
+
+def _why_untouched(kind: str, tally: Tally) -> str:
+    by = sorted(tally.dropped_earlier)
+    earlier = f"fault{'s' if len(by) > 1 else ''} {' and '.join(map(str, by))}"
+    if tally.seen:
+        spared = _on_messages(kind).no_effect_reason.format(count=tally.seen)
+        if by:
+            return f"{spared}; {earlier} had already dropped {sum(tally.dropped_earlier.values())} more"
+        return spared
+    if by:
+        return f"0 messages reached this fault: {earlier} had already dropped them"
+    return "no message was sent on its links"
+
+
+class _LinkFault(NamedTuple):
+    kind: str
+    tally: Tally
+    links: set[Link]
+
+
+class Links:
+    """The active link faults of one run. ``seed`` is the plan's."""
+
+    def __init__(self, seed: int) -> None:
+        self.seed = seed
+        self.by_link: dict[Link, tuple[OnMessages, ...]] = {}
+        """The rules on each faulted link, in the order they act; empty when no link fault is active."""
+        self._faults: dict[int, _LinkFault] = {}
+        """By the fault's index in the plan."""
+
+    def add(self, rules: Sequence[LinkRule]) -> Evidence:
+        """Activate the rules, and report how many links they cover.
+
+        Parameters must include defaults (``fault_params``).
+        """
+        for rule in rules:
+            fault = self._faults.setdefault(rule.fault, _LinkFault(rule.kind, Tally(), set()))
+            link = (rule.source, rule.target)
+            key = f"{self.seed}/link/{rule.source}>{rule.target}/{rule.stream}"
+            active = self._activate(rule, fault.tally, key)
+            fault.links.add(link)
+            fault.tally.links = len(fault.links)
+            self.by_link[link] = tuple(sorted((*self.by_link.get(link, ()), active), key=lambda other: other.stage))
+        if not rules:
+            return {"links": 0, "untouched": "it matched no link"}
+        return {"links": len({(rule.source, rule.target) for rule in rules})}
+
+    def _activate(self, rule: LinkRule, tally: Tally, key: str) -> OnMessages:
+        return _on_messages(rule.kind)(rule, tally, key)
+
+    def remove(self, fault: int) -> Evidence:
+        """Remove a fault's rules and return its evidence; {} if it is not active."""
+        if fault not in self._faults:
+            return {}
+        kind, tally, links = self._faults.pop(fault)
+        for link in links:
+            left = tuple(rule for rule in self.by_link.get(link, ()) if rule.fault != fault)
+            if left:
+                self.by_link[link] = left
+            else:
+                self.by_link.pop(link, None)
+        return evidence_of(kind, tally)
+
+    def so_far(self, fault: int) -> Evidence:
+        """The evidence of a fault so far; {} if it is not active."""
+        if fault not in self._faults:
+            return {}
+        kind, tally, _ = self._faults[fault]
+        return evidence_of(kind, tally)
+
+    def fate(self, source: int, target: int, now_ns: int) -> tuple[int, ...]:
+        """Extra delay in ns of each copy of a message sent now: ``(0,)`` untouched, ``()`` lost."""
+        rules = self.by_link.get((source, target))
+        if rules is None:
+            return UNTOUCHED
+        copies = [0]
+        dropped_by = rules[0].fault  # the last fault that saw the message; it is read only once no copy is left
+        for rule in rules:
+            if copies:
+                rule.tally.seen += 1
+                copies = rule.apply(copies, now_ns)
+                dropped_by = rule.fault
+            else:
+                rule.tally.dropped_earlier[dropped_by] = rule.tally.dropped_earlier.get(dropped_by, 0) + 1
+        return tuple(copies)
+
+    def lateness_ns(self, node: int, now_ns: int) -> int:
+        """The delay of a message sent now through one of the node's pipes, which never lose or repeat one."""
+        copies = [0]
+        for rule in self.by_link.get((node, node), ()):
+            if rule.only_delays:
+                rule.tally.seen += 1
+                copies = rule.apply(copies, now_ns)
+        return copies[0]
+
+    def resets_connection(self, source: int, target: int) -> bool:
+        """Whether TCP data that ``fate`` has not lost must be replaced by a reset of its connection."""
+        return any(rule.resets_connection() for rule in self.by_link.get((source, target), ()))

@@ -1,0 +1,164 @@
+"""Adds up the printed steps: who has promised, voted and learned what, and whose ballot that was.
+
+It serves only to aim faults, so it trusts every line and reads no values. The checkers work from the logs.
+"""
+
+from collections import Counter, defaultdict
+from typing import NamedTuple
+
+from nemesis.targets import majority_size
+from nemesis.tolerance.fault_model import FaultModel
+from nemesis.triggers import printed_steps
+from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISED, Party, PrintedStep
+
+_Agent = tuple[Party, str]
+
+
+class Declared(NamedTuple):
+    """What a system file declares about its steps."""
+
+    model: FaultModel
+    patterns: dict[str, str]
+    """The kind of a step -> its regular expression."""
+    acceptors: int = 0
+    vote_quorum: int = 0
+    learner_roles: tuple[str, ...] = ()
+    single_decree: bool = False
+
+
+class Ballots:
+    def __init__(self, declared: Declared) -> None:
+        self._declared = declared
+        self._agents: dict[tuple[str, str, str], dict[_Agent, None]] = defaultdict(dict)
+        """(kind of step, instance, ballot) -> the agents that have taken it, in order."""
+        self._ballots: dict[str, dict[str, None]] = defaultdict(dict)
+        """Instance -> the ballots that have votes there, in order."""
+        self._askers: dict[str, dict[Party, Party | None]] = defaultdict(dict)
+        """Ballot -> each acceptor in it -> whose message it had last received."""
+        self._positions: Counter[_Agent] = Counter()
+        self._ages: dict[str, int] = {}
+        """Instance -> how many others had appeared before it."""
+        self._repliers: dict[Party, set[Party]] = defaultdict(set)
+        """A sender -> those that have replied to its latest broadcast."""
+        self._leading = ""
+        """The latest ballot that a quorum has promised for all instances."""
+        self.latest: dict[Party, PrintedStep] = {}
+        """Each acceptor's latest promise or vote."""
+        self.learners: dict[Party, None] = {}
+
+    def numbered(self, step: PrintedStep) -> PrintedStep | None:
+        """The step with its instance, even if the line has none. None if its pattern does not apply to that node."""
+        declared = self._declared
+        if step.kind == LEARNED and declared.learner_roles and self.role_of(step.party) not in declared.learner_roles:
+            return None
+        if declared.single_decree:
+            return step._replace(instance="1")
+        if step.kind == LEARNED and not step.instance:
+            self._positions[step.party, step.agent] += 1
+            return step._replace(instance=str(self._positions[step.party, step.agent]))
+        return step
+
+    def add(self, step: PrintedStep) -> list[str]:
+        """Returns the events that the step is, in any instance. A line that is printed again is none."""
+        if step.kind == printed_steps.REPLIED:
+            return self._add_reply(step)
+        agents = self._agents[step.kind, step.instance, step.ballot]
+        if (step.party, step.agent) in agents:
+            return []
+        agents[step.party, step.agent] = None
+        self._ages.setdefault(step.instance, len(self._ages))
+        if step.kind == LEARNED:
+            self.learners[step.party] = None
+            if len(agents) == 1:
+                self._repliers.clear()
+            return (
+                [printed_steps.FIRST_LEARNER, printed_steps.DECIDED]
+                if len(agents) == 1
+                else [printed_steps.NEXT_LEARNER]
+            )
+        self.latest[step.party] = step
+        self._askers[step.ballot][step.party] = step.senders[0] if step.senders else None
+        promise_quorum, vote_quorum = self.quorums()
+        if step.kind == PROMISED:
+            sizes = {printed_steps.PROMISE: 1, printed_steps.PROMISE_QUORUM: promise_quorum}
+            if not step.instance and len(agents) == promise_quorum:
+                self._leading = step.ballot
+        else:
+            self._ballots[step.instance][step.ballot] = None
+            sizes = {printed_steps.VOTE: 1, printed_steps.QUORUM: vote_quorum}
+        return [event for event, size in sizes.items() if len(agents) == size]
+
+    def _add_reply(self, step: PrintedStep) -> list[str]:
+        only_learns = step.party in self.learners and not self.takes_values(step.party)
+        if only_learns or not step.senders:
+            return []
+        repliers = self._repliers[step.senders[0]]
+        is_next_round = step.party in repliers and len(repliers) > 1
+        if step.party in repliers:
+            repliers.clear()
+        repliers.add(step.party)
+        return [printed_steps.REPLY, printed_steps.NEXT_ROUND] if is_next_round else [printed_steps.REPLY]
+
+    def role_of(self, party: Party) -> str:
+        model = self._declared.model
+        return model.role_of(model.nodes[party.node])
+
+    def acceptors(self) -> list[Party]:
+        """The silent nodes of their roles count too."""
+        return self.with_peers(list(self.latest))
+
+    def with_peers(self, parties: list[Party]) -> list[Party]:
+        model = self._declared.model
+        if model.is_one_program:
+            return parties
+        roles = set(map(self.role_of, parties))
+        return [Party(number) for number, node in enumerate(model.nodes) if model.role_of(node) in roles]
+
+    def acceptor_count(self) -> int:
+        return self._declared.acceptors or len(self.acceptors())
+
+    def quorums(self) -> tuple[int, int]:
+        """The sizes of phases 1 and 2."""
+        count = self.acceptor_count()
+        if vote_quorum := self._declared.vote_quorum:
+            return count - vote_quorum + 1, vote_quorum
+        return majority_size(count), majority_size(count)
+
+    def can_open_episode(self, step: PrintedStep) -> bool:
+        """Not if another ballot has a vote in its instance. Nor a vote for a replaced leader, which needs no rival."""
+        if step.kind == ACCEPTED and self._leading not in ("", step.ballot):
+            return False
+        return self._ballots.get(step.instance, {}).keys() <= {step.ballot}
+
+    def is_newer(self, instance: str, other: str) -> bool:
+        return self._ages[instance] > self._ages.get(other, -1)
+
+    def behind(self, step: PrintedStep) -> PrintedStep | None:
+        """The promise or vote that names the step's ballot. None if no votes are printed."""
+        if step.kind in (PROMISED, ACCEPTED):
+            return step
+        if ballots := self._ballots.get(step.instance):
+            return step._replace(kind=ACCEPTED, ballot=next(reversed(ballots)))
+        return self.latest.get(step.party) or next(reversed(self.latest.values()), None)
+
+    def authors(self, kind: str, instance: str, ballot: str = "") -> list[Party]:
+        return list(dict.fromkeys(party for party, _ in self._agents.get((kind, instance, ballot), ())))
+
+    def proposer_of(self, ballot: str) -> Party:
+        """The agent that explains most steps of the ballot: each follows one of its messages, or is its own.
+
+        A lone step is its author's own if that takes values, because a leader votes before its request has arrived.
+        """
+        askers = self._askers[ballot]
+        explained = Counter(askers.keys()) + Counter(filter(None, askers.values()))
+        return max(
+            explained, key=lambda party: (explained[party], self.takes_values(party), self._is_own(party, ballot))
+        )
+
+    def _is_own(self, party: Party, ballot: str) -> bool:
+        """Breaks a tie. The roles of processes are unknown, and they are usually separate."""
+        return (party in self._askers[ballot]) != self._declared.model.is_one_program
+
+    def takes_values(self, party: Party) -> bool:
+        model = self._declared.model
+        return not model.is_one_program and model.nodes[party.node] in model.takers

@@ -1,0 +1,205 @@
+"""Arms the stages of a plan's episodes one after the other, and says which events a printed step means for them.
+
+Rules
+-----
+* An episode's first stage is armed when the episode before it is over. Each later stage is armed when the one before it
+  has fired.
+* The first step that fires a stage chooses the episode's instance, in which no other ballot has votes yet. From then on
+  only the steps of that instance are events, except for ``step:decided`` and the replies.
+* The steps of an agent that a step's target has taken away are no events.
+* An episode is over when none of its faults is active or due, apart from those that last until the end. It is given up
+  if all that it waits for concerns its instance, and the others have gone on to learn newer ones.
+"""
+
+from collections import deque
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, field
+from itertools import groupby
+from typing import cast
+
+from msgspec.structs import replace
+
+from nemesis.draws import stream
+from nemesis.faults import KINDS_ON_CHILD, Fault, Trait, has_trait
+from nemesis.faults.children import children_of
+from nemesis.faults.fault import UNTIL_THE_END
+from nemesis.faults.steps import Nodes
+from nemesis.plan import Plan
+from nemesis.scheduling.episodes.ballots import Ballots, Declared
+from nemesis.scheduling.episodes.targets import StepTargets
+from nemesis.targets.child_processes import CHILD
+from nemesis.triggers import Triggers, event_of, printed_steps
+from nemesis.triggers.printed_steps import PROCESSES, RIVAL, STEP, Party, PrintedStep, PrintedStepHost, is_step
+
+NEWER_INSTANCES = 3
+"""An episode is given up when so many have been learned since its latest stage fired."""
+INSTANCES_BEFORE_START = 12
+"""Likewise, if its first stage never fires."""
+_IN_ANY_INSTANCE = (printed_steps.DECIDED, *printed_steps.OF_MESSAGES)
+
+
+@dataclass
+class _Episode:
+    faults: list[int]
+    stages: deque[list[int]]
+    """The faults of the stages that have not fired."""
+    has_begun: bool = False
+    instance: str = ""
+    ballots: set[str] = field(default_factory=set)
+    newer_instances: int = 0
+    returning: list[Party] = field(default_factory=list)
+    """The agents that the latest stage has taken away."""
+
+
+def _episodes_of(plan: Plan) -> Iterator[_Episode]:
+    faults = plan.faults
+    indexes = [index for index, fault in enumerate(faults) if fault.episode]
+    indexes.sort(key=lambda index: (faults[index].episode, faults[index].stage))
+    for _, group in groupby(indexes, key=lambda index: faults[index].episode):
+        own = list(group)
+        yield _Episode(own, deque(list(stage) for _, stage in groupby(own, key=lambda index: faults[index].stage)))
+
+
+class Stages:
+    """``triggers`` and ``end_triggers`` are the scheduler's. Faults are known by their index in the plan."""
+
+    def __init__(
+        self, plan: Plan, declared: Declared, nodes: Nodes, triggers: Triggers, end_triggers: Triggers
+    ) -> None:
+        self._plan = plan
+        self._nodes = nodes
+        self._triggers = triggers
+        self._end_triggers = end_triggers
+        self._episodes = deque(_episodes_of(plan))
+        """The current one, and those after it."""
+        self._ballots = Ballots(declared)
+        self._targets = StepTargets(declared, self._ballots, plan.seed)
+        self._away: dict[int, list[Party]] = {}
+        self.aimed: dict[int, Fault] = {}
+        """The faults that have fired, with names in place of a step's target."""
+
+    @property
+    def are_over(self) -> bool:
+        return not self._episodes
+
+    def unreached(self) -> set[int]:
+        """The faults of the episodes after the current one."""
+        return {index for episode in list(self._episodes)[1:] for index in episode.faults}
+
+    def start(self) -> None:
+        """The steps before the load only add to what is known."""
+        deque(self.new_steps(active=()), maxlen=0)
+        self._episodes[0].newer_instances = 0
+        self._arm()
+
+    def _arm(self) -> None:
+        for index in self._next_stage():
+            self._triggers.add(index, str(self._plan.faults[index].trigger))
+
+    def _next_stage(self) -> list[int]:
+        return next(iter(self._episodes[0].stages), []) if self._episodes else []
+
+    # -- from steps to events
+
+    def new_steps(self, active: Collection[int]) -> Iterator[tuple[PrintedStep, list[str]]]:
+        """Each step that is an event, with its instance. Act on one before you take the next."""
+        for printed in cast(PrintedStepHost, self._nodes.backend).take_steps():
+            step = self._ballots.numbered(printed)
+            if step is None:
+                continue
+            events = self._ballots.add(step)
+            is_away = any(step.party in self._away.get(index, ()) for index in active)
+            if events and self._episodes and not is_away:
+                yield step, self._in_episode(self._episodes[0], step, events)
+
+    def _in_episode(self, episode: _Episode, step: PrintedStep, events: list[str]) -> list[str]:
+        if printed_steps.DECIDED in events and self._ballots.is_newer(step.instance, episode.instance):
+            episode.newer_instances += 1
+        own = [event for event in events if event in _IN_ANY_INSTANCE or self._concerns(episode, step)]
+        if episode.has_begun and step.ballot not in episode.ballots:
+            own += [RIVAL + event for event in own if event in printed_steps.OF_BALLOTS]
+        return [STEP + event for event in own]
+
+    def _concerns(self, episode: _Episode, step: PrintedStep) -> bool:
+        if episode.instance:
+            return step.instance in (episode.instance, "")
+        return episode.has_begun or step.kind == printed_steps.LEARNED or self._ballots.can_open_episode(step)
+
+    # -- from events to faults
+
+    def aim(self, fired: list[int], step: PrintedStep) -> list[int]:
+        """Call this when the step has fired these faults. Returns those that have somebody to hit."""
+        stage = [index for index in self._next_stage() if index in fired]
+        if not stage:
+            return fired
+        episode = self._episodes[0]
+        missed = [index for index in stage if not self._aim_one(index, step, episode)]
+        episode.stages.popleft()
+        episode.has_begun = True
+        episode.instance = episode.instance or step.instance
+        episode.ballots.add(step.ballot)
+        episode.newer_instances = 0
+        episode.returning = list(dict.fromkeys(party for index in stage for party in self._away.get(index, ())))
+        self._arm()
+        return [index for index in fired if index not in missed]
+
+    def _aim_one(self, index: int, step: PrintedStep, episode: _Episode) -> bool:
+        fault = self._plan.faults[index]
+        if not is_step(fault.target):
+            return True
+        draw = stream(f"{self._plan.seed}/episode/{fault.episode}/{fault.stage}")  # the faults of a stage choose alike
+        parties = self._targets.resolve(fault, step, episode.returning, self._nodes.gone(), draw)
+        aimed = self._with_names(fault, parties) if parties else None
+        if aimed is None:
+            return False
+        self.aimed[index] = aimed
+        if has_trait(fault.kind, Trait.ISOLATES | Trait.RESTARTS):
+            self._away[index] = parties
+        return True
+
+    def _with_names(self, fault: Fault, parties: list[Party]) -> Fault | None:
+        """Among the processes of one node, a partition takes them all, and another fault the first that was forked."""
+        named = replace(fault, target="agent:" + ",".join(self._nodes.names(party.node for party in parties)))
+        pids = [party.pid for party in parties if party.pid]
+        if not pids:
+            return named
+        if fault.kind not in KINDS_ON_CHILD:
+            return replace(named, params=fault.params | {PROCESSES: ",".join(map(str, pids))})
+        children = [child.pid for child in children_of(self._nodes, parties[0].node)]
+        numbers = [children.index(pid) + 1 for pid in pids if pid in children]
+        return replace(named, process=f"{CHILD}{numbers[0]}") if numbers else None
+
+    def end_if_finished(self, active: Collection[int], due: Collection[int]) -> list[int]:
+        """Go on to the next episode if the current one is over or given up. Returns the faults that must end for that."""
+        if not self._episodes:
+            return []
+        episode = self._episodes[0]
+        faults = self._plan.faults
+        if any(index in due for index in episode.faults):
+            return []
+        passing = [index for index in episode.faults if index in active and not _lasts(faults[index])]
+        if (passing or not episode.has_begun) and not self._is_left_behind(episode, passing):
+            return []
+        for index in self._next_stage():
+            self._triggers.forget(index)
+        self._episodes.popleft()
+        self._arm()
+        return passing
+
+    def _is_left_behind(self, episode: _Episode, passing: list[int]) -> bool:
+        if episode.newer_instances < (NEWER_INSTANCES if episode.has_begun else INSTANCES_BEFORE_START):
+            return False
+        faults = self._plan.faults
+        waiting = self._end_triggers.waiting()
+        if any(index not in waiting for index in passing):  # it ends at a time
+            return False
+        awaited = [faults[index].until for index in passing] + [faults[index].trigger for index in self._next_stage()]
+        return all(_concerns_one_instance(event_of(text)) for text in awaited)
+
+
+def _lasts(fault: Fault) -> bool:
+    return fault.duration_ns == UNTIL_THE_END and fault.until is None
+
+
+def _concerns_one_instance(event: str) -> bool:
+    return is_step(event) and event.removeprefix(STEP) not in _IN_ANY_INSTANCE

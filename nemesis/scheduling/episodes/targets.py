@@ -1,0 +1,108 @@
+"""Finds the agents that a target such as ``step:proposer,voter`` means, within the fault model.
+
+Rules
+-----
+* The words are taken in order, and each adds agents while that leaves a quorum of their role.
+* A crash hits only agents that may crash in this run. If it lasts, they must be spare, and otherwise they must restart.
+  Unless it waits for an event, it need not leave a quorum.
+* A random choice prefers the agents that the episode has not yet taken away.
+* Without printed votes, the messages stand in: the step's senders lead back to the proposer, through a voter.
+"""
+
+from collections.abc import Collection, Iterator
+
+from nemesis.draws import Draw, sample
+from nemesis.faults import Fault, Trait, has_trait
+from nemesis.faults.fault import UNTIL_THE_END
+from nemesis.scheduling.episodes.ballots import Ballots, Declared
+from nemesis.triggers.printed_steps import LEARNED, Party, PrintedStep, words_of
+
+_ONE_OF = {"voter": "voters", "bystander": "bystanders"}
+
+
+class StepTargets:
+    def __init__(self, declared: Declared, ballots: Ballots, seed: int) -> None:
+        self._model = declared.model
+        self._ballots = ballots
+        self._crashable = declared.model.crashable(seed)
+
+    def resolve(
+        self, fault: Fault, step: PrintedStep, returning: list[Party], gone: Collection[int], draw: Draw
+    ) -> list[Party]:
+        """``gone``: the nodes that are down for good."""
+        chosen: list[Party] = []
+        for word in words_of(fault.target):
+            candidates = self._meant_by(_ONE_OF.get(word, word), step, returning)
+            shuffled = sample(draw, candidates, len(candidates))
+            for party in sorted(shuffled, key=lambda party: party in returning):
+                if party not in chosen and party.node not in gone and self._may_hit(fault, party, chosen, gone):
+                    chosen.append(party)
+                    if word in _ONE_OF:
+                        break
+        return chosen
+
+    def _meant_by(self, word: str, step: PrintedStep, returning: list[Party]) -> list[Party]:
+        ballots = self._ballots
+        if word == "author":
+            return [step.party]
+        if word == "returning":
+            return returning
+        if word == "others":
+            return [party for party in ballots.with_peers([step.party]) if party not in (step.party, *returning)]
+        if word == "learners":
+            informed = ballots.authors(LEARNED, step.instance)
+            return [party for party in ballots.with_peers(list(ballots.learners)) if party not in informed]
+        proposer, voters = self._ballot_of(step)
+        if word == "rivals":
+            nodes = map(Party, range(len(self._model.nodes)))
+            return [party for party in nodes if ballots.takes_values(party) and party != proposer]
+        if word == "bystanders":
+            acceptors = ballots.acceptors() or ballots.with_peers(voters or [proposer])
+            return [party for party in acceptors if party not in (proposer, *voters)]
+        return [proposer] if word == "proposer" else [party for party in voters if party != proposer]
+
+    def _ballot_of(self, step: PrintedStep) -> tuple[Party, list[Party]]:
+        """Its proposer, and the acceptors that have taken part."""
+        if vote := self._ballots.behind(step):
+            return self._ballots.proposer_of(vote.ballot), self._ballots.authors(vote.kind, vote.instance, vote.ballot)
+        *voters, proposer = self._back_to_proposer(step)
+        is_own_decision = step.kind == LEARNED and not voters
+        if is_own_decision:
+            return proposer, list(step.senders[:1])
+        return proposer, voters[1:] if step.kind == LEARNED else voters
+
+    def _back_to_proposer(self, step: PrintedStep) -> Iterator[Party]:
+        """A reply is an answer, so its author is not the proposer even if it takes values too."""
+        path = [step.party, *step.senders]
+        if step.kind != LEARNED:
+            yield from path[:2]
+            return
+        for party in path:
+            yield party
+            if self._ballots.takes_values(party):
+                return
+
+    def _may_hit(self, fault: Fault, party: Party, chosen: list[Party], gone: Collection[int]) -> bool:
+        model = self._model
+        is_crash = has_trait(fault.kind, Trait.RESTARTS)
+        if model.is_one_program:
+            return not is_crash and self._leaves_acceptors(party, chosen)
+        node = model.nodes[party.node]
+        role = model.role_of(node)
+        away = {*gone, *(one.node for one in chosen)}
+        absent = sum(model.role_of(model.nodes[number]) == role for number in away)
+        leaves_quorum = absent < model.may_be_absent(role)
+        if not is_crash:
+            return leaves_quorum
+        if node not in self._crashable:
+            return False
+        if fault.duration_ns == UNTIL_THE_END:
+            return absent < model.spare(role)
+        return node in model.restarting and (leaves_quorum or fault.until is None)
+
+    def _leaves_acceptors(self, party: Party, chosen: list[Party]) -> bool:
+        acceptors = self._ballots.acceptors()
+        if party not in acceptors:
+            return True
+        spare = self._ballots.acceptor_count() - max(self._ballots.quorums())
+        return sum(one in acceptors for one in chosen) < spare

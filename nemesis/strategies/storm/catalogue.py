@@ -1,0 +1,42 @@
+"""All stimuli. To add one, declare it with ``@scenario`` in one of these modules."""
+
+from nemesis.strategies.storm import (
+    amnesia,
+    comeback,
+    dead_connections,
+    endurance,
+    in_doubt,
+    interrupted_actions,
+    joins,
+    lost_tail,
+    member_changes,
+    needed_disk,
+    requests,
+    stimuli,
+)
+from nemesis.strategies.storm.scenario import Stimulus, declared_in
+from nemesis.strategies.storm.scene import Scene
+
+STIMULI: dict[str, Stimulus] = declared_in(
+    stimuli,
+    amnesia,
+    interrupted_actions,
+    dead_connections,
+    comeback,
+    endurance,
+    in_doubt,
+    joins,
+    lost_tail,
+    member_changes,
+    needed_disk,
+    requests,
+)
+
+
+def stimuli_for(scene: Scene) -> dict[str, Stimulus]:
+    """The stimuli that are possible here, with one for each of the system's operator actions."""
+    possible = scene.possible(STIMULI)
+    for name in scene.actions():
+        action = stimuli.action_stimulus(name, is_undo=scene.offer.is_undo(name))
+        possible[action.name] = action
+    return possible

@@ -1,0 +1,50 @@
+"""What happens to an application's trusted services: they slow down, are cut off, and restart.
+
+These episodes end a run. A worker that they leave hanging shows only in the final reads, and its restart would cure it.
+Only a campaign's first run begins with a restart of each service instead.
+"""
+
+from collections.abc import Iterator
+
+from nemesis.plan import SECOND
+from nemesis.strategies.storm import tuning
+from nemesis.strategies.storm.episode import STIMULUS, Episode
+from nemesis.strategies.storm.scene import Scene
+from nemesis.strategies.storm.script import ISOLATE, Script
+
+DOWN_NS = SECOND
+RESTARTS_WITH_WORKERS = 5
+"""A worker reconnects from whatever state it is in, and may go wrong only now and then."""
+_LENGTHS_NS = {"pause": tuning.NO_QUORUM_NS, "partition": tuning.NO_QUORUM_NS, "delay": SECOND}
+
+
+def dependency_episodes(scene: Scene, *, has_workers: bool) -> Iterator[Episode]:
+    """The kinds of disturbance take turns between runs, and so do the services."""
+    services = _services(scene)
+    node, program = services[scene.choose("dependency", services)]
+    kinds = [kind for kind in _LENGTHS_NS if scene.has(kind) and (kind == "pause" or not program)]
+    if kinds:
+        kind = scene.choose(f"disturbance of {node} {program}", kinds)
+        script = Script(scene, STIMULUS)
+        params = ISOLATE if kind == "partition" else None
+        script.add(kind, f"agent:{node}", _LENGTHS_NS[kind], params=params, process=program)
+        yield Episode(("slow dependency",), script.opening(grace_ns=0), tuple(script.faults))
+    if scene.has("terminate"):
+        yield from [_restart(scene, node, program)] * (RESTARTS_WITH_WORKERS if has_workers else 1)
+
+
+def restart_of_each(scene: Scene) -> list[Episode]:
+    if not scene.has("terminate"):
+        return []
+    return [_restart(scene, node, program) for node, program in _services(scene).values()]
+
+
+def _services(scene: Scene) -> dict[str, tuple[str, str]]:
+    trusts = scene.offer.trust.items()
+    return {f"{node} {program}": (node, program) for node, trust in trusts for program in trust.trusted}
+
+
+def _restart(scene: Scene, node: str, program: str) -> Episode:
+    script = Script(scene, STIMULUS)
+    script.add("terminate", f"agent:{node}", DOWN_NS, process=program)
+    return Episode(("dependency restart",), script.opening(grace_ns=0), tuple(script.faults))

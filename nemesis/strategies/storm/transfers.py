@@ -1,0 +1,52 @@
+"""Scenarios that disturb a join or a state transfer. Any further fault may prevent those, so each makes one test."""
+
+from msgspec.structs import replace
+
+from nemesis.strategies.storm.catalogue import STIMULI
+from nemesis.strategies.storm.composer import alone, scene_of
+from nemesis.strategies.storm.episode import AIMED, Episode
+from nemesis.strategies.storm.joins import can_replace, crash_joiner, join_steps, sparing_preparation
+from nemesis.strategies.storm.memory import JOIN, NODE_RESTART, TRANSFER
+from nemesis.strategies.storm.parts import Trait
+from nemesis.strategies.storm.scenario import scenario
+from nemesis.strategies.storm.scene import Scene
+from nemesis.strategies.storm.script import Script
+from nemesis.strategies.storm.tuning import SMALLEST_CLUSTER
+
+_SWEPT = (Trait.UNDISTURBED, Trait.SWEPT)
+
+
+def _can_join(scene: Scene) -> bool:
+    is_pending = JOIN in STIMULI and not scene.knowledge.tally(JOIN).tries  # then a plain join is played first
+    return can_replace(scene) and (is_pending or bool(join_steps(scene)))
+
+
+@scenario(
+    "crashed join",
+    favoured=True,
+    needs=("kill", "power"),
+    after=(NODE_RESTART, JOIN),
+    untested=_can_join,
+    model="Open vSwitch 999ba294f",
+)
+def crashed_join(scene: Scene) -> Episode:
+    """Unlike the table, this also crashes a node at its log lines, and after the commands of ``prepare()``."""
+    scene = scene_of(STIMULI[JOIN], scene.having(*_SWEPT))
+    episode = alone(STIMULI[JOIN], scene)
+    script = Script(scene, AIMED)
+    crash_joiner(script, episode.opening)
+    return sparing_preparation(replace(episode, faults=(*episode.faults, *script.faults)), scene)
+
+
+@scenario(
+    "live transfer",
+    favoured=True,
+    needs=("partition",),
+    min_nodes=SMALLEST_CLUSTER,
+    requires=Trait.WATCHED,
+    after=(NODE_RESTART,),
+    model="etcd 15271",
+)
+def live_transfer(scene: Scene) -> Episode:
+    """A snapshot replaces the state beneath open streams. A new or restarted node would have none."""
+    return alone(STIMULI[TRANSFER], scene.having(*_SWEPT, Trait.STAYS_UP))

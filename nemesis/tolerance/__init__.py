@@ -1,0 +1,1 @@
+"""What a system claims to survive. Generated faults stay within these limits."""

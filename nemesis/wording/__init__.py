@@ -1,0 +1,1 @@
+"""Faults and steps in plain words, as they were planned and as they happened."""

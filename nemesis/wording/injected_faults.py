@@ -1,0 +1,143 @@
+"""Say in plain words what faults did: "a sync failed on n3", "n2 stalled at `txn.go:55`, then was killed"."""
+
+from collections.abc import Iterable, Sequence
+
+from nemesis.faults import KINDS, Fault, ignores_target, words_for
+from nemesis.faults.interleave import named_places
+from nemesis.faults.verify import VERIFY
+from nemesis.targets.child_processes import process_in_words
+from nemesis.triggers import SAID, event_of, printed_steps
+from nemesis.triggers.file_phases import split_anchor
+from nemesis.triggers.request_steps import RequestStep, is_request
+from nemesis.triggers.sites import BEFORE, CODE, FILE, LOG
+
+MOST_PLACES = 3
+_SILENCED = "open connections to {who} went silent"
+
+
+def noun(kind: str) -> str:
+    """What a fault of this kind is called in a sentence, such as "failed sync"."""
+    return words_for(kind).noun or kind.replace("_", " ")
+
+
+def plain_noun(kind: str) -> str:
+    """A name that needs no glossary, such as "disk error". Similar kinds share one."""
+    return words_for(kind).plain_noun or noun(kind)
+
+
+def silences_connections(fault: Fault) -> bool:
+    """Whether it is a ``withhold`` that loses packets instead of delaying messages."""
+    return fault.kind == "withhold" and fault.params.get("senders") == "silence"
+
+
+def what_happened(
+    kind: str, nodes: Sequence[str], *, action: str = "", everywhere: bool = False, silences: bool = False
+) -> str:
+    """One clause, such as "a sync failed on n3".
+
+    ``action``: the name of an operator action. ``silences``: see ``silences_connections``.
+    """
+    if kind == "partition" and not nodes:
+        return "the network was partitioned"
+    template = _SILENCED if silences else words_for(kind).past
+    return template.format(
+        who="all nodes" if everywhere else _names(nodes),
+        was="were" if len(nodes) > 1 else "was",
+        kind=kind,
+        action=action or "an action",
+    )
+
+
+def processes_of(nodes: Sequence[str], process: str) -> Sequence[str]:
+    """What a fault with this field ``process`` has hit, such as "child 3 of n1"."""
+    return [f"{process_in_words(process)} of {node}" for node in nodes] if process else nodes
+
+
+def _names(nodes: Sequence[str]) -> str:
+    if not nodes:
+        return "the cluster"
+    *others, last = nodes
+    return f"{', '.join(others)} and {last}" if others else last
+
+
+def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:
+    """``faults`` pairs each fault with the nodes that it hit, in the order in which they began.
+
+    Surges and verifications are left out.
+    """
+    text = ""
+    previous: Fault | None = None
+    previous_clause = ""
+    previous_subject = ""
+    scenarios: dict[str, None] = {}
+    for fault, targets in faults:
+        if fault.episode and fault.scenario:
+            scenarios[f"`{fault.scenario}`"] = None
+        if fault.kind in (VERIFY, "surge"):
+            continue
+        nodes = () if ignores_target(fault) else targets
+        nodes = processes_of(nodes, fault.process)
+        action = str(fault.params.get("name", ""))
+        clause = what_happened(fault.kind, nodes, action=action, silences=silences_connections(fault))
+        is_simultaneous = previous is not None and _act_on_links_together(previous, fault)
+        if is_simultaneous and clause == previous_clause:
+            continue
+        if previous is not None:
+            text += ", and " if is_simultaneous else ", then "
+        previous = fault
+        previous_clause = clause
+        subject = f"{_names(nodes)} "
+        if not clause.startswith(subject):
+            subject = ""
+        if subject == previous_subject:
+            clause = clause.removeprefix(subject)
+        text += clause + place_in_words(fault) + step_in_words(fault)
+        previous_subject = subject
+    named = f" (scenario {_names(list(scenarios))})" if scenarios else ""
+    return _capitalized(text) + named
+
+
+def _act_on_links_together(one: Fault, other: Fault) -> bool:
+    if one.trigger or other.trigger:
+        return False
+    return one.at_ns == other.at_ns and KINDS[one.kind].device == KINDS[other.kind].device == "link"
+
+
+def _capitalized(clause: str) -> str:
+    """Capitalize the first word, unless it may be a node's name."""
+    return clause[0].upper() + clause[1:] if clause.startswith(("a ", "an ", "the ", "some ", "open ")) else clause
+
+
+def place_in_words(fault: Fault) -> str:
+    """Where in the program a fault begins, such as " at `txn.go:55`"; "" if the plan names no place."""
+    return _places(fault) + _site(event_of(fault.trigger))
+
+
+def _places(fault: Fault) -> str:
+    places = [f"`{place.partition(':')[2]}`" for place in named_places(fault.params)]
+    return f" at {_names(places)}" if 0 < len(places) <= MOST_PLACES else ""
+
+
+def step_in_words(fault: Fault) -> str:
+    """Such as " at a rival's quorum"; "" if the fault does not begin at a printed step."""
+    event = event_of(fault.trigger)
+    return f" at {printed_steps.in_words(event)}" if printed_steps.is_step(event) else ""
+
+
+def _site(event: str) -> str:
+    place = event.partition(":")[2]
+    if event.startswith(CODE):
+        return f" at `{place}`"
+    if is_request(event):
+        side = "before" if event.startswith(BEFORE) else "after"
+        return f" {side} `{RequestStep.parse(event).name}`"
+    step, anchor = split_anchor(event)
+    if anchor:
+        return f"{_site(step)} (following `{anchor.partition(':')[2]}`)"
+    if event.startswith(BEFORE):
+        return f" at `{place}`"
+    if event.startswith(FILE):
+        return f" after `{place}`"
+    if event.startswith(LOG):
+        return f" at the log line `{place}`"
+    return f" at the event {place}" if event.startswith(SAID) else ""

@@ -1,0 +1,1 @@
+"""The files that build servers and other programs read."""

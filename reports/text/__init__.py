@@ -1,0 +1,1 @@
+"""The sentences that the terminal, the summaries and the pages share."""

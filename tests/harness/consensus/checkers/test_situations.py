@@ -1,0 +1,123 @@
+"""The situations that a verdict counts: each with a record that has it, and a near miss."""
+
+import pytest
+
+from harness.consensus.checkers.situations import count_ballot_situations, counts
+from harness.record import situations
+from harness.record.situations import never_happened, situation_lines
+from tests.harness.consensus.checkers.paxos_variants import Model, Variant
+from tests.harness.consensus.checkers.test_checks import NODES, VOTES, Record
+
+OF_VOTES = (
+    situations.SECOND_BALLOT,
+    situations.AFTER_CHOICE,
+    situations.RIVAL_VALUES,
+    situations.AFTER_RIVAL_VALUES,
+    situations.AFTER_RESTART,
+)
+
+
+@pytest.fixture
+def record(tmp_path):
+    return Record(tmp_path)
+
+
+def reached(record):
+    return counts(record.case())["reached"]
+
+
+@pytest.mark.parametrize(
+    ("votes", "expected"),
+    [
+        ([("n1", 1, "x"), ("n2", 1, "x")], [0, 0, 0, 0, 0]),
+        ([("n1", 1, "x"), ("n2", 2, "x"), ("n3", 2, "x")], [1, 0, 0, 0, 0]),
+        ([("n1", 1, "x"), ("n2", 1, "x"), ("n2", 2, "x")], [1, 1, 0, 0, 0]),
+        ([("n1", 1, "x"), ("n2", 2, "y")], [1, 0, 1, 0, 0]),
+        ([("n1", 1, "x"), ("n2", 2, "y"), ("n3", 3, "y")], [1, 0, 1, 1, 0]),
+        ([("n1", 1, "x"), ("n1", 2, "x", 2)], [1, 0, 0, 0, 1]),
+        ([("n1", 1, "x"), ("n1", 1, "x", 2)], [0, 0, 0, 0, 0]),
+    ],
+)
+def test_votes_of_one_instance(record, votes, expected):
+    record.declared |= VOTES | {"restarts": True}
+    record.log(0.5, "promised 1", NODES)
+    record.log(0.6, "promised 9", NODES)  # it holds for all instances, so it is no rival in this one
+    for second, (node, ballot, value, *incarnation) in enumerate(votes, 1):
+        record.log(second, f"accepted 0 {ballot} {value}", (node,), *incarnation)
+    assert [reached(record)[name] for name in OF_VOTES] == expected
+
+
+def test_situations_that_the_lines_cannot_show_have_no_count(record):
+    record.decide(1, 0, "x")
+    assert reached(record).keys().isdisjoint(OF_VOTES)
+    record.declared |= VOTES
+    assert [name for name in OF_VOTES if name not in reached(record)] == [situations.AFTER_RESTART]
+
+
+def test_ignored_votes_lead_to_a_disagreement_only_in_a_counted_situation():
+    disagreements = 0
+    for seed in range(60):
+        model = Model(Variant(mistake="ignores votes"), seed)
+        if model.learners_disagree():
+            disagreements += 1
+            found = count_ballot_situations(model.printed["promised"], model.printed["accepted"], 2)
+            assert found[situations.AFTER_CHOICE], seed
+    assert disagreements
+
+
+@pytest.mark.parametrize(("decided_s", "expected"), [(2.2, 0), (3, 1), (5, 0)], ids=["older value", "during", "after"])
+def test_only_a_new_value_is_decided_without_an_absent_node(record, decided_s, expected):
+    record.fault("partition", "n1", 2, 4)
+    record.decide(decided_s, 0, "x", ("n2", "n3"))
+    found = reached(record)
+    assert found[situations.DURING_ABSENCE] == found[situations.WITHOUT + "n1"] == expected
+    assert ("without n1" in never_happened(found, is_search=True)) == (not expected)
+
+
+@pytest.mark.parametrize(("others_s", "expected"), [(1.9, 0), (3, 1), (5, 0)])
+def test_instance_is_handed_over_if_others_learn_it_while_its_first_learner_is_away(record, others_s, expected):
+    record.decide(1.8, 0, "x", ("n1",))
+    record.fault("partition", "n1", 2, 4)
+    record.log(others_s, "learned 0 x", ("n2",))
+    assert reached(record)[situations.HANDED_OVER] == expected
+
+
+@pytest.mark.parametrize(("taker", "is_missed"), [("n1", False), ("n2", True)])
+def test_hand_overs_are_not_expected_of_separate_learners(record, taker, is_missed):
+    record.declared |= {"roles": {"n1": "proposer", "n2": "learner", "n3": "learner"}, "takers": (taker,)}
+    record.decide(1, 0, "x", ("n2", "n3"))
+    assert ("first learner" in never_happened(reached(record), is_search=True)) == is_missed
+
+
+@pytest.mark.parametrize(
+    ("numbers", "phrase"),
+    [
+        ((0, 0), "No ballot ever had a rival"),
+        ((3, 0), "No ballot followed a chosen value"),
+        ((), "Only the learners were checked"),
+    ],
+)
+def test_weak_pass_says_what_never_happened(numbers, phrase):
+    found = {situations.DURING_ABSENCE: 5} | dict(zip(OF_VOTES, numbers, strict=False))
+    assert never_happened(found, is_search=True).startswith(phrase)
+
+
+def test_pass_warns_if_and_only_if_a_count_is_zero():
+    names = [*situations.MISTAKES, *OF_VOTES, situations.COMPETING, situations.DURING_ABSENCE, situations.HANDED_OVER]
+    full = dict.fromkeys([*names, situations.WITHOUT + "n1"], 4)
+    for is_search in (False, True):
+        assert not never_happened(full, is_search=is_search)
+        assert all(never_happened(full | {name: 0}, is_search=is_search) for name in full)
+    for name, mistake in situations.MISTAKES.items():
+        assert mistake in never_happened(full | {name: 0}, is_search=True)
+    assert "No kill" in never_happened(full, is_search=True, not_tried=("kill",))
+
+
+def test_earlier_results_list_their_own_counts():
+    found = {situations.DURING_ABSENCE: 5, situations.SECOND_BALLOT: 3, situations.AFTER_CHOICE: 1}
+    assert situation_lines(found) == [("a second ballot", 3), ("a ballot after a value was chosen", 1)]
+
+
+def test_other_systems_have_no_situations():
+    assert not never_happened({}, is_search=True, not_tried=("kill",))
+    assert not situation_lines({})

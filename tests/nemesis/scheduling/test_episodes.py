@@ -1,0 +1,211 @@
+"""The stages of episodes, driven by printed steps on a modelled backend."""
+
+import random
+from collections import Counter
+
+import pytest
+
+from nemesis.backend_interface import AgentView
+from nemesis.faults import Fault
+from nemesis.plan import SECOND, Cluster, Plan, PlanError, SystemUsed, validate
+from nemesis.scheduling.chained_scheduler import ChainedScheduler
+from nemesis.scheduling.episodes.ballots import Declared
+from nemesis.triggers import printed_steps
+from nemesis.triggers.printed_steps import STEP, Party, PrintedStep
+from tests.nemesis.strategies.consensus.test_noise import THREE_REPLICAS, faults_of, generated_model, generated_scale
+
+N1, N2, N3 = map(Party, range(3))
+
+
+class Backend:
+    def __init__(self, model):
+        self.model = model
+        self.down = set()
+        self.steps = []
+
+    def now_ns(self):
+        return 0
+
+    def leader(self):
+        return None
+
+    def agents(self):
+        nodes = enumerate(self.model.nodes)
+        return [
+            AgentView(number, name, "replica", number not in self.down, system_role=self.model.role_of(name))
+            for number, name in nodes
+        ]
+
+    def take_steps(self):
+        taken, self.steps = self.steps, []
+        return taken
+
+    def kill(self, agents, *_):
+        self.down.update(agents)
+        return {}
+
+    def restart(self, agents):
+        self.down.difference_update(agents)
+        return {}
+
+    def ignore(self, *_):
+        return {}
+
+    power_cut = kill
+    follow_steps = pause = resume = add_links = remove_links = ignore
+
+
+class Player:
+    def __init__(self, faults, model=THREE_REPLICAS, seed=0):
+        self.plan = plan_with(faults, model, seed)
+        self.backend = Backend(model)
+        self.begun = []
+        self.now_ns = 0
+        self.scheduler = ChainedScheduler(self.plan, self.backend, self._record)
+        self.scheduler.nodes.crash_stop.update(
+            number for number, node in enumerate(model.nodes) if node not in model.restarting
+        )
+        self.scheduler.follow_steps(Declared(model, {}))
+        self.scheduler.start()
+
+    def _record(self, edge, index, kind, names, evidence):
+        if edge == "begin":
+            self.begun.append((self.plan.faults[index], names))
+
+    def prints(self, kind, party, instance, ballot="", sender=None):
+        self.backend.steps.append(PrintedStep(kind, party, (sender,) if sender else (), "", str(instance), str(ballot)))
+        self.scheduler.observe(party.node, "replica", STEP, 0, self.now_ns)
+
+    def waits(self, time_ns):
+        self.now_ns += time_ns
+        self.scheduler.advance(self.now_ns)
+
+    @property
+    def away(self):
+        return [name for index in self.scheduler.active() for name in self.scheduler.targets_of(index)]
+
+
+def plan_with(faults, model=THREE_REPLICAS, seed=0):
+    roles = tuple((role, len(nodes)) for role, nodes in model.roles.items() if role)
+    cluster = Cluster("system", len(model.nodes), roles=roles)
+    return Plan(seed=seed, cluster=cluster, system=SystemUsed("mine.py", plugin="consensus"), faults=tuple(faults))
+
+
+def cut(episode, stage, trigger, until="step:rival-quorum", target="step:proposer,voters"):
+    return Fault("partition", target, trigger=trigger, until=until, duration_ns=SECOND, episode=episode, stage=stage)
+
+
+def three_ballots(episode=1):
+    return [cut(episode, 1, "step:vote"), cut(episode, 2, "step:rival-quorum")]
+
+
+def test_each_stage_waits_for_a_quorum_of_another_ballot_in_the_same_instance():
+    player = Player(three_ballots())
+    player.prints("accepted", N1, 7, 1)
+    assert player.away == ["n1"]
+    player.prints("accepted", N2, 6, 2)
+    player.prints("accepted", N3, 6, 2, sender=N2)
+    player.prints("accepted", N2, 7, 2)
+    player.prints("accepted", N2, 7, 2)
+    assert player.away == ["n1"]
+    player.prints("accepted", N3, 7, 2, sender=N2)
+    assert player.away == ["n2"]
+    player.prints("accepted", N3, 7, 3)
+    player.prints("accepted", N1, 7, 3, sender=N3)
+    assert player.away == []
+    assert player.scheduler.is_finished()
+
+
+def test_a_leader_that_votes_after_a_forwarded_value_is_its_own_proposer():
+    player = Player([cut(1, 1, "step:vote", target="step:proposer")])
+    player.prints("promised", N1, "", 1)
+    player.prints("promised", N2, "", 1, sender=N1)
+    player.prints("accepted", N1, 0, 1, sender=N3)
+    assert player.away == ["n1"]
+
+
+def test_episode_is_given_up_when_the_others_have_gone_on():
+    player = Player(three_ballots(1) + three_ballots(2))
+    player.prints("accepted", N1, 0, 1)
+    for instance in (1, 2, 3):
+        assert player.away == ["n1"]
+        player.prints("learned", N2, instance)
+    assert player.away == []
+    player.prints("accepted", N2, 0, 2)
+    assert player.away == [], "the next episode needs a new instance"
+    player.prints("accepted", N2, 4, 2)
+    assert player.away == ["n2"]
+
+
+def test_duration_limits_the_wait_and_skips_the_remaining_stages():
+    player = Player(three_ballots())
+    player.prints("accepted", N1, 0, 1)
+    player.waits(SECOND)
+    player.prints("accepted", N2, 0, 2)
+    player.prints("accepted", N3, 0, 2)
+    assert len(player.begun) == 1
+    assert player.scheduler.is_finished()
+
+
+def test_the_step_that_begins_a_fault_does_not_end_it():
+    player = Player([cut(1, 1, "step:learned", until="step:decided", target="step:author")])
+    player.prints("learned", N3, 0)
+    assert player.away == ["n3"]
+
+
+def take_random_steps(player, rng):
+    parties = list(map(Party, range(len(player.backend.model.nodes))))
+    for number in range(250):
+        kind = rng.choice(
+            (
+                printed_steps.PROMISED,
+                printed_steps.ACCEPTED,
+                printed_steps.ACCEPTED,
+                printed_steps.LEARNED,
+                printed_steps.REPLIED,
+            )
+        )
+        ballot = "" if kind == printed_steps.LEARNED else rng.randint(1, 3)
+        player.prints(kind, rng.choice(parties), number // 10, ballot, rng.choice(parties))
+        if rng.random() < 0.1:
+            player.waits(10**13)
+
+
+def test_generated_episodes_keep_to_generated_models():
+    begun = Counter()
+    for seed in range(40):
+        rng = random.Random(seed)
+        model = generated_model(rng)
+        faults = [fault for fault in faults_of(model, generated_scale(rng), seed) if fault.episode]
+        if not faults or model.is_one_program:
+            continue
+        player = Player(faults, model, seed)
+        take_random_steps(player, rng)
+        crashed = {node for fault, names in player.begun if fault.kind in ("kill", "power") for node in names}
+        for role, nodes in model.roles.items():
+            assert len(crashed.intersection(nodes)) <= model.max_down.get(role, len(nodes))
+            assert len(crashed.intersection(nodes) - set(model.restarting)) <= model.spare(role)
+            absences = (names for fault, names in player.begun if fault.until and printed_steps.is_step(fault.target))
+            assert all(len(set(names).intersection(nodes)) <= model.may_be_absent(role) for names in absences)
+        begun.update(fault.kind for fault, _ in player.begun)
+    assert begun.keys() == {"partition", "pause", "kill", "power"}
+
+
+@pytest.mark.parametrize(
+    ("faults", "problem"),
+    [
+        ([cut(0, 0, "step:vote")], 'add "episode": 1'),
+        ([cut(1, 1, "step:votes")], "step:vote"),
+        ([cut(1, 1, "step:vote", target="step:leader")], "allowed: author, proposer"),
+        ([cut(1, 1, "step:vote"), cut(1, 1, "step:quorum")], "give it a later `stage`"),
+        ([Fault("kill", "one", at_ns=0, episode=1)], "begins at its trigger"),
+        (
+            [Fault("partition", "one", at_ns=0, duration_ns=1, params={"in_flight": "lost"})],
+            "only the faults of an episode",
+        ),
+    ],
+)
+def test_mistakes_in_a_plan_are_named(faults, problem):
+    with pytest.raises(PlanError) as error:
+        validate(plan_with(faults))
+    assert problem in str(error.value)

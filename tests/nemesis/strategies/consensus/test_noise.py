@@ -1,0 +1,124 @@
+"""The faults for a consensus program stay within its fault model."""
+
+import random
+from collections import Counter
+
+import pytest
+
+from harness.consensus.fault_model import in_flight_within
+from nemesis.plan import MILLISECOND, SECOND, Cluster, Pace, Plan, SystemUsed, validate
+from nemesis.strategies.consensus.catalogue import LATE_REQUEST
+from nemesis.strategies.consensus.one_by_one import one_by_one
+from nemesis.strategies.consensus.scenarios import Printed
+from nemesis.strategies.consensus.search import Run, choose_variant, search_faults
+from nemesis.strategies.consensus.time_scale import TimeScale
+from nemesis.strategies.steering import Yield
+from nemesis.tolerance.fault_model import USUAL_KINDS, FaultModel, allowed_kinds
+
+REPLICAS = ("n1", "n2", "n3")
+THREE_REPLICAS = FaultModel({"": REPLICAS}, {"": 2}, REPLICAS, USUAL_KINDS, REPLICAS, in_flight=("lost", "held"))
+ALL_STEPS = Printed(votes=True, promises=True, promises_in_instance=True)
+
+
+def generated_model(rng):
+    counts = {role: rng.randint(1, 5) for role in ("proposer", "acceptor", "learner")[: rng.randint(1, 3)]}
+    roles = {role: tuple(f"{role}{number + 1}" for number in range(count)) for role, count in counts.items()}
+    kinds = allowed_kinds(rng.sample(sorted(USUAL_KINDS), rng.randint(0, 3)))
+    return FaultModel(
+        roles=roles,
+        needed={role: rng.randint(1, count) for role, count in counts.items()},
+        restarting=tuple(node for nodes in roles.values() if rng.random() < 0.5 for node in nodes),
+        kinds=kinds,
+        in_flight=in_flight_within(kinds),
+        takers=roles["proposer"],
+        likely_learners=roles.get("learner", ()),
+        has_declared_quorum=rng.random() < 0.5,
+        max_down={role: rng.randint(0, count) for role, count in counts.items() if rng.random() < 0.4},
+    )
+
+
+def generated_scale(rng):
+    time_ns = int(10 ** rng.uniform(6, 11))
+    measured = rng.choice(("takeover_ns", "retry_ns", "latency_ns", "script_ns"))
+    return TimeScale(
+        Pace(**{measured: time_ns}, start_ns=rng.choice((0, time_ns)), forked=rng.randint(0, 4), renames=True)
+    )
+
+
+def faults_of(model, scale, seed, printed=ALL_STEPS, aims=()):
+    variant = choose_variant(model, scale, seed, {})
+    return search_faults(variant, Run(model, scale, seed, scale.duration_ns, scale.recovery_ns, printed, aims))
+
+
+def check_within(model, faults, duration_ns=20 * SECOND):
+    counts = tuple((role, len(nodes)) for role, nodes in model.roles.items())
+    cluster = Cluster("system", len(model.nodes), roles=counts)
+    validate(
+        Plan(cluster=cluster, system=SystemUsed("mine.py", plugin="consensus"), faults=faults, duration_ns=duration_ns)
+    )
+    effects = {"delay" if fault.params.get("in_flight") == "held" else fault.kind for fault in faults}
+    assert effects <= model.kinds
+    # The targets of an episode are chosen during the run; see test_episodes.py.
+    crashes = [fault for fault in faults if fault.kind in ("kill", "power") and not fault.episode]
+    crashed = {
+        node for fault in crashes if not fault.process for node in fault.target.removeprefix("agent:").split(",")
+    }
+    for role, nodes in model.roles.items():
+        assert len(set(nodes) & crashed - set(model.restarting)) <= model.spare(role)
+        assert len(set(nodes) & crashed) <= model.max_down.get(role, len(nodes))
+    assert model.restarting or sum(bool(fault.process) for fault in crashes) <= 1
+
+
+def test_generated_faults_respect_generated_models():
+    used = set()
+    for seed in range(300):
+        model = generated_model(random.Random(seed))
+        scale = generated_scale(random.Random(seed))
+        faults = faults_of(model, scale, seed, random.Random(seed).choice((ALL_STEPS, Printed(votes=True), Printed())))
+        check_within(model, faults, scale.duration_ns)
+        check_within(model, one_by_one(model, sorted(model.kinds), seed, 20 * SECOND))
+        used |= {fault.kind for fault in faults}
+    assert used == USUAL_KINDS
+
+
+def test_without_a_limit_all_nodes_restart_together():
+    faults = [fault for seed in range(25) for fault in faults_of(THREE_REPLICAS, TimeScale(Pace()), seed)]
+    assert any(fault.kind == "power" and fault.target == "agent:n1,n2,n3" for fault in faults)
+
+
+@pytest.mark.parametrize("takeover_ms", [70, 700, 14_000])
+def test_an_absence_may_outlast_several_takeovers(takeover_ms):
+    faults = faults_of(THREE_REPLICAS, TimeScale(Pace(takeover_ns=takeover_ms * MILLISECOND)), seed=0)
+    absences = [fault for fault in faults if fault.until]
+    assert absences
+    assert all(fault.duration_ns > 1.9 * takeover_ms * MILLISECOND for fault in absences)
+
+
+@pytest.mark.parametrize("latency_ms", [1, 400, 60_000])
+def test_a_trial_that_cost_has_cut_short_never_shortens_the_recovery(latency_ms):
+    def recovery_ns(**measured):
+        return TimeScale(Pace(latency_ns=latency_ms * MILLISECOND, **measured)).recovery_ns
+
+    assert recovery_ns(waited_ns=5 * SECOND) >= max(recovery_ns(), 120 * SECOND)
+
+
+def test_a_suspicious_step_makes_its_scenario_more_frequent():
+    def episodes(aims):
+        plans = (faults_of(THREE_REPLICAS, TimeScale(Pace()), seed, aims=aims) for seed in range(10))
+        return sum(len({one.episode for one in faults if one.scenario == LATE_REQUEST.name}) for faults in plans)
+
+    assert episodes([LATE_REQUEST]) > 2 * episodes([])
+
+
+def test_steering_prefers_the_variant_that_reaches_a_rare_situation_and_starves_none():
+    scale = TimeScale(Pace(takeover_ns=SECOND))
+
+    def chosen(yields):
+        return Counter(choose_variant(THREE_REPLICAS, scale, seed, yields).name for seed in range(800))
+
+    unsteered = chosen({})
+    yields = {name: Yield(1, 1000, {"common": 100}) for name in unsteered}
+    yields["late requests ×4"] = Yield(1, 1000, {"common": 0, "rare": 1})
+    steered = chosen(yields)
+    assert steered["late requests ×4"] > 300 > 10 * unsteered["late requests ×4"]
+    assert steered.keys() == unsteered.keys()

@@ -1,0 +1,27 @@
+"""Faults in plain words."""
+
+from nemesis.faults import KINDS, Fault
+from nemesis.faults.kind import Words
+from nemesis.wording.injected_faults import narrative, what_happened
+
+
+def test_every_kind_has_its_own_words_and_names_the_node():
+    assert [kind.name for kind in KINDS.values() if kind.words.past == Words().past] == []
+    clauses = {what_happened(kind, ["n3"]) for kind in KINDS}
+    assert len(clauses) == len(KINDS)
+    assert all("n3" in clause and "_" not in clause for clause in clauses)
+
+
+def test_node_is_left_out_only_after_a_clause_of_which_it_is_the_subject():
+    faults = [(Fault(kind, at_ns=0), ["n3"]) for kind in ("sync_error", "pause", "kill")]
+    assert narrative(faults) == "A sync failed on n3, then n3 was paused, then was killed"
+
+
+def test_link_faults_that_begin_together_are_no_sequence():
+    reorder = (Fault("reorder", at_ns=0), ["n1"])
+    duplicate = (Fault("duplicate", at_ns=0), ["n2"])
+    later = (Fault("reorder", at_ns=5), ["n1"])
+    assert narrative([reorder, reorder, duplicate]) == (
+        "Some messages of n1 were reordered, and some messages of n2 were duplicated"
+    )
+    assert narrative([reorder, later]) == "Some messages of n1 were reordered, then some messages of n1 were reordered"
