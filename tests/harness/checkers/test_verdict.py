@@ -57,7 +57,7 @@ def test_run_without_learner_logs_does_not_pass(directory: Path) -> None:
     results = assemble(directory, Plan())
     assert results.verdict is Verdict.INCONCLUSIVE
     assert results.exit_code == 3
-    assert results.sentence.startswith("record")
+    assert "the record is incomplete (decided/: " in results.sentence
 
 
 def test_interrupted_run_is_reported_as_interrupted(directory: Path) -> None:

@@ -61,7 +61,7 @@ def test_pass_names_only_its_largest_gap(summary):
 
 def test_pass_names_the_checks_that_no_run_made_before_any_fault(summary):
     text = summary(not_tried=("kill", "check/progress", "check/catch-up"), fault_model="agents crash for good")
-    assert "left out no run checked progress and catch-up; more" in text
+    assert "left out no run checked progress and catch-up; no kill took effect" in text
     assert "more in the report" not in summary(not_tried=("check/progress",))
 
 

@@ -114,7 +114,7 @@ def test_actions_that_are_no_list_are_a_mistake_in_the_system_file(tmp_path, act
     file = tmp_path / "store.py"
     members = f"actions = {actions!r}\n    command = connect = lambda self, node, cluster: None"
     file.write_text(f"from harness import System\nclass Store(System):\n    {members}\n")
-    with pytest.raises(UserError, match="actions must list"):
+    with pytest.raises(UserError, match="actions must be a tuple of strings"):
         plan_for(PlanOptions(str(file)))
 
 
