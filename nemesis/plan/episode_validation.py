@@ -41,8 +41,10 @@ def _outside_episode(where: str, fault: Fault) -> Iterator[str]:
 def _in_episode(where: str, fault: Fault) -> Iterator[str]:
     if fault.episode < 0 or fault.stage < 0:
         yield f"{where}: episode and stage must not be negative"
-    if fault.trigger is None or fault.from_ns is not None or fault.while_forming:
-        yield f"{where}: a fault of an episode begins at its trigger; give one, and remove at, from and while_forming"
+    if fault.trigger is None:
+        yield f'{where}: a fault of an episode begins at its trigger; give one, such as "step:vote", and no time'
+    elif fault.from_ns is not None or fault.while_forming:
+        yield f"{where}: a fault of an episode is armed by the stage before it; remove from and while_forming"
     if is_step(fault.target):
         for word in words_of(fault.target):
             if word not in TARGETS:

@@ -23,6 +23,7 @@ from nemesis.faults.clock_dates import date_ns
 from nemesis.faults.disk_full import SHORT_WRITE, THIS_CALL
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.messages import WITHIN
+from nemesis.faults.partition import IN_FLIGHT
 from nemesis.plan.client_script import KINDS_WITH_OWN_LOAD, call_problems
 from nemesis.plan.clockless_steps import CLIENTS, step_problems
 from nemesis.plan.data import Plan
@@ -44,7 +45,8 @@ from nemesis.triggers import (
     parse_trigger,
     split_site,
 )
-from nemesis.triggers.printed_steps import is_step
+from nemesis.triggers.printed_steps import STEP, is_step
+from nemesis.triggers.printed_steps import TARGETS as STEP_TARGETS
 from nemesis.triggers.sites import BEFORE_DIVISIBLE, BEFORE_GROWING, PREFIXES, moment_of
 from nemesis.wording.planned_faults import human_ns
 
@@ -393,7 +395,7 @@ def _fault_start(where: str, fault: Fault, plan: Plan, members: Members) -> Iter
             yield f"{where}.at_ns: {fault.at_ns} is not before the end of the plan (duration_ns {plan.duration_ns})"
     elif fault.trigger is not None:
         yield from _trigger(f"{where}.trigger", fault.trigger, members)
-    else:
+    elif not fault.episode:
         yield f"{where}: has neither at_ns nor trigger; say when it begins"
     if fault.after_ns < 0:
         yield f"{where}.after_ns: must not be negative: {fault.after_ns}"
@@ -409,6 +411,8 @@ def _fault_params(where: str, fault: Fault, members: Members) -> Iterator[str]:
     for name, value in fault.params.items():
         if name not in kind.params:
             hint = f"{did_you_mean(name, kind.params)}; allowed: {_list(kind.params) or 'none'}"
+            if name == IN_FLIGHT:
+                hint = "; add a partition with it to the same stage"
             yield f"{where}.params: {kind.name} has no parameter {name!r}{hint}"
             continue
         yield from _parameter(f"{where}.params.{name}", kind.params[name], value)
@@ -450,6 +454,8 @@ def _target(where: str, fault: Fault, members: Members, has_own_roles: bool) -> 
         for agent in name.split(","):
             if agent not in dict(members):
                 yield _unknown_node(where, agent, members)
+    elif fault.episode and fault.target.split(",")[0] in STEP_TARGETS and fault.target not in simple:
+        yield f"{where}: write '{STEP}{fault.target}' for the agents of the step"
     elif fault.target not in simple and not is_step(fault.target):
         yield f"{where}: {unknown_name('target', fault.target, simple)}, role:ROLE, agent:NAME"
     elif fault.target == "it" and fault.trigger is None:

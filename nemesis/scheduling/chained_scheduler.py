@@ -120,6 +120,7 @@ class ChainedScheduler(Scheduler):
         """Call this before the nodes start, if the plan has episodes."""
         cast(PrintedStepHost, self.backend).follow_steps(declared.patterns)
         self.stages = Stages(self.plan, declared, self.nodes, self._triggers, self._end_triggers)
+        self.stages.on_skipped = self._note_not_begun
 
     @property
     def watched_kinds(self) -> frozenset[str]:

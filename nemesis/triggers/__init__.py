@@ -182,6 +182,10 @@ def _check_event(kind: str, text: str) -> None:
         allowed = [printed_steps.STEP + event for event in printed_steps.EVENTS]
         if kind not in allowed:
             raise TriggerError(f"trigger {text!r}: {unknown_name('step', kind, allowed)}")
+    elif kind in printed_steps.EVENTS:
+        raise TriggerError(
+            f"trigger {text!r}: unknown event {kind!r}; for your own Paxos, write '{printed_steps.STEP}{kind}'"
+        )
     elif kind not in (*WATCHABLE, FAILOVER, SERVED, VERIFIED) and not kind.startswith((SAID, FAULT, *PREFIXES)):
         raise TriggerError(
             f"trigger {text!r}: unknown event {kind!r}{did_you_mean(kind, WATCHABLE)}; allowed: {', '.join(WATCHABLE)}"

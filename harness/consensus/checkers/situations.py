@@ -12,6 +12,7 @@ from harness.consensus.checkers.ballot_order import Ballot, Reading, readings
 from harness.consensus.checkers.ballot_owners import proposers_of
 from harness.consensus.checkers.mistake_opportunities import Electorate, count_exposures
 from harness.consensus.checkers.printed_record import ConsensusRecord, Step, record_of
+from harness.consensus.checkers.step_order.best_evidence import uncertainty_in
 from harness.consensus.checkers.suspicious_steps import descents_in
 from harness.consensus.system import NOTE
 from harness.record import situations
@@ -52,6 +53,9 @@ def _of_votes(case: Case, record: ConsensusRecord) -> dict[str, int]:
     reading, *_ = readings({step.ballot for step in promises + votes})
     reached = count_ballot_situations(promises, votes, quorum)
     proposers = _proposers(case, record, promises, votes) if reached[situations.SECOND_BALLOT] else {}
+    if any(electorate.downtimes.values()):  # no rule can blame an acceptor for a step that a crash may have lost
+        may_be_lost = uncertainty_in(case, acceptors, promises + votes).may_be_lost
+        promises, votes = ([step for step in steps if not may_be_lost(step)] for steps in (promises, votes))
     reached += count_exposures(promises, votes, reading, electorate, proposers)
     names = _possible_situations(bool(record.declared.promised), bool(restarting), quorum)
     return {name: reached[name] for name in names}

@@ -12,9 +12,9 @@ Rules
 """
 
 from collections import deque
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
-from itertools import groupby
+from itertools import chain, groupby
 from typing import cast
 
 from msgspec.structs import replace
@@ -77,6 +77,8 @@ class Stages:
         self._away: dict[int, list[Party]] = {}
         self.aimed: dict[int, Fault] = {}
         """The faults that have fired, with names in place of a step's target."""
+        self.on_skipped: Callable[[int, str], None] = lambda index, why: None
+        """It gets a fault that will never begin, and what became of its trigger."""
 
     @property
     def are_over(self) -> bool:
@@ -151,6 +153,9 @@ class Stages:
         parties = self._targets.resolve(fault, step, episode.returning, self._nodes.gone(), draw)
         aimed = self._with_names(fault, parties) if parties else None
         if aimed is None:
+            self.on_skipped(
+                index, f"fired, but the fault model lets it hit nobody in {fault.target}{_crash_advice(fault)}"
+            )
             return False
         self.aimed[index] = aimed
         if has_trait(fault.kind, Trait.ISOLATES | Trait.RESTARTS):
@@ -180,8 +185,9 @@ class Stages:
         passing = [index for index in episode.faults if index in active and not _lasts(faults[index])]
         if (passing or not episode.has_begun) and not self._is_left_behind(episode, passing):
             return []
-        for index in self._next_stage():
+        for index in chain.from_iterable(episode.stages):
             self._triggers.forget(index)
+            self.on_skipped(index, "had not fired when its episode ended")
         self._episodes.popleft()
         self._arm()
         return passing
@@ -195,6 +201,11 @@ class Stages:
             return False
         awaited = [faults[index].until for index in passing] + [faults[index].trigger for index in self._next_stage()]
         return all(_concerns_one_instance(event_of(text)) for text in awaited)
+
+
+def _crash_advice(fault: Fault) -> str:
+    is_passing_crash = has_trait(fault.kind, Trait.RESTARTS) and not _lasts(fault)
+    return '; a role that is not in `restarts` needs the duration "forever"' if is_passing_crash else ""
 
 
 def _lasts(fault: Fault) -> bool:

@@ -60,6 +60,7 @@ class Player:
         self.plan = plan_with(faults, model, seed)
         self.backend = Backend(model)
         self.begun = []
+        self.skipped = []
         self.now_ns = 0
         self.scheduler = ChainedScheduler(self.plan, self.backend, self._record)
         self.scheduler.nodes.crash_stop.update(
@@ -69,6 +70,8 @@ class Player:
         self.scheduler.start()
 
     def _record(self, edge, index, kind, names, evidence):
+        if edge == "note":
+            self.skipped.append(evidence["not_begun"])
         if edge == "begin":
             self.begun.append((self.plan.faults[index], names))
 
@@ -144,6 +147,7 @@ def test_duration_limits_the_wait_and_skips_the_remaining_stages():
     player.prints("accepted", N2, 0, 2)
     player.prints("accepted", N3, 0, 2)
     assert len(player.begun) == 1
+    assert player.skipped == ["trigger 'step:rival-quorum' had not fired when its episode ended"]
     assert player.scheduler.is_finished()
 
 
@@ -195,6 +199,8 @@ def test_generated_episodes_keep_to_generated_models():
     ("faults", "problem"),
     [
         ([cut(0, 0, "step:vote")], 'add "episode": 1'),
+        ([cut(1, 1, "quorum")], "write 'step:quorum'"),
+        ([cut(1, 1, "step:vote", target="proposer,voter")], "write 'step:proposer,voter'"),
         ([cut(1, 1, "step:votes")], "step:vote"),
         ([cut(1, 1, "step:vote", target="step:leader")], "allowed: author, proposer"),
         ([cut(1, 1, "step:vote"), cut(1, 1, "step:quorum")], "give it a later `stage`"),
