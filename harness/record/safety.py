@@ -19,6 +19,8 @@ _STALLS = (
     "recovery/",
     "stable/held-up",
 )
+_BROKEN_STEPS = ("election/no-pre-vote",)
+"""These are in a family of stalls, but a node has broken a rule of the protocol, and nothing has stalled."""
 _UNFINISHED_RUNS = ("harness/", "record/")
 
 
@@ -32,6 +34,8 @@ Found = TypeVar("Found", bound=HasRule)
 
 def is_safety_rule(rule: str) -> bool:
     """Every rule is one unless it is listed above, and so are those of a user's own checker."""
+    if rule in _BROKEN_STEPS:
+        return True
     return bool(rule) and not rule.startswith(_CRASHES + _STALLS + _UNFINISHED_RUNS)
 
 
