@@ -202,10 +202,9 @@ def _probe_plan(calm: Plan, gap_ns: int, faults: list[Fault]) -> Plan:
 def _with_probe(pace: Pace, probe: Observed, removal: str) -> Pace:
     planned = probe.case.plan.faults
     faults = [fault for fault in Recording(probe.case).faults if fault.index >= 0 and planned[fault.index].episode]
-    decided_ns = probe.decided_ns
     waits_ns, in_vain_ns = [], []
     for fault in faults:
-        during_ns = [time_ns for time_ns in decided_ns if fault.start_ns < time_ns <= fault.end_ns]
+        during_ns = _decided_without_ns(probe, fault)
         if planned[fault.index].until is None:
             pace = replace(pace, retry_ns=_rounded(_retry_ns(probe, fault)))
         elif len(during_ns) >= ENOUGH_DECISIONS:
@@ -216,6 +215,14 @@ def _with_probe(pace: Pace, probe: Observed, removal: str) -> Pace:
     if waits_ns and max(waits_ns) >= max(in_vain_ns, default=0):
         return replace(pace, takeover_ns=_rounded(max(waits_ns)), removal=removal, waited_ns=0)
     return replace(pace, waited_ns=max([pace.waited_ns, *map(_rounded, in_vain_ns)]))
+
+
+def _decided_without_ns(probe: Observed, absence: InjectedFault) -> list[int]:
+    """When the other nodes decided new instances. A node that is cut off may go on printing its own."""
+    absent = absence.nodes if probe.case.plan.cluster.nodes > 1 else ()
+    firsts = (first.evidence for first in probe.record.values.first.values())
+    times_ns = sorted(first.time_ns for first in firsts if first.line.node not in absent)
+    return [time_ns for time_ns in times_ns if absence.start_ns < time_ns <= absence.end_ns]
 
 
 def _has_renamed(probe: Observed) -> bool:

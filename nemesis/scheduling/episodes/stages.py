@@ -6,7 +6,7 @@ Rules
   has fired.
 * The first step that fires a stage chooses the episode's instance, in which no other ballot has votes yet. From then on
   only the steps of that instance are events, except for ``step:decided`` and the replies.
-* The steps of an agent that a step's target has taken away are no events.
+* The steps of an agent that a stage has taken away, by its name or by a step's target, are no events.
 * An episode is over when none of its faults is active or due, apart from those that last until the end. It is given up
   if all that it waits for concerns its instance, and the others have gone on to learn newer ones.
 """
@@ -148,6 +148,7 @@ class Stages:
     def _aim_one(self, index: int, step: PrintedStep, episode: _Episode) -> bool:
         fault = self._plan.faults[index]
         if not is_step(fault.target):
+            self._note_absence(index, self._named_by(fault.target))
             return True
         draw = stream(f"{self._plan.seed}/episode/{fault.episode}/{fault.stage}")  # the faults of a stage choose alike
         parties = self._targets.resolve(fault, step, episode.returning, self._nodes.gone(), draw)
@@ -158,9 +159,16 @@ class Stages:
             )
             return False
         self.aimed[index] = aimed
-        if has_trait(fault.kind, Trait.ISOLATES | Trait.RESTARTS):
-            self._away[index] = parties
+        self._note_absence(index, parties)
         return True
+
+    def _named_by(self, target: str) -> list[Party]:
+        names = target.removeprefix("agent:").split(",") if target.startswith("agent:") else []
+        return [Party(view.id) for view in self._nodes.backend.agents() if view.name in names]
+
+    def _note_absence(self, index: int, parties: list[Party]) -> None:
+        if has_trait(self._plan.faults[index].kind, Trait.ISOLATES | Trait.RESTARTS):
+            self._away[index] = parties
 
     def _with_names(self, fault: Fault, parties: list[Party]) -> Fault | None:
         """Among the processes of one node, a partition takes them all, and another fault the first that was forked."""

@@ -157,6 +157,16 @@ def test_the_step_that_begins_a_fault_does_not_end_it():
     assert player.away == ["n3"]
 
 
+@pytest.mark.parametrize("target", ["step:author", "agent:n3"])
+def test_decisions_of_an_absent_node_do_not_end_its_absence(target):
+    player = Player([cut(1, 1, "step:decided", until="step:decided", target=target)])
+    player.prints("learned", N3, 0)
+    player.prints("learned", N3, 1)
+    assert player.away == ["n3"]
+    player.prints("learned", N2, 2)
+    assert player.away == []
+
+
 def take_random_steps(player, rng):
     parties = list(map(Party, range(len(player.backend.model.nodes))))
     for number in range(250):

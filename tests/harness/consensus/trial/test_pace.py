@@ -101,6 +101,16 @@ def test_plan_stores_the_pace_and_keeps_to_what_is_declared(patience):
     assert (plan["settle_ns"], plan["duration_ns"], plan["workload"]["rate"]) == (7 * SECOND, 3 * SECOND, 1.5)
 
 
+def test_decisions_of_the_absent_node_are_no_takeover():
+    """This leader needs no quorum, so it goes on deciding while it is cut off."""
+    agent = AGENT.replace("        ballot += (me", "        slot = 10**6 * (ballot + me)\n        ballot += (me")
+    Path("agent.py").write_text(agent.replace("== 2:", "== 1:"))
+    Path("patient.py").write_text(SYSTEM.format(patience=10, more=""))
+    run = harness.run("patient.py", backend="virtual", seed=1, duration="1s")
+    plan = json.loads((run.directory / "plan.json").read_text())
+    assert 5 < plan["pace"]["takeover_ns"] / SECOND < 20
+
+
 @pytest.mark.parametrize(("max_calls", "verdict"), [(100, "INCONCLUSIVE"), (10**6, "FAIL")])
 def test_recovery_that_costs_too_much_to_wait_for_is_inconclusive(max_calls, verdict):
     Path("agent.py").write_text(AGENT.replace("min(patience, 20) / 4", "0.05"))
