@@ -2,6 +2,7 @@
 
 import base64
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -22,19 +23,13 @@ STALE_READ = {
 }
 DEAD_STREAM = ROOT / "benchmarks/hunt/etcd-dead-stream/plan.json"
 OWN_PAXOS = ROOT / "harness/examples/own_paxos"
-IGNORES_VOTES = ("max(votes)[1] if votes else self.pending[0]", "self.pending[0]")
+TAKES_LOWEST_VOTE = ("max(votes)[1]", "min(votes)[1]")
 LEARNED = "    learned = "
 WITH_VOTES = r"""    promised = r"promised (?P<instance>\d+) (?P<ballot>\d+)"
     accepted = r"accepted (?P<instance>\d+) (?P<ballot>\d+) (?P<value>.*)"
 """
-SEPARATED_LEARNERS = {
-    "duration": "1s",
-    "workload": {"rate": 10, "operations": 2, "warms_up": False},
-    "faults": [
-        {"kind": "drop", "target": target, "at": "0s", "duration": "1s", "params": {"peer": peer, "probability": 1}}
-        for target, peer in (("agent:learner1", "proposer2"), ("agent:learner2", "proposer1"))
-    ],
-}
+EPISODES_PAGE = DOCS / "reference/episodes.md"
+"""Its first plan makes three ballots meet."""
 EXPLANATION_BOX = """(() => {
     const cause = document.querySelector("#cause");
     const top = document.querySelector("h1").getBoundingClientRect().top - 6;
@@ -60,15 +55,18 @@ def failed_run(store: Path, plan: Path, *options: str) -> Path:
 
 
 def disagreement_picture(scratch: Path) -> bytes:
-    """The explanation for the example Paxos, if its proposers ignore the votes in their promises."""
+    """The explanation for the example Paxos, if its proposers take the lowest of the reported votes."""
     folder = Path(shutil.copytree(OWN_PAXOS, scratch / "own_paxos"))
     agents = folder / "agents.py"
-    agents.write_text(agents.read_text(encoding="utf-8").replace(*IGNORES_VOTES), encoding="utf-8")
+    agents.write_text(agents.read_text(encoding="utf-8").replace(*TAKES_LOWEST_VOTE), encoding="utf-8")
     system = folder / "my_paxos.py"
     system.write_text(system.read_text(encoding="utf-8").replace(LEARNED, WITH_VOTES + LEARNED), encoding="utf-8")
     plan = folder / "plan.json"
-    plan.write_text(json.dumps(SEPARATED_LEARNERS), encoding="utf-8")
-    run = failed_run(folder / "store", plan, f"--system={system}", "--seed=1")
+    three_ballots, *_ = re.findall(r"```json\n(.*?)```", EPISODES_PAGE.read_text(encoding="utf-8"), re.DOTALL)
+    plan.write_text(three_ballots, encoding="utf-8")
+    search = ["simulate", f"--system={system}", f"--plan={plan}", "--runs=50", "--fail-fast", "--shrink-for=0"]
+    subprocess.run([sys.executable, "-m", "harness", *search, "--jobs=1"], cwd=folder, capture_output=True, check=False)
+    run, *_ = (folder / "store/campaign/latest").glob("failure-*")
     subprocess.run([sys.executable, "-m", "harness", "explain", run], capture_output=True, check=True)
     return picture_of(run / "report.html", EXPLANATION_BOX, folder / "profile", WIDE)
 
