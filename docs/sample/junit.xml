@@ -146,15 +146,22 @@ vote/not-durable: r0 sends a vote in slot 5 at ballot 1.2 before a sync has cove
 vote/not-durable: r1 sends a vote in slot 5 at ballot 1.2 before a sync has covered it
 decision/not-durable: r2 considers slot 5 chosen at ballot 1.2 while only 0 votes are durable; a quorum is 2
 decision/not-heard: r2 considers write key4 'v3..............' (client 3, operation 1) chosen in slot 5 at ballot 1.2, but has received 1 vote for it; a quorum is 2
+vote/forgotten: r0 restarts without its vote in slot 19; of the votes that chose cas key4 'v15.............' (client 1, operation 7) at ballot 2.0 only 1 is left
+promise/forgotten: r2 restarts with a promise of ballot 1.2, but had sent a promise of ballot 2.0
+decision/two-values: r2 (incarnation 2) learns cas key4 'v25.............' (client 2, operation 10) in slot 1; r2 (incarnation 1) learned open (client 1, operation 0)
+decision/not-chosen: r2 (incarnation 2) applies cas key4 'v25.............' (client 2, operation 10) in slot 1; r2 (incarnation 1) learned open (client 1, operation 0)
+decision/outcomes: r2 and r2 apply slot 1 with different outcomes
+claim/other-value-chosen: r2 says in its Accept that the proposals of ballot 3.2 are chosen up to slot 1, but in slot 1 it proposed cas key4 'v25.............' (client 2, operation 10), and open (client 1, operation 0) is chosen
+answer/not-executed: r2 answers that command 0 of client 4294967296004 is done, but no node has applied it
 and 12 more, in results.json</failure>
     </testcase>
+    <testcase name="availability" classname="sample.simulated" time="0" />
+    <testcase name="evidence" classname="sample.simulated" time="0" />
     <testcase name="liveness" classname="sample.simulated" time="0">
       <failure type="liveness/not-converged" message="learner r0 ended at slot 0, but slot 102 was chosen before the heal or acknowledged">learner r0 ended at slot 0, but slot 102 was chosen before the heal or acknowledged
 liveness/not-converged: learner r0 ended at slot 0, but slot 102 was chosen before the heal or acknowledged
 liveness/not-converged: learner r1 ended at slot 0, but slot 102 was chosen before the heal or acknowledged
 liveness/not-converged: learner r2 ended at slot 0, but slot 102 was chosen before the heal or acknowledged</failure>
     </testcase>
-    <testcase name="availability" classname="sample.simulated" time="0" />
-    <testcase name="evidence" classname="sample.simulated" time="0" />
   </testsuite>
 </testsuites>
