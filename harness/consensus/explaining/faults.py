@@ -9,6 +9,7 @@ from harness.failures.explaining.fault_lines import FaultLines
 from harness.failures.explaining.subject import Subject
 from harness.record.explanation import Event
 from nemesis.faults import KINDS, Trait, has_trait
+from nemesis.tolerance.fault_model import UDP
 
 MAX_FAULTS = 4
 """The most faults to show besides the restarts."""
@@ -47,7 +48,12 @@ def effects_on_messages(subject: Subject) -> list[str]:
     """What faults have done to single messages before the failure, such as ``["delayed", "dropped"]``."""
     kinds = {fault.kind for fault in subject.run.faults if fault.start_ns <= subject.until_ns}
     descriptions = [KINDS[kind].on_messages for kind in kinds if _hits_single_messages(kind)]
-    return sorted({description.effect for description in descriptions if description})
+    effects = {description.effect for description in descriptions if description}
+    scope = subject.results.scope
+    if scope and scope.transports is not None and UDP not in scope.transports:
+        # The other transports send a lost message again, discard a copy, and keep the order.
+        return ["delayed"] if effects - {"duplicated"} else []
+    return sorted(effects)
 
 
 def _hits_single_messages(kind: str) -> bool:

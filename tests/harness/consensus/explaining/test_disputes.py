@@ -69,6 +69,13 @@ def test_ignored_promises_are_shown_between_named_agents(tmp_path, transport, en
     assert {"proposer P1", "learner L1", "learner L2"} < set(explanation.nodes)
 
 
+@pytest.mark.parametrize(("transport", "effects"), [("udp", "duplicated and reordered"), ("tcp", "delayed")])
+def test_note_names_only_effects_that_the_transport_has(tmp_path, transport, effects):
+    faults = (NOISE, NOISE | {"kind": "duplicate"})
+    explanation = harness.explain(failed_run(tmp_path, transport, "json", faults=faults))
+    assert f"Faults have {effects} messages." in explanation.notes
+
+
 @nightly
 def test_messages_of_an_unknown_format_are_chosen_by_their_times(tmp_path):
     explanation = harness.explain(failed_run(tmp_path, "udp", "opaque", VOTES, faults=()))
