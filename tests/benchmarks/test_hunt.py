@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-TABLE = (ROOT / "docs/reference/hunt.md").read_text(encoding="utf-8")
+PAXOSES, TABLE = (ROOT / "docs/reference/hunt.md").read_text(encoding="utf-8").split("## In other systems")
 NIGHTLY = re.findall(r"benchmarks/hunt/([\w-]+)/README\.md.*\| yes \|$", TABLE, re.MULTILINE)
+FIXED = re.findall(r"benchmarks/hunt/([\w-]+)/README\.md.*\| yes \|$", PAXOSES, re.MULTILINE)
 EXAMPLE = re.compile(r"^\$ (?P<command>(?:torture|GO111MODULE).*)\n(?P<shown>[^$`].*)$", re.MULTILINE)
 """The command that shows the bug, and the first line of its output."""
 ANOMALY = re.compile(r"[A-Z][a-z]+(?: [a-z`]+)*:")
@@ -34,10 +35,18 @@ def search_path(name):
     return os.pathsep.join(folders)
 
 
-def test_each_bug_in_the_readme_is_rerun():
-    claimed = re.findall(r"benchmarks/hunt/([\w-]+)/README", (ROOT / "README.md").read_text(encoding="utf-8"))
-    assert claimed
-    assert set(claimed) <= set(NIGHTLY)
+def test_each_bug_in_the_readme_has_a_tested_fix_or_is_rerun():
+    readme = (ROOT / "README.md").read_text(encoding="utf-8")
+    claims = re.findall(r"benchmarks/hunt/([\w-]+)/README.*\| (yes|no) \|$", readme, re.MULTILINE)
+    assert len(claims) == readme.count("benchmarks/hunt/") > 0
+    for name, fix_tested in claims:
+        assert name in (FIXED if fix_tested == "yes" else NIGHTLY)
+
+
+@pytest.mark.parametrize("name", FIXED)
+def test_page_of_a_fixed_bug_shows_both_retests(name):
+    assert example_of(name)["shown"].startswith("✘ FAIL")
+    assert "✔ PASS" in page_of(name).partition("## Fix")[2]
 
 
 def test_each_nightly_bug_has_a_command():
