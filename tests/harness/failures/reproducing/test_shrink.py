@@ -140,7 +140,7 @@ MUTE = """
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.mutants.registry import mutant
 
-@mutant("MUTE", "after a restart nothing is accepted", rule="-", breaks="P")
+@mutant("MUTE", "after a restart no new slot is accepted", rule="-", breaks="P")
 class Mute(Acceptor):
     restarted = False
 
@@ -149,7 +149,8 @@ class Mute(Acceptor):
         self.restarted = True
 
     def on_accept(self, source, message):
-        if not self.restarted:
+        # Without a vote in the old slots, acknowledged writes would be missing, which comes before a stall.
+        if not self.restarted or message.slot in self.votes:
             super().on_accept(source, message)
 """
 
