@@ -76,7 +76,8 @@ def with_faults(plan: Plan, asked: PlanOptions) -> Plan:
     plan = _search_plan(plan, model, asked) if asked.virtual else _real_time_plan(plan, model, asked)
     if kinds and not plan.faults:
         raise UserError(f"--faults {','.join(kinds)}: this system has no agent that may get them ({model.in_words()})")
-    ends_ns = [(fault.at_ns or 0) + fault.duration_ns for fault in plan.faults]
+    # In an episode, a fault's duration only limits a wait, so it does not lengthen the run.
+    ends_ns = [(fault.at_ns or 0) + fault.duration_ns for fault in plan.faults if not fault.episode]
     return replace(plan, strategy=STRATEGY, duration_ns=max([plan.duration_ns, *ends_ns]))
 
 

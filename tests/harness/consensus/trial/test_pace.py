@@ -109,6 +109,7 @@ def test_decisions_of_the_absent_node_are_no_takeover():
     run = harness.run("patient.py", backend="virtual", seed=1, duration="1s")
     plan = json.loads((run.directory / "plan.json").read_text())
     assert 5 < plan["pace"]["takeover_ns"] / SECOND < 20
+    assert plan["duration_ns"] == SECOND
 
 
 @pytest.mark.parametrize(("max_calls", "verdict"), [(100, "INCONCLUSIVE"), (10**6, "FAIL")])
