@@ -269,6 +269,8 @@ def advice(result: GateResult) -> Iterator[str]:
         more = f" and {len(functions) - MAX_FUNCTIONS} more" if len(functions) > MAX_FUNCTIONS else ""
         yield f"The change affects {', '.join(functions[:MAX_FUNCTIONS])}{more}."
     yield from _lines_without_effect(result)
+    if result.lost_situations and result.survived and 2 * result.survived.head_runs <= result.survived.base_runs:
+        yield "The change had far fewer runs than the base. Raise `--budget`."
     for lost in result.lost_situations:
         yield f"If the change rules that out by design, add `{TRAILER}: {lost.situation}` to the commit message."
     yield from _how_to_accept(result)

@@ -55,6 +55,12 @@ def test_lost_situation_is_named_and_can_be_accepted():
     assert result_of(reached(OFTEN), reached(0), accepted=(IN_WORDS,)).exit_code == 0
 
 
+@pytest.mark.parametrize(("base_runs", "is_advised"), [(5, False), (8, True)])
+def test_lost_situation_after_a_short_search_asks_for_a_higher_budget(base_runs, is_advised):
+    lost = result_of(msgspec.structs.replace(reached(OFTEN), runs=base_runs), reached(0))
+    assert any("--budget" in sentence for sentence in text.advice(lost)) is is_advised
+
+
 def test_counts_of_both_sides_are_on_the_screen_in_the_summary_and_in_json():
     result = result_of(reached(17), reached(23))
     for lines in (list(text.lines(result)), text.markdown(result).replace("|", "").splitlines()):
@@ -98,7 +104,8 @@ def test_gate_passes_a_comment_and_fails_a_failover_that_is_twice_as_slow(tmp_pa
     if not base:
         assert gate("--write-baseline", "--salts", "1")["exit_code"] == 0
     Path("agent.py").write_text(Path("agent.py").read_text() + "# The end.\n")
-    passed = gate(*base, "--budget", "1ms")
+    # The baseline had a whole search, and one run need not reach what that has reached.
+    passed = gate(*base, "--budget", "1ms") if base else gate()
     assert passed["exit_code"] == 0
     assert passed["survived"]["base_runs"] and passed["head_failovers"][0]["node"] == "n1"
     standby.write(tmp_path, timeout_s=2)
