@@ -67,6 +67,7 @@ from harness import Consensus, Refused
 
 class LeaderOnly(Consensus):
     nodes = 3
+    skips_instances = True  # nothing is sent again if a paused node's socket has overflowed
     learned = r"learned (?P<instance>\d+) (?P<value>.*)"
     promised = r"promised (?P<ballot>\d+)"
     accepted = r"accepted (?P<instance>\d+) (?P<ballot>\d+) (?P<value>.*)"
