@@ -62,6 +62,8 @@ def torture(tmp_path, monkeypatch, capsys):
 @pytest.mark.nightly
 def test_src_layout_works_with_pythonpath_and_is_refused_when_installed(torture, tmp_path, monkeypatch):
     system = system_running('sys.executable, "-m", "kv"')
+    # The server keeps its values in memory, so the search would find that a crash loses them.
+    system = system.replace("excluded_faults = (", 'excluded_faults = ("kill", "power", ')
     commit(
         new_repository(Path.cwd()), {"tiny.py": system, "src/kv/__init__.py": "", "src/kv/__main__.py": PYTHON_SERVER}
     )
