@@ -72,6 +72,12 @@ class Screen:
             assert self._read(deadline), f"the command ended without showing {texts}:\n{self.text}"
         return self.visible
 
+    def wait_for_line(self, text):
+        """Wait for the end of the line too, which an unbuffered ``print`` writes separately."""
+        deadline = time.monotonic() + PATIENCE_S
+        while f"{text}\r\n".encode() not in self.output:
+            assert self._read(deadline), f"the command ended without printing {text!r}:\n{self.text}"
+
     def finish(self, patience_s=PATIENCE_S):
         """Wait for the command to end, and return its exit code."""
         deadline = time.monotonic() + patience_s

@@ -179,7 +179,7 @@ job.wait()
 
 def test_background_job_draws_nothing_until_it_gets_the_terminal():
     with Screen([sys.executable, "-c", BACKGROUND_JOB, PROGRAM]) as screen:
-        screen.wait_for("started")
+        screen.wait_for_line("started")
         screen.type("\n")
         assert "prompt$ fg\ncounting" in screen.wait_for("counting", "the detail")
         assert b"\x1b" not in screen.output.partition(b"fg")[0]
