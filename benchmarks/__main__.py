@@ -29,7 +29,7 @@ from harness.record.own_commit import own_version
 FIRST = ("real", "failover", "command_line", "simulator")
 """These benchmarks come first, in this order. The others follow alphabetically."""
 RESULTS = Path(__file__).parent / "results" / "latest.json"
-DOCS = ROOT / "docs" / "reference" / "benchmarks.md"
+DOCS = ROOT / "docs" / "internals" / "benchmarks.md"
 
 
 class Result(msgspec.Struct):
@@ -94,10 +94,10 @@ def write_page(available: dict[str, str], results: dict[str, Result], console: C
 @click.option(
     "--write-docs",
     is_flag=True,
-    help="Write the newest result of each benchmark into docs/reference/benchmarks.md; other sections are kept.",
+    help="Write the newest result of each benchmark into docs/internals/benchmarks.md; other sections are kept.",
 )
 @click.option(
-    "--no-run", is_flag=True, help="Run nothing; only write what was measured before into docs/reference/benchmarks.md."
+    "--no-run", is_flag=True, help="Run nothing; only write what was measured before into docs/internals/benchmarks.md."
 )
 @click.option("--list", "list_only", is_flag=True, help="List the benchmarks and exit.")
 def main(names: tuple[str, ...], quick: bool, write_docs: bool, no_run: bool, list_only: bool) -> None:

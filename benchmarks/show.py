@@ -1,4 +1,4 @@
-"""Reports as tables on the console and as the page ``docs/reference/benchmarks.md``."""
+"""Reports as tables on the console and as the page ``docs/internals/benchmarks.md``."""
 
 from __future__ import annotations
 

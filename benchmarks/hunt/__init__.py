@@ -1,1 +1,1 @@
-"""The system files and findings of docs/reference/hunt.md."""
+"""The system files and findings of benchmarks/hunt/README.md."""

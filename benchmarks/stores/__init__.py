@@ -1,1 +1,1 @@
-"""Embedded stores behind a small server, for docs/reference/hunt.md."""
+"""Embedded stores behind a small server, for benchmarks/hunt/README.md."""

@@ -166,7 +166,7 @@ EXAMPLES = {
     is_flag=True,
     help=(
         f"Save the results to {RECORDED} and {DOCUMENT} (--confirm: {CONFIRMED}; --power: {POWER}; --systems: "
-        "docs/reference/real-bugs.md). With --ids or --strategy, the other rows are kept."
+        "docs/internals/real-bugs.md). With --ids or --strategy, the other rows are kept."
     ),
 )
 @json_option

@@ -18,7 +18,7 @@ from harness.record import state_file
 from reports.wording import count
 
 STATE = Path("docs/real-bugs.jsonl")
-DOCUMENT = Path("docs/reference/real-bugs.md")
+DOCUMENT = Path("docs/internals/real-bugs.md")
 TRIALS = 3
 
 

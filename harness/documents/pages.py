@@ -17,12 +17,12 @@ DOCS = (_CHECKOUT if (_CHECKOUT / "pyproject.toml").is_file() else Path.cwd()) /
 PAGES: dict[str, Callable[[str], str]] = {
     "reference/commands.md": lambda _: reference(),
     "reference/rules.md": lambda _: rules.document(),
-    "reference/real-bugs.md": lambda _: real_bugs(
+    "internals/real-bugs.md": lambda _: real_bugs(
         read_rows(), State(read_rows(), read_lines(DOCS / "real-bugs.jsonl"))
     ),
     "schemas/plan.schema.json": lambda _: plan_schema.document(),
     **dict.fromkeys(
-        ("reference/api.md", "reference/plan-format.md", "reference/episodes.md", "reference/paxos-gate.md"), fill
+        ("reference/api.md", "reference/plan-format.md", "reference/episodes.md", "internals/paxos-gate.md"), fill
     ),
     **dict.fromkeys(("reference/verdicts.md", "reference/histories.md", "reference/workloads.md"), fill),
     **dict.fromkeys(("reference/maelstrom.md", "reference/plans.md", "reference/your-system.md"), fill),

@@ -1,4 +1,4 @@
-"""The bugs of docs/reference/hunt.md stay reproducible, if `make nightly` can install their systems."""
+"""The bugs of benchmarks/hunt/README.md stay reproducible, if `make nightly` can install their systems."""
 
 import os
 import re
@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-PAXOSES, TABLE = (ROOT / "docs/reference/hunt.md").read_text(encoding="utf-8").split("## In other systems")
-NIGHTLY = re.findall(r"benchmarks/hunt/([\w-]+)/README\.md.*\| yes \|$", TABLE, re.MULTILINE)
-FIXED = re.findall(r"benchmarks/hunt/([\w-]+)/README\.md.*\| yes \|$", PAXOSES, re.MULTILINE)
+PAXOSES, TABLE = (ROOT / "benchmarks/hunt/README.md").read_text(encoding="utf-8").split("## In other systems")
+NIGHTLY = re.findall(r"\]\(([\w-]+)/README\.md.*\| yes \|$", TABLE, re.MULTILINE)
+FIXED = re.findall(r"\]\(([\w-]+)/README\.md.*\| yes \|$", PAXOSES, re.MULTILINE)
 EXAMPLE = re.compile(r"^\$ (?P<command>(?:torture|GO111MODULE).*)\n(?P<shown>[^$`].*)$", re.MULTILINE)
 """The command that shows the bug, and the first line of its output."""
 ANOMALY = re.compile(r"[A-Z][a-z]+(?: [a-z`]+)*:")

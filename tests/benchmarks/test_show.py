@@ -9,7 +9,7 @@ from benchmarks.__main__ import Result
 from benchmarks.measure import Machine, Report, Table
 from benchmarks.show import page, sections
 
-PAGE = Path(benchmarks.__file__).parents[1] / "docs" / "reference" / "benchmarks.md"
+PAGE = Path(benchmarks.__file__).parents[1] / "docs" / "internals" / "benchmarks.md"
 RESULT = Result(
     "2026-01-01 00:00",
     False,

@@ -1,4 +1,4 @@
-"""Generates ``docs/reference/real-bugs.md`` from the rows and their record."""
+"""Generates ``docs/internals/real-bugs.md`` from the rows and their record."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -16,7 +16,7 @@ MAX_FAULTS_SHOWN = 5
 TITLE = """\
 # Bugs in real systems
 
-This page shows what the [default search](../internals/search.md) finds in other people's programs.
+This page shows what the [default search](search.md) finds in other people's programs.
 It is generated from the tables in `harness/devtools/known_bugs/` and from `docs/real-bugs.jsonl`; do not edit it.
 Each result names the commit of the harness that measured it.
 """
@@ -201,5 +201,5 @@ def _shrunk_plan(smallest: Smallest) -> str:
 def _file_systems(smallest: Smallest) -> str:
     """The simulated disk keeps only what both ext4 and xfs guarantee, so a real file system may hide a finding."""
     if smallest.last_cut or any(re.search("power|sync|disk", fault) for fault in smallest.faults):
-        return "found on the [simulated disk](disk.md) only; not tested on ext4 or xfs"
+        return "found on the [simulated disk](../reference/disk.md) only; not tested on ext4 or xfs"
     return "any, because the shrunk plan has no power cut or disk fault"

@@ -33,7 +33,7 @@ class Ovsdb(System):
 
     @property
     def excluded_faults(self) -> tuple[str, ...]:  # type: ignore[override]
-        """Either fault can damage its log; see docs/reference/hunt.md."""
+        """Either fault can damage its log; see benchmarks/hunt/README.md."""
         return ("sync_error", "disk_full") if self.setting("disk_errors") == "no" else ()
 
     def files(self, node: Node, cluster: Cluster) -> dict[str, str]:

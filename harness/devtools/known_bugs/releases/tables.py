@@ -1,4 +1,4 @@
-"""Shows the scores, on the page ``docs/reference/real-bugs.md`` and in the terminal."""
+"""Shows the scores, on the page ``docs/internals/real-bugs.md`` and in the terminal."""
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
@@ -28,7 +28,7 @@ The last column shows how much processor time the campaign had used when that ru
 If two bugs break the same rule, other evidence in the run tells them apart, such as a member that is behind after
 an interrupted compaction.
 A bug may also be found in another release than the listed one, if that release has it too. Each bug counts only once.
-To rank two searches, [compare them side by side](../internals/search.md#measuring-a-change).
+To rank two searches, [compare them side by side](search.md#measuring-a-change).
 
 That retest is weak evidence: it has only two runs of a plan that is not shrunk, and the fixed release has many other fixes too.
 So a find is *unconfirmed*, and does not count, in two cases: the run could also show another bug with the same symptom, or
@@ -40,7 +40,7 @@ necessary faults, and a miss is due to its search or its checks.
 
 **These scores are not blind**: several of the search's scenarios are modelled on the bugs of the first table.
 Each release had one short campaign, and another seed finds other bugs.
-[Measurements](measured.md#real-bugs) has a blind score, and that of longer searches on three of these releases.
+[Measurements](../reference/measured.md#real-bugs) has a blind score, and that of longer searches on three of these releases.
 """
 
 ScoresBySide = dict[str, dict[str, Score]]

@@ -37,7 +37,7 @@ def test_bundled_system_fails_with_unsafe_settings_but_not_with_its_defaults(
         plan = plan_for(PlanOptions(name, settings, seed=seed, clients=4, rate=50))
         return execute(plan, tmp_path, adaptive=True, report=False).results
 
-    sound = run(1, *(["disk_errors=no"] if name == "ovsdb" else []))  # see docs/reference/hunt.md
+    sound = run(1, *(["disk_errors=no"] if name == "ovsdb" else []))  # see benchmarks/hunt/README.md
     assert sound.verdict in (Verdict.PASS, Verdict.INCONCLUSIVE), sound.sentence
     assert sound.counts["by_type"]["ok"]
     assert any(run(seed, weak).verdict is Verdict.FAIL for seed in (1, 2, 3))

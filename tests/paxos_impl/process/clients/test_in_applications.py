@@ -106,5 +106,6 @@ def test_users_own_harness_is_not_imported(tmp_path, name):
 
 @pytest.mark.slow
 def test_example_of_the_reference():
-    (code,) = re.findall(r"```python\n(.*?)```", (ROOT / "docs/reference/library-clients.md").read_text(), re.DOTALL)
+    page = (ROOT / "docs/reference/library.md").read_text()
+    (code,) = re.findall(r"### asyncio\n\n```python\n(.*?)```", page, re.DOTALL)
     assert output_of(code) == ["2"]
