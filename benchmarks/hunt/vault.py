@@ -1,4 +1,4 @@
-"""The Vault example with frequent snapshots, operator actions, and settings that avoid failures of benchmarks/hunt/README.md."""
+"""The Vault example with frequent snapshots, operator actions, and settings that avoid the failures listed in README.md."""
 
 import json
 from contextlib import suppress

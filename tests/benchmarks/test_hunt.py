@@ -38,7 +38,7 @@ def search_path(name):
 def test_each_bug_in_the_readme_has_a_tested_fix_or_is_rerun():
     readme = (ROOT / "README.md").read_text(encoding="utf-8")
     claims = re.findall(r"benchmarks/hunt/([\w-]+)/README.*\| (yes|no) \|$", readme, re.MULTILINE)
-    assert len(claims) == readme.count("benchmarks/hunt/") > 0
+    assert len(claims) == len(re.findall(r"benchmarks/hunt/[\w-]+/", readme)) > 0
     for name, fix_tested in claims:
         assert name in (FIXED if fix_tested == "yes" else NIGHTLY)
 
