@@ -152,6 +152,12 @@ class LogFile:
                 yield self._line(stamp, text, pid)
 
 
+def searchable_lines(printed: bytes) -> list[str]:
+    """Complete lines that a program has just printed, in the form in which ``LogFile.search`` will see them."""
+    text = CONTROL_SEQUENCE.sub("", decoded(printed)).removesuffix("\n")
+    return [searchable(_trimmed(f"{line}\n")) for line in text.split("\n")]
+
+
 def _trimmed(text: str) -> str:
     is_whole = text.endswith("\n") and not text.endswith(f"{NO_NEWLINE}\n")
     line = text.removesuffix("\n").removesuffix(NO_NEWLINE).strip(_INVISIBLE)

@@ -82,6 +82,7 @@ class PrintedStep(NamedTuple):
     agent: str = ""
     instance: str = ""
     ballot: str = ""
+    value: str = ""
 
 
 @runtime_checkable

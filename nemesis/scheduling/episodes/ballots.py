@@ -9,6 +9,7 @@ from typing import NamedTuple
 from nemesis.targets import majority_size
 from nemesis.tolerance.fault_model import FaultModel
 from nemesis.triggers import printed_steps
+from nemesis.triggers.printed_ballots import Ballot, likeliest_reading, parts_of
 from nemesis.triggers.printed_steps import ACCEPTED, LEARNED, PROMISED, Party, PrintedStep
 
 _Agent = tuple[Party, str]
@@ -35,6 +36,8 @@ class Ballots:
         """Instance -> the ballots that have votes there, in order."""
         self._askers: dict[str, dict[Party, Party | None]] = defaultdict(dict)
         """Ballot -> each acceptor in it -> whose message it had last received."""
+        self._spellings: dict[Ballot, str] = {}
+        """Each ballot's text, as it was first printed."""
         self._positions: Counter[_Agent] = Counter()
         self._ages: dict[str, int] = {}
         """Instance -> how many others had appeared before it."""
@@ -47,10 +50,15 @@ class Ballots:
         self.learners: dict[Party, None] = {}
 
     def numbered(self, step: PrintedStep) -> PrintedStep | None:
-        """The step with its instance, even if the line has none. None if its pattern does not apply to that node."""
+        """The step with its instance, even if the line has none, and with the first spelling of its ballot.
+
+        None if its pattern does not apply to that node.
+        """
         declared = self._declared
         if step.kind == LEARNED and declared.learner_roles and self.role_of(step.party) not in declared.learner_roles:
             return None
+        if step.ballot:
+            step = step._replace(ballot=self._spellings.setdefault(parts_of(step.ballot), step.ballot))
         if declared.single_decree:
             return step._replace(instance="1")
         if step.kind == LEARNED and not step.instance:
@@ -129,6 +137,11 @@ class Ballots:
         if step.kind == ACCEPTED and self._leading not in ("", step.ballot):
             return False
         return self._ballots.get(step.instance, {}).keys() <= {step.ballot}
+
+    def is_below(self, ballot: str, other: str) -> bool:
+        """By the likeliest order of all ballots that were printed so far."""
+        reading = likeliest_reading({ballot, other, *self._spellings.values()})
+        return reading[ballot] < reading[other]
 
     def is_newer(self, instance: str, other: str) -> bool:
         return self._ages[instance] > self._ages.get(other, -1)

@@ -9,7 +9,7 @@ from nemesis.backend_interface import AgentView
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, Cluster, Plan, PlanError, SystemUsed, validate
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
-from nemesis.scheduling.episodes.ballots import Declared
+from nemesis.scheduling.episodes.ballots import Ballots, Declared
 from nemesis.triggers import printed_steps
 from nemesis.triggers.printed_steps import STEP, Party, PrintedStep
 from tests.nemesis.strategies.consensus.test_noise import THREE_REPLICAS, faults_of, generated_model, generated_scale
@@ -117,6 +117,27 @@ def test_each_stage_waits_for_a_quorum_of_another_ballot_in_the_same_instance():
     player.prints("accepted", N1, 7, 3, sender=N3)
     assert player.away == []
     assert player.scheduler.is_finished()
+
+
+def test_ballot_is_the_same_in_another_spelling():
+    player = Player([cut(1, 1, "step:vote")])
+    player.prints("promised", N1, "", "(3,1)")
+    player.prints("promised", N2, "", "(3,1)", sender=N1)
+    player.prints("accepted", N1, 0, "[3, 1]")
+    assert player.away == ["n1"]
+    player.prints("accepted", N2, 0, "3.1")
+    player.prints("accepted", N3, 0, "3.1")
+    assert player.away == ["n1"], "its own quorum is not that of a rival"
+
+
+@pytest.mark.parametrize(
+    ("low", "high"), [("9", "10"), ("(3, 'p9')", "[3,p10]"), ("3:10ab", "3:9f3c"), ("3:c2", "10:1a")]
+)
+def test_ballots_can_be_compared(low, high):
+    ballots = Ballots(Declared(THREE_REPLICAS, {}))
+    assert ballots.is_below(low, high)
+    assert not ballots.is_below(high, low)
+    assert not ballots.is_below(low, low)
 
 
 def test_a_leader_that_votes_after_a_forwarded_value_is_its_own_proposer():

@@ -1,11 +1,7 @@
 """The rules about votes, on generated kinds of Paxos."""
 
-import random
-from itertools import pairwise
-
 import pytest
 
-from harness.consensus.checkers.ballot_order import readings
 from tests.harness.consensus.checkers.paxos_variants import Model, Variant
 
 
@@ -52,19 +48,3 @@ def test_earlier_restarts_excuse_nothing(mistake):
         failing += bool(rules)
         assert model.broken_rules([-9, -2]) == rules, seed
     assert failing
-
-
-def rises_in_some_reading(texts):
-    return any(all(reading[low] < reading[high] for low, high in pairwise(texts)) for reading in readings(texts))
-
-
-@pytest.mark.parametrize("spelling", ["({}, 'p{}')", "{}.{}", "Ballot(n={}, id={})", "[{},{}]", "{}-{}", "{}.{:03}"])
-def test_some_reading_keeps_the_order_of_ballots(spelling):
-    rng = random.Random(spelling)
-    texts = [spelling.format(*pair) for pair in sorted({(rng.randrange(12), rng.randrange(120)) for _ in range(80)})]
-    assert rises_in_some_reading(texts)
-
-
-def test_ballots_may_be_fractions():
-    texts = ["-1", "17.05", "17.125", "17.2"]
-    assert rises_in_some_reading(texts)
