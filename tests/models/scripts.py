@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 SEED = int(os.environ.get("MODEL_SEED", "0"))
 FACTOR = int(os.environ.get("MODEL_FACTOR", "1"))
 """Multiplies the number of examples. The gate sets both variables."""
+POSITION_BYTES = 3
 
 
 def examples(count):
@@ -61,12 +62,21 @@ def step(weight=1, **alphabets):
     return marked
 
 
+def _evenly_from(choices):
+    """Shrinks to the first choice, as ``sampled_from`` does. But that one also favours the start of a long list."""
+
+    def choice_at(position):
+        return choices[int.from_bytes(position) * len(choices) // 256**POSITION_BYTES]
+
+    return st.binary(min_size=POSITION_BYTES, max_size=POSITION_BYTES).map(choice_at)
+
+
 def scripts(model, length=30):
     """Lists of up to ``length`` steps. A method's share follows its weight, however many arguments it has."""
     methods = [method for method in vars(model).values() if hasattr(method, "steps")]
     most = max(len(method.steps) for method in methods)
     alphabet = [one for method in methods for one in islice(cycle(method.steps), most * method.weight)]
-    step_or_none = st.sampled_from([None, *alphabet])  # a step shrinks to None
+    step_or_none = _evenly_from([None, *alphabet])  # a step shrinks to None
     return st.tuples(*[step_or_none] * length).map(lambda steps: Script(filter(None, steps)))
 
 
