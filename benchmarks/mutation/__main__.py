@@ -1,9 +1,10 @@
-"""`python -m benchmarks.mutation`: does a quick test fail for each small edit of the code that agreement rests on?"""
+"""`python -m benchmarks.mutation`: does a quick test fail for each small edit of the code that verdicts rest on?"""
 
 import gc
 import random
 import re
 import sys
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -12,7 +13,6 @@ import click
 import pytest
 from hypothesis import Phase, settings
 
-from benchmarks.children import ROOT
 from benchmarks.mutation import scope
 from benchmarks.mutation.edits import Mutant
 from benchmarks.mutation.trials import Trials, observe
@@ -50,15 +50,27 @@ class MutationPlugin:
             failed = trials.first_failure(mutant)
             if failed is None:
                 self.survivors.append(mutant)
-                click.echo(f"SURVIVED  {mutant.name}")
+                click.echo(f"SURVIVED  {_label(mutant)}")
             else:
-                click.echo(f"caught    {mutant.name}  ({failed.name})")
+                click.echo(f"caught    {_label(mutant)}  ({failed.name})")
         return True
 
     def _passes(self, item: Any) -> bool:
         self._has_failed = False
         item.ihook.pytest_runtest_protocol(item=item, nextitem=None)
         return not self._has_failed
+
+
+def _label(mutant: Mutant) -> str:
+    return f"{mutant.path}:{mutant.lines.start}  {mutant.name}"
+
+
+def _survivors(mutants: list[Mutant], tests: Sequence[str], budget_s: float) -> list[Mutant]:
+    plugin = MutationPlugin(mutants, budget_s)
+    options = ["-qq", "--tb=no", "--assert=plain", "-p", "no:cacheprovider", "-m", "not slow and not nightly"]
+    if pytest.main([*options, *tests], plugins=[plugin]) != pytest.ExitCode.OK:
+        sys.exit(2)
+    return plugin.survivors
 
 
 @click.group(help=__doc__)
@@ -68,35 +80,44 @@ def main() -> None:
 
 @main.command()
 @click.argument("pattern", default="")
+@click.option("--area", "areas", type=click.Choice(list(scope.AREAS)), multiple=True, help="[default: all]")
+@click.option("--sample", type=click.IntRange(min=1), help="Try only so many random mutants, and list the survivors.")
+@click.option("--seed", default=0, show_default=True, help="For --sample.")
+@click.option("--floor", default=0, show_default=True, help="With --sample: fail if fewer are caught or harmless.")
+@click.option("--test", "tests", type=click.Path(exists=True), multiple=True, help="Instead of the areas' tests.")
 @click.option("--budget", "budget_s", default=30.0, show_default=True, help="Processor seconds for each mutant.")
-def run(pattern: str, budget_s: float) -> None:
-    """Try the mutants whose names match PATTERN, except those in harmless.toml. Exits with 1 if one survives."""
-    all_mutants = scope.agreement_mutants()
-    matching = [mutant for mutant in all_mutants if re.search(pattern, mutant.name)]
-    if not matching:
-        raise click.UsageError(f"no mutant matches {pattern!r}; a name begins like Acceptor.on_prepare")
+def run(
+    pattern: str,
+    areas: tuple[str, ...],
+    sample: int | None,
+    seed: int,
+    floor: int,
+    tests: tuple[str, ...],
+    budget_s: float,
+) -> None:
+    """Try the mutants whose files or names match PATTERN, except those in harmless.toml. Exits with 1 if one survives."""
+    chosen = [scope.AREAS[name] for name in dict.fromkeys(areas or scope.AREAS)]
+    mutants = [mutant for area in chosen for mutant in area.mutants() if re.search(pattern, _label(mutant))]
+    if not mutants:
+        raise click.UsageError(f"no mutant matches {pattern!r}; try a file such as pause.py, or Acceptor.on_prepare")
+    if sample:
+        mutants = random.Random(seed).sample(mutants, min(sample, len(mutants)))
     harmless = scope.harmless_mutants()
-    for name in sorted(harmless - {mutant.name for mutant in all_mutants}):
-        click.echo(f"outdated  {name}  (remove it from harmless.toml)")
-    mutants = [mutant for mutant in matching if mutant.name not in harmless]
-    plugin = MutationPlugin(mutants, budget_s)
-    tests = sorted(str(path) for one in scope.TESTS for path in ROOT.glob(one))
-    options = [
-        "-qq",
-        "--tb=no",
-        "--assert=plain",
-        "-p",
-        "no:cacheprovider",
-        "-m",
-        "not slow and not nightly and not sampled",
-    ]
-    if pytest.main([*options, *tests], plugins=[plugin]) != pytest.ExitCode.OK:
-        sys.exit(2)
-    survived = len(plugin.survivors)
-    listed = len(matching) - len(mutants)
-    click.echo(f"{len(matching)} mutants: {len(mutants) - survived} caught, {listed} harmless, {survived} survived")
-    if survived:
+    tried = [mutant for mutant in mutants if mutant.name not in harmless]
+    own_tests = {str(path) for area in chosen for path in area.test_paths()}
+    survived = len(_survivors(tried, tests or sorted(own_tests), budget_s))
+    listed = len(mutants) - len(tried)
+    click.echo(f"{len(mutants)} mutants: {len(tried) - survived} caught, {listed} harmless, {survived} survived")
+    if len(mutants) - survived < (floor if sample else len(mutants)):
         raise click.ClickException("add a test for each survivor, or say in harmless.toml why it needs none")
+
+
+@main.command()
+def outdated() -> None:
+    """List the entries of harmless.toml whose code has changed."""
+    present = {mutant.name for area in scope.AREAS.values() for mutant in area.mutants()}
+    for name in sorted(scope.harmless_mutants() - present):
+        click.echo(name)
 
 
 @main.command()

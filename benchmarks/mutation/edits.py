@@ -6,6 +6,7 @@ import difflib
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import Path
 
 _COMPARISONS: dict[type[ast.cmpop], tuple[type[ast.cmpop], ...]] = {
     ast.Lt: (ast.LtE,),
@@ -35,7 +36,9 @@ class Mutant:
 
     @property
     def name(self) -> str:
-        return f"{self.function}: {self.edit}"
+        """Begins with the class, or else with the module, since many modules have a function such as ``check``."""
+        module = "" if "." in self.function else f"{Path(self.path).stem}."
+        return f"{module}{self.function}: {self.edit}"
 
     def patch(self) -> str:
         before = self.original.splitlines(keepends=True)

@@ -2,11 +2,32 @@
 
 import tomllib
 from pathlib import Path
+from typing import NamedTuple
 
 from benchmarks.children import ROOT
 from benchmarks.mutation.edits import Mutant, mutants_of
 
-AGREEMENT = {
+
+class Area(NamedTuple):
+    sources: dict[str, str]
+    """A pattern of files -> their functions that are left out."""
+    tests: tuple[str, ...]
+    """Patterns of the files and folders whose quick tests must catch the mutants."""
+
+    def mutants(self) -> list[Mutant]:
+        return [
+            mutant
+            for pattern, left_out in self.sources.items()
+            for path in sorted(ROOT.glob(pattern))
+            for mutant in _mutants_in(path)
+            if mutant.function.split(".")[-1] not in left_out.split()
+        ]
+
+    def test_paths(self) -> list[Path]:
+        return sorted(path for pattern in self.tests for path in ROOT.glob(pattern))
+
+
+_AGREEMENT = {
     "paxos_impl/acceptor.py": """
         promise_pages_at_once note_leader note_accept is_late_accept note_candidate on_pre_vote may_pre_vote leader_is_missed_ns
         on_probe on_resign is_caught_up on_clock_set_back trace_recovered""",
@@ -42,23 +63,53 @@ AGREEMENT = {
         on_join_due on_clock_set_back outcome_of promised_other_node answers_clients is_saving_large_state""",
     "harness/paxos/checkers/agreement.py": "",
 }
-"""File -> its functions that are left out, because they only pace messages, elect, serve clients or compare states."""
+"""The functions that are left out only pace messages, elect, serve clients or compare states."""
 
-TESTS = (
-    "tests/paxos_impl/test_*.py",
-    "tests/paxos_impl/agreement",
-    "tests/paxos_impl/rules",
-    "tests/harness/paxos/checkers/test_agreement.py",
-)
+
+def _whole_files(folder: str, names: str) -> dict[str, str]:
+    return {f"{folder}/{name}.py": "" for name in names.split()}
+
+
+AREAS = {
+    "paxos": Area(
+        _AGREEMENT,
+        tests=(
+            "tests/paxos_impl/test_*.py",
+            "tests/paxos_impl/agreement",
+            "tests/paxos_impl/rules",
+            "tests/harness/paxos/checkers/test_agreement.py",
+        ),
+    ),
+    "agreement": Area(
+        _whole_files("harness/consensus/checkers", "agreement validity printed_record submission_times")
+        | _whole_files("harness/checkers", "learned_values"),
+        tests=("tests/harness/consensus/checkers",),
+    ),
+    "votes": Area(
+        _whole_files("harness/consensus/checkers", "votes vote_rules ballot_order step_order/*"),
+        tests=("tests/harness/consensus/checkers",),
+    ),
+    "progress": Area(
+        _whole_files("harness/consensus/checkers", "liveness missing_decisions"),
+        tests=("tests/harness/consensus/checkers",),
+    ),
+    "nemesis": Area(
+        _whole_files("nemesis", "processes")
+        | _whole_files("nemesis/faults", "steps evidence pause power processes stutter")
+        | _whole_files("nemesis/faults", "messages active_links delay partition"),
+        tests=("tests/nemesis/faults", "tests/nemesis/scheduling", "tests/nemesis/test_process*.py"),
+    ),
+    "observers": Area(
+        _whole_files("harness/backends/observers", "links processes watch"),
+        tests=("tests/harness/backends/observers",),
+    ),
+    "figures": Area(
+        _whole_files("harness/record", "availability latency periods service_level"),
+        tests=("tests/harness/record",),
+    ),
+}
 _PACKAGES = ("extensions", "learning", "proposing", "runtime", "state", "storage", "timing")
 _PROTOCOL = ("paxos_impl/[a-z]*.py", *(f"paxos_impl/{package}/*.py" for package in _PACKAGES))
-
-
-def agreement_mutants() -> list[Mutant]:
-    mutants = []
-    for path, left_out in AGREEMENT.items():
-        mutants += [one for one in _mutants_in(ROOT / path) if one.function.split(".")[-1] not in left_out.split()]
-    return mutants
 
 
 def protocol_mutants() -> list[Mutant]:

@@ -3,14 +3,16 @@
 import importlib
 import inspect
 import multiprocessing
+import os
 import resource
 import signal
 import sys
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import reduce
+from functools import cached_property, reduce
 from types import CodeType, FrameType, FunctionType
 from typing import Any
 
@@ -19,9 +21,13 @@ import pytest
 
 from benchmarks.children import ROOT
 from benchmarks.mutation.edits import Mutant
+from harness.ipc.children import die_with_parent
 
 SPARE_BYTES = 1 << 30
 """How much memory an endless loop may take."""
+MIN_WAIT_S = 3.0
+SLOWDOWN = 5
+"""A check hangs if it takes this multiple of its usual time."""
 _SURVIVED = -1
 _NOT_INSTALLED = -2
 
@@ -31,7 +37,8 @@ class Check:
     name: str
     passes: Callable[[], bool]
     lines: set[tuple[str, int]]
-    cost_s: float
+    processor_s: float
+    elapsed_s: float
 
     def executes(self, mutant: Mutant) -> bool:
         return any((mutant.path, line) in self.lines for line in mutant.lines)
@@ -49,7 +56,8 @@ def observe(name: str, passes: Callable[[], bool], paths: Collection[str]) -> Ch
     def on_call(frame: FrameType, _event: str, _argument: object) -> Any:
         return on_line if frame.f_code.co_filename in watched else None
 
-    began_s = time.process_time()
+    began_s = time.monotonic()
+    used_s = time.process_time()
     sys.settrace(on_call)
     try:
         has_passed = passes()
@@ -57,7 +65,7 @@ def observe(name: str, passes: Callable[[], bool], paths: Collection[str]) -> Ch
         sys.settrace(None)
     if not has_passed:
         pytest.exit(f"{name} fails without any mutant; repair that first")
-    return Check(name, passes, lines, time.process_time() - began_s)
+    return Check(name, passes, lines, time.process_time() - used_s, time.monotonic() - began_s)
 
 
 class Trials:
@@ -71,8 +79,8 @@ class Trials:
         """The check that fails or hangs with the mutant. None if none does within the budget."""
         catches = self._catches[mutant.path]
         checks = [check for check in self._checks if check.executes(mutant)]
-        checks.sort(key=lambda check: check.cost_s / (1 + 20 * catches[check]))
-        failed = self._try(mutant, checks)
+        checks.sort(key=lambda check: check.elapsed_s / (1 + 20 * catches[check]))
+        failed = self._try(mutant, checks) if checks else None
         if failed is None:
             return None
         if not catches[failed] and self._try(replace(mutant, source=mutant.original), [failed]):
@@ -83,14 +91,22 @@ class Trials:
     def _try(self, mutant: Mutant, checks: list[Check]) -> Check | None:
         fork = multiprocessing.get_context("fork")
         running = fork.Value("i", _NOT_INSTALLED, lock=False)
-        process = fork.Process(target=self._run, args=(mutant, checks, running))
+        process = fork.Process(target=self._run, args=(mutant, checks, running, os.getpid()))
         process.start()
-        process.join()
+        assert process.pid is not None
+        try:
+            os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT)  # as a zombie, it keeps the session's id taken
+        finally:
+            _kill_session(process.pid)
+            process.join()
         if running.value == _NOT_INSTALLED:
             pytest.exit(f"cannot install the mutant {mutant.name}")
         return None if running.value == _SURVIVED else checks[int(running.value)]
 
-    def _run(self, mutant: Mutant, checks: list[Check], running: Any) -> None:
+    def _run(self, mutant: Mutant, checks: list[Check], running: Any, parent: int) -> None:
+        os.setsid()
+        die_with_parent(parent)
+        signal.signal(signal.SIGALRM, signal.SIG_DFL)
         install(mutant)
         limit_bytes = psutil.Process().memory_info().vms + SPARE_BYTES
         resource.setrlimit(resource.RLIMIT_AS, (limit_bytes, limit_bytes))
@@ -98,27 +114,46 @@ class Trials:
             if time.process_time() > self._budget_s:
                 break
             running.value = index
-            signal.setitimer(signal.ITIMER_VIRTUAL, 1 + 5 * check.cost_s)  # its signal ends the process
+            # Their signals end the process.
+            signal.setitimer(signal.ITIMER_VIRTUAL, 1 + SLOWDOWN * check.processor_s)
+            signal.setitimer(signal.ITIMER_REAL, MIN_WAIT_S + SLOWDOWN * check.elapsed_s)
             if not check.passes():
                 return
         running.value = _SURVIVED
+
+
+def _kill_session(leader: int) -> None:
+    """A broken nemesis leaves the processes of a test paused or running."""
+    for pid in psutil.pids():
+        with suppress(ProcessLookupError):
+            if os.getsid(pid) == leader:
+                os.kill(pid, signal.SIGKILL)
 
 
 def install(mutant: Mutant) -> None:
     module = importlib.import_module(mutant.path.removesuffix(".py").replace("/", "."))
     *classes, name = mutant.function.split(".")
     owner = reduce(getattr, classes, module)
-    function: Any = getattr(owner, name)
-    if isinstance(function, property):
-        function = function.fget
-    elif inspect.ismethod(function):
-        function = function.__func__
+    function = _function_in(getattr(owner, name))
     codes = _codes_in(compile(mutant.source, str(ROOT / mutant.path), "exec"))
     code = next(code for code in codes if code.co_qualname == mutant.function)
     if code.co_freevars == function.__code__.co_freevars:
         function.__code__ = code
     else:  # it no longer calls super(), so it has no closure
         setattr(owner, name, FunctionType(code, vars(module), name, function.__defaults__))
+
+
+def _function_in(member: Any) -> Any:
+    """The plain function behind a method or a decorator. What a cache has kept of the original is dropped."""
+    if isinstance(member, property):
+        member = member.fget
+    elif isinstance(member, cached_property):
+        member = member.func
+    elif inspect.ismethod(member):
+        member = member.__func__
+    if hasattr(member, "cache_clear"):
+        member.cache_clear()
+    return inspect.unwrap(member)
 
 
 def _codes_in(code: CodeType) -> Iterator[CodeType]:
