@@ -1,19 +1,22 @@
 """The default strategy for users' systems: a search that learns the program while it runs.
 
-A run is a sequence of *episodes* (``episode``), each followed by a verification. Those of the ``table`` hit each step
-of the program with each fault. ``composer`` builds the others from four lists of parts, which know each other
-only by their traits (``parts``):
+Suppose that a node forgets to sync its vote. To show that, the search cuts off the leader, so that there is an
+election. It waits until a node writes its vote, and cuts that node's power. It then makes the cluster depend on that
+node. At last it heals all faults, and verifies that the system works.
 
-* ``stimuli``: what makes the system leave its steady state, such as an election or an operator action;
-* ``backgrounds``: a condition that holds meanwhile, such as a lagging minority or slow disks;
-* ``strikes``: a fault at a site (``nemesis/triggers/sites.py``) that the stimulus is known to reach;
-* ``follow_ups``: what turns the damage into a visible failure, such as making the cluster depend on the struck node.
+Such a test is an *episode* (``episode``), and a run is a sequence of them. ``composer`` builds one from four parts:
+
+* the *stimulus* (``stimuli``) makes the system do something: here, cutting off the leader;
+* the *strike* (``strikes``) is a fault at one step of that work: the power cut at the write. The code calls such a step
+  a *site* (``nemesis/triggers/sites.py``);
+* the *follow-up* (``follow_ups``) turns the damage into a visible failure: depending on the struck node;
+* a *background* (``backgrounds``) is a condition that holds meanwhile, such as slow disks.
 
 A part is a function that reads a ``scene`` and writes faults to its own ``script``, so it can be called without a run.
+Other episodes fill the ``table``, which tries each disk error at each step of the program.
 
-Whatever the search can choose to play is a ``scenario``: a stimulus from the ``catalogue``, or one of the ``sweeps`` and
-``transfers``, which aim at untested sites. ``turns`` has the rule that chooses, and ``features`` what a run leaves
-out. ``scheduler`` drives a run, ``player`` one episode, and ``memory`` holds what the campaign has seen and tried.
+``scheduler`` drives a run. For each episode, ``selection`` chooses a ``scenario`` by the rule in ``turns``, and
+``player`` plays it. ``memory`` holds what the campaign has seen and tried, and ``features`` what a run leaves out.
 
 The search adapts to the program. ``effects`` checks what a stimulus has achieved, ``ladders`` lengthens it until that
 is enough, and ``sizes`` and ``fitting`` find the system's limits.

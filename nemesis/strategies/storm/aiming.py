@@ -1,9 +1,11 @@
-"""Chooses the sites at which a strike waits, and writes their triggers.
+"""Chooses the step at which a fault waits, and writes its trigger.
 
-Sites take turns however often they occur, so the one rename of a snapshot competes with ten thousand appends.
+Earlier elections may have shown that a node syncs its vote every time, and sometimes renames a file. For a power cut in
+the next election, this module picks the step that has been tested least. So the one rename of a snapshot competes with
+ten thousand appends.
 
-A *context* is a situation in which sites were recorded, such as an election. A site's *reach* is the chance that the
-context leads to it. The *subject* is the node that the episode's stimulus acts on.
+The steps are *sites*, and the election is their *context*. A site's *reach* is the chance that the context leads to it.
+The *subject* is the node that the episode acts on, such as the leader that it cuts off.
 """
 
 import math

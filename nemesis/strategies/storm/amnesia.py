@@ -1,7 +1,9 @@
-"""Tests whether a node has stored what it has told others. Mostly it loses power just after it has sent that.
+"""Scenarios that test whether a node has stored what it has told others.
 
-Its peers would hide the loss by telling it again. So those that know are cut off in the same instant, and the node is
-left with those that do not. A partition suits that best, because it still delivers the messages that are under way.
+For example, a follower acknowledges an entry, and loses power just afterwards. If it had not synced the entry, the
+leader would hide the loss by sending it again. So the nodes that have the entry are cut off in the same instant, and
+the follower is left with those that lack it. A partition suits that best, because it still delivers the messages that
+are under way.
 """
 
 from nemesis.draws import between

@@ -1,7 +1,8 @@
-"""The parts of a run that only an application with trusted services has: its requests, and its dependencies' faults.
+"""Plays the episodes that only an application with trusted services has: faults at its requests, and on those services.
 
-A hung worker shows only in the final reads, and a later fault could cure it. So a *roll call* follows each fault on
-background work: it waits for that work to resume. If it does not, the run injects no more faults.
+Suppose that a lost reply from Redis leaves a worker hanging. Only the final reads would show that, and a later kill of
+the worker would cure it. So after each fault on a worker, the search waits until the worker sends requests again. That
+is a *roll call*. If the worker stays silent, the run injects no more faults.
 """
 
 from collections.abc import Callable, Generator, Iterable

@@ -1,8 +1,11 @@
-"""Backgrounds: conditions that start before an episode's stimulus, and by default last until its end.
+"""Conditions that hold throughout an episode, such as a minority that lags behind during an election.
 
-The *stimulus* is the event that the episode is about, such as an election. It starts at time zero, so a negative
-``at_ns`` lies before it. Its ``Opening`` names the node that it acts on (``subject``), and says when the episode's main
-fault, the *strike*, is armed. Durations are random, from the ranges ``FLASH`` < ``BRIEF`` < ``SHORT`` < ``MEDIUM``.
+Such a condition is a *background*, and the election is the episode's *stimulus*. The stimulus starts at time zero, so a
+background begins at a negative ``at_ns``. By default it lasts until the episode ends.
+
+The stimulus's ``Opening`` names the node that it acts on (``subject``), and says from when the episode's main fault,
+the *strike*, waits for its trigger. Durations are random, from the ranges ``FLASH`` < ``BRIEF`` < ``SHORT`` <
+``MEDIUM``.
 """
 
 from collections.abc import Callable

@@ -1,4 +1,7 @@
-"""All stimuli. To add one, declare it with ``@scenario`` in one of these modules."""
+"""Lists the events with which an episode can begin, such as an election, a restart or a surge of writes.
+
+Each is a *stimulus*. To add one, declare it with ``@scenario`` in one of the modules below.
+"""
 
 from nemesis.strategies.storm import (
     amnesia,

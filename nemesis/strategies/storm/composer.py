@@ -1,8 +1,11 @@
-"""Composes an episode from a stimulus, a strike, a follow-up and backgrounds, in that order.
+"""Builds an episode from its parts, which the package's docstring introduces.
 
-Each choice takes the least used option, so a campaign covers the combinations evenly.
-A *sweep* instead starts from an untested site, and dictates the stimulus and the strike (``sweeps.py``). Parts
-influence each other only through their *traits* (``parts.py``).
+Given the stimulus "election", it may add a power cut at a sync (the strike), then a fault that makes the cluster depend
+on that node (the follow-up), and then slow disks (a background). Each choice takes the least used option, so a campaign
+covers the combinations evenly.
+
+``sweeps.py`` instead starts from an untested step, and dictates the stimulus and the strike. Parts influence each other
+only through their *traits* (``parts.py``).
 """
 
 from collections.abc import Mapping

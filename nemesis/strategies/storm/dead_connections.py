@@ -1,4 +1,4 @@
-"""A stimulus in which connections go silent while both ends stay up."""
+"""A scenario in which connections go silent while both ends stay up, as behind a firewall that has forgotten them."""
 
 from nemesis.recovery.verification import DEAD_CONNECTION_NS
 from nemesis.strategies.storm.episode import Opening

@@ -1,7 +1,7 @@
-"""What happens to an application's trusted services: they slow down, are cut off, and restart.
+"""Episodes in which an application's trusted services, such as its database, slow down, are cut off or restart.
 
-These episodes end a run. A worker that they leave hanging shows only in the final reads, and its restart would cure it.
-Only a campaign's first run begins with a restart of each service instead.
+They come last in a run. If one leaves a worker hanging, only the final reads show that, and a later restart of the
+worker would cure it. The exception is a campaign's first run, which begins with a restart of each service.
 """
 
 from collections.abc import Iterator

@@ -1,6 +1,8 @@
-"""Decides whether an episode's stimulus has had the effect that it is meant to have, and remembers the answer.
+"""Decides whether an episode has made the system do what it was meant to, and remembers the answer.
 
-``ladders.py`` uses the answers to find the right lengths, and the report lists the effects that never appeared.
+For example, a follower is kept away so that it needs a snapshot from the leader. If no log line or file operation shows
+such a transfer, the episode has missed its *effect*. ``ladders.py`` then tries a longer absence, and the report lists
+the effects that never appeared.
 """
 
 import re

@@ -1,7 +1,8 @@
-"""Leaves features out of a run, so that known findings do not keep ending runs.
+"""Leaves some faults out of a run, so that a bug which has been found does not keep ending runs.
 
-A *feature* is something that a finding may need: a group of fault kinds, an action, a scenario, or faults at one site.
-The campaign decides which to blame (``harness/campaigns/blame.py``).
+If a finding needs a power cut, many later runs have none, and so get further. Power cuts are then a *feature*. A
+feature can be a group of fault kinds, an operator action, a scenario, or the faults at one step. The campaign decides
+which one to blame (``harness/campaigns/blame.py``).
 """
 
 from collections.abc import Collection

@@ -1,6 +1,9 @@
-"""Follow-ups: faults that expose the damage of a strike before the cluster can repair it.
+"""Faults that expose a node's damage before its peers can repair it.
 
-The *strike* is an episode's main fault, and a ``Hit`` describes it. Which node it hits is not known in advance, so:
+Suppose that a power cut has destroyed an entry on one node. The leader would soon send it again. A *follow-up* prevents
+that, for example by taking the other nodes away, so that the cluster depends on the damaged one.
+
+The power cut is the episode's *strike*, and a ``Hit`` describes it. Which node it hits is not known in advance, so:
 
 * a fault that is scheduled with the strike waits for ``hit.event``, whose ``TRIGGER_NODE`` is the struck node;
 * a fault that is scheduled afterwards uses the placeholder ``STRUCK_NODE``.

@@ -1,7 +1,8 @@
-"""How the search's memory stays small, and follows a program that changes.
+"""Keeps the search's memory small, and makes it follow a program that changes.
 
-After a rebuild, every file and log site is *unconfirmed* until a run reaches it again. One that stays away for much
-longer than it used to has left the program, and is forgotten.
+If you reword a log line, the search must stop aiming at the old one. So after a rebuild, every file operation and log
+line that it knows is *unconfirmed* until a run reaches it again. One that stays away for much longer than it used to is
+forgotten.
 """
 
 import re

@@ -1,7 +1,7 @@
-"""Faults while the cluster first forms: late starts, and outages at the steps of the first election and the joins.
+"""Faults while the cluster first forms: a node starts late, or goes down during the first election or a join.
 
-A run has only one such occasion, and it comes before any site is known. So a step is a node's Nth message, which needs
-no learning: a new cluster sends little else. Modelled on Open vSwitch 999ba294f.
+A cluster forms only once in a run, before the search has learned any of its steps. So these faults wait for a node's
+Nth message, which needs no learning: a new cluster sends little else. Modelled on Open vSwitch 999ba294f.
 """
 
 from collections.abc import Collection, Sequence

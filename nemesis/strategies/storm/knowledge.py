@@ -1,6 +1,7 @@
-"""A run's view of the search's memory, and the estimates that it derives from the counts.
+"""Answers a run's questions from the search's memory, such as "how likely is an election to reach this sync?".
 
-A *context* is a situation in which sites are recorded, such as an election. A *recording* is one occurrence of it.
+The sync is a *site*, and the election is a *context*. Each election whose steps were observed is one *recording* of
+that context. The answers are estimates from the counts in ``memory.py``.
 """
 
 import re

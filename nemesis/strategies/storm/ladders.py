@@ -1,7 +1,8 @@
-"""Closed loops: how long a stimulus must last to have its effect on this system.
+"""Finds out how long a stimulus must last to have its effect on this system.
 
-A *ladder* is a series of growing lengths, its *rungs*. The search climbs until the effect appears, and then stays on the
-lowest rung that usually has it. The attempts are counts in the campaign's memory, so parallel runs add up.
+How many writes does it take until a node makes a snapshot? The search cannot know, so it tries a short surge, and then
+longer ones. These lengths are the *rungs* of a *ladder*. The search climbs until the effect appears, and then stays on
+the lowest rung that usually has it. The attempts are counts in the campaign's memory, so parallel runs add up.
 """
 
 from dataclasses import dataclass

@@ -1,6 +1,7 @@
-"""A stimulus in which a node stores entries that are never committed, and a later leader overwrites them.
+"""A scenario in which a leader stores entries that are never committed, and a later leader overwrites them.
 
-A log usually only grows. Whatever a node derives from it, such as the synced length or the members, must now go back.
+A log usually only grows, but here it gets shorter. The node may forget to set back what it has derived from the log,
+such as the synced length or the list of members.
 """
 
 from typing import Any

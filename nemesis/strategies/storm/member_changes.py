@@ -1,4 +1,7 @@
-"""Changes the members, and makes a node learn of that from its own disk or from a snapshot."""
+"""Scenarios that add or remove a member, and make another node learn of that from its own disk or from a snapshot.
+
+For example, a follower restarts after a peer was removed, with a command line that still lists that peer.
+"""
 
 from nemesis.strategies.storm.compaction import compacting_action
 from nemesis.strategies.storm.episode import FOLLOW_UP, Opening

@@ -1,4 +1,8 @@
-"""A stimulus in which the cluster depends on a disk that has failed. After a cell of the table, its peers repair it."""
+"""A scenario in which the cluster depends on a disk that has failed.
+
+A failed sync on one node usually does no visible harm, because its peers have the same writes. Here a minority misses
+those writes, and must then get them from that node alone.
+"""
 
 from nemesis.strategies.storm import tuning
 from nemesis.strategies.storm.episode import Opening

@@ -1,4 +1,4 @@
-"""What the backend and the system offer to the search."""
+"""Tells the search what it can use in this run, such as the backend's fault kinds and the system's operator actions."""
 
 import re
 

@@ -1,8 +1,10 @@
-"""Strikes that make old messages arrive at a chosen step of their receiver.
+"""Makes old messages arrive late, at a chosen step of their receiver.
 
-Each withholds what the other nodes send to one node from a site on, lets the cluster move on, and releases the messages
-at a later site of the receiver. The follow-up then treats the release like a strike on the receiver. ``strikes.py``
-defines the terms.
+For example, the messages to a leader are held back while it is cut off, and arrive when the others have elected a new
+one.
+
+Each function here holds back what the other nodes send to one node, lets the cluster move on, and then releases those
+messages. It is a *strike* (``strikes.py``), so the episode's follow-up treats the receiver as the struck node.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""What happened in an episode, and what the search learns from it."""
+"""Records what happened in an episode, such as whether its main fault hit, and charges its cost to its scenario."""
 
 import math
 from collections.abc import Sequence

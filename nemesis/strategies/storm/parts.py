@@ -1,4 +1,8 @@
-"""What the composer knows about a part of an episode. Parts never name each other; they have and react to traits."""
+"""Describes the parts of an episode, so that the composer can tell which of them fit together.
+
+If a stimulus takes a minority of the nodes down, another lasting outage would lose the quorum. So that stimulus has the
+*trait* ``MINORITY_DOWN``, which the other parts can look for. Parts never name each other.
+"""
 
 from dataclasses import KW_ONLY, dataclass
 from enum import StrEnum

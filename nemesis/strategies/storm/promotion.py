@@ -1,8 +1,8 @@
-"""Makes a node the leader, because only a leader uses all of its state.
+"""Makes a chosen node the leader, because only a leader uses all of its state.
 
-That tests a node which has got its state from a snapshot, such as the list of members or the clients' sessions, and one
-which has been deposed amid an operator action. The promotion is an episode of its own, because the one before may have
-changed the members and the leader.
+For example, a follower has installed a snapshot that lacks the clients' sessions. Nobody notices until that node leads.
+A node that was deposed during an operator action is promoted too. The promotion is an episode of its own, because the
+one before may have changed the members and the leader.
 """
 
 from collections.abc import Sequence

@@ -1,7 +1,8 @@
-"""The parts that look for races between the threads of a node, with the fault ``interleave``.
+"""Looks for races between the threads of a node, with the fault ``interleave``, which holds threads briefly.
 
-Most leave the choice of places to the backend. The *race sweep* instead names the lines at which threads meet in the
-code that only one stimulus runs, such as a snapshot's, and goes through them all.
+Usually the backend chooses where to hold them. But a lock in the code of a snapshot is rarely reached by chance. So the
+*race sweep* lists the lines at which threads meet in such code, causes the snapshot, and holds a thread at each in
+turn.
 """
 
 from collections.abc import Sequence

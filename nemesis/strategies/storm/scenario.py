@@ -1,4 +1,7 @@
-"""A scenario: one thing that the search can choose to play. ``selection.py`` chooses among them."""
+"""Declares a recipe for episodes, such as "election" or "crashed join", with what it needs and what it costs.
+
+Such a recipe is a *scenario*. ``selection.py`` chooses among them.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass

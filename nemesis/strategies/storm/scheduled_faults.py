@@ -1,6 +1,7 @@
-"""The faults of one episode in the running plan: adding them, ending them, and verifying the system afterwards.
+"""Adds the faults of one episode to the running plan, ends them, and then verifies that the system works.
 
-They all have the same ``from_ns`` and the same ``scenario``, which is unique in the plan. The last is a ``verify``.
+In the stored plan, these faults have the same ``from_ns``, and a ``scenario`` that no other episode has. The last one
+is a ``verify``.
 """
 
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,8 @@
-"""The vocabulary in which a part of an episode, such as its stimulus or its strike, writes its faults.
+"""Collects the faults that one part of an episode writes, as in ``script.add("kill", LEADER, FLASH)``.
 
-Time zero is the start of the episode's stimulus, so a fault with a negative ``at_ns`` prepares it. A target is either
-a list of aliases for nodes (``@leader,@follower1``), or one of a plan's own targets (``all``, ``it``, ``others``).
+That line kills the leader for a very short time. Time zero is the start of the event that the episode is about, such as
+an election, so a fault with a negative ``at_ns`` prepares it. A target is either a list of aliases for nodes
+(``@leader,@follower1``), or one of a plan's own targets (``all``, ``it``, ``others``).
 """
 
 from collections.abc import Mapping, Sequence

@@ -1,8 +1,9 @@
-"""The strike that stalls threads at source lines, so that their nodes crash with work half done.
+"""Holds a thread at a source line, so that its node can crash with work half done.
 
-Races that need no crash are left to ``races.py``.
+For example, a thread is held between acknowledging a write and storing it, and the node is then killed. The stall is
+the episode's *strike* (``strikes.py``). Races that need no crash are left to ``races.py``.
 
-``opening`` says when the strike is armed, and on which node (``subject``) the episode's stimulus acts, if on any.
+``opening`` says from when the stall waits for its line, and on which node (``subject``) the episode acts, if on any.
 """
 
 from collections.abc import Sequence

@@ -1,8 +1,10 @@
-"""Stimuli: events that push a system out of its steady state.
+"""Events that make a system do rare work, such as cutting off the leader to cause an election.
 
-Each returns an ``Opening``: the node that it acts on, and when the episode's main fault (the *strike*) may follow.
-Times count from the start of the stimulus, so a fault with a negative ``at_ns`` prepares it. Durations are random, from
-ranges such as ``FLASH`` < ``BRIEF`` < ``SHORT`` < ``MEDIUM`` < ``LONG``. ``tuning.py`` has those and the probabilities.
+Such an event is a *stimulus*. Each returns an ``Opening``: the node that it acts on, and when the episode's main fault
+(the *strike*) may follow. Times count from the start of the stimulus, so a fault with a negative ``at_ns`` prepares it.
+
+Durations are random, from ranges such as ``FLASH`` < ``BRIEF`` < ``SHORT`` < ``MEDIUM`` < ``LONG``. ``tuning.py`` has
+those and the probabilities.
 """
 
 from functools import partial

@@ -1,8 +1,11 @@
-"""Strikes: the ways to aim an episode's main fault at the steps (*sites*) that its stimulus makes the nodes take.
+"""The ways to aim an episode's main fault, such as a power cut for whichever node first syncs its vote in an election.
 
-Each gets an ``Aim``, adds faults to the script, and returns a ``Hit``, which tells the follow-up what to wait for. The
-*subject* is the node that the stimulus acts on. ``TRIGGER_NODE`` is the one that reaches the site, and ``others`` are
-its peers. ``parts.py`` defines the traits, and ``tuning.py`` the ranges of durations.
+That fault is the *strike*, the sync is its *site*, and the election is the *stimulus*. The *subject* is the node that
+the stimulus acts on, here the old leader. ``TRIGGER_NODE`` is the one that reaches the site, and ``others`` are its
+peers.
+
+Each strike gets an ``Aim``, adds faults to the script, and returns a ``Hit``, which tells the follow-up what to wait
+for. ``parts.py`` defines the traits, and ``tuning.py`` the ranges of durations.
 """
 
 from collections.abc import Callable, Sequence

@@ -1,6 +1,6 @@
-"""Records which nodes reach which sites in each context, and notices what no earlier episode has reached.
+"""Learns the program's steps, such as "in an election, each follower syncs its vote", and notices new ones.
 
-A *context* is a situation, such as an election or the time after a crash. The package's docstring defines episodes.
+The sync is a *site*, and the election is its *context*. The time after a crash is another context.
 
 A source line costs a breakpoint each time that it is recorded. Rare lines are therefore recorded all the time, but the
 full set of a context only at its 1st, 4th, 16th… recording.

@@ -1,7 +1,7 @@
-"""Sweeps: scenarios that start from the least tested sites, and not from a stimulus.
+"""Scenarios that start from an untested step of the program, and choose an event that leads there.
 
-A *site* is a step of the program, such as a source line. A *stimulus* is an event that leads there, such as an election, and
-a *strike* is a fault at the site.
+For example, the *line sweep* takes source lines at which no thread has been held yet. It holds threads there under the
+steady load, and then crashes their nodes. Other scenarios go the opposite way: they choose the event first.
 """
 
 from dataclasses import replace

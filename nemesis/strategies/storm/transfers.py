@@ -1,4 +1,8 @@
-"""Scenarios that disturb a join or a state transfer. Any further fault may prevent those, so each makes one test."""
+"""Scenarios that test a node while it joins, or while it gets the state from a peer.
+
+For example, "crashed join" kills the new node at one step of its join. A further fault could keep the join from
+happening at all, so each episode makes only one test.
+"""
 
 from msgspec.structs import replace
 

@@ -1,7 +1,8 @@
-"""Derives the cells of the table, and their states, from the stored counts.
+"""Works out from the stored counts which cells the table has, and which of them have passed, failed or are still open.
 
-A step is listed in each context that usually reaches it. Periodic work also falls into other contexts by accident, so
-a step that none usually reaches is listed only once, where the chance is best.
+If most starts sync the log, that sync gets cells in the context "start". A step is listed in each context that usually
+reaches it. Periodic work, such as a snapshot, falls into various contexts by accident. So a step that no context
+usually reaches is listed only once, where the chance is best.
 """
 
 from collections.abc import Collection, Iterator

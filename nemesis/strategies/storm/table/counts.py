@@ -1,4 +1,7 @@
-"""The table as it is stored. It consists of counts, so the tables of parallel runs can be added up."""
+"""The table as it is stored: for each cell, how often its fault has missed, passed or failed.
+
+Counts can be added up, so parallel runs can share one table.
+"""
 
 from __future__ import annotations
 

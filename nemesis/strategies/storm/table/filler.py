@@ -1,4 +1,8 @@
-"""Writes the episodes that fill the table: surveys of the routes, and disk errors at their steps."""
+"""Writes the episodes that fill the table.
+
+To test the syncs of a start, it first restarts a node without any error, and so learns which steps a start takes. That
+is a *survey*. It then restarts the node again for each cell, with a disk error at that cell's step.
+"""
 
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple

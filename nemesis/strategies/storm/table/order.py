@@ -1,4 +1,9 @@
-"""The order of the table's work: the route that has cost least so far comes next, and its cells take turns."""
+"""Chooses the next cell to test.
+
+A restart is cheap, but a state transfer needs thousands of writes. So that neither takes all the time, the route
+(``routes.py``) that has cost least so far comes next. Among its cells, each step gets one fault before any gets a
+second.
+"""
 
 from collections import Counter
 from collections.abc import Sequence

@@ -1,4 +1,7 @@
-"""Reads the latest changes back after a strike or a restart. A verification writes, and so may hide a loss."""
+"""Reads the latest changes back after a cell's fault or a restart, to see whether one was lost.
+
+That must come before the verification, whose own writes could hide the loss.
+"""
 
 from typing import cast
 

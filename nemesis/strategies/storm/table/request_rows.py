@@ -1,7 +1,8 @@
-"""Turns the requests that an application sends into rows of the table. No request is dropped.
+"""Gives each request that an application sends a row of the table, and notes how to cause it again.
 
-A request of a survey needs no preparation. One that first appears after a cell has struck its role, as those of a
-start do, has that cell as its cause. Any other is listed as not reached, until a way to it is found.
+* An ``INSERT`` that appears when the clients call their operations needs no preparation.
+* A ``ROLLBACK`` that first appears after a fault on its sender needs that fault first, which is stored as its *cause*.
+* Any other request is listed as not reached, until a way to it is found.
 """
 
 from collections import Counter

@@ -1,6 +1,6 @@
-"""Writes the episodes that fill the table's rows for an application's requests to other services.
+"""Writes the episodes that fail an application's requests to other services, such as its ``INSERT`` into a database.
 
-In each of them the usual load rests, and one *solo* client calls operations until the awaited request comes
+In each of them the usual load rests, and one *solo* client calls operations until the application sends that request
 (``harness/clients/duels.py``). ``application.py`` plays them.
 """
 

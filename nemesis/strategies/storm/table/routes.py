@@ -1,4 +1,9 @@
-"""Routes: how to bring nodes into a context. Every stimulus of the catalogue is one too."""
+"""Makes the nodes do the work whose steps the table tests.
+
+To test a disk error during start-up, we must first restart a node. A *route* is such a preparation, and the start-up is
+the *context* that it leads to. Other routes shut a node down, send a surge of writes or call an operator action. Every
+event in ``catalogue.py``, such as an election, can serve as a route too.
+"""
 
 from collections.abc import Callable, Sequence
 from functools import partial

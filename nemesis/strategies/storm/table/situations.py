@@ -1,6 +1,8 @@
-"""The cells that a campaign fills outside its runs: crashes from images, and errors by replay.
+"""Lists the cells that a campaign tests outside its runs: crashes on copies of the disks, and errors in a replay.
 
-A step has several situations (``virtual/disk/situations.py``), and its cell is open until all are tested.
+A crash at a write to the log may do no harm on a new node, and lose data once there is a snapshot. Each such state of
+the node is a *situation* (``harness/backends/virtual/disk/situations.py``). A cell stays open until all of its
+situations have been tested.
 """
 
 from collections import defaultdict

@@ -1,7 +1,7 @@
-"""Follows a run for the table: which steps the nodes take, which cells strike, and how far their checks have got.
+"""Watches a run for the table: which steps the nodes take, which faults hit, and how far their checks have got.
 
-The checks of a cell are a verification, a restart of its node, and another verification. A request needs no
-restart, because its fault leaves nothing on the disk.
+Suppose that a sync has failed on n2. That cell passes once the system has been verified, n2 has restarted, and the
+system has been verified again. A failed request needs no restart, because it leaves nothing on the disk.
 """
 
 from collections.abc import Collection, Sequence
