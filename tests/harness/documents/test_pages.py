@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import json
 import re
 import subprocess
@@ -111,6 +112,18 @@ def test_architecture_page_lists_every_package() -> None:
     text = (DOCS / "internals/architecture.md").read_text(encoding="utf-8")
     folders = {path.parent.name for path in (DOCS.parent / "harness").glob("*/__init__.py")}
     assert {name for name in folders if f"`harness/{name}/`" not in text} == set()
+
+
+def test_architecture_page_names_code_where_it_is_defined() -> None:
+    text = (DOCS / "internals/architecture.md").read_text(encoding="utf-8")
+    places = re.findall(r"`([\w.]+)` in `([\w/]+\.py)`", text)
+    assert places
+    for name, path in places:
+        scope = ast.parse((DOCS.parent / path).read_text(encoding="utf-8")).body
+        for part in name.split("."):
+            defined = {node.name: node.body for node in scope if isinstance(node, ast.ClassDef | ast.FunctionDef)}
+            assert part in defined, f"{name} is not in {path}"
+            scope = defined[part]
 
 
 def test_fill_regenerates_a_table_in_place() -> None:
