@@ -47,18 +47,18 @@ RULES = {
     ),
     "exit/reordered-writes": Rule(
         "a failed start, and every later one",
-        "the start directly follows a power cut that [left writes out of order](disk.md#reordered-writes) on that "
+        "the start directly follows a power cut that [left writes out of order](../reference/disk.md#reordered-writes) on that "
         "node, and only a minority of the nodes is damaged. After a `wipe`, the node must start again",
     ),
     "exit/child-killed": Rule(
         "an exit or a panic",
-        "a fault that has [killed a child of this process](your-system.md#forked-processes) is still active, and the "
-        "system does not exclude `kill`",
+        "a fault that has [killed a child of this process](../reference/your-system.md#forked-processes) is still active, "
+        "and the system does not exclude `kill`",
     ),
     "exit/dependency": Rule(
         "an exit or a panic, after which the harness restarts the process",
-        "a fault has [hit a dependency or the connections to it](applications.md#restarts) within `recovery_s`, and "
-        "has [reached this process](#whether-a-fault-has-reached-a-process)",
+        "a fault has [hit a dependency or the connections to it](../reference/applications.md#restarts) within "
+        "`recovery_s`, and has [reached this process](#whether-a-fault-has-reached-a-process)",
     ),
     "exit/clean": Rule(
         "an exit with code 0, SIGTERM or SIGKILL before the final heal",
@@ -93,7 +93,7 @@ RULES = {
     ),
     "error/without-fault": Rule(
         "an error of the client while no fault is active",
-        "the [recovery](#recovery) and the [old keys](#old-keys) are checked separately",
+        "the [recovery](../reference/verdicts.md#recovery) and the [old keys](checks.md#old-keys) are checked separately",
     ),
     "state/rollback-after-damage": Rule(
         "a decrease of a `never_decreases` number",
@@ -109,38 +109,39 @@ RULES = {
         is_warning=True,
     ),
     "state/learner-behind": Rule(
-        "a healthy learner that [stops logging values](checkers.md#agreement) before the final heal",
+        "a healthy learner that [stops logging values](../reference/checkers.md#agreement) before the final heal",
         "two learners were compared, and what it has logged agrees",
         is_warning=True,
     ),
     SUSPICIOUS_STEP: Rule(
-        "an acceptor that [goes below its own promise or vote](consensus-search.md#suspicious-steps)",
+        "an acceptor that [goes below its own promise or vote](../reference/consensus-search.md#suspicious-steps)",
         "it casts no vote below a promise, and no other rule about votes is broken",
         is_warning=True,
     ),
     "outage/lasting": Rule(
         "10 s in which no write succeeds although a majority is healthy, "
         "or in which one healthy node serves nothing while two others serve",
-        "no [verification](#recovery) fails",
+        "no [verification](../reference/verdicts.md#recovery) fails",
         is_warning=True,
     ),
     "outage/stays-degraded": Rule(
-        "throughput or latency that [does not return](availability.md#return-to-the-earlier-service) after a fault",
+        "throughput or latency that [does not return](../reference/availability.md#return-to-the-earlier-service) "
+        "after a fault",
         "the system is not the built-in Paxos, so the harness does not know its capacity",
         is_warning=True,
     ),
     "outage/unusual-refusal": Rule(
         "a node that refuses the final reads with an error that its peers never gave",
-        "another node answers them, and the run does not show that [every node must serve](#recovery)",
+        "another node answers them, and the run does not show that [every node must serve](checks.md#recovery)",
         is_warning=True,
     ),
     "outage/refused-key": Rule(
-        "an [old key](#old-keys) of a specification that takes no more changes",
+        "an [old key](checks.md#old-keys) of a specification that takes no more changes",
         "the client only raises `Refused`, which may be the right answer in that key's state",
         is_warning=True,
     ),
     "outage/late": Rule(
-        "lagging reads that are [still wrong](#eventually) when the time for recovery ends",
+        "lagging reads that are [still wrong](../reference/verdicts.md#eventually) when the time for recovery ends",
         "their results keep advancing at about the earlier pace, and become right without a restart",
         is_warning=True,
     ),
@@ -202,26 +203,26 @@ RULES = {
         is_inconclusive=True,
     ),
     UNCONFIRMED_IMAGE: Rule(
-        "a violation in a [crash test](../internals/search.md#crash-images)",
+        "a violation in a [crash test](search.md#crash-images)",
         "a full run with the same crash did not fail, in up to six tries. The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,
     ),
     WITHHELD: Rule(
         "a violation in a run whose record cannot be trusted",
-        "a pattern has [misread some lines](checkers.md#how-lines-are-read), the record is incomplete, or the run was "
-        "aborted. The whole campaign is then inconclusive",
+        "a pattern has [misread some lines](../reference/checkers.md#how-lines-are-read), the record is incomplete, or the "
+        "run was aborted. The whole campaign is then inconclusive",
         is_inconclusive=True,
         is_warning=True,
     ),
     "unchecked/changes": Rule(
-        "acknowledged changes that were [not read back](#coverage)",
+        "acknowledged changes that were [not read back](../reference/verdicts.md#coverage)",
         "their key got no final read, no query shows what their operation does, or they need too many reads",
         is_warning=True,
     ),
     ROLE_WITHOUT_STEPS: Rule(
         "a tested role of an application at which no fault was aimed",
-        "the campaign cannot make that role send a [request](applications.md#requests) or change a file",
+        "the campaign cannot make that role send a [request](../reference/applications.md#requests) or change a file",
         is_warning=True,
     ),
     "unchecked/invariant": Rule(
@@ -235,7 +236,7 @@ RULES = {
     ),
     STEP_IN_DOUBT: Rule(
         "a promise, a vote or a decision whose line seems to break a rule",
-        "a line [may be late, or a crash may have lost a step or its line](consensus.md#what-the-lines-can-show)",
+        "a line [may be late, or a crash may have lost a step or its line](../reference/consensus.md#what-the-lines-can-show)",
     ),
     "unknown/operation": Rule(
         "an operation that may or may not have taken effect",
