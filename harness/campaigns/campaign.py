@@ -39,7 +39,6 @@ from harness.findings.finding import Finding
 from harness.findings.known import Known
 from harness.findings.signature import Signature
 from harness.ipc import processor_time
-from harness.plugins.registry import plugin_for
 from harness.record.results import Results
 from harness.temporary import temporary_directories_below
 from harness.workers.deadline import OutOfTime, deadline
@@ -114,7 +113,7 @@ def run_campaign(
         on_one_build(runner, today, kept.scratch) as pins,
     ):
         budget = ShrinkBudget(jobs, clock.limit_s, shrink_s)
-        triage = Triage(known, runner, kept, memory, budget, plugin_for(today).minor_rules)
+        triage = Triage(known, runner, kept, memory, budget)
         state = CampaignState(runner.coverage_points, clock)
         ledger = _open_ledger(system, runner, state, kept, memory, triage, today, earlier)
         ledger.pins = pins

@@ -1,10 +1,15 @@
 """Explains one kept run in a campaign's worker, which may be on another machine."""
 
+import math
 import threading
+import time
+from functools import partial
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
+from harness.campaigns.shrink_budget import UNLIMITED, Allowance
 from harness.failures.reproducing.pinning.guard import pinned_attempt
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt, Runner
@@ -12,7 +17,9 @@ from harness.ipc import processor_time
 from harness.plugins.registry import plugin_for
 from harness.record.explanation import Explanation
 from harness.temporary import PREFIX, TemporaryDirectory
+from harness.workers.deadline import OutOfTime, deadline_in
 from harness.workers.own_process import call_in_own_process
+from harness.workers.pool import call_within_deadline
 from harness.workers.transfer import archived, extracted
 from nemesis.plan import load_plan
 from nemesis.plan.reproducer import Symptom
@@ -23,27 +30,42 @@ class ExplainJob(msgspec.Struct, frozen=True):
     symptom: Symptom
     archive: bytes = b""
     """The run's record, for a worker that may not see its directory."""
+    allowance: Allowance = UNLIMITED
 
 
 class ExplainOutcome(msgspec.Struct, frozen=True):
-    explanation: Explanation
+    explanation: Explanation | None
+    """None if the job was cut off."""
     disks: bytes = b""
     """An archive of what a distant worker has added to the run's data/."""
     processor_s: float = 0.0
+    wall_s: float = 0.0
 
 
 def run_explain_job(job: ExplainJob, runner: Runner, parent: Path | None = None) -> ExplainOutcome:
     """Replays are recorded below ``parent``, which the campaign deletes even if this worker is killed."""
-    if not runner.in_memory and threading.current_thread() is not threading.main_thread():
-        outcome: ExplainOutcome = call_in_own_process(run_explain_job, job, runner)  # backends fork and handle signals
+    cutoff_s = job.allowance.cutoff_s
+    forks = not runner.in_memory or cutoff_s < math.inf
+    if forks and threading.current_thread() is not threading.main_thread():
+        outcome: ExplainOutcome = call_in_own_process(run_explain_job, job, runner)  # backends also handle signals
         return outcome
+    began_s = time.monotonic()
+    with TemporaryDirectory(parent, "torture-explain-" if parent else PREFIX) as scratch, deadline_in(cutoff_s):
+        explain = partial(_explain, job, runner, scratch)
+        try:
+            outcome = call_within_deadline(explain) if cutoff_s < math.inf else explain()
+        except OutOfTime:
+            outcome = ExplainOutcome(None, processor_s=time.monotonic() - began_s)  # killed processes report nothing
+    return replace(outcome, wall_s=time.monotonic() - began_s)
+
+
+def _explain(job: ExplainJob, runner: Runner, scratch: Path) -> ExplainOutcome:
     began_s = processor_time.used_s()
-    with TemporaryDirectory(parent, "torture-explain-" if parent else PREFIX) as scratch:
-        run = Path(extracted(job.archive, scratch) if job.archive else job.run)
-        explanation = _explain_pinned_build(run, job.symptom, runner, scratch)
-        has_disks = bool(job.archive) and (run / "data").is_dir()
-        disks = archived(run / "data") if has_disks else b""
-        return ExplainOutcome(explanation, disks, processor_time.used_s() - began_s)
+    run = Path(extracted(job.archive, scratch) if job.archive else job.run)
+    explanation = _explain_pinned_build(run, job.symptom, runner, scratch)
+    has_disks = bool(job.archive) and (run / "data").is_dir()
+    disks = archived(run / "data") if has_disks else b""
+    return ExplainOutcome(explanation, disks, processor_time.used_s() - began_s)
 
 
 def _explain_pinned_build(run: Path, symptom: Symptom, runner: Runner, scratch: Path) -> Explanation:

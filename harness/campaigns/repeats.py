@@ -24,6 +24,8 @@ class Repeat(NamedTuple):
     digest: str
     cost_s: float
     """The processor time of the original run."""
+    rule: str = ""
+    """If that run has brought a new finding: its rule."""
 
 
 class Repeats:

@@ -1,12 +1,18 @@
-"""How much of a campaign's time goes into shrinking.
+"""How much of a campaign's time goes into shrinking and explaining its findings.
 
-All shrinks share a *budget*, which is a part of the workers' time. Each takes an *allowance* from it.
+All shrinks and explanations share a *budget*, which is a part of the workers' time. Each takes an *allowance* from it,
+and is cut off when that is used up, even in the middle of a run.
+
+A *minor* finding is a crash or a stall. Most programs have one, and it must not hide a violation of safety. So the
+search goes first, and all minor findings together get a smaller part of the budget.
 
 A shrink *decides the verdict* if its failure resembles a known finding: the campaign fails unless the shrink shows that
 it is that finding. Such a shrink has a larger budget, and starts even if little time is left.
 """
 
+import math
 from dataclasses import dataclass
+from typing import NamedTuple
 
 # The allowance of one shrink
 SHRINK_S = 240.0
@@ -17,6 +23,15 @@ LONGEST_SHARE = 0.05
 SHORTEST_SHRINK_S = 20.0
 SHORTEST_VERDICT_S = 2.0
 """The least that is worth a start: for an ordinary shrink, and for one that decides the verdict."""
+OVERTIME_S = 5.0
+OVERTIME_SHARE = 0.25
+"""A shrink aims to end so long before it is cut off, but gives up at most this share of its time for that."""
+
+# The allowance of one explanation
+EXPLAINING_RUNS = 4
+EXPLAINING_SHARE = 0.25
+"""A shrink leaves enough for ``EXPLAINING_RUNS`` runs, but at most this share of the remaining budget."""
+SHORTEST_EXPLANATION_S = 2.0
 
 # The budget, as a share of the workers' time
 SHARE = 0.5
@@ -25,11 +40,24 @@ DUPLICATE_SHARE = 0.25
 """For a likely duplicate of a new finding. This share is of the time so far, and not of the time limit."""
 MINOR_SHARE = 0.25
 SEARCH_FIRST_S = 60.0
-"""For minor findings: their share, and how long they wait."""
+"""For minor findings: their share, and the longest that they wait."""
 
 # The end of a campaign that is kept free for shrinks that decide the verdict
 RESERVE_SHARE = 0.04
 LEAST_RESERVE_S = 10.0
+
+
+class Allowance(NamedTuple):
+    seconds: float
+    """The time that the work should plan for."""
+    charge_s: float
+    """What the budget is charged until the work ends."""
+    cutoff_s: float = math.inf
+    """When the work is ended by force. It is infinite if overrunning takes no time from the search."""
+    is_minor: bool = False
+
+
+UNLIMITED = Allowance(math.inf, 0)
 
 
 @dataclass
@@ -41,7 +69,18 @@ class ShrinkBudget:
     each_s: float | None = None
     """The limit for one finding, if the user has set one."""
     spent_s: float = 0.0
-    """Shrinks in progress count with their whole allowance."""
+    """Work in progress counts with its whole allowance."""
+    minor_spent_s: float = 0.0
+    """The part of ``spent_s`` that has gone to minor findings."""
+
+    def charge(self, seconds: float, *, is_minor: bool) -> None:
+        self.spent_s += seconds
+        if is_minor:
+            self.minor_spent_s += seconds
+
+    def settle(self, allowance: Allowance, used_s: float) -> None:
+        """Replace the advance charge by the time that the work has taken."""
+        self.charge(used_s - allowance.charge_s, is_minor=allowance.is_minor)
 
     def allowance_s(
         self, elapsed_s: float, *, is_over: bool, is_repeat: bool, decides_verdict: bool, run_s: float = 0
@@ -64,16 +103,56 @@ class ShrinkBudget:
         shortest_s = SHORTEST_VERDICT_S if decides_verdict else SHORTEST_SHRINK_S
         return left_s if left_s >= shortest_s else 0
 
-    def for_minor_finding_s(self, allowance_s: float, elapsed_s: float, *, is_over: bool) -> float:
-        """A crash or a stall must leave time to find a disagreement, and to shrink that."""
-        if is_over:
-            return allowance_s
-        if elapsed_s < SEARCH_FIRST_S:
+    def grant_shrink(
+        self, wanted_s: float, elapsed_s: float, *, is_minor: bool, run_s: float, may_overrun: bool
+    ) -> Allowance | None:
+        """Charge for a shrink that ``allowance_s`` has allowed ``wanted_s``. Returns None if it must wait after all.
+
+        ``may_overrun``: the search has ended, or the shrink decides the verdict.
+        """
+        if may_overrun:
+            self.charge(wanted_s, is_minor=False)
+            return Allowance(wanted_s, wanted_s)
+        left_s = self._unspent_s(elapsed_s, is_minor)
+        if left_s < min(wanted_s, SHORTEST_SHRINK_S):
+            return None
+        explaining_s = min(EXPLAINING_RUNS * run_s, EXPLAINING_SHARE * left_s)
+        most_s = min(left_s - explaining_s, wanted_s + OVERTIME_S)
+        overtime_s = min(OVERTIME_S, OVERTIME_SHARE * most_s)
+        return self._grant(min(wanted_s, most_s - overtime_s), most_s, elapsed_s, is_minor)
+
+    def grant_explanation(self, elapsed_s: float, *, is_minor: bool, run_s: float) -> Allowance | None:
+        """Charge for an explanation during the search. Returns None if it must wait.
+
+        ``run_s``: what the run to be explained has cost, or 0 if that is unknown.
+        """
+        left_s = self._unspent_s(elapsed_s, is_minor)
+        if left_s < max(SHORTEST_EXPLANATION_S, run_s):
+            return None
+        most_s = min(left_s, max(SHRINK_S, LONG_RUNS * run_s))
+        return self._grant(most_s, most_s, elapsed_s, is_minor)
+
+    def _grant(self, seconds: float, most_s: float, elapsed_s: float, is_minor: bool) -> Allowance:
+        self.charge(most_s, is_minor=is_minor)
+        ends_during_search = self.limit_s is not None and elapsed_s + most_s < self.limit_s
+        return Allowance(seconds, most_s, most_s if ends_during_search else math.inf, is_minor)
+
+    def _unspent_s(self, elapsed_s: float, is_minor: bool) -> float:
+        """What work on one finding may take from the search now. Without a time limit, the search loses no run."""
+        if is_minor and elapsed_s < self._search_first_s():
             return 0
         if self.limit_s is None:
-            return allowance_s
-        left_s = min(allowance_s, MINOR_SHARE * self._workers_time_s(elapsed_s) - self.spent_s)
-        return left_s if left_s >= min(allowance_s, SHORTEST_SHRINK_S) else 0
+            return math.inf
+        total_s = self._workers_time_s(elapsed_s)
+        unspent_s = SHARE * total_s - self.spent_s
+        return min(unspent_s, MINOR_SHARE * total_s - self.minor_spent_s) if is_minor else unspent_s
+
+    def _search_first_s(self) -> float:
+        """In a short campaign, minor findings wait until one worker has just the time to use their share."""
+        if self.limit_s is None:
+            return SEARCH_FIRST_S
+        last_part = min(MINOR_SHARE * self.jobs, SHARE)
+        return min(SEARCH_FIRST_S, (1 - last_part) * self.limit_s)
 
     def has_ended(self, elapsed_s: float) -> bool:
         """Whether shrinking is turned off, or it is too late for a shrink that does not decide the verdict."""

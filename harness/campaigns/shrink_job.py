@@ -1,5 +1,6 @@
 """Shrinks one failure in a campaign's worker, which may be on another machine."""
 
+import math
 import sys
 import threading
 import time
@@ -26,7 +27,9 @@ from harness.findings.signature import Cause, Signature
 from harness.ipc import processor_time
 from harness.record.safety import is_safety_rule
 from harness.temporary import PREFIX, TemporaryDirectory
+from harness.workers.deadline import OutOfTime, deadline_in
 from harness.workers.own_process import call_in_own_process
+from harness.workers.pool import call_within_deadline
 from harness.workers.transfer import archived
 from nemesis.plan import Plan, PlanError, encode_plan, load_plan
 from nemesis.plan.reproducer import Symptom
@@ -48,6 +51,8 @@ class ShrinkJob(msgspec.Struct, frozen=True):
     """The file in which the job saves each improvement, and from which it resumes. A distant worker may lack it."""
     seen: tuple[Symptom, ...] = ()
     """The symptoms of the campaign's findings."""
+    cutoff_s: float = math.inf
+    """After this time, even a run in progress is ended."""
 
     @property
     def older_findings(self) -> list[Signature]:
@@ -71,18 +76,34 @@ class Shrunk(msgspec.Struct, frozen=True):
 
 def run_shrink_job(job: ShrinkJob, runner: Runner, parent: Path | None = None) -> Shrunk:
     """Runs are recorded below ``parent``, which the campaign deletes even if this worker is killed."""
-    if not runner.in_memory and threading.current_thread() is not threading.main_thread():
-        shrunk: Shrunk = call_in_own_process(run_shrink_job, job, runner)  # backends fork and handle signals
+    forks = not runner.in_memory or job.cutoff_s < math.inf
+    if forks and threading.current_thread() is not threading.main_thread():
+        shrunk: Shrunk = call_in_own_process(run_shrink_job, job, runner)  # backends also handle signals
         return shrunk
+    try:
+        with deadline_in(job.cutoff_s):
+            return _shrink(job, runner, parent)
+    except OutOfTime:
+        raise UserError("its time ran out before the plan had failed again") from None
+
+
+def _shrink(job: ShrinkJob, runner: Runner, parent: Path | None) -> Shrunk:
+    is_isolated = job.cutoff_s < math.inf
     began_s = time.monotonic()
     began_processor_s = processor_time.used_s()
     with TemporaryDirectory(parent, "torture-shrink-" if parent else PREFIX) as scratch:
         plan, start = _starting_point(job, runner, scratch)
         clock = ShrinkClock(job.seconds - (time.monotonic() - began_s))
         sightings = Sightings(job.seen)
-        # The variations of an unsafe run break all kinds of rule, through the same bug.
-        on_attempt = None if is_safety_rule(job.symptom.rule) else sightings.note
-        runs = ShrinkRuns(runner, clock=clock, scratch=scratch, on_attempt=on_attempt)
+        backends_s = []
+
+        def note(plan: Plan, attempt: Attempt) -> None:
+            if is_isolated:  # a backend's time is then charged to another process
+                backends_s.append(attempt.backend_processor_s)
+            if not is_safety_rule(job.symptom.rule):  # an unsafe run's variations break many rules through one bug
+                sightings.note(plan, attempt)
+
+        runs = ShrinkRuns(runner, clock=clock, scratch=scratch, isolated=is_isolated, on_attempt=note)
         shrinker = Shrinker(
             plan,
             BUDGET if runner.in_memory else sys.maxsize,
@@ -99,7 +120,7 @@ def run_shrink_job(job: ShrinkJob, runner: Runner, parent: Path | None = None) -
         last = shrinker.last
         archive = archived(Path(last.directory)) if last.directory else b""
         cause = suspected_cause(result.plan, last)
-        processor_s = processor_time.used_s() - began_processor_s
+        processor_s = processor_time.used_s() - began_processor_s + sum(backends_s)
         result = replace(result, wall_s=time.monotonic() - began_s)
         return Shrunk(result, cause, archive, processor_s, tuple(sightings.rows))
 
@@ -113,7 +134,8 @@ def _starting_point(job: ShrinkJob, runner: Runner, scratch: Path) -> tuple[Plan
     if job.recorded is None and not runner.in_memory:  # the shrinker would take the run's first symptom
         plans.append(job.plan)
     for plan in plans:
-        attempt = runner.tactics().attempt(runner, plan, scratch)
+        run = partial(runner.tactics().attempt, runner, plan, scratch)
+        attempt = call_within_deadline(run) if job.cutoff_s < math.inf else run()
         if failure := attempt.showing(job.symptom):
             return plan, failure
         discard_record(attempt.directory)

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from harness.campaigns.blame import Blame
 from harness.campaigns.memory import CampaignMemory
-from harness.campaigns.shrink_budget import ShrinkBudget
+from harness.campaigns.shrink_budget import Allowance, ShrinkBudget
 from harness.campaigns.shrink_job import ShrinkJob, Shrunk
 from harness.campaigns.store import CampaignStore
 from harness.campaigns.tasks import RunRow, Task, undecided_row
@@ -51,19 +51,16 @@ class Triage:
         store: CampaignStore,
         memory: CampaignMemory,
         budget: ShrinkBudget,
-        minor_rules: tuple[str, ...] = (),
     ) -> None:
-        """``minor_rules``: see ``Plugin``."""
-        self._minor_rules = minor_rules
         self.grouping: Grouping[FailedTask] = Grouping(known, budget.jobs)
         self.processor_s = 0.0
         """The cost of the shrinks that have ended."""
-        self.shrinking: dict[Group[FailedTask], float] = {}
+        self.shrinking: dict[Group[FailedTask], Allowance] = {}
         """The groups that are being shrunk, with their allowances."""
         self._runner = runner
         self._store = store
         self._memory = memory
-        self._budget = budget
+        self.budget = budget
         self._inherited: set[Group[FailedTask]] = set()
         self._has_met_known = False
         self._blame = Blame()
@@ -77,7 +74,7 @@ class Triage:
 
     def reserve_s(self) -> float:
         """How long before the time limit the search should end."""
-        return self._budget.reserve_s() if self._has_met_known else 0
+        return self.budget.reserve_s() if self._has_met_known else 0
 
     def findings(self) -> list[Finding]:
         for group in self.grouping.groups:
@@ -86,8 +83,11 @@ class Triage:
             group.finding.best_plan = str(best) if has_best else ""
         return self.grouping.findings()
 
-    def _is_minor(self, finding: Finding) -> bool:
-        return finding.rule.startswith(self._minor_rules)
+    def grant_explanation(self, finding: Finding, elapsed_s: float) -> Allowance | None:
+        """Take the time for an explanation from the budget, if that has some."""
+        runs = (group.first.run for group in self.grouping.groups if group.finding is finding and group.first)
+        run_s = 0 if finding.plan else next((run.row.processor_s for run in runs), 0)
+        return self.budget.grant_explanation(elapsed_s, is_minor=_is_minor(finding), run_s=run_s)
 
     def inherit(self, finding: Finding, on_this_build: Callable[[Plan], Plan]) -> None:
         """Take over a finding that still fails. If its cause is not known yet, shrinking continues."""
@@ -177,15 +177,21 @@ class Triage:
             if (is_repeat or group.finding.resembles) and self._causes_of(group.finding.symptoms[0]) >= MAX_CAUSES:
                 continue
             run_s = group.first.run.row.processor_s if group.first else 0
-            seconds = self._budget.allowance_s(
+            seconds = self.budget.allowance_s(
                 elapsed_s, is_over=is_over, is_repeat=is_repeat, decides_verdict=decides_verdict, run_s=run_s
             )
-            if self._is_minor(group.finding) and not decides_verdict:
-                seconds = self._budget.for_minor_finding_s(seconds, elapsed_s, is_over=is_over)
-            if seconds:
-                self._budget.spent_s += seconds
-                self.shrinking[group] = seconds
-                return group, self._job(group, seconds)
+            if not seconds:
+                continue
+            allowance = self.budget.grant_shrink(
+                seconds,
+                elapsed_s,
+                is_minor=_is_minor(group.finding),
+                run_s=run_s,
+                may_overrun=is_over or decides_verdict,
+            )
+            if allowance is not None:
+                self.shrinking[group] = allowance
+                return group, self._job(group, allowance)
         return None
 
     def _turn(self, group: Group[FailedTask]) -> tuple[bool, bool]:
@@ -196,7 +202,7 @@ class Triage:
 
         The runs with the ``urgent_digests`` do not wait for a shrink that has not begun.
         """
-        has_ended = self._budget.has_ended(elapsed_s)
+        has_ended = self.budget.has_ended(elapsed_s)
         directories = set()
         for group in self.grouping.groups:
             is_urgent = group.first is not None and group.first.run.row.digest in urgent_digests
@@ -207,21 +213,21 @@ class Triage:
 
     def postpone(self, group: Group[FailedTask]) -> None:
         """The job was lost. The next one for this group resumes from its best plan."""
-        self._budget.spent_s -= self.shrinking.pop(group)
+        self.budget.settle(self.shrinking.pop(group), 0)
 
     def finish(self, group: Group[FailedTask], shrunk: Shrunk | None) -> None:
         """Take the outcome of a job; None if it failed."""
         assert group.first is not None
-        allowed_s = self.shrinking.pop(group)
+        allowance = self.shrinking.pop(group)
         if shrunk is not None:
             self.processor_s += shrunk.processor_s
+            self.budget.settle(allowance, shrunk.result.wall_s)
         before = list(self.grouping.groups)
         spare = list(group.waiting)
         if shrunk is None or shrunk.result.plan.reproducer is None:
             self.grouping.close(group, Signature(group.finding.symptoms, group.first.before), is_minimal=False)
         else:
             result = shrunk.result
-            self._budget.spent_s += result.wall_s - allowed_s  # it was charged its whole allowance in advance
             symptoms = tuple(dict.fromkeys((*group.finding.symptoms, *shrunk.result.plan.reproducer.symptoms)))
             self.grouping.close(group, Signature(symptoms, shrunk.cause), is_minimal=result.faults_after <= SHORT_PLAN)
             was_merged = group not in self.grouping.groups
@@ -264,7 +270,7 @@ class Triage:
         shrunk = (group for group in self.grouping.groups if not group.is_open and group.finding.status == NEW)
         return sum(max(1, len(group.signatures)) for group in shrunk if is_same(group.finding.symptoms[0], symptom))
 
-    def _job(self, group: Group[FailedTask], seconds: float) -> ShrinkJob:
+    def _job(self, group: Group[FailedTask], allowance: Allowance) -> ShrinkJob:
         assert group.first is not None
         run = group.first.run
         symptom = group.first.failure.symptom
@@ -276,7 +282,17 @@ class Triage:
             ruled_out = tuple(one for one in signatures if not one.may_explain(symptom, before))
         best_plan = Path(group.finding.directory, BEST_PLAN).absolute()
         seen = tuple(self.grouping.symptoms())
-        return ShrinkJob(run.plan(), recorded, symptom, seconds, signatures, ruled_out, str(best_plan), seen)
+        return ShrinkJob(
+            run.plan(),
+            recorded,
+            symptom,
+            allowance.seconds,
+            signatures,
+            ruled_out,
+            str(best_plan),
+            seen,
+            allowance.cutoff_s,
+        )
 
     def _keep(self, group: Group[FailedTask]) -> None:
         assert group.first is not None
@@ -291,3 +307,7 @@ class Triage:
         finding.steps = shrunk.result.steps
         finding.variations = shrunk.result.variations
         finding.variations_failed = shrunk.result.variations_failed
+
+
+def _is_minor(finding: Finding) -> bool:
+    return not is_safety_rule(finding.rule)

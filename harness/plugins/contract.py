@@ -75,8 +75,6 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """Whether the verdict rests on the clients' answers, so that a run needs some from the time of its faults."""
     children_are_agents: bool = False
     """Whether a fault on a forked process takes away one agent among many, and so leaves a majority."""
-    minor_rules: tuple[str, ...] = ()
-    """Prefixes of the rules that small programs often break by design. Such findings wait, and are listed last."""
     checks_printed_lines: bool = False
     """Whether verdicts and latencies come from the logs, which then need exact times and the process of each line."""
     starts_own_nodes: bool = False

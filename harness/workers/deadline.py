@@ -1,8 +1,9 @@
 """A deadline for all waits for workers, however deeply they are nested."""
 
 import math
+import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from contextvars import ContextVar
 
 _limits: ContextVar[tuple[Callable[[], float], ...]] = ContextVar("limits", default=())
@@ -20,6 +21,12 @@ def deadline(left_s: Callable[[], float]) -> Iterator[None]:
         yield
     finally:
         _limits.reset(token)
+
+
+def deadline_in(seconds: float) -> AbstractContextManager[None]:
+    """A ``deadline`` that is so far from now. It may be infinite."""
+    ends_s = time.monotonic() + seconds
+    return deadline(lambda: ends_s - time.monotonic())
 
 
 def seconds_left() -> float:

@@ -136,19 +136,6 @@ def test_allowances_for_shrinking_add_up_to_half_of_the_workers_time():
     assert budget.spent_s == budget.jobs * budget.limit_s / 2
 
 
-def test_minor_finding_waits_for_a_minute_and_leaves_time_for_the_others():
-    budget = ShrinkBudget(jobs=1, limit_s=200)
-
-    def minor_s(elapsed_s):
-        usual_s = budget.allowance_s(elapsed_s, is_over=False, is_repeat=False, decides_verdict=False)
-        return budget.for_minor_finding_s(usual_s, elapsed_s, is_over=False)
-
-    assert minor_s(59) == 0
-    budget.spent_s += minor_s(60)
-    assert (budget.spent_s, minor_s(110)) == (50, 0)
-    assert budget.allowance_s(110, is_over=False, is_repeat=False, decides_verdict=False) == 50
-
-
 @pytest.fixture(scope="module")
 def anchored():
     plan = plan_of(*NOISE, "delay kill drop", *NOISE, seed=LUCKY_SEED)
