@@ -1,6 +1,7 @@
 """Which functions are mutated. Whole files are listed with their exceptions, so that a new function is included."""
 
 import tomllib
+from collections.abc import Mapping
 from pathlib import Path
 from typing import NamedTuple
 
@@ -13,15 +14,17 @@ class Area(NamedTuple):
     """A pattern of files -> their functions that are left out."""
     tests: tuple[str, ...]
     """Patterns of the files and folders whose quick tests must catch the mutants."""
+    functions: Mapping[str, str] = {}
+    """A file that is mostly about something else -> its functions that are included."""
 
     def mutants(self) -> list[Mutant]:
-        return [
-            mutant
-            for pattern, left_out in self.sources.items()
-            for path in sorted(ROOT.glob(pattern))
-            for mutant in _mutants_in(path)
-            if mutant.function.split(".")[-1] not in left_out.split()
-        ]
+        mutants = []
+        for pattern, left_out in self.sources.items():
+            for path in sorted(ROOT.glob(pattern)):
+                mutants += [one for one in _mutants_in(path) if one.function.split(".")[-1] not in left_out.split()]
+        for file, included in self.functions.items():
+            mutants += [one for one in _mutants_in(ROOT / file) if one.function in included.split()]
+        return mutants
 
     def test_paths(self) -> list[Path]:
         return sorted(path for pattern in self.tests for path in ROOT.glob(pattern))
@@ -104,8 +107,12 @@ AREAS = {
         tests=("tests/harness/backends/observers",),
     ),
     "figures": Area(
-        _whole_files("harness/record", "availability latency periods service_level"),
-        tests=("tests/harness/record",),
+        _whole_files("harness/record", "availability latency periods service_level unstarted"),
+        tests=("tests/harness/record", "tests/reports/test_statistics.py"),
+        functions={
+            "harness/checkers/verdict.py": "metrics quantiles _due_latencies_ns",
+            "reports/statistics.py": "_window_count nearest_rank windowed_quantiles windowed_counts",
+        },
     ),
 }
 _PACKAGES = ("extensions", "learning", "proposing", "runtime", "state", "storage", "timing")

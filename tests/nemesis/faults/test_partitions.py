@@ -1,5 +1,6 @@
 """A link fault stops the messages that its parameters name, and its evidence says what it has done."""
 
+import re
 from collections import Counter
 from itertools import combinations, permutations, product
 
@@ -11,7 +12,7 @@ from nemesis.faults import KINDS, Fault, fault_params
 from nemesis.faults.active_links import LOST, UNTOUCHED, Links, evidence_of
 from nemesis.faults.evidence import took_effect
 from nemesis.faults.messages import CLIENTS, NOBODY_TALKS, Tally, touched
-from nemesis.faults.partition import CUT_LINKS, Cut, partition
+from nemesis.faults.partition import CUT_LINKS, Cut, holes, partition
 from nemesis.triggers.printed_steps import PROCESSES
 from tests.nemesis.faults.plain_backend import NAMES, NODES, Injector, PlainBackend, has_taken_effect, steps_of
 
@@ -115,6 +116,8 @@ def test_random_partition_ignores_the_order_of_nodes_and_only_a_bridge_heeds_the
         links, groups = split(shape, agents, seed, leader)
         assert (links, groups) == split(shape, agents[::-1], seed, leader)
         assert {node for group in groups for node in group} == set(range(5))
+        assert groups == list(map(sorted, groups))
+        assert holes(agents, 0.5, stream(str(seed))) == holes(agents[::-1], 0.5, stream(str(seed)))
         if shape == "bridge":
             in_both_groups.update(set(groups[0]) & set(groups[1]))
         else:
@@ -212,6 +215,29 @@ def test_fault_without_a_link_says_whether_its_peer_is_the_cause():
     assert touched(cluster(1), [0], way="both", peer="", clients=False) == []
 
 
+def test_link_keeps_its_other_faults_in_whatever_order_they_end():
+    for order in permutations(range(3)):
+        links = Links(seed=1)
+        links.add([rule("delay", index, delay_ns=2**index, jitter_ns=0) for index in range(3)])
+        for ended, index in enumerate(order, 1):
+            links.remove(index)
+            assert links.fate(0, 1, 0) == (sum(2**other for other in order[ended:]),)
+
+
+def test_one_fault_can_reset_a_connection_although_another_only_delays_it():
+    links = Links(seed=1)
+    links.add([rule("delay", 0), rule("client_reset", 1, probability=1.0)])
+    links.fate(0, 1, 0)
+    assert links.resets_connection(0, 1)
+
+
+def test_random_stream_goes_on_for_a_caller_that_has_kept_it():
+    links = Links(seed=1)
+    links.add([rule("delay")])
+    draw = links.by_link[0, 1][0].draw
+    assert len({draw() for _ in range(5)}) == 5
+
+
 def test_delays_add_up_until_their_limit_and_pipes_lose_nothing():
     pipe = (0, 0)
     links = Links(seed=1)
@@ -241,6 +267,7 @@ def test_fault_without_an_effect_names_the_faults_that_took_its_messages():
         assert evidence.get("taken_by", []) == sorted(dropped_earlier)
         assert evidence.get("taken_first", 0) == sum(dropped_earlier.values())
         assert all(str(number) in evidence["untouched"] for number in filter(None, (seen, *dropped_earlier)))
+        assert bool(re.search(r"\d", evidence["untouched"].replace("55", ""))) == bool(dropped_earlier)
         reasons.add(evidence["untouched"])
     assert len(reasons) == 6
 
