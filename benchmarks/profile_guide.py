@@ -1,4 +1,4 @@
-"""Refresh the picture and the table of docs/guides/profile.md.
+"""Refresh the picture of docs/guides/profile.md, and its table in docs/internals/paxos-design.md.
 
 python -m benchmarks.profile_guide               measure our TCP server and etcd
 python -m benchmarks.profile_guide PROFILE...    use stored profiles
@@ -18,7 +18,7 @@ from harness.record.profile import HEALTHY, Cell, Profile, read_profiles
 from reports.figures.profile_plot import profile_png
 from reports.text.profile_text import Figures, cell_name, figure_texts, figures_by_cell
 
-GUIDE = ROOT / "docs/guides/profile.md"
+PAGE = ROOT / "docs/internals/paxos-design.md"
 PICTURE = ROOT / "docs/guides/profile.png"
 SYSTEMS = (
     *("--system=paxos_server", "--set=snapshot_every=5000", "--name=built-in Paxos"),
@@ -68,8 +68,8 @@ def main(paths: Sequence[Path]) -> None:
     profiles = [profile for path in paths or [measured()] for profile in read_profiles(path)]
     PICTURE.write_bytes(profile_png(profiles))
     text = f"{table(profiles)}\nMeasured at commit {version}.\n"
-    GUIDE.write_text(_TABLE.sub(lambda _: text, GUIDE.read_text()))
-    print(f"wrote {GUIDE} and {PICTURE}")
+    PAGE.write_text(_TABLE.sub(lambda _: text, PAGE.read_text()))
+    print(f"wrote {PAGE} and {PICTURE}")
 
 
 if __name__ == "__main__":

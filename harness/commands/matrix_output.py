@@ -193,7 +193,7 @@ def headline(result: MatrixResult) -> str:
         (len(result.unfinished), "survived so far"),
         (len(result.unsteady), "gave no repeatable result"),
         (result.planned - len(result.trials) - len(result.unfinished), "had no result yet"),
-        (len(result.killed_equivalents), "killed an equivalent mutant"),
+        (len(result.killed_equivalents), "reported a harmless change"),
     )
     found = sum(killed.values())
     text = [f"{found} killed so far" if result.interrupted else f"{found} of {len(killed)} bugs killed"]

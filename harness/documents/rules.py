@@ -37,7 +37,7 @@ _PAXOS_INTRO = """## The built-in Paxos
 Some rules need the order of all steps, so they are checked only in the simulator and in lockstep. The sources are
 Lamport's *Paxos Made Simple* (PMS) and *The Part-Time Parliament* (PTP), and the papers that the rules name.
 
-An *agent* is a node, a *slot* is a position in the log, and a *vote* is an accepted proposal. A
+A *slot* is a position in the log, and a *vote* is an accepted proposal. A
 *decree* is a command that the cluster itself writes to the log, such as a membership change.
 """
 _SECTION = re.compile(r"\n\nRules?\b[^\n]*\n(?:-+\n)?(?P<bullets>.*?)(?=\n\n|\Z)", re.DOTALL)

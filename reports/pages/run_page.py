@@ -120,7 +120,7 @@ def report_html(
         "slots": try_build("agreement", lambda: slots(model)),
         "leaders": try_build("leaders", lambda: leaders(model)),
         "coverage": try_build("coverage", lambda: coverage(model)),
-        "reached": try_build("the search's sites", lambda: sites.reached(model.directory)),
+        "reached": try_build("the search's steps", lambda: sites.reached(model.directory)),
         "line_coverage": try_build("line coverage", lambda: line_coverage.section(model.directory)),
         "comparison": try_build("baseline", lambda: None if baseline is None else compare_runs(model, baseline)),
         "environment": environment_rows(model),

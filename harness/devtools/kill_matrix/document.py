@@ -55,7 +55,7 @@ measured.
 These take more than {SOON} schedules, or were missed in a trial.
 
 {hardest}
-## Equivalent mutants
+## Harmless changes
 
 {len(matrix.harmless)} harmless changes ran for {harmless_schedules:,} schedules in all. False alarms: {false_alarms}.
 

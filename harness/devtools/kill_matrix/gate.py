@@ -95,7 +95,7 @@ def gate(
     failures = [
         f"survived {factor} times as many runs as it usually takes to detect it: {label}" for label in result.survivors
     ]
-    failures += [f"equivalent mutant killed: {label}" for label in result.killed_equivalents]
+    failures += [f"harmless change reported as a bug: {label}" for label in result.killed_equivalents]
     failures += [
         f"unmodified code: {rule} with strategy {name}, seed {seed}" for name, seed, rule in result.clean_violations
     ]

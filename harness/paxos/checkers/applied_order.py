@@ -1,4 +1,4 @@
-"""Applied order: agents apply the chosen values slot by slot, with the same results as all others.
+"""Applied order: nodes apply the chosen values slot by slot, with the same results as all others.
 
 Each incarnation applies consecutive slots, starting from its recovered state (``started.commit``) or from a snapshot
 that it installed. An older snapshot never replaces newer state. Checksums of results are equal at equal slots, and so

@@ -1,6 +1,6 @@
 """Checks that the record of a run is complete, so that the other checkers can rely on it.
 
-An agent's (node's) file may end in a torn block: the agent was killed before anybody acted on that block. Clients are
+A node's file may end in a torn block: the node was killed before anybody acted on that block. Clients are
 not killed before a run ends, so their files must be whole. Missing or damaged files, invocations and completions that
 do not match, a slot missing from every log, or a trace truncated at its size limit make the run INCONCLUSIVE, since
 they say nothing about the system under test. A simulated run cannot lose records, so there these problems are
@@ -12,7 +12,7 @@ earlier than the proposal it is for, and no command is chosen before its client 
 Rules
 * client/seq-reused: a client gives each operation its own number.
 * record/decided, record/history, record/trace, record/faults, record/end: in the simulator, where nothing can be lost,
-  every part of the record is present and consistent. If not, the code of agents or clients is wrong.
+  every part of the record is present and consistent. If not, the code of nodes or clients is wrong.
 """
 
 from collections.abc import Iterator

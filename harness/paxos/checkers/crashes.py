@@ -1,7 +1,7 @@
 """Crashes: a node exits only when it is asked to, or when a fault of the plan broke its disk.
 
 * It is a violation if a node exits because it detected a safety error, or its code raises an exception.
-* Damage that an agent finds in its log is a violation too, unless the plan damaged that log.
+* Damage that a node finds in its log is a violation too, unless the plan damaged that log.
   Kills and power cuts must not cause it.
 * A disk that failed without a planned fault, and an external kill (such as by the out-of-memory killer), say nothing
   about the tested system: INCONCLUSIVE. (In the simulator, disks fail only as planned, so an unplanned disk error is a
@@ -9,9 +9,9 @@
 
 Rules
 * crash/protocol-violation: no node detects a safety violation, such as two chosen values in one slot.
-* crash/log-corrupted: no agent finds damage in its log, unless the plan caused it.
+* crash/log-corrupted: no node finds damage in its log, unless the plan caused it.
 * crash/storage: no disk fails, unless the plan makes it fail.
-* crash/TypeError and the like: the code of agents, and of clients' sessions, raises no exception.
+* crash/TypeError and the like: the code of nodes, and of clients' sessions, raises no exception.
 * crash/page-too-long, crash/no-such-node, crash/unsendable: in the simulator, every message fits into a page, goes to a
   node that exists, and could be sent over a network.
 """

@@ -1,6 +1,6 @@
 """Durability: every acknowledged write is in the agreed log, and is still there after power cuts.
 
-At the end of a run the power of all agents is cut and they restart. What each one recovered (``started.commit``),
+At the end of a run the power of all nodes is cut and they restart. What each one recovered (``started.commit``),
 installed and applied since then shows which writes survived. An acknowledged write must be covered by the final state
 of a majority of the learners. If a disk was really full, or a majority of the disks was lost, the result is
 inconclusive. The check does not distinguish a lost write from one that is not relearned in time: clients cannot read
@@ -9,7 +9,7 @@ either. After the steps of a plan without a clock the learners get no time to ca
 Rules
 * durability/acknowledged-not-chosen: a write that was acknowledged is in a slot of the log.
 * durability/acknowledged-lost: an acknowledged write is in the final state of a majority of the learners.
-* durability/sent-before-synced: on real processes, an agent's messages rely only on data that it was seen to sync.
+* durability/sent-before-synced: on real processes, a node's messages rely only on data that it was seen to sync.
 """
 
 from typing import Any

@@ -12,13 +12,13 @@
 The result is INCONCLUSIVE if the test machine failed (a disk that is really full, an external kill), or if faults
 destroyed the disks of a majority of the voters.
 
-If the power of all agents is cut at the end, the time for convergence counts from their restart. Learners whose log was
+If the power of all nodes is cut at the end, the time for convergence counts from their restart. Learners whose log was
 damaged by a planned fault may refuse to start, and are excused.
 
 Rules
 * liveness/no-progress: after the heal every client gets an answer in time.
 * liveness/writes-stuck: after the heal writes succeed again, not only reads.
-* liveness/not-converged, liveness/down: every agent comes back, and every learner catches up with the others, before
+* liveness/not-converged, liveness/down: every node comes back, and every learner catches up with the others, before
   the final power cut and after it.
 * liveness/unsettled: in the simulator, the leader stops changing soon after the heal.
 * liveness/given-up: in the simulator, operations stop timing out soon after the heal.

@@ -63,7 +63,7 @@ def replay_failure(plan: Plan, wanted: Violation, zero_ns: int, progress: Callab
             explain_stall(narrator, stall or Stall(until_ns, agents=cause.agents))
         return narrator.account
 
-    progress("replay 2: observing the agents")
+    progress("replay 2: observing the nodes")
     journal, digest = observe(plan, until_ns)
     account = account_of(journal)
     if not journal.to_follow:

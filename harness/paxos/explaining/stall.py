@@ -109,7 +109,7 @@ def _outcomes(journal: Journal, handled: Iterable[Turn]) -> str:
         outcome = f"answered `{statuses[0]}`" if statuses else "received it without answering"
         by_outcome.setdefault(outcome, {})[journal.name(turn.agent)] = None
     parts = [f"{joined(list(names))} {outcome}" for outcome, names in by_outcome.items()]
-    return "; ".join(parts) or "no agent received it"
+    return "; ".join(parts) or "no node received it"
 
 
 # -- why a wait does not end

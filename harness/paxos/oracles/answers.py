@@ -1,8 +1,8 @@
-"""Answers: "ok" only for a command that was executed, "not leader" only from an agent that never proposed it.
+"""Answers: "ok" only for a command that was executed, "not leader" only from a node that never proposed it.
 
 Rules
 * answer/not-executed: a client gets "ok" only when its command is chosen and applied (Paxos Made Simple 3).
-* answer/refused: each request that reached an agent is proposed or refused, not both. A refusal means that the request
+* answer/refused: each request that reached a node is proposed or refused, not both. A refusal means that the request
   will never be executed, so a client that asked only once reports that the operation did not happen.
 * proposal/twice: a leader does not propose a command again while that command is in flight, however often it is
   requested (Ongaro's thesis 6.3). Otherwise the retries of impatient clients would fill all slots.

@@ -8,12 +8,12 @@ Rules
 
 Assumptions about the events
 * Nothing is checked unless received (``heard_*``) and sent (``told_*``) messages are reported.
-* ``extra`` of ``heard_catch_up`` is (the requester, whether the agent can answer at once). The agent cannot if it was
+* ``extra`` of ``heard_catch_up`` is (the requester, whether the node can answer at once). The node cannot if it was
   paused recently or its disk is slow.
 * ``extra`` of ``told_catch_up`` is (the recipient, how often the requester's *commit source* has changed). The commit
   source is the peer that last announced chosen slots, and is asked first. The rotation through the peers restarts when
   it changes, and when the requester starts or stops leading.
-* A slot that the agent has compacted is answered with a snapshot, and not checked.
+* A slot that the node has compacted is answered with a snapshot, and not checked.
 """
 
 from collections import Counter

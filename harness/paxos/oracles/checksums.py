@@ -12,7 +12,7 @@ Rules (Paxos Made Live 6.2)
 Assumptions about the events
 * ``state_rotted`` means that a fault corrupted an entry of the state. ``state_rotten`` means that the entry is still
   corrupt long after all faults were healed, with all learners up.
-* An agent may notice the damage in the middle of a step. It steps down when that step ends, at the same virtual time.
+* A node may notice the damage in the middle of a step. It steps down when that step ends, at the same virtual time.
 * checksum/serves is checked only if replies to clients are reported (``told_answer``, ``told_local_value``).
 """
 

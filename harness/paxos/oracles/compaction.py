@@ -10,7 +10,7 @@ Rules (Paxos Made Live 5.5)
 Assumptions about the events
 * Nothing is checked without the events for sent floors (``told_floor``) and received snapshot reports
   (``heard_snapshot``, whose ``extra`` is the sender).
-* ``told_heartbeat`` lists the agents that the leader heard from recently. If that list is None, this check starts over.
+* ``told_heartbeat`` lists the nodes that the leader heard from recently. If that list is None, this check starts over.
 """
 
 from collections.abc import Sequence

@@ -11,7 +11,7 @@ Rules
 
 Assumptions about the events
 * Nothing is checked unless answers to heartbeats are reported (``told_confirmation``).
-* Promises, votes and confirmations leave an agent in the order in which it decided on them.
+* Promises, votes and confirmations leave a node in the order in which it decided on them.
 """
 
 from harness.paxos.oracles.acceptor_memory import AcceptorMemory

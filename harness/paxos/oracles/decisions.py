@@ -11,7 +11,7 @@ Assumptions about the events
 * ``started`` carries the last slot of the recovered state (``commit``). Without it, the first ``applied`` or
   ``installed`` after the restart is used.
 * ``chosen`` means that a learner has obtained a value that it did not have, possibly by reading its own log.
-* ``state_rotted`` says that a fault has damaged an agent's state; that state is not compared until the agent reports
+* ``state_rotted`` says that a fault has damaged a node's state; that state is not compared until the node reports
   ``state_damaged``, installs a snapshot or restarts.
 * ``snapshot``, ``restored``, ``installed`` and ``stopped`` carry a checksum of the state.
   If it is None, nothing is compared.

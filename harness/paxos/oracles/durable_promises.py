@@ -9,8 +9,8 @@ Sending either message before the sync is a violation even if the power does not
 
 Assumptions about the events
 * Nothing is checked unless syncs and sent messages (``told_promise``, ``told_prepare``) are reported.
-* A sync covers what the agent had ``promised``, voted for or announced with ``prepare`` before the sync began.
-* State that an agent recovers after a kill may be in the page cache only, until the next sync. State that it recovers
+* A sync covers what the node had ``promised``, voted for or announced with ``prepare`` before the sync began.
+* State that a node recovers after a kill may be in the page cache only, until the next sync. State that it recovers
   after a power cut (``power_lost``) is durable.
 * ``Promises`` and ``Votes`` handle every event first: they track each acceptor's promise,
   including one implied by a vote.

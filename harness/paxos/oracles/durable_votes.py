@@ -8,7 +8,7 @@ Rules
 
 Assumptions about the events
 * Without ``sync_begun``, ``sync_ended`` and ``power_lost`` nothing is checked.
-* A sync covers the votes that the agent had ``accepted`` before the sync began. A killed process's writes stay in the
+* A sync covers the votes that the node had ``accepted`` before the sync began. A killed process's writes stay in the
   page cache until the next sync. Votes recovered after a power cut are durable.
 * If sent votes are reported (``told_vote``), every vote is checked, not only those that a learner counts.
 * Only the first ``chosen`` of a slot that carries a ballot is checked: a learner that catches up from a peer,

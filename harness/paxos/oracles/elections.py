@@ -8,7 +8,7 @@ Rules
 * election/granted-too-soon: no pre-vote is granted within an election timeout of hearing from the leader (also 9.6).
 * election/lagging: no pre-vote is granted to a replica that lags far behind the one that grants it. If that replica
   won, all clients would have to wait until it caught up.
-* election/idle: an agent that hears no leader tries again before the longest possible backoff is over (Paxos Made
+* election/idle: a node that hears no leader tries again before the longest possible backoff is over (Paxos Made
   Simple 2.4: some node must try). If a node never tries at all, only the liveness check detects it.
 
 Assumptions about the events
@@ -18,10 +18,10 @@ Assumptions about the events
   denial answers the oldest unanswered request for its ballot. "Far behind" is twice the lag limit.
 * The current leader may repeat phase 1 without a pre-vote, if it lacks promises from the next membership or if it needs
   earlier slots than its phase 1 covered.
-* Pre-votes are not logged. So an agent may request pre-votes for the same ballot again after a restart, and late grants
+* Pre-votes are not logged. So a node may request pre-votes for the same ballot again after a restart, and late grants
   from before the restart count.
 * A grant may wait for a sync before it is sent, so a heartbeat received less than half an election timeout earlier is
-  ignored. ``extra`` is None if the message may be much older (after a pause, or with a slow disk), or if the agent's
+  ignored. ``extra`` is None if the message may be much older (after a pause, or with a slow disk), or if the node's
   clock is wrong.
 """
 

@@ -21,7 +21,7 @@ Assumptions about the events
   recipient, the commit index in the Accept, or None if the message may have been delayed). ``told_accept`` is reported
   only after a check has added it to the set ``wanted``.
 * A slot is chosen when a quorum has voted for it, or a learner has it.
-* ``told_heartbeat`` names the agents from which the leader handled any message within ``DEAF_TIMEOUTS`` election
+* ``told_heartbeat`` names the nodes from which the leader handled any message within ``DEAF_TIMEOUTS`` election
   timeouts. That list is None if a clock fault, a pause or a slow disk may have delayed a heartbeat or changed the
   leader's clock.
 """

@@ -1,7 +1,7 @@
 """Leaderships: phase 1 covers every undecided slot, and a leader leaves no gap below its new slots.
 
 Rules
-* phase-1/uncovered: phase 1 covers every slot that the agent does not know as chosen (Paxos Made Simple 3). A replica
+* phase-1/uncovered: phase 1 covers every slot that the node does not know as chosen (Paxos Made Simple 3). A replica
   may skip the slots that it has learned. A proposer that runs as a separate process may skip the slots that are stable
   (covered by durable snapshots, see ``heartbeats.py``), or that a learner has reported as applied.
 * proposal/gap: a leader proposes in a new slot only if every lower slot that its phase 1 covers is chosen or has its

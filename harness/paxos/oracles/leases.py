@@ -9,7 +9,7 @@ Rules
 
 Assumptions about the events
 * ``leased`` means that an acceptor grants a lease while handling a heartbeat. On the fastest allowed clock it lasts
-  ``lease_ns``. If a clock jumps or drifts further, correct agents break these rules too.
+  ``lease_ns``. If a clock jumps or drifts further, correct nodes break these rules too.
 """
 
 from harness.paxos.oracles.electorate import Electorate

@@ -1,16 +1,16 @@
-"""Lost memory: an agent abstains (stops voting) if, and only if, disk damage may have erased its promises or votes.
+"""Lost memory: a node abstains (stops voting) if, and only if, disk damage may have erased its promises or votes.
 
 Rules (Paxos Made Live 5.1)
-* memory/takes-part: an agent that has lost durable state neither promises nor votes, grants no pre-vote, and does not
+* memory/takes-part: a node that has lost durable state neither promises nor votes, grants no pre-vote, and does not
   try to lead, not even after further restarts. The other nodes treat it as dead.
-* memory/not-lost: no agent reports lost memory unless a fault damaged its disk.
+* memory/not-lost: no node reports lost memory unless a fault damaged its disk.
 
 Assumptions about the events
 * ``memory_lost`` is the first event of the incarnation, and ``recovered`` and ``recovered_round`` are then omitted. The
-  other oracles keep the agent's earlier promises and votes, since a dead agent breaks no promise.
+  other oracles keep the node's earlier promises and votes, since a dead node breaks no promise.
 * ``disk_damaged`` says that a fault deleted or corrupted durable data. Without it only the first rule is checked.
 
-An agent that fails to *notice* the loss restarts without a promise or vote that it has sent. ``Promises``, ``Votes``
+A node that fails to *notice* the loss restarts without a promise or vote that it has sent. ``Promises``, ``Votes``
 and ``AcceptorMemory`` report that.
 """
 

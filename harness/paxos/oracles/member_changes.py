@@ -4,7 +4,7 @@ Rules (The Part-Time Parliament 3.3.6; Ongaro's thesis 4.2)
 * members/not-as-decreed: a replica executes a membership change (a *decree*) exactly when the rules allow it
   (``electorate.py``), and computes the same members as those rules.
 * members/no-member: only members of a slot vote there, and no leader proposes in a slot where it is not a member.
-* members/lagging: an agent is added only when it has caught up. Otherwise slots would wait for its vote.
+* members/lagging: a node is added only when it has caught up. Otherwise slots would wait for its vote.
 * members/no-quorum-left: after every change, the leader can reach a quorum of the new members.
 * members/goes-on: a leader that was removed steps down once all slots in which it is still a member are chosen.
 * members/disturbs: a node that knows of its removal requests no pre-votes. A removed node that does not know yet is

@@ -3,20 +3,20 @@
 A decree is a membership command in the log.
 
 Rules (Paxos Made Simple 3; The Part-Time Parliament 3.3.6; Paxos Made Live 5.1)
-* members/not-admitted: an agent that has lost its disk takes part again only when a decree has made it a new member,
+* members/not-admitted: a node that has lost its disk takes part again only when a decree has made it a new member,
   starting at the slot that the decree names.
-* members/too-early: a readmitted agent rejoins only when it has learned every earlier slot, and still has them after a
+* members/too-early: a readmitted node rejoins only when it has learned every earlier slot, and still has them after a
   restart. Otherwise its promises would be incomplete.
-* members/old-slot: a readmitted agent does not vote in earlier slots, where it may have voted before it lost its disk.
+* members/old-slot: a readmitted node does not vote in earlier slots, where it may have voted before it lost its disk.
 * members/not-promised: a leader proposes in a slot only if a quorum of that slot's members has promised its ballot.
   Promises that a member made before it lost its disk do not count.
 
 Assumptions about the events
-* ``rejoined`` comes before anything that the agent does as a new member, and ``recovered`` follows: it reports the
-  agent's remaining state. At that point the oracles also forget its earlier promises, votes and ballots. If it rejoins
+* ``rejoined`` comes before anything that the node does as a new member, and ``recovered`` follows: it reports the
+  node's remaining state. At that point the oracles also forget its earlier promises, votes and ballots. If it rejoins
   again under the same decree, it counts as the same member and must remember the votes that it has sent.
 * A decree in slot n is in force from slot n + ``window`` on. If ``window`` is 0 (unknown), the slot is not checked.
-* The oracle learns of a decree when any agent first applies its slot. The agent neither promises nor votes between
+* The oracle learns of a decree when any node first applies its slot. The node neither promises nor votes between
   losing its disk and that moment.
 """
 

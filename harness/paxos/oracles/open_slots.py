@@ -5,7 +5,7 @@ Rule
   after the first of them (Paxos Made Simple 3: a leader may be alpha commands ahead).
 
 Assumptions about the events
-* The proposer and a learner are in one agent (co-located roles), so ``chosen`` is reported before the leader begins
+* The proposer and a learner are in one node (co-located roles), so ``chosen`` is reported before the leader begins
   another slot. The events come in the exact order in which they happened.
 * A slot does not count as in flight if the leader proposes in it again although its learner already knows it as chosen
   or its snapshot covers it, since no further event will come for that slot.

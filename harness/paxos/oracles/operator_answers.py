@@ -1,4 +1,4 @@
-"""Answers to operators: after ``ok``, it is safe to switch off the agent that was removed.
+"""Answers to operators: after ``ok``, it is safe to switch off the node that was removed.
 
 Rules
 * members/wrong-answer: an operator gets ``ok`` only if the requested members were in force at some time since it first
@@ -9,7 +9,7 @@ Rules
 Assumptions about the events
 * Nothing is checked unless the operator's requests (``heard_change``) and the replies (``told_change``) are reported.
   Their ``extra`` is (client, seq).
-* A membership is in force once any agent has applied every slot before the first slot that it governs.
+* A membership is in force once any node has applied every slot before the first slot that it governs.
 """
 
 from collections.abc import Mapping

@@ -9,10 +9,10 @@ Rules
   arrived. A node that lost its disk does not count, except for slots from its readmission on.
 
 Assumptions about the events
-* ``request`` reports each command that reaches an agent, ``read`` each read that a leader answers from its state. A
+* ``request`` reports each command that reaches a node, ``read`` each read that a leader answers from its state. A
   read that is retried while it waits is checked against the arrival of its first copy. All messages of a batch are
   reported before any is handled, so a copy that arrives at the same instant as the answer may get an answer of its own.
-* ``told_snapshot`` reports each answer to a heartbeat that leaves an agent.
+* ``told_snapshot`` reports each answer to a heartbeat that leaves a node.
   The leader's messages to itself are not seen.
 """
 
