@@ -40,6 +40,11 @@ class MutationPlugin:
     def pytest_report_teststatus(self) -> tuple[str, str, str]:
         return "", "", ""
 
+    @pytest.hookimpl(tryfirst=True, optionalhook=True)
+    def pytest_timeout_set_timer(self) -> bool:
+        """The trials have much shorter limits, which need the same timer."""
+        return True
+
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
         paths = {mutant.path for mutant in self._mutants}

@@ -50,7 +50,8 @@ class Dies(Acceptor):
 @mutant("HANGS", "a step that never ends", rule="-", breaks="P")
 class Hangs(Acceptor):
     def make_promise(self, ballot):
-        if signal.getitimer(signal.ITIMER_REAL)[0]:
+        _, tick_s = signal.getitimer(signal.ITIMER_REAL)
+        if tick_s:
             signal.setitimer(signal.ITIMER_REAL, 0.001, 0.001)  # fast-forward the time limit, which counts ticks
         while True:
             pass

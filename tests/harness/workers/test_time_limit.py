@@ -23,6 +23,7 @@ def test_outer_limit_still_applies_after_an_inner_one():
         time.sleep(20)
 
 
+@pytest.mark.timeout(0)  # pytest-timeout would use the same timer
 def test_timer_is_disarmed_after_the_block() -> None:
     before = signal.getsignal(signal.SIGALRM)
     with time_limit(50.0):
