@@ -19,7 +19,7 @@ ALWAYS_ALLOWED = [
     ("test_earlier_releases.py|test_stored_files.py", "no history"),
     ("test_digest.py", "no other interpreter|lacks what the simulator needs"),
     ("test_cpython.py", "CPython's tests are not installed"),
-    ("test_bundled_starts.py.*rabbitmq-boxes", "its own Erlang port mapper"),
+    ("test_starts.py.*rabbitmq-boxes", "its own Erlang port mapper"),
     # A case that does not apply
     ("test_crashes_and_output.py", "boxes refuse no call"),
     # Programs that .ci/install-programs does not install

@@ -45,5 +45,5 @@ def test_nightly_must_run_the_servers_that_it_installs(monkeypatch):
     monkeypatch.setenv("NIGHTLY", "true")
     assert not is_allowed("test_databases.py::test", "etcd is not installed")
     assert not is_allowed(f"{replay}[etcd]", "apt install etcd-server")
-    starts = "test_bundled_starts.py::test_bundled_system_starts_and_serves"
+    starts = "test_starts.py::test_bundled_system_starts_and_serves"
     assert not is_allowed(f"{starts}[root-newcomer-boxes]", "install it: apt install newcomer")

@@ -1,6 +1,6 @@
 """The requests that the harness sends to the supervisor, and the notices that come back.
 
-See ``backends/launcher.py``.
+See ``boxes/supervisor.py``.
 """
 
 from typing import Literal

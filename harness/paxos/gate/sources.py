@@ -30,7 +30,6 @@ LIBRARY = (
     "paxos_impl/process/",
     "paxos_impl/library/",
     "paxos_impl/__main__.py",
-    "paxos_impl/comparing.py",
     "paxos_impl/settings.py",
     "paxos_impl/state_machine.py",
 )
