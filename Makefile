@@ -46,9 +46,14 @@ SCORES := store/nightly/real-bugs.jsonl
 RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state $(SCORES)
 # The newest ovsdb-server and PySyncObj soon fail with known bugs, so they cannot show a false alarm.
 SOUND_RELEASES := etcd-3.5.30,redis-8.8.0,nats-2.15.1
-NIGHTLY_PARTS := starts oldest newest toolchains tests hunt accidents guides library etcd real-bugs search planted-bugs mutation \
-	paxos paxos-special own-paxos own-paxos-correct tables applications buggy-releases newest-releases
-NIGHTLY_TARGETS := $(addprefix nightly-,$(NIGHTLY_PARTS))
+NIGHTLY_PARTS := own-paxos own-paxos-correct paxos paxos-special planted-bugs mutation tests accidents guides library search
+# These depend on the releases of other projects.
+WEEKLY_PARTS := starts oldest newest toolchains hunt etcd real-bugs tables applications buggy-releases newest-releases
+NIGHTLY_TARGETS := $(addprefix nightly-,$(NIGHTLY_PARTS) $(WEEKLY_PARTS))
+RUN_PARTS = exec $(BIN)/python -m tools.nightly $(NIGHTLY_PARTS) $(WEEKLY_PARTS) --only
+# A search of your own Paxos uses one core.
+SIDE_BY_SIDE = $(MAKE) --no-print-directory --keep-going --jobs $(JOBS) --output-sync=target
+OWN_PAXOS_SEARCHES := with-leader without-leader correct-programs correct-programs-with-queues
 
 # Container images often set this. The tests start hundreds of Python processes, which would each compile what they import.
 unexport PYTHONDONTWRITEBYTECODE
@@ -57,7 +62,7 @@ export PATH := $(PATH):$(CURDIR)/build/bin
 
 .DEFAULT_GOAL := help
 .PHONY: help set-up lock torture test test-slow test-listed journeys test-oldest test-newest check format docs pictures site real-bugs gate \
-	baseline bench nightly test-toolchains power clean servers $(NIGHTLY_TARGETS)
+	baseline bench nightly weekly test-toolchains power clean servers $(NIGHTLY_TARGETS) $(OWN_PAXOS_SEARCHES)
 
 help: ## print this
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  make \1\t\2/' | expand -t 20
@@ -149,8 +154,11 @@ test-newest: set-up ## run the tests with the newest versions of all packages
 test-toolchains: set-up ## run the tests that depend on the version of Python, Go or Java, on those of conda-forge
 	@.ci/test-on $(TOOLCHAINS)
 
-nightly: set-up ## run the long checks part by part, or continue them (at most four hours; option: PARTS='starts tests')
-	@exec $(BIN)/python -m tools.nightly $(NIGHTLY_PARTS) --only '$(PARTS)'
+nightly: set-up ## run the long checks part by part, or continue them (at most four hours; option: PARTS='paxos tests')
+	@$(RUN_PARTS) '$(or $(PARTS),$(NIGHTLY_PARTS))'
+
+weekly: set-up ## likewise, the checks that depend on the releases of other projects
+	@$(RUN_PARTS) '$(or $(PARTS),$(WEEKLY_PARTS))'
 
 $(NIGHTLY_TARGETS): export CI := true
 $(NIGHTLY_TARGETS): export NIGHTLY := true
@@ -161,20 +169,43 @@ servers: set-up
 	@$(BIN)/python .ci/install-clients
 	@$(BIN)/pip install --quiet --disable-pip-version-check dramatiq==2.2.1 redis
 
-nightly-starts: servers
-	@$(NIGHTLY_TESTS) $(STARTS)
+# CONTRIBUTING.md has the figures from which the floors of the parts come.
+nightly-own-paxos:
+	@$(SIDE_BY_SIDE) with-leader without-leader
 
-nightly-oldest: servers test-oldest
+with-leader:
+	@$(OWN_PAXOS) leader --floor 13
+	@$(OWN_PAXOS) leader --slower 20 --floor 12
+	@$(OWN_PAXOS) leader --learners-only --floor 11
 
-nightly-newest: servers test-newest
+without-leader:
+	@$(OWN_PAXOS) leaderless --floor 21
+	@$(OWN_PAXOS) leaderless --learners-only --floor 13
 
-nightly-toolchains: servers test-toolchains
+nightly-own-paxos-correct:
+	@$(SIDE_BY_SIDE) correct-programs correct-programs-with-queues
+
+correct-programs:
+	@$(OWN_PAXOS) correct
+
+correct-programs-with-queues:
+	@$(OWN_PAXOS) correct --queued-lines --budget 100
+
+nightly-paxos:
+	@$(SIMULATE) --runs 5000
+
+nightly-paxos-special:
+	@$(SIMULATE) --for $(SOAK) $(if $(filter short,$(SPECIAL)),$(SHORT),--strategy $(SPECIAL))
+
+nightly-planted-bugs:
+	@$(BIN)/torture matrix --gate --jobs $(JOBS)
+	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS) --ids "$$($(BIN)/python -m harness.devtools.kill_matrix.turns)"
+
+nightly-mutation:
+	@$(BIN)/python -m benchmarks.mutation run
 
 nightly-tests: servers
 	@$(NIGHTLY_TESTS) $(addprefix --ignore=,$(STARTS) $(HUNT) $(ACCIDENTS) $(GUIDES) $(LIBRARY))
-
-nightly-hunt: servers
-	@$(NIGHTLY_TESTS) $(HUNT)
 
 nightly-accidents: servers
 	@$(NIGHTLY_TESTS) $(ACCIDENTS)
@@ -185,40 +216,27 @@ nightly-guides: servers
 nightly-library:
 	@$(NIGHTLY_TESTS) $(LIBRARY)
 
+nightly-search:
+	@rm -rf store/nightly/search
+	@$(BIN)/python -m benchmarks.search compare --before $(EARLIER_SEARCH) --at-least 0.25 --out store/nightly/search
+
+nightly-starts: servers
+	@$(NIGHTLY_TESTS) $(STARTS)
+
+nightly-oldest: servers test-oldest
+
+nightly-newest: servers test-newest
+
+nightly-toolchains: servers test-toolchains
+
+nightly-hunt: servers
+	@$(NIGHTLY_TESTS) $(HUNT)
+
 nightly-etcd: servers
 	@$(BIN)/pytest -q -m slow $(SLOW_WITH_ETCD)
 
 nightly-real-bugs: servers
 	@$(BIN)/python -m harness.devtools.known_bugs.releases.written_plans
-
-# CONTRIBUTING.md has the figures from which the floors of the parts come.
-nightly-search:
-	@rm -rf store/nightly/search
-	@$(BIN)/python -m benchmarks.search compare --before $(EARLIER_SEARCH) --at-least 0.25 --out store/nightly/search
-
-nightly-planted-bugs:
-	@$(BIN)/torture matrix --gate --jobs $(JOBS)
-	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS) --ids "$$($(BIN)/python -m harness.devtools.kill_matrix.turns)"
-
-nightly-mutation:
-	@$(BIN)/python -m benchmarks.mutation run
-
-nightly-paxos:
-	@$(SIMULATE) --runs 5000
-
-nightly-paxos-special:
-	@$(SIMULATE) --for $(SOAK) $(if $(filter short,$(SPECIAL)),$(SHORT),--strategy $(SPECIAL))
-
-nightly-own-paxos:
-	@$(OWN_PAXOS) leaderless --floor 21
-	@$(OWN_PAXOS) leader --floor 13
-	@$(OWN_PAXOS) leader --slower 20 --floor 12
-	@$(OWN_PAXOS) leaderless --learners-only --floor 13
-	@$(OWN_PAXOS) leader --learners-only --floor 11
-
-nightly-own-paxos-correct:
-	@$(OWN_PAXOS) correct
-	@$(OWN_PAXOS) correct --queued-lines --budget 100
 
 nightly-tables:
 	@$(BIN)/python -m benchmarks.stores --floor 80 sqlite_wal sqlite_no_journal

@@ -1,10 +1,9 @@
-"""Runs the parts of `make nightly`. Each part is a target of the Makefile, named `nightly-PART`.
+"""Runs the parts of `make nightly` and `make weekly`. Each part is a target of the Makefile, named `nightly-PART`.
 
 A part that fails or hangs does not stop the later ones. The results are stored as they come, so the next call on the same
 commit runs only the parts that have not passed. Once all have, it begins again.
 
-A call takes at most four hours. The parts that do not fit are postponed, and come first in the next call, on any commit.
-Each call ends by saying which parts are waiting, and since when.
+A call takes at most four hours. It exits with 1 if a part has failed, or else with 3 if one did not fit.
 """
 
 import argparse
@@ -15,7 +14,6 @@ import sys
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Literal
 
@@ -27,14 +25,15 @@ from harness.record.own_commit import own_commit
 
 DIRECTORY = Path("store/nightly")
 RESULTS = DIRECTORY / "parts.json"
-POSTPONED = DIRECTORY / "postponed.txt"
 NIGHT_S = 4 * 3600.0
 PART_LIMIT_S = 3 * 3600.0
 CLEAN_UP_S = 60.0
+FAILED = 1
+UNFINISHED = 3
 
 
 class Result(msgspec.Struct, frozen=True):
-    outcome: Literal["passed", "failed", "timed out", "postponed"]
+    outcome: Literal["passed", "failed", "timed out", "unfinished"]
     seconds: float
     commit: str
 
@@ -50,39 +49,6 @@ def read_results(commit: str) -> dict[str, Result]:
     return {part: result for part, result in stored.items() if result.commit == commit}
 
 
-def read_postponed() -> dict[str, str]:
-    """Part -> the day on which it was first postponed, the longest waiting first."""
-    if not POSTPONED.exists():
-        return {}
-    written = _day(POSTPONED.stat().st_mtime)  # older files have no dates
-    lines = (line.partition(" ") for line in POSTPONED.read_text().splitlines() if line)
-    return {part: since or written for part, _, since in lines}
-
-
-def _day(time_s: float) -> str:
-    return datetime.fromtimestamp(time_s, UTC).date().isoformat()
-
-
-def _update_postponed(part: str, result: Result) -> None:
-    postponed = read_postponed()
-    if result.outcome == "postponed":
-        postponed.setdefault(part, _day(time.time()))
-    else:
-        postponed.pop(part, None)
-    write_atomically(POSTPONED, "".join(f"{name} {since}\n" for name, since in postponed.items()).encode())
-
-
-def report_postponed(parts: Sequence[str]) -> None:
-    """On GitHub this is a warning on the run's page, because nobody opens the log of a green night."""
-    waiting = {part: since for part, since in read_postponed().items() if part in parts}
-    if not waiting:
-        return
-    prefix = "::warning::" if os.environ.get("GITHUB_ACTIONS") else "warning: "
-    listed = ", ".join(f"{part} (postponed since {since})" for part, since in waiting.items())
-    print(f"{prefix}these parts did not run to their end: {listed}")
-    print(f"to run them now: make nightly PARTS='{' '.join(waiting)}'")
-
-
 def log_of(part: str) -> Path:
     return DIRECTORY / f"{part}.log"
 
@@ -90,7 +56,7 @@ def log_of(part: str) -> Path:
 def run_part(part: str, commit: str, left_s: float) -> Result:
     """``left_s``: the rest of the night."""
     if left_s <= 0:
-        return Result("postponed", 0, commit)
+        return Result("unfinished", 0, commit)
     began_s = time.monotonic()
     command = ["make", "--no-print-directory", f"nightly-{part}"]
     with log_of(part).open("wb") as log:
@@ -99,7 +65,7 @@ def run_part(part: str, commit: str, left_s: float) -> Result:
         exit_code = process.wait(min(PART_LIMIT_S, left_s))
     except subprocess.TimeoutExpired:
         if left_s < PART_LIMIT_S:
-            return Result("postponed", left_s, commit)
+            return Result("unfinished", left_s, commit)
         return Result("timed out", PART_LIMIT_S, commit)
     finally:
         if process.returncode is None:
@@ -126,19 +92,17 @@ def _stop(process: subprocess.Popen[bytes]) -> None:
 
 def describe(part: str, result: Result) -> str:
     minutes, seconds = divmod(round(result.seconds), 60)
-    line = f"{result.outcome:<9} {minutes:3}:{seconds:02}"
-    return line if result.outcome in ("passed", "postponed") else f"{line}  see {log_of(part)}"
+    line = f"{result.outcome:<10} {minutes:3}:{seconds:02}"
+    return line if result.outcome in ("passed", "unfinished") else f"{line}  see {log_of(part)}"
 
 
-def run_parts(parts: Sequence[str], commit: str) -> bool:
-    """Print a row for each part. Returns whether all have passed that were not postponed."""
+def run_parts(parts: Sequence[str], commit: str) -> int:
+    """Print a row for each part. Returns the exit code."""
     DIRECTORY.mkdir(parents=True, exist_ok=True)
     results = {part: result for part, result in read_results(commit).items() if result.outcome == "passed"}
     if results.keys() >= set(parts):
         results = {part: result for part, result in results.items() if part not in parts}
     width = max(map(len, parts))
-    postponed = read_postponed()
-    parts = list(dict.fromkeys([*(part for part in postponed if part in parts), *parts]))
     end_s = time.monotonic() + NIGHT_S - CLEAN_UP_S
     for part in parts:
         print(part.ljust(width), end="  ", flush=True)
@@ -147,9 +111,13 @@ def run_parts(parts: Sequence[str], commit: str) -> bool:
             continue
         results[part] = run_part(part, commit, end_s - time.monotonic())
         write_atomically(RESULTS, msgspec.json.encode(results))
-        _update_postponed(part, results[part])
         print(describe(part, results[part]), flush=True)
-    return all(results[part].outcome in ("passed", "postponed") for part in parts)
+    unfinished = [part for part in parts if results[part].outcome == "unfinished"]
+    if unfinished:
+        print(f"the time is up; to run the rest: make nightly PARTS='{' '.join(unfinished)}'")
+    if any(results[part].outcome in ("failed", "timed out") for part in parts):
+        return FAILED
+    return UNFINISHED if unfinished else 0
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -162,12 +130,10 @@ def main(arguments: Sequence[str]) -> int:
         if part not in options.parts:
             parser.error(f"there is no part {part!r}; choose from {', '.join(options.parts)}")
     try:
-        has_passed = run_parts(chosen or options.parts, own_commit())
+        return run_parts(list(dict.fromkeys(chosen or options.parts)), own_commit())
     except KeyboardInterrupt:
         print("interrupted; repeat the command to continue")
         return 130
-    report_postponed(options.parts)
-    return 0 if has_passed else 1
 
 
 if __name__ == "__main__":

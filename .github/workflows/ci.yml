@@ -4,8 +4,6 @@ on:
   push:
     branches: [main]
   pull_request:
-  schedule:
-    - cron: "0 2 * * *"
 
 permissions:
   contents: read
@@ -18,7 +16,6 @@ concurrency:
 
 jobs:
   checks:
-    if: github.event_name != 'schedule'
     name: ${{ matrix.part }}
     strategy:
       fail-fast: false
@@ -41,38 +38,6 @@ jobs:
         uses: actions/upload-artifact@v6
         with:
           name: store-${{ strategy.job-index }}
-          path: |
-            store/**
-            !store/**/data/**
-            !store/**/running/**
-          if-no-files-found: ignore
-
-  nightly:
-    if: github.event_name == 'schedule'
-    runs-on: ubuntu-24.04
-    timeout-minutes: 360
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0 # the compatibility tests read earlier releases
-      - uses: ./.github/actions/set-up
-      # The parts that did not fit into the last night come first.
-      - uses: actions/cache/restore@v5
-        with:
-          path: store/nightly/postponed.txt
-          key: nightly-${{ github.run_id }}-${{ github.run_attempt }}
-          restore-keys: nightly-
-      - run: exec make nightly
-      - uses: actions/cache/save@v5
-        if: always()
-        with:
-          path: store/nightly/postponed.txt
-          key: nightly-${{ github.run_id }}-${{ github.run_attempt }}
-      - name: Keep the runs
-        if: failure()
-        uses: actions/upload-artifact@v6
-        with:
-          name: store
           path: |
             store/**
             !store/**/data/**

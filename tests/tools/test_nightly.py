@@ -1,10 +1,10 @@
-import os
 import re
 import subprocess
 from pathlib import Path
 
 import psutil
 import pytest
+import yaml
 
 from harness.record.own_commit import PACKAGE_ROOT
 from tests.processes import wait_for_end, wait_until
@@ -31,10 +31,10 @@ def project(tmp_path, monkeypatch):
 
 
 def call(commit="abc", parts=PARTS):
-    """Returns whether all passed, and which parts ran."""
+    """Returns the exit code, and which parts ran."""
     Path("ran").write_text("")
-    passed = nightly.run_parts(parts, commit)
-    return passed, Path("ran").read_text().split()
+    exit_code = nightly.run_parts(parts, commit)
+    return exit_code, Path("ran").read_text().split()
 
 
 def test_stopped_part_can_clean_up_although_make_ends_at_once():
@@ -55,49 +55,39 @@ def test_stopped_part_leaves_no_process_in_another_session(monkeypatch):
 
 def test_failed_part_does_not_hide_later_ones_and_is_resumed_alone():
     Path("second.broken").touch()
-    assert call() == (False, PARTS)
+    assert call() == (nightly.FAILED, PARTS)
     Path("second.broken").unlink()
-    assert call() == (True, ["second"])
-    assert call() == (True, PARTS)
+    assert call() == (0, ["second"])
+    assert call() == (0, PARTS)
 
 
 @pytest.mark.parametrize(("earlier", "later"), [("abc", "def"), ("abc-dirty", "abc-dirty"), ("", "")])
 def test_result_of_code_that_may_differ_is_not_reused(earlier, later):
-    assert call(earlier, ["first"]) == (True, ["first"])
-    assert call(later) == (True, PARTS)
+    assert call(earlier, ["first"]) == (0, ["first"])
+    assert call(later) == (0, PARTS)
 
 
 def test_hanging_part_is_stopped(monkeypatch):
     monkeypatch.setattr(nightly, "PART_LIMIT_S", 0.5)
-    assert call(parts=["hanging"]) == (False, [])
+    assert call(parts=["hanging"]) == (nightly.FAILED, [])
     assert nightly.read_results("abc")["hanging"].outcome == "timed out"
     started = [int(pid) for file in Path().glob("pid") for pid in file.read_text().split()]
     assert not any(map(psutil.pid_exists, started))
 
 
-def test_parts_that_do_not_fit_come_first_in_the_next_night(monkeypatch):
+def test_night_that_leaves_a_part_unfinished_does_not_pass_and_can_be_continued(monkeypatch):
+    assert call(parts=["first"]) == (0, ["first"])
     with monkeypatch.context() as patch:
         patch.setattr(nightly, "NIGHT_S", 0)
-        assert call(parts=["third"]) == (True, [])
-    assert call("def") == (True, ["third", "first", "second"])
-    assert call("ghi") == (True, PARTS)
+        assert call() == (nightly.UNFINISHED, [])
+        assert nightly.main(["second"]) == nightly.UNFINISHED
+    assert call(parts=["first"]) == (0, ["first"])
+    assert call() == (0, ["second", "third"])
 
 
-@pytest.mark.slow
-def test_postponed_part_is_reported_with_its_first_date_until_it_has_run(monkeypatch, capsys):
-    nightly.DIRECTORY.mkdir(parents=True)
-    nightly.POSTPONED.write_text("third 2020-02-03\nsecond\nremoved")
-    os.utime(nightly.POSTPONED, (0, 0))
-    monkeypatch.setenv("GITHUB_ACTIONS", "true")
-    with monkeypatch.context() as patch:
-        patch.setattr(nightly, "NIGHT_S", 0)
-        assert nightly.main(PARTS) == 0
-    (warning,) = re.findall("^::warning::.*", capsys.readouterr().out, re.MULTILINE)
-    since = dict(re.findall(r"(\w+) \(postponed since (\S+)\)", warning))
-    assert since.pop("first") > "2020-02-03"
-    assert since == {"third": "2020-02-03", "second": "1970-01-01"}
-    assert nightly.main(PARTS) == 0
-    assert "warning" not in capsys.readouterr().out
+def test_part_that_is_still_running_at_the_end_of_the_night_does_not_pass(monkeypatch):
+    monkeypatch.setattr(nightly, "NIGHT_S", nightly.CLEAN_UP_S + 0.3)
+    assert call(parts=["hanging", "first"]) == (nightly.UNFINISHED, [])
 
 
 def test_unknown_part_is_refused_before_any_runs():
@@ -106,7 +96,17 @@ def test_unknown_part_is_refused_before_any_runs():
     assert not Path("ran").exists()
 
 
-def test_every_nightly_target_of_the_project_is_a_part():
+def parts_of(run):
     makefile = (PACKAGE_ROOT / "Makefile").read_text().replace("\\\n", " ")
-    listed = re.search(r"^NIGHTLY_PARTS := (.*)", makefile, re.MULTILINE)[1].split()
-    assert listed == re.findall(r"^nightly-([a-z-]+):", makefile, re.MULTILINE)
+    return re.search(rf"^{run.upper()}_PARTS := (.*)", makefile, re.MULTILINE)[1].split()
+
+
+def test_every_nightly_target_of_the_project_is_a_part_of_one_run():
+    targets = re.findall(r"^nightly-([a-z-]+):", (PACKAGE_ROOT / "Makefile").read_text(), re.MULTILINE)
+    assert [*parts_of("nightly"), *parts_of("weekly")] == targets
+
+
+@pytest.mark.parametrize("run", ["nightly", "weekly"])
+def test_hosted_run_has_a_job_for_each_part(run):
+    workflow = yaml.safe_load((PACKAGE_ROOT / f".github/workflows/{run}.yml").read_text())
+    assert workflow["jobs"][run]["strategy"]["matrix"]["part"] == parts_of(run)

@@ -1,0 +1,37 @@
+name: nightly
+
+on:
+  schedule:
+    - cron: "0 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  nightly:
+    name: ${{ matrix.part }}
+    strategy:
+      fail-fast: false
+      matrix:
+        part:
+          [own-paxos, own-paxos-correct, paxos, paxos-special, planted-bugs, mutation,
+           tests, accidents, guides, library, search]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 200 # a part is stopped after three hours
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # some parts compare with earlier releases
+      - uses: ./.github/actions/set-up
+      - run: exec make nightly PARTS=${{ matrix.part }}
+      - name: Keep the logs and the runs
+        if: failure()
+        uses: actions/upload-artifact@v6
+        with:
+          name: store-${{ matrix.part }}
+          path: |
+            store/**
+            !store/**/data/**
+            !store/**/running/**
+          if-no-files-found: ignore

@@ -1,0 +1,37 @@
+name: weekly
+
+on:
+  schedule:
+    - cron: "0 8 * * 0"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  weekly:
+    name: ${{ matrix.part }}
+    strategy:
+      fail-fast: false
+      matrix:
+        part:
+          [starts, oldest, newest, toolchains, hunt, etcd,
+           real-bugs, tables, applications, buggy-releases, newest-releases]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 200 # a part is stopped after three hours
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # some parts compare with earlier releases
+      - uses: ./.github/actions/set-up
+      - run: exec make weekly PARTS=${{ matrix.part }}
+      - name: Keep the logs and the runs
+        if: failure()
+        uses: actions/upload-artifact@v6
+        with:
+          name: store-${{ matrix.part }}
+          path: |
+            store/**
+            !store/**/data/**
+            !store/**/running/**
+          if-no-files-found: ignore
