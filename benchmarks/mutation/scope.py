@@ -86,15 +86,15 @@ AREAS = {
     "agreement": Area(
         _whole_files("harness/consensus/checkers", "agreement validity printed_record submission_times")
         | _whole_files("harness/checkers", "learned_values"),
-        tests=("tests/harness/consensus/checkers",),
+        tests=("tests/harness/consensus",),
     ),
     "votes": Area(
         _whole_files("harness/consensus/checkers", "votes vote_rules ballot_order step_order/*"),
-        tests=("tests/harness/consensus/checkers",),
+        tests=("tests/harness/consensus",),
     ),
     "progress": Area(
         _whole_files("harness/consensus/checkers", "liveness missing_decisions"),
-        tests=("tests/harness/consensus/checkers",),
+        tests=("tests/harness/consensus",),
     ),
     "nemesis": Area(
         _whole_files("nemesis", "processes")

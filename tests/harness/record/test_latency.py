@@ -9,6 +9,7 @@ import pytest
 from harness.checkers import verdict
 from harness.record import latency
 from harness.record.availability import availability
+from harness.record.rows import FaultEvent
 from harness.record.unstarted import BURST_GAP_NS, Unstarted, count_unstarted, unstarted_times_ns
 from reports.statistics import nearest_rank, windowed_counts, windowed_quantiles
 
@@ -68,7 +69,7 @@ def test_percentiles_leave_out_only_early_refusals():
         plan=SimpleNamespace(timing=SimpleNamespace(operation_timeout_ns=TIMEOUT_NS)),
         calls=calls,
         operations=[SimpleNamespace(type=kind, process=1, seq=seq, time_ns=time_ns) for kind, seq, time_ns in rows],
-        faults=notes_of((100, 400, 4)),
+        faults=[FaultEvent(0, "begin", 0, "kill", (), {}), *notes_of((100, 400, 4))],
         healed_ns=250,
         ended_ns=1000,
     )

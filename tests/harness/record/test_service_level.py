@@ -110,7 +110,7 @@ def test_short_stop_must_be_twice_the_longest_of_the_calmest_stretch(latencies_m
 def test_calmest_stretch_has_only_the_waits_for_successes_under_load():
     idle = [(0, 0, True), (500 * MS, 530 * MS, True), (600 * MS, 645 * MS, False), (900 * MS, 945 * MS, True)]
     assert availability(idle, MS, MS, until_ns=900 * MS).shortest_stop_ns == 60 * MS
-    overlapping = [(0, 0, True), (0, 25 * MS, True), (0, 45 * MS, True)]
+    overlapping = [(0, 0, True), (0, 45 * MS, True), (MS, 26 * MS, True)]
     assert availability(overlapping, MS, MS).shortest_stop_ns == 50 * MS
 
 
@@ -158,6 +158,7 @@ def test_weak_reads_hide_no_outage_unless_they_are_the_whole_load(healed_ms, is_
     attempts = [*reads, attempt(100, 2000), attempt(2000, 2001)]
     measured = quorum_availability(attempts, 3000 * MS, healed_ms and healed_ms * MS)
     assert measured.outages == (((100 * MS, 2000 * MS),) if is_measured_by_writes else ())
+    assert measured.period[0] == (100 * MS if is_measured_by_writes else 0)
 
 
 def test_each_tick_of_an_outage_has_the_first_cause_that_covers_it():

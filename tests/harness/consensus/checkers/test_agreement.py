@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from harness.checkers.learned_values import MAX_SIDES, LearnedValues
 from harness.consensus.checkers import agreement
+from harness.consensus.checkers.printed_record import record_of
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
 from tests.harness.consensus.checkers.test_checks import NODES, Record, ns
@@ -136,6 +137,14 @@ def test_pass_names_only_the_learners_that_lag_and_counts_the_values_without_an_
     assert "`instance`" not in without_restart
 
 
+def test_values_whose_instance_is_unknown_are_not_compared(record):
+    record.declared["learned"] = r"learned (?P<value>.*)"
+    record.log(1, "learned a", ("n1",), incarnation=2)
+    record.log(2, "learned b", ("n2",), incarnation=2)
+    result = agreement.check(record.case())
+    assert (result.verdict, result.stats["slots"]) == (Verdict.INCONCLUSIVE, 0)
+
+
 def test_each_reason_for_comparing_nothing_gets_its_own_advice(record):
     reasons = [summary(record)]
     record.declared["has_load"] = True
@@ -173,6 +182,18 @@ def test_unmatched_pattern_points_to_a_line_that_lacks_its_newline(record):
     record.log(1, "learned 0 a")
     cut_last_line(record, "n1")
     assert "newline" in summary(record)
+
+
+def test_only_the_hint_for_learned_prefers_the_lines_of_the_declared_learners(record):
+    record.declared |= {"roles": {"n1": "client", "n2": "sink", "n3": "sink"}, "learner_roles": ("sink",)}
+    record.declared["has_load"] = True
+    record.log(1, "submit the value")
+    record.log(2, "got 1001", ("n2",))
+    assert "`got 1001`" in summary(record)
+    submit(record, [(0.1, "1001", "ok", None)])
+    hint = agreement.no_match(record_of(record.case()), "submitted")
+    assert "`submit the value`" in hint
+    assert "1001" not in hint
 
 
 def test_blank_lines_count_as_silence(record):

@@ -23,8 +23,8 @@ def submit(record, offers):
     writer.close()
 
 
-def cut_last_line(record, node):
-    path = record.directory / "logs" / f"{node}.1.log"
+def cut_last_line(record, node, incarnation=1):
+    path = record.directory / "logs" / f"{node}.{incarnation}.log"
     path.write_text(path.read_text().removesuffix("\n"))
 
 
@@ -129,6 +129,22 @@ def test_two_cut_lines_count_if_they_differ_however_they_would_go_on(record, oth
         record.log(1, f"learned 0 {value}", (node,))
         cut_last_line(record, node)
     assert len(read(record).decisions) == certain
+
+
+def test_cut_value_is_not_contradicted_by_a_line_of_an_unknown_instance(record):
+    record.declared["learned"] = r"learned (?P<value>.*)"
+    record.log(1, "learned x", ("n1",), incarnation=2)
+    record.log(2, "learned ab", ("n2",), incarnation=2)
+    cut_last_line(record, "n2", incarnation=2)
+    assert [step.value for step in read(record).uncertain_steps] == ["ab"]
+
+
+def test_cut_submission_is_not_contradicted_by_another_in_the_only_instance(record):
+    record.declared["single_decree"] = True
+    record.log(1, "submitting x")
+    record.log(2, "submitting ab", ("n2",))
+    cut_last_line(record, "n2")
+    assert [step.value for step in read(record).uncertain_steps] == ["ab"]
 
 
 @pytest.mark.parametrize(("last_group", "steps"), [("agent", 1), ("unused", 2)])
