@@ -1,30 +1,75 @@
-"""Reads from a run's record who sent the messages that reached each node. Only virtual time records them."""
+"""Reads from a run's record which messages each node has sent, and when they arrived. Only virtual time records them."""
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from operator import itemgetter
+from collections.abc import Iterable, Iterator
+from operator import attrgetter
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 
 from harness.record.scrubbing import WIRE
 
+_SENT = attrgetter("sent_ns")
+_ARRIVED = attrgetter("arrived_ns")
+
+
+class Transmission(NamedTuple):
+    """The bytes of one send to one node. Times count from the start of the load."""
+
+    sent_ns: int
+    arrived_ns: float
+    """Infinite if it has not reached a socket."""
+    source: str
+    target: str
+    size: int
+    preview: str
+    """Its first bytes, with a dot for each one that is not printable."""
+
+
+def read_transmissions(directory: Path, started_ns: int) -> Iterator[Transmission]:
+    path = directory / WIRE
+    whole_lines, _, _ = path.read_bytes().rpartition(b"\n") if path.is_file() else (b"", b"", b"")
+    for kind, sent_ns, arrived_ns, *fields in msgspec.json.Decoder().decode_lines(whole_lines):
+        if kind == "message":
+            source, target, size, *previews = fields
+            arrival_ns = float("inf") if arrived_ns is None else arrived_ns - started_ns
+            yield Transmission(sent_ns - started_ns, arrival_ns, source, target, size, max(previews[:2], key=len))
+
 
 class Arrivals:
-    """Times count from the start of the load."""
+    def __init__(self, transmissions: Iterable[Transmission]) -> None:
+        self.all = sorted(transmissions, key=_SENT)
+        self._by_link: dict[tuple[str, str], list[Transmission]] = defaultdict(list)
+        self._by_target: dict[str, list[Transmission]] = defaultdict(list)
+        self._by_source: dict[str, list[Transmission]] = defaultdict(list)
+        for one in self.all:
+            if one.source != one.target:
+                self._by_source[one.source].append(one)
+            self._by_link[one.source, one.target].append(one)
+        for one in sorted(self.all, key=_ARRIVED):
+            self._by_target[one.target].append(one)
 
-    def __init__(self, directory: Path, started_ns: int) -> None:
-        self._by_target: dict[str, list[tuple[int, str]]] = defaultdict(list)
-        path = directory / WIRE
-        whole_lines, _, _ = path.read_bytes().rpartition(b"\n") if path.is_file() else (b"", b"", b"")
-        for kind, _, arrived_ns, source, target, *_ in msgspec.json.Decoder().decode_lines(whole_lines):
-            if kind == "message" and arrived_ns is not None:
-                self._by_target[target].append((arrived_ns - started_ns, source))
-        for arrivals in self._by_target.values():
-            arrivals.sort(key=itemgetter(0))
-
-    def last_sender(self, node: str, time_ns: int) -> str:
-        """The sender of the last message that had reached the node by then; "" if there is none."""
+    def received(self, node: str, time_ns: int, limit: int) -> list[Transmission]:
+        """The last messages that had reached the node by then. The latest comes first."""
         arrivals = self._by_target.get(node, [])
-        position = bisect_right(arrivals, time_ns, key=itemgetter(0))
-        return arrivals[position - 1][1] if position else ""
+        end = bisect_right(arrivals, time_ns, key=_ARRIVED)
+        return arrivals[max(0, end - limit) : end][::-1]
+
+    def sent(self, source: str, target: str, from_ns: float, until_ns: float) -> list[Transmission]:
+        """In the order in which they were sent. Both limits are included."""
+        link = self._by_link.get((source, target), [])
+        return link[bisect_left(link, from_ns, key=_SENT) : bisect_right(link, until_ns, key=_SENT)]
+
+    def next_addressees(self, node: str, from_ns: int, until_ns: int) -> set[str]:
+        """Where the node's next message in that time goes. Messages of one size in a row are taken for a broadcast."""
+        sent = self._by_source.get(node, [])
+        begin = bisect_left(sent, from_ns, key=_SENT)
+        addressees: set[str] = set()
+        for position in range(begin, bisect_right(sent, until_ns, key=_SENT)):
+            one = sent[position]
+            if one.size != sent[begin].size or one.target in addressees:
+                break
+            addressees.add(one.target)
+        return addressees

@@ -21,6 +21,10 @@ class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
     """How to try five acceptors. Empty if a run had that many."""
     pace: str = ""
     """What the trial has measured, in words. Empty outside a search."""
+    has_takeover: bool = False
+    """Whether the trial has seen the others go on without an agent."""
+    has_invariants: bool = False
+    """Whether the system file declares ``agreement`` or ``never_decreases``."""
 
     @property
     def fault_model(self) -> str:
@@ -32,6 +36,7 @@ class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
             self,
             transports=tuple(sorted(set().union(*observed))) if observed else None,
             pace=self.pace or other.pace,
+            has_takeover=self.has_takeover or other.has_takeover,
             sizes=dict(Counter(self.sizes) + Counter(other.sizes)),
             size_advice=self.size_advice if other.size_advice else "",
         )

@@ -7,12 +7,16 @@ only steer the search and choose the advice. A situation that the program's line
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from harness.record.scope import Scope
+
 ADOPTED = "instances where a rival proposer had to adopt a value"
 DIFFERENT_REPORTS = "instances where the promises reported different values"
 VOTE_SHORT = "instances where a ballot stayed one vote short of a quorum"
 LOWER_BALLOT = "instances where a lower ballot came after a promise"
 LOWER_AFTER_RESTART = "instances where a lower ballot came after a restart"
 REPORT_AFTER_RESTART = "instances where only restarted acceptors knew a value"
+VOTE_BELOW_PROMISE = "instances where a vote came below another acceptor's promise"
+"""Present only if the requests could not be seen. It then stands in for the two counts of lower ballots."""
 
 SECOND_BALLOT = "instances with a second ballot"
 AFTER_CHOICE = "instances with a ballot after a value was chosen"
@@ -40,7 +44,8 @@ MISTAKES = {
 }
 """A listed situation -> what a program does wrong, if it fails there."""
 _WIDER = (SECOND_BALLOT, AFTER_CHOICE, RIVAL_VALUES, AFTER_RIVAL_VALUES, AFTER_RESTART)
-_OF_VOTES = (*MISTAKES, *_WIDER, SUSPICIOUS_IN_INCARNATION, SUSPICIOUS_ACROSS_RESTART)
+_NEED_REQUESTS = (LOWER_BALLOT, LOWER_AFTER_RESTART)
+_OF_VOTES = (*MISTAKES, VOTE_BELOW_PROMISE, *_WIDER, SUSPICIOUS_IN_INCARNATION, SUSPICIOUS_ACROSS_RESTART)
 _OF_LEARNERS = {
     COMPETING: "a value competed with another proposer's",
     DURING_ABSENCE: "a value was decided while an agent was away",
@@ -65,17 +70,24 @@ def paxos_situations(reached: Counts) -> dict[str, int]:
 def steering_situations(counts: Counts) -> dict[str, int]:
     """The counts that steer the search. If the program prints its votes, only situations about votes are used."""
     names = _OF_VOTES if SECOND_BALLOT in counts else _NAMES
-    return {name: count for name, count in counts.items() if name in names}
+    return {name: count for name, count in _observable(counts).items() if name in names}
+
+
+def _observable(counts: Counts) -> Counts:
+    """A request that cannot be seen has the count 0, although it may have come."""
+    if VOTE_BELOW_PROMISE not in counts:
+        return counts
+    return {name: count for name, count in counts.items() if count or name not in _NEED_REQUESTS}
 
 
 def situation_lines(counts: Counts) -> list[SituationLine]:
     """What a PASS lists. Empty for another kind of system."""
-    return [SituationLine(_in_words(name), counts[name]) for name in _listed(counts)]
+    return [SituationLine(_in_words(name), counts[name]) for name in _listed(_observable(counts))]
 
 
 def _listed(counts: Counts) -> list[str]:
     """Results from before 0.10.0 have only the wider counts."""
-    for names in (MISTAKES, _WIDER, _OF_LEARNERS):
+    for names in ((*MISTAKES, VOTE_BELOW_PROMISE), _WIDER, _OF_LEARNERS):
         if listed := [name for name in names if name in counts]:
             return listed
     return []
@@ -85,33 +97,45 @@ def _in_words(name: str) -> str:
     return _OF_LEARNERS.get(name) or name.removeprefix("instances where ").removeprefix("instances with ")
 
 
-def never_happened(counts: Counts, *, is_search: bool, not_tried: Sequence[str] = ()) -> str:
+def never_happened(
+    counts: Counts, *, is_search: bool, not_tried: Sequence[str] = (), scope: Scope | None = None
+) -> str:
     """What a PASS has not tested, and what to change. It is empty only if no count is 0, or for another kind of system.
 
     ``not_tried``: the kinds of fault in the fault model that never took effect.
     """
     if DURING_ABSENCE not in counts:
         return ""
-    gaps = list(_gaps(counts))
-    advice = list(_obstacles(counts, not_tried)) if is_search else []
+    counts = _observable(counts)
+    scope = scope or Scope("")
+    gaps = list(_gaps(counts, scope))
+    advice = list(_obstacles(counts, not_tried, scope)) if is_search else []
     if gaps and not advice:
         advice = ["Search for longer." if is_search else "`torture simulate` searches for that."]
-    sentences = [*gaps, *_missing_patterns(counts), *advice]
+    sentences = [*gaps, *_missing_patterns(counts, scope), *advice]
     return " ".join(sentences or (f"There were no {name}." for name, count in counts.items() if not count))
 
 
-def _missing_patterns(counts: Counts) -> Iterator[str]:
-    if SECOND_BALLOT not in counts:
+def _missing_patterns(counts: Counts, scope: Scope) -> Iterator[str]:
+    if SECOND_BALLOT not in counts and scope.has_invariants:
+        yield "Only the learners and your own invariants were checked, and few mistakes reach them."
+        yield 'A Raft or a classic Paxos can also print its votes; see "Promises and votes" in the manual.'
+    elif SECOND_BALLOT not in counts:
         yield "Only the learners were checked, and few mistakes reach them."
-        yield "Let the acceptors print their promises and votes, and declare `promised` and `accepted`."
-    elif ADOPTED in counts and LOWER_BALLOT not in counts:
+        yield "In a classic Paxos or a Raft, print the promises and votes, and declare `promised` and `accepted`."
+    elif ADOPTED in counts and LOWER_BALLOT not in counts and VOTE_BELOW_PROMISE not in counts:
         yield "No promise was checked: let the acceptors print them, and declare `promised`."
 
 
-def _gaps(counts: Counts) -> Iterator[str]:
-    if counts.get(SECOND_BALLOT) == 0:
-        yield "No ballot ever had a rival, so phase 1 was not tested."
-    elif mistakes := [mistake for name, mistake in MISTAKES.items() if counts.get(name) == 0]:
+def _gaps(counts: Counts, scope: Scope) -> Iterator[str]:
+    mistakes = [mistake for name, mistake in MISTAKES.items() if counts.get(name) == 0]
+    if counts.get(VOTE_BELOW_PROMISE) == 0 and LOWER_BALLOT not in counts:
+        mistakes.append(MISTAKES[LOWER_BALLOT])
+    if counts.get(SECOND_BALLOT) == 0 and scope.has_takeover:
+        yield "No instance of the search had a second ballot, so phase 1 was not tested."
+    elif counts.get(SECOND_BALLOT) == 0:
+        yield "No ballot ever had a rival in its instance, so phase 1 was not tested."
+    elif mistakes:
         yield f"Some situations never happened, so a program could pass that {_alternatives(mistakes)}."
     elif counts.get(AFTER_CHOICE) == 0:
         yield "No ballot followed a chosen value."
@@ -122,10 +146,12 @@ def _alternatives(phrases: Sequence[str]) -> str:
     return f"{', '.join(others)}, or {last}" if others else last
 
 
-def _obstacles(counts: Counts, not_tried: Sequence[str]) -> Iterator[str]:
+def _obstacles(counts: Counts, not_tried: Sequence[str], scope: Scope) -> Iterator[str]:
     never_replaced = [name.removeprefix(WITHOUT) for name in counts if name.startswith(WITHOUT) and not counts[name]]
-    if never_replaced:
-        nodes = " or ".join(sorted(never_replaced))
+    nodes = " or ".join(sorted(never_replaced))
+    if scope.has_takeover and (never_replaced or not counts[DURING_ABSENCE]):
+        yield f"The trial saw a takeover, but the search has not yet replaced {nodes or 'an agent'}: search for longer."
+    elif never_replaced:
         yield f"Nothing was decided without {nodes}: let another proposer take over, or search for longer."
     elif not counts[DURING_ABSENCE]:
         yield "Nothing was decided while an agent was away: let the program run for longer."

@@ -99,7 +99,9 @@ def caveats_of(outcome: Outcome) -> Caveats:
         is_search = not isinstance(outcome, Results)
         caveats = caveats._replace(
             situations=situation_lines(counts),
-            never_happened=never_happened(counts, is_search=is_search, not_tried=outcome.not_tried),
+            never_happened=never_happened(
+                counts, is_search=is_search, not_tried=outcome.not_tried, scope=outcome.scope
+            ),
             sizes=_sizes(outcome.scope, is_search=is_search) if outcome.scope else "",
             pace=outcome.scope.pace if outcome.scope else "",
         )

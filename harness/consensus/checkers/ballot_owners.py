@@ -1,35 +1,65 @@
-"""Whose ballot is it? The lines do not say that, but each promise and vote follows a message from its proposer.
+"""Whose ballot is it? The lines do not say that, but an acceptor hears from the proposer before a step, and then answers it.
 
-Another message may arrive in between. So a ballot gets a proposer only if most of its lines point to the same node.
+Other messages may come in between, and a proposer's own acceptor needs none. So a ballot gets a proposer only if its
+steps point to one node clearly more than to any other.
 """
 
-from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Iterable
+import math
+from collections import defaultdict
+from collections.abc import Collection, Iterable
+from statistics import fmean
 
 from harness.consensus.checkers.printed_record import Step
-from nemesis.triggers.printed_ballots import Ballot, parts_of
+from harness.record.arrivals import Arrivals
+from nemesis.plan import MILLISECOND
 
-CLEAR_SHARE = 0.75
+SAMPLED_STEPS = 24
+BACKLOG = 50
+RECENT_NS = 25 * MILLISECOND
+"""An acceptor may be working on any message that has come within this time before its last one."""
+LAST_SENDER = 0.25
+"""What it counts to have sent the last message before a step. To be the only receiver of the next counts 1."""
+ALONE = 1 + LAST_SENDER
+"""The score of a node that takes values, if nobody else has taken a step in the ballot."""
+CLEAR_LEAD = 0.6
+"""For a single step. The mean of more steps varies less, and so needs a smaller lead."""
 
 
 def proposers_of(
-    steps: Iterable[Step], last_sender: Callable[[str, int], str], nodes: Collection[str], takers: Collection[str]
+    steps: Iterable[Step], arrivals: Arrivals, nodes: Collection[str], takers: Collection[str]
 ) -> dict[str, str]:
-    """Ballot -> its node. An acceptor that takes values may also have answered its own request, without a message."""
-    by_ballot: dict[Ballot, list[Step]] = defaultdict(list)
+    """Ballot -> its node, which is one of ``nodes``."""
+    by_ballot: dict[str, list[Step]] = defaultdict(list)
     for step in steps:
-        by_ballot[parts_of(step.ballot)].append(step)
+        by_ballot[step.ballot].append(step)
     proposers = {}
-    for own_steps in by_ballot.values():
-        signs: Counter[str] = Counter()
-        for step in own_steps:
-            node = step.line.node
-            suspects = {last_sender(node, step.time_ns)}
-            if node in takers:
-                suspects.add(node)
-            signs.update(suspect for suspect in suspects if suspect in nodes)
-        most = max(signs.values(), default=0)
-        leading = [node for node, times in signs.items() if times == most]
-        if len(leading) == 1 and most >= CLEAR_SHARE * len(own_steps):
-            proposers.update((step.ballot, leading[0]) for step in own_steps)
+    for ballot, own_steps in by_ballot.items():
+        signs = [(step.line.node, _signs(step, arrivals)) for step in own_steps[:SAMPLED_STEPS]]
+        scores = {node: _score(node, signs, may_propose=node in takers) for node in nodes}
+        best = max(scores, key=scores.__getitem__, default="")
+        others = (score for node, score in scores.items() if node != best)
+        if best and scores[best] >= max(others, default=0) + CLEAR_LEAD / math.sqrt(len(signs)):
+            proposers[ballot] = best
     return proposers
+
+
+def _signs(step: Step, arrivals: Arrivals) -> dict[str, float]:
+    """Node -> how much the messages around the step look like a request from it and the reply."""
+    node = step.line.node
+    received = [one for one in arrivals.received(node, step.time_ns, BACKLOG) if one.source != node]
+    if not received:
+        return {}
+    last = received[0]
+    signs = {one.source: 0.0 for one in received if one.arrived_ns >= last.arrived_ns - RECENT_NS}
+    signs[last.source] = LAST_SENDER
+    addressees = arrivals.next_addressees(node, step.time_ns, step.time_ns + RECENT_NS)
+    for addressee in addressees & signs.keys():
+        signs[addressee] += 1 / len(addressees)
+    return signs
+
+
+def _score(node: str, signs: list[tuple[str, dict[str, float]]], *, may_propose: bool) -> float:
+    elsewhere = [by_node.get(node, 0) for acceptor, by_node in signs if acceptor != node]
+    if elsewhere:
+        return fmean(elsewhere)
+    return ALONE if may_propose else 0

@@ -1,8 +1,10 @@
 """Counts the situations of ``harness/record/situations.py`` in one run."""
 
+import math
 from bisect import bisect_left, bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Iterator
+from functools import cache, cached_property
 from operator import attrgetter
 
 from harness.checkers.blackbox.facts import node_of, note
@@ -10,13 +12,15 @@ from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording
 from harness.consensus.checkers.ballot_order import Ballot, Reading, readings
 from harness.consensus.checkers.ballot_owners import proposers_of
-from harness.consensus.checkers.mistake_opportunities import Electorate, count_exposures
+from harness.consensus.checkers.mistake_opportunities import Electorate, Observed, count_exposures
 from harness.consensus.checkers.printed_record import ConsensusRecord, Step, record_of
 from harness.consensus.checkers.step_order.best_evidence import uncertainty_in
 from harness.consensus.checkers.suspicious_steps import descents_in
+from harness.consensus.checkers.vote_requests import VoteRequests
 from harness.consensus.system import NOTE
 from harness.record import situations
-from harness.record.arrivals import Arrivals
+from harness.record.activity import Act, read_activity
+from harness.record.arrivals import Arrivals, read_transmissions
 from harness.record.periods import Period
 from harness.record.rows import NO_NODE
 from nemesis.faults import Trait, has_trait
@@ -33,31 +37,97 @@ def counts(case: Case) -> dict[str, dict[str, int]]:
     if not note(case, NOTE):
         return {}
     record = record_of(case)
-    reached = _of_learners(record, absences(case))
+    election = _Election(case)
+    reached = _of_learners(record, absences(case), election)
     if record.declared.accepted:
-        reached |= _of_votes(case, record) | _suspicious_steps(case)
+        reached |= _of_votes(record, election) | _suspicious_steps(case)
     return {"reached": reached}
+
+
+class _Election:
+    """The acceptors' steps, and what else the run shows about them. Most runs need only a part of that."""
+
+    def __init__(self, case: Case) -> None:
+        self._case = case
+        self._record = record = record_of(case)
+        self.promises = record.steps("promised")
+        self.votes = record.steps("accepted")
+        self._acceptors = record.agents_like(self.promises + self.votes)
+        silent = {f"silent {number}": "" for number in range(len(self._acceptors), record.declared.acceptors)}
+        self.quorum = record.declared.vote_quorum or majority_size(len(self._acceptors) + len(silent))
+        self.restarting = {agent: node for agent, node in self._acceptors.items() if _may_restart(record, node)}
+        self._downtimes = _downtimes(case, self._acceptors)
+        self.electorate = Electorate(self._acceptors | silent, self.quorum, self._downtimes)
+
+    @cached_property
+    def arrivals(self) -> Arrivals | None:
+        """None in real time, and if the agents have exchanged no message between nodes."""
+        case = self._case
+        arrivals = Arrivals(read_transmissions(case.run.directory, case.started_ns))
+        nodes = self._record.declared.roles
+        is_seen = any(one.source != one.target and one.source in nodes and one.target in nodes for one in arrivals.all)
+        return arrivals if is_seen else None
+
+    @cached_property
+    def proposers(self) -> dict[str, str]:
+        """Ballot -> its node, as far as the messages show that."""
+        if self.arrivals is None:
+            return {}
+        nodes = self._record.declared.roles
+        takers = self._record.declared.takers or nodes
+        return proposers_of(self.promises + self.votes, self.arrivals, nodes, takers)
+
+    def observed(self) -> Observed:
+        uncertainty = cache(lambda: uncertainty_in(self._case, self._acceptors, self.promises + self.votes))
+        has_crashes = any(self._downtimes.values())
+        has_own_nodes = len(set(self._acceptors.values())) == len(self._acceptors)
+        arrivals = self.arrivals if has_own_nodes else None
+        requests = VoteRequests(arrivals, self.votes, self.proposers, self._record.items_of) if arrivals else None
+        first_votes = {vote.value: vote for vote in reversed(self.votes)}
+        return Observed(
+            self.proposers,
+            {self.proposers[vote.ballot] for vote in first_votes.values() if vote.ballot in self.proposers},
+            sorted(set(self._record.learners.values())),
+            arrivals,
+            requests if requests and requests.are_recognized else None,
+            may_be_lost=lambda step: has_crashes and uncertainty().may_be_lost(step),
+            earliest_ns=lambda step: uncertainty().earliest_ns(step),
+            has_read=self._has_read,
+        )
+
+    def _has_read(self, acceptor: str, arrived_ns: float) -> bool:
+        """Before a crash, only an idle node is known to have read all that had arrived."""
+        downtimes = self._downtimes[acceptor]
+        crash_ns = min((begin_ns for begin_ns, end_ns in downtimes if end_ns > arrived_ns), default=None)
+        if crash_ns is None:
+            return arrived_ns < self._case.ended_ns - self._case.started_ns
+        if not self._rests_ns:
+            return arrived_ns < crash_ns
+        return any(arrived_ns <= time_ns <= crash_ns for time_ns in self._rests_ns.get(self._acceptors[acceptor], ()))
+
+    @cached_property
+    def _rests_ns(self) -> dict[str, list[int]]:
+        """Node -> each time at which it became idle."""
+        nodes = list(self._record.declared.roles)
+        rests_ns = defaultdict(list)
+        for row in read_activity(self._case.run.directory):
+            if row.act == Act.NODE_REST:
+                rests_ns[nodes[row.node]].append(row.time_ns - self._case.started_ns)
+        return rests_ns
 
 
 # -- from promises and votes
 
 
-def _of_votes(case: Case, record: ConsensusRecord) -> dict[str, int]:
-    promises = record.steps("promised")
-    votes = record.steps("accepted")
-    acceptors = record.agents_like(promises + votes)
-    silent = [f"silent {number}" for number in range(len(acceptors), record.declared.acceptors)]
-    quorum = record.declared.vote_quorum or majority_size(len(acceptors) + len(silent))
-    restarting = {acceptor: node for acceptor, node in acceptors.items() if _may_restart(record, node)}
-    electorate = Electorate([*acceptors, *silent], quorum, _downtimes(case, restarting))
+def _of_votes(record: ConsensusRecord, election: _Election) -> dict[str, int]:
+    promises, votes = election.promises, election.votes
     reading, *_ = readings({step.ballot for step in promises + votes})
-    reached = count_ballot_situations(promises, votes, quorum)
-    proposers = _proposers(case, record, promises, votes) if reached[situations.SECOND_BALLOT] else {}
-    if any(electorate.downtimes.values()):  # no rule can blame an acceptor for a step that a crash may have lost
-        may_be_lost = uncertainty_in(case, acceptors, promises + votes).may_be_lost
-        promises, votes = ([step for step in steps if not may_be_lost(step)] for steps in (promises, votes))
-    reached += count_exposures(promises, votes, reading, electorate, proposers)
-    names = _possible_situations(bool(record.declared.promised), bool(restarting), quorum)
+    observed = election.observed()
+    reached = count_ballot_situations(promises, votes, election.quorum)
+    reached += count_exposures(promises, votes, reading, election.electorate, observed)
+    names = _possible_situations(bool(record.declared.promised), bool(election.restarting), election.quorum)
+    if record.declared.promised and votes and observed.requests is None:
+        names.append(situations.VOTE_BELOW_PROMISE)
     return {name: reached[name] for name in names}
 
 
@@ -90,16 +160,6 @@ def _downtimes(case: Case, acceptors: dict[str, str]) -> dict[str, list[Period]]
         acceptor: [(fault.start_ns, fault.end_ns) for fault in crashes if node in _away(fault)]
         for acceptor, node in acceptors.items()
     }
-
-
-def _proposers(case: Case, record: ConsensusRecord, promises: list[Step], votes: list[Step]) -> dict[str, str]:
-    """Ballot -> its node. A node that never proposes a value of its own is left out, since it is no rival."""
-    nodes = record.declared.roles
-    arrivals = Arrivals(case.run.directory, case.started_ns)
-    proposers = proposers_of(promises + votes, arrivals.last_sender, nodes, record.declared.takers or nodes)
-    first_votes = {vote.value: vote for vote in reversed(votes)}
-    with_own_values = {proposers.get(vote.ballot) for vote in first_votes.values()}
-    return {ballot: node for ballot, node in proposers.items() if node in with_own_values}
 
 
 def _suspicious_steps(case: Case) -> Counter[str]:
@@ -164,12 +224,12 @@ def absences(case: Case) -> list[InjectedFault]:
     return [fault for fault in faults if fault.index < 0 or not case.plan.faults[fault.index].params.get("window_ns")]
 
 
-def _of_learners(record: ConsensusRecord, faults: list[InjectedFault]) -> dict[str, int]:
+def _of_learners(record: ConsensusRecord, faults: list[InjectedFault], election: _Election) -> dict[str, int]:
     declared = record.declared
     has_nodes = len(declared.roles) > 1
     decided: dict[str, set[str]] = {node: set() for node in declared.takers if has_nodes}
     all_decided = set()
-    finder = FreshDecisions(record)
+    finder = _DecisionsInAbsence(record, election)
     for fault in faults:
         instances = {step.instance for step in finder.during(fault)}
         all_decided |= instances
@@ -195,20 +255,57 @@ def _away(fault: InjectedFault) -> set[str]:
     return set() if fault.process else set(map(node_of, fault.nodes))
 
 
-class FreshDecisions:
+class _DecisionsInAbsence:
     """Finds the decisions that an absent agent can have had no part in."""
 
-    def __init__(self, record: ConsensusRecord) -> None:
+    def __init__(self, record: ConsensusRecord, election: _Election) -> None:
         self._record = record
+        self._election = election
         self._firsts = sorted((first.evidence for first in record.values.first.values()), key=attrgetter("time_ns"))
         self._submitted_ns = {request.value: request.time_ns for request in reversed(record.requests)}
+        self._votes: dict[tuple[str, str], list[Step]] = defaultdict(list)
+        for vote in election.votes if record.has_numbered_instances else ():
+            self._votes[vote.instance, vote.value].append(vote)
 
     def during(self, fault: InjectedFault) -> list[Step]:
-        """The first line of each instance that was decided during the fault, for a value that is newer than the fault."""
+        """The first line of each such instance."""
         start = bisect_left(self._firsts, fault.start_ns, key=attrgetter("time_ns"))
         end = bisect_right(self._firsts, fault.end_ns, key=attrgetter("time_ns"))
         away = _away(fault)
-        return [step for step in self._firsts[start:end] if step.line.node not in away and self._is_new(step, fault)]
+        decisions = [step for step in self._firsts[start:end] if step.line.node not in away]
+        if self._votes:
+            return [step for step in decisions if self._has_quorum_without(step, fault)]
+        is_any_old = not all(self._is_new(step, fault) for step in decisions)
+        quiet_ns = self._aftermath_ns(fault) if is_any_old else math.inf
+        return [step for step in decisions if step.time_ns > quiet_ns or self._is_new(step, fault)]
+
+    def _has_quorum_without(self, decision: Step, fault: InjectedFault) -> bool:
+        """Whether the others have voted for the value during the fault, in a ballot of their own."""
+        away = _away(fault)
+        by_ballot: dict[str, list[Step]] = defaultdict(list)
+        for vote in self._votes[decision.instance, decision.value]:
+            if vote.line.node not in away and fault.start_ns < vote.time_ns <= fault.end_ns:
+                by_ballot[vote.ballot].append(vote)
+        for ballot, votes in by_ballot.items():
+            if len({vote.agent for vote in votes}) < self._election.quorum:
+                continue
+            proposer = self._election.proposers.get(ballot) if away else None
+            is_late = votes[0].time_ns > fault.start_ns + IN_FLIGHT_NS
+            if proposer not in away and (proposer or is_late or self._is_new(decision, fault)):
+                return True
+        return False
+
+    def _aftermath_ns(self, fault: InjectedFault) -> float:
+        """When the absent nodes' last messages had arrived, and the replies to those. Infinite if that is not seen."""
+        arrivals = self._election.arrivals
+        away = _away(fault)
+        if arrivals is None or not away:
+            return math.inf
+        arrived = [one for one in arrivals.all if fault.start_ns < one.arrived_ns <= fault.end_ns]
+        last_ones = (one for one in arrived if one.source in away or one.sent_ns <= fault.start_ns)
+        replied_ns = max((one.arrived_ns for one in last_ones if one.target not in away), default=fault.start_ns)
+        replied_ns += IN_FLIGHT_NS
+        return max([replied_ns, *(one.arrived_ns + IN_FLIGHT_NS for one in arrived if one.sent_ns <= replied_ns)])
 
     def _is_new(self, step: Step, fault: InjectedFault) -> bool:
         if self._record.declared.single_decree:  # its values all come at the start

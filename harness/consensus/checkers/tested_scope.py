@@ -1,7 +1,9 @@
 """Reads from one run's record which transports and which cluster it had."""
 
 from collections import Counter
+from collections.abc import Sequence
 
+from harness.checkers.blackbox.facts import declared as declared_checks
 from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
 from harness.consensus.checkers.printed_record import ConsensusRecord, record_of
@@ -19,13 +21,16 @@ def scope_of(case: Case) -> Scope:
     plan = case.plan
     crashes, _, _messages = declared.fault_model.partition("; ")
     transports = note(case, "network").get("transports" if len(declared.roles) > 1 else "loopback_transports")
+    checks = declared_checks(case)
     return Scope(
         crashes=crashes,
         kinds=declared.kinds,
         transports=None if transports is None else tuple(transports),
         sizes={_cluster_in_words(record): 1},
-        size_advice=_size_advice(record),
+        size_advice=_size_advice(record, checks.cluster_sizes),
         pace=pace_in_words(plan.pace or Pace()) if plan.pace or (plan.strategy and plan.virtual.poll_ns) else "",
+        has_takeover=bool(plan.pace and plan.pace.takeover_ns),
+        has_invariants=bool(checks.agreement or checks.never_decreases),
     )
 
 
@@ -40,7 +45,7 @@ def _cluster_in_words(record: ConsensusRecord) -> str:
     return nodes
 
 
-def _size_advice(record: ConsensusRecord) -> str:
+def _size_advice(record: ConsensusRecord, other_sizes: Sequence[int]) -> str:
     """Without votes, the acceptors are unknown, and only a role of five nodes could be enough."""
     declared = record.declared
     roles = Counter(declared.roles.values())
@@ -52,10 +57,15 @@ def _size_advice(record: ConsensusRecord) -> str:
         return ""
     if declared.acceptors or nodes == 1:
         return "some mistakes need five acceptors: let your program start that many"
-    if len(roles) > 1 and not voting_roles:
-        return "some mistakes need five acceptors: set `cluster_sizes`, which resizes the first role"
-    if role != next(iter(roles)):
-        return f"some mistakes need five acceptors: list {role} first in `roles`, and set `cluster_sizes`"
+    if role != next(iter(roles)) and voting_roles:
+        then = "" if other_sizes else ", and set `cluster_sizes`"
+        return f"some mistakes need five acceptors: list {role} first in `roles`{then}"
     larger = nodes - acceptors + ENOUGH_ACCEPTORS
     what = "acceptors" if len(roles) > 1 else "nodes"
+    if max(other_sizes, default=0) >= larger:
+        return f"some mistakes need five {what}: a longer search without --nodes also tries {max(other_sizes)} nodes"
+    if other_sizes:
+        return f"some mistakes need five {what}: add {larger} to `cluster_sizes`"
+    if len(roles) > 1 and not voting_roles:
+        return "some mistakes need five acceptors: set `cluster_sizes`, which resizes the first role"
     return f"some mistakes need five {what}: set `cluster_sizes = ({nodes}, {larger})`"

@@ -112,6 +112,15 @@ def test_five_acceptors_are_suggested_unless_they_were_tried(tmp_path, roles, ad
     assert bool(advice) == bool(given)
 
 
+@pytest.mark.slow
+@pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
+@pytest.mark.parametrize(("declared", "advice"), [((3, 5), "also tries 5 nodes"), ((3, 4), "add 5 to")])
+def test_file_with_sizes_is_not_told_to_set_them(system, tmp_path, declared, advice):
+    file = system(f"nodes = 3; cluster_sizes = {declared}")
+    result = harness.run(file, backend="virtual", faults="none", duration="1s", store=tmp_path / "store")
+    assert advice in result.results.scope.size_advice
+
+
 def test_search_adds_up_its_sizes_and_transports():
     three = Scope("nobody crashes", tuple(USUAL_KINDS), (TCP,), {"3 nodes": 1}, "try five")
     five = Scope("nobody crashes", tuple(USUAL_KINDS), (UDP,), {"5 nodes": 1})

@@ -132,10 +132,11 @@ class Arrivals:
         return is_kept
 
     def _deliver(self, message: Message) -> None:
-        if message.is_lost is not None and message.is_lost(message.was_dropped):
-            return
+        is_lost = message.is_lost is not None and message.is_lost(message.was_dropped)
         if message.row is not None:
-            message.row[ARRIVAL] = self._scheduler.now
+            message.row[ARRIVAL] = None if is_lost else self._scheduler.now
+        if is_lost:
+            return
         if message.shows_sender:
             self.note_received(message.target, message.senders)
         message.deliver()

@@ -564,6 +564,9 @@ class TcpSocket(InetSocket):
             return limit_ms * 10**6
         return GIVE_UP_CONNECTING_NS if self.state == CONNECTING else GIVE_UP_NS
 
+    def has_open_peer(self) -> bool:
+        return self.target.powered and self.peer is not None and self.peer.state != CLOSED
+
     def arrive(self, segment: Segment) -> None:
         """A segment of this socket reaches the other machine."""
         peer = self.peer

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Protocol
 
 from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.network.arrivals import Message, WireRow
+from harness.backends.virtual.network.arrivals import ARRIVAL, Message, WireRow
 from harness.backends.virtual.network.links import CLOSE, Network
 from harness.backends.virtual.network.severing import Severing
 from harness.backends.virtual.network.tcp_segments import FIN, RESET, Segment
@@ -31,6 +31,7 @@ class _Socket(Protocol):
     network: Network
 
     def arrive(self, segment: Segment) -> None: ...
+    def has_open_peer(self) -> bool: ...
     def give_up_after_ns(self) -> int: ...
     def keepalive_gives_up_after_ns(self) -> float: ...
     def fail(self, error: int) -> None: ...
@@ -198,7 +199,14 @@ class Transmitter:
                 rest = segment[first_bytes:]
             row = network.record_message(sent_ns, arrives_ns, sock.machine, sock.target, segment)
         self.last_arrival_ns = arrives_ns
-        self._arrive_at(arrives_ns, sock.arrive, rest, row)
+        self._arrive_at(arrives_ns, partial(self._arrive_recorded, row), rest, row)
+
+    def _arrive_recorded(self, row: WireRow | None, segment: Segment) -> None:
+        """Data for a connection that the node has closed, or has lost in a crash, is recorded as lost."""
+        sock = self._socket
+        if row is not None and sock.target.is_node and not sock.has_open_peer():
+            row[ARRIVAL] = None
+        sock.arrive(segment)
 
     def _joins_withholding(self, segment: Segment) -> bool:
         """Only data starts it, so that new connections can still be opened."""

@@ -6,13 +6,16 @@ An instance depends only on its number. It takes the same steps with a mistake, 
 import heapq
 import itertools
 import json
+import math
 import random
 from collections import defaultdict
 
 from harness.consensus.checkers.ballot_order import readings
-from harness.consensus.checkers.mistake_opportunities import Electorate, count_exposures
+from harness.consensus.checkers.mistake_opportunities import Electorate, Observed, count_exposures
 from harness.consensus.checkers.printed_record import Step
+from harness.consensus.checkers.vote_requests import VoteRequests
 from harness.record import situations
+from harness.record.arrivals import Arrivals, Transmission
 from harness.record.file_operations import write_file_operations
 from harness.record.log_lines import LogLine
 from harness.record.scrubbing import WIRE
@@ -54,6 +57,9 @@ class PlantedCluster:
         self._voters = defaultdict(set)
         self._lines = []
         self._wire = []
+        self.truth = defaultdict(set)
+        """A situation -> the instances in which an agent has met it."""
+        self._promised_s = {}
 
     def play(self, instances):
         """In each instance, every proposer tries two ballots with a value of its own."""
@@ -77,18 +83,21 @@ class PlantedCluster:
 
     def _send(self, source, target, handler, *arguments):
         delay_s = 0.1 + self._draw.expovariate(1.5)
+        text = json.dumps([handler.__name__, *arguments])
+        row = ["message", ns(self._now_s), None, source, target, len(text), text]
+        self._wire.append(row)
         if self._draw.random() >= self._losses.get(handler, 0.15):
-            self._after(delay_s, self._arrive, source, target, handler, arguments)
+            self._after(delay_s, self._arrive, source, target, handler, arguments, row)
 
     def _broadcast(self, source, handler, *arguments):
         for acceptor in self._acceptors:
             self._send(source, acceptor, handler, *arguments)
 
-    def _arrive(self, source, target, handler, arguments):
+    def _arrive(self, source, target, handler, arguments, row):
         crashes_s = self._crashes_s[target]
         if not crashes_s or self._now_s > crashes_s[-1] + DOWN_S + QUIET_S:
             self._now_s = round(self._now_s, 6)
-            self._wire.append(["message", 0, ns(self._now_s), source, target, 1, ""])
+            row[2] = ns(self._now_s)
             handler(source, target, *arguments)
 
     def _print(self, node, text):
@@ -109,6 +118,7 @@ class PlantedCluster:
     def _on_prepare(self, proposer, acceptor, instance, ballot):
         if ballot > self._promised[acceptor][instance]:
             self._promised[acceptor][instance] = ballot
+            self._promised_s[acceptor, instance] = self._now_s
             self._print(acceptor, f"promised {instance} {ballot}")
             self._send(acceptor, proposer, self._on_promise, instance, ballot, self._voted[acceptor].get(instance))
 
@@ -116,8 +126,20 @@ class PlantedCluster:
         replies = self._replies[instance, ballot]
         replies[acceptor] = vote
         if len(replies) == self._quorum:
+            self._note_reports(instance, {vote[1] for vote in replies.values() if vote})
             value = self._choice([vote for vote in replies.values() if vote]) or f"{proposer}/{instance}"
             self._broadcast(proposer, self._on_accept, instance, ballot, value)
+
+    def _note_reports(self, instance, values):
+        if values:
+            self.truth[situations.ADOPTED].add(instance)
+        if len(values) > 1:
+            self.truth[situations.DIFFERENT_REPORTS].add(instance)
+
+    def _note_lower_ballot(self, acceptor, instance):
+        promised_s = self._promised_s.get((acceptor, instance), self._now_s)
+        has_restarted = any(crash_s > promised_s for crash_s in self._crashes_s[acceptor])
+        self.truth[situations.LOWER_AFTER_RESTART if has_restarted else situations.LOWER_BALLOT].add(instance)
 
     def _choice(self, votes):
         if not votes or self._mistake == "ignores the reported votes":
@@ -132,6 +154,8 @@ class PlantedCluster:
 
     def _on_accept(self, proposer, acceptor, instance, ballot, value):
         promised = self._promised[acceptor]
+        if ballot < promised[instance]:
+            self._note_lower_ballot(acceptor, instance)
         if ballot < promised[instance] and self._mistake != "always votes":
             return
         if self._mistake != "does not raise its promise":
@@ -143,6 +167,8 @@ class PlantedCluster:
     def _on_vote(self, acceptor, proposer, instance, ballot, value):
         voters = self._voters[instance, ballot]
         voters.add(acceptor)
+        if len(voters) == self._quorum - 1:
+            self.truth[situations.VOTE_SHORT].add(instance)
         if len(voters) == self._quorum - (self._mistake == "needs one vote less"):
             self._print(proposer, f"learned {instance} {value}")
 
@@ -156,9 +182,12 @@ class PlantedCluster:
         downtimes = {
             node: [(ns(at_s), ns(at_s + DOWN_S)) for at_s in self._crashes_s[node]] for node in self._acceptors
         }
-        electorate = Electorate(self._acceptors, self._quorum, downtimes)
+        electorate = Electorate(dict(zip(self._acceptors, self._acceptors, strict=True)), self._quorum, downtimes)
         proposers = {ballot: self._proposers[int(ballot) % 10] for ballot in reading}
-        return count_exposures(steps["promised"], steps["accepted"], reading, electorate, proposers)
+        arrivals = Arrivals(Transmission(sent, arrived or math.inf, *rest) for _, sent, arrived, *rest in self._wire)
+        requests = VoteRequests(arrivals, steps["accepted"], proposers, lambda value: [value])
+        observed = Observed(proposers, self._proposers, self._proposers, arrivals, requests)
+        return count_exposures(steps["promised"], steps["accepted"], reading, electorate, observed)
 
     def record(self, directory):
         directory.mkdir()

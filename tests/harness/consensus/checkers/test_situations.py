@@ -1,12 +1,17 @@
 """The situations that a verdict counts: each with a record that has it, and a near miss."""
 
+import json
+import re
+
 import pytest
 
 from harness.consensus.checkers.situations import count_ballot_situations, counts
 from harness.record import situations
+from harness.record.scope import Scope
+from harness.record.scrubbing import WIRE
 from harness.record.situations import never_happened, situation_lines
 from tests.harness.consensus.checkers.paxos_variants import Model, Variant
-from tests.harness.consensus.checkers.test_checks import NODES, VOTES, Record
+from tests.harness.consensus.checkers.test_checks import NODES, VOTES, Record, ns
 
 OF_VOTES = (
     situations.SECOND_BALLOT,
@@ -72,6 +77,50 @@ def test_only_a_new_value_is_decided_without_an_absent_node(record, decided_s, e
     found = reached(record)
     assert found[situations.DURING_ABSENCE] == found[situations.WITHOUT + "n1"] == expected
     assert ("without n1" in never_happened(found, is_search=True)) == (not expected)
+
+
+@pytest.mark.parametrize(
+    ("voters", "voted_s", "expected"),
+    [(("n2", "n3"), 2.5, 1), (("n1", "n2"), 2.5, 0), (("n2", "n3"), 1.9, 0)],
+    ids=["the others", "with the absent node", "before the fault"],
+)
+def test_votes_decide_whether_an_old_value_is_decided_without_a_node(record, voters, voted_s, expected):
+    record.declared |= VOTES
+    record.fault("partition", "n1", 2, 4)
+    record.log(1, "submitting x")
+    record.log(voted_s, "accepted 0 1 x", voters)
+    record.log(3, "learned 0 x", ("n2", "n3"))
+    assert reached(record)[situations.WITHOUT + "n1"] == expected
+
+
+@pytest.mark.parametrize(("arrived_s", "expected"), [(2.01, 1), (2.99, 0)])
+def test_without_votes_an_old_value_counts_after_the_last_message_of_the_node(record, arrived_s, expected):
+    record.fault("partition", "n1", 2, 4)
+    record.log(1, "submitting x")
+    record.log(3, "learned 0 x", ("n2", "n3"))
+    (record.directory / WIRE).parent.mkdir()
+    (record.directory / WIRE).write_text(json.dumps(["message", ns(1.9), ns(arrived_s), "n1", "n2", 1, "x"]) + "\n")
+    assert reached(record)[situations.WITHOUT + "n1"] == expected
+
+
+def test_without_messages_a_weaker_count_replaces_the_lower_ballots(record):
+    record.declared |= VOTES | {"restarts": True}
+    record.log(1, "promised 1", NODES)
+    record.log(2, "promised 2", ("n2", "n3"))
+    for instance in range(5):
+        record.log(3, f"accepted {instance} 1 x{instance}")
+    found = reached(record)
+    assert (found[situations.LOWER_BALLOT], found[situations.VOTE_BELOW_PROMISE]) == (0, 1)
+    assert not any("lower ballot" in line.situation for line in situation_lines(found))
+    assert "promise" not in never_happened(found | {situations.SECOND_BALLOT: 1}, is_search=True)
+
+
+@pytest.mark.parametrize("absent", [situations.WITHOUT + "n1", situations.DURING_ABSENCE, situations.SECOND_BALLOT])
+def test_no_warning_denies_a_takeover_that_the_trial_has_seen(absent):
+    found = {situations.DURING_ABSENCE: 5, situations.SECOND_BALLOT: 5, absent: 0}
+    denials = re.compile("Nothing was decided|No ballot ever")
+    assert denials.search(never_happened(found, is_search=True))
+    assert not denials.search(never_happened(found, is_search=True, scope=Scope("", has_takeover=True)))
 
 
 @pytest.mark.parametrize(("others_s", "expected"), [(1.9, 0), (3, 1), (5, 0)])

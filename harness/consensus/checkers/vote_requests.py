@@ -1,0 +1,137 @@
+"""Finds the messages with which a proposer has asked for votes, also those that an acceptor has refused in silence.
+
+A vote proves that one such request has arrived. The proposer's other requests for that vote look like it, and were sent
+with it. A request is recognized by its value, so none is found in messages that are encrypted or compressed.
+"""
+
+import base64
+import math
+import re
+from collections import Counter, defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple
+
+from harness.consensus.checkers.printed_record import Step
+from harness.record.arrivals import Arrivals, Transmission
+from nemesis.plan import MILLISECOND
+
+BROADCAST_NS = 25 * MILLISECOND
+"""The copies of a request, and the proposer's own vote, come within this time. A later one is not found."""
+BACKLOG = 100
+"""A vote's request is searched for among so many messages."""
+SAMPLES = 200
+"""So many votes show what the requests look like."""
+_NUMBER = re.compile(r"\d+")
+_NAME = re.compile(r"\b[A-Za-z_]+\b")
+
+
+class Phase2(NamedTuple):
+    """The time in which a ballot can have asked for votes in an instance."""
+
+    begin_ns: float
+    """Its quorum of promises."""
+    chosen_ns: float
+    """Its quorum of votes. From then on, a message with the value may announce the decision."""
+    end_ns: float
+    """The first promise for a later ballot that may be its proposer's."""
+
+
+class VoteRequests:
+    def __init__(
+        self,
+        arrivals: Arrivals,
+        votes: Sequence[Step],
+        proposers: Mapping[str, str],
+        items_of: Callable[[str], list[str]],
+    ) -> None:
+        """``proposers``: ballot -> its node, as far as that is known."""
+        self._arrivals = arrivals
+        self._proposers = proposers
+        self._items_of = items_of
+        asked = [vote for vote in votes if self._was_asked(vote)]
+        firsts = list({(vote.instance, vote.ballot): vote for vote in reversed(asked)}.values())
+        samples = firsts[:: len(firsts) // SAMPLES + 1]
+        requests = list(filter(None, map(self._request_of, samples)))
+        self._known_forms = {_form(request) for request in requests}
+        self._known_sizes = {request.size for request in requests}
+        self.are_recognized = 2 * len(requests) >= len(samples)
+
+    def arrivals_ns(self, votes: Sequence[Step], phase: Phase2, node: str) -> list[float]:
+        """When the request for these votes, which are those of one ballot and instance, has reached another node."""
+        vote = next(filter(self._was_asked, votes), votes[0])
+        proposer = self._proposers.get(vote.ballot)
+        if proposer is None:
+            return []
+        original = self._request_of(vote) if self._was_asked(vote) else self._sent_with_own(vote, phase, node)
+        if original is None:
+            return []
+        sent = self._arrivals.sent(proposer, node, max(phase.begin_ns, original.sent_ns - BROADCAST_NS), phase.end_ns)
+        copies = [one for one in sent if one.sent_ns <= phase.chosen_ns or _is_same_text(one, original)]
+        copies = [one for one in copies if self._has_value(one, vote)]
+        broadcast = [one for one in copies if one.sent_ns <= original.sent_ns + BROADCAST_NS]
+        if not any(one.size == original.size or _form(one) == _form(original) for one in broadcast):
+            return []
+        return _certain_arrivals_ns(broadcast, copies)
+
+    def unanswered_arrivals_ns(self, promise: Step, phase: Phase2, node: str) -> list[float]:
+        """The same for a ballot that nobody has voted in. Its request must name the ballot and the instance."""
+        proposer = self._proposers.get(promise.ballot)
+        if proposer is None:
+            return []
+        numbers = Counter(_NUMBER.findall(f"{promise.instance} {promise.ballot}"))
+        sent = self._arrivals.sent(proposer, node, phase.begin_ns, phase.end_ns)
+        requests = (one for one in sent if _is_text(one) and _form(one) in self._known_forms)
+        return [one.arrived_ns for one in requests if numbers <= Counter(_NUMBER.findall(one.preview))]
+
+    def _was_asked(self, vote: Step) -> bool:
+        """Whether its proposer is known to be on another node."""
+        return self._proposers.get(vote.ballot, vote.line.node) != vote.line.node
+
+    def _request_of(self, vote: Step) -> Transmission | None:
+        received = self._arrivals.received(vote.line.node, vote.time_ns, BACKLOG)
+        from_proposer = (one for one in received if one.source == self._proposers[vote.ballot])
+        return next((one for one in from_proposer if self._has_value(one, vote)), None)
+
+    def _sent_with_own(self, vote: Step, phase: Phase2, node: str) -> Transmission | None:
+        """The request that a proposer has sent to the node when it cast its own vote."""
+        begin_ns = max(phase.begin_ns, vote.time_ns - BROADCAST_NS)
+        sent = self._arrivals.sent(vote.line.node, node, begin_ns, vote.time_ns + BROADCAST_NS)
+        fitting = (one for one in sent if self._has_value(one, vote))
+        known = (one for one in fitting if _form(one) in self._known_forms or one.size in self._known_sizes)
+        return min(known, key=lambda one: abs(one.sent_ns - vote.time_ns), default=None)
+
+    def _has_value(self, transmission: Transmission, vote: Step) -> bool:
+        """Go's JSON has bytes in base64."""
+        first_item, *_ = self._items_of(vote.value) or [vote.value]
+        in_base64 = base64.b64encode(first_item.encode(errors="replace")).decode()
+        return bool(first_item) and any(_contains(transmission.preview, text) for text in (first_item, in_base64))
+
+
+def _certain_arrivals_ns(broadcast: list[Transmission], copies: list[Transmission]) -> list[float]:
+    """If the proposer has sent different messages with the value, any may be the request. So all must have arrived."""
+    by_content: dict[tuple[int, str], list[float]] = defaultdict(list)
+    for one in copies:
+        by_content[one.size, one.preview].append(one.arrived_ns)
+    candidates = [by_content[content] for content in {(one.size, one.preview) for one in broadcast}]
+    if len(candidates) == 1:
+        return candidates[0]
+    firsts_ns = [min(times_ns) for times_ns in candidates]
+    return [min(firsts_ns)] if max(firsts_ns) < math.inf else []
+
+
+def _form(transmission: Transmission) -> frozenset[str]:
+    return frozenset(_NAME.findall(transmission.preview))
+
+
+def _is_text(transmission: Transmission) -> bool:
+    """Binary fields show as dots, so equal previews would not prove equal messages."""
+    return ".." not in transmission.preview
+
+
+def _is_same_text(one: Transmission, other: Transmission) -> bool:
+    return one.preview == other.preview and one.size == other.size == len(one.preview) and _is_text(one)
+
+
+def _contains(preview: str, value: str) -> bool:
+    """A number does not count as a part of a longer one."""
+    return value in preview and re.search(rf"(?<!\d){re.escape(value)}(?!\d)", preview) is not None
