@@ -30,12 +30,12 @@ class Act(IntEnum):
     STORE = 5
     """A write to any other file."""
     SYNC = 6
-    """A sync has begun."""
+    """A sync has begun, or the sync of a write with O_DSYNC."""
     WAIT = 7
     """It waits for input, without a timeout. Waits are recorded only for threads that have printed or received."""
     TIMED_WAIT = 8
     SLEEP = 9
-    """It waits for time to pass, or only for a moment."""
+    """It waits for time to pass, or for a moment for a lock."""
     REST = 10
     """All threads of the process wait. None is syncing, or is held by a fault."""
     NODE_REST = 11

@@ -45,21 +45,21 @@ class Submissions:
             return True
         return any(not self._record.is_printed_before(decision.line, step.line) for step in self._lines[value])
 
-    def may_precede(self, value: str, decision: Step) -> bool:
-        """Whether it may have been submitted before the decision, although its lines come later or are missing."""
+    def why_may_precede(self, value: str, decision: Step) -> str:
+        """Why it may have been submitted before the decision, although no earlier line says so. Empty if it cannot."""
         if not self._steps:
-            return False
+            return ""
         lines = self._lines[value]
-        if any(self._may_be_late(step, decision) for step in lines):
-            return True
-        gaps = [gap for agent in self._agents for gap in self._uncertainty.gaps(agent) if gap.has_replied]
-        if lines:  # an agent that has restarted may submit a value again
-            gaps = [gap for gap in gaps if gap.until_ns < lines[0].time_ns]
-        return any(gap.known_ns <= decision.time_ns for gap in gaps)
+        for step in lines:
+            if self._may_be_late(step, decision):
+                return self._uncertainty.why_late(step).about(step.agent)
+        for agent in self._agents:
+            for gap in self._uncertainty.gaps(agent):
+                is_over = not lines or gap.until_ns < lines[0].time_ns  # after a restart, it may submit a value again
+                if gap.has_replied and is_over and gap.known_ns <= decision.time_ns:
+                    return gap.cause.about(agent)
+        return ""
 
     def _may_be_late(self, submission: Step, decision: Step) -> bool:
         is_early_enough = self._uncertainty.earliest_ns(submission) <= decision.time_ns
         return is_early_enough and not self._uncertainty.keeps_order(decision, submission)
-
-    def reason(self) -> str:
-        return self._uncertainty.reason(())

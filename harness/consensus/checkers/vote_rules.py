@@ -1,5 +1,6 @@
 """Applies the rules of ``votes.py`` to printed promises and votes, for one order of the ballots."""
 
+import math
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
@@ -12,6 +13,7 @@ from harness.checkers import vote_rules
 from harness.checkers.recording import listed
 from harness.consensus.checkers.ballot_order import Ballot, Reading
 from harness.consensus.checkers.printed_record import Step, quoted
+from harness.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
 from harness.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES, HiddenSteps
 from harness.consensus.checkers.step_order.uncertainty import Uncertainty
 
@@ -95,11 +97,12 @@ class VoteRules:
         promises: list[Step],
         votes: list[Step],
     ) -> None:
-        self._acceptors = acceptors
+        self.acceptors = acceptors
         self._quorum = quorum
-        self._reading = reading
+        self.reading = reading
         self._uncertainty = uncertainty
-        self._hidden = HiddenSteps(quorum, reading, uncertainty, submitted_ns, promises, votes)
+        self._submitted_ns = submitted_ns
+        self.hidden = HiddenSteps(quorum, reading, uncertainty, submitted_ns, promises, votes)
         self._has_promises = bool(promises)
         self._printed_promises = _Promises(reading, promises)
         self._kept_promises = _Promises(reading, [step for step in promises if not uncertainty.may_be_lost(step)])
@@ -117,7 +120,7 @@ class VoteRules:
         return instances
 
     def _count(self, tallies: dict[Ballot, Tally], vote: Step) -> None:
-        tally = tallies.setdefault(self._reading[vote.ballot], Tally(vote))
+        tally = tallies.setdefault(self.reading[vote.ballot], Tally(vote))
         if tally.is_for(vote.value):
             tally.voters.setdefault(vote.agent, vote)
 
@@ -128,7 +131,7 @@ class VoteRules:
 
     def _reused_ballots(self) -> Iterator[Breach]:
         for vote in self._kept_votes:
-            first = self.instances[vote.instance][self._reading[vote.ballot]].first
+            first = self.instances[vote.instance][self.reading[vote.ballot]].first
             if first.value != vote.value:
                 text = (
                     f"{first.agent} voted for {quoted(first.value)} and {vote.agent} for {quoted(vote.value)}, both in "
@@ -141,7 +144,7 @@ class VoteRules:
         tallies = (tally for ballots in self._printed_votes.values() for tally in ballots.values())
         for vote in (vote for tally in tallies for vote in tally.voters.values()):
             for promise in self._kept_promises.against(vote.agent, vote):
-                if self._uncertainty.precedes(promise, vote) and not self._hidden.may_be_repeat(vote, promise):
+                if self.votes_after(promise, vote) and not self.hidden.may_be_repeat(vote, promise):
                     restarted = ", restarted" if promise.line.incarnation != vote.line.incarnation else ""
                     text = (
                         f"{vote.agent} promised ballot {promise.ballot}{restarted}, and then voted for "
@@ -149,6 +152,11 @@ class VoteRules:
                         "so this mistake could let two ballots choose different values"
                     )
                     yield Breach("promise/broken", "Broken promise", text, (promise, vote))
+
+    def votes_after(self, promise: Step, vote: Step) -> bool:
+        """No request for a vote can have been under way before its value existed."""
+        is_newer = self._submitted_ns.get(vote.value, -math.inf) > promise.time_ns + ROUNDING_NS
+        return (is_newer and promise.time_ns < vote.time_ns) or self._uncertainty.precedes(promise, vote)
 
     def _unsafe(self) -> Iterator[Breach]:
         for tallies in self.instances.values():
@@ -180,11 +188,11 @@ class VoteRules:
     def _free_to_vote(self, vote: Step, tally: Tally) -> list[str]:
         """The other acceptors that had certainly promised nothing above the tally's ballot at the time of the vote."""
         free = []
-        for acceptor in self._acceptors if self._has_promises else ():
+        for acceptor in self.acceptors if self._has_promises else ():
             promises = self._printed_promises.against(acceptor, tally.first)
             if acceptor in tally.voters or any(self._may_precede(promise, vote) for promise in promises):
                 continue
-            if not self._hidden.may_have_promised(acceptor, vote):
+            if not self.hidden.may_have_promised(acceptor, vote):
                 free.append(acceptor)
         return free
 
@@ -221,7 +229,7 @@ class VoteRules:
     def _too_few_promises(self, vote: Step) -> str:
         """A further sentence, if a whole quorum had printed no promise of the vote's ballot."""
         promisers = {step.agent for step in self._printed_promises.of_ballot(vote) if step.time_ns <= vote.time_ns}
-        if not self._has_promises or len(self._acceptors) - len(promisers) < self._quorum:
+        if not self._has_promises or len(self.acceptors) - len(promisers) < self._quorum:
             return ""
         who = f"only {listed(sorted(promisers))}" if promisers else "nobody"
         return f". When ballot {vote.ballot} got a vote, {who} had printed a promise for it"
@@ -243,10 +251,10 @@ class VoteRules:
     def _may_be_quorum(self, decision: Step, tally: Tally) -> bool:
         first_vote = tally.first if tally.voters else None
         votes = 0
-        for acceptor in self._acceptors:
+        for acceptor in self.acceptors:
             vote = tally.voters.get(acceptor)
             if vote is not None and self._uncertainty.earliest_ns(vote) <= decision.time_ns:
                 votes += 1
             else:
-                votes += self._hidden.may_have_voted(acceptor, first_vote, decision, prints_it_later=vote is not None)
+                votes += self.hidden.may_have_voted(acceptor, first_vote, decision, prints_it_later=vote is not None)
         return votes >= self._quorum

@@ -39,6 +39,8 @@ class ActivityRecorder:
         """The threads that have printed or received -> what they did last."""
         self._selected: dict[Thread, int] = {}
         """The threads that are in ``select`` -> its number of descriptors."""
+        self._syncing: set[Thread] = set()
+        """The threads that are in a write with O_DSYNC."""
         self._active: set[Process] = set()
         self._active_nodes: set[Machine] = set()
         """These have done something since their last rest."""
@@ -58,6 +60,9 @@ class ActivityRecorder:
 
     def call_returns(self, thread: Thread, first_argument: int, second_argument: int, result: Result) -> None:
         number = thread.syscall
+        if thread in self._syncing:
+            self._syncing.remove(thread)
+            return
         if type(result) is int and result <= 0:
             return
         if number in _WRITES:
@@ -71,6 +76,12 @@ class ActivityRecorder:
                 self._add(thread, Act.WAKE)
         elif number in _EPOLL_WAITS and thread.process.shortcuts:  # the read that follows may bypass the tracer
             self._add(thread, Act.RECEIVE)
+
+    def write_syncs(self, thread: Thread) -> None:
+        """A write with O_DSYNC has stored its data, and may never return."""
+        self._add(thread, Act.STORE)
+        self._add(thread, Act.SYNC)
+        self._syncing.add(thread)
 
     def sent(self, thread: Thread) -> None:
         self._add(thread, Act.SEND)
@@ -95,7 +106,8 @@ class ActivityRecorder:
         if thread.deadline is None:
             return Act.WAIT
         selects_nothing = thread.syscall in _SELECTS and not self._selected.get(thread)
-        if thread.syscall in _SLEEPS or selects_nothing or has_short_timeout(thread):
+        awaits_lock = thread.syscall == _FUTEX and has_short_timeout(thread)
+        if thread.syscall in _SLEEPS or selects_nothing or awaits_lock:
             return Act.SLEEP
         return Act.TIMED_WAIT
 

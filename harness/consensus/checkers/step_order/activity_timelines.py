@@ -9,6 +9,7 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterable
 from functools import cached_property
+from itertools import accumulate
 
 from harness.record.activity import Act, Activity
 from harness.record.log_lines import LogLine
@@ -17,8 +18,10 @@ BEGINNING = -1
 NEVER = sys.maxsize
 ENDS = (Act.EXIT, Act.CRASH)
 OUTPUTS = (Act.SEND, Act.PASS, Act.WAKE)
+DISK = (Act.STORE, Act.SYNC)
 NEXT_INPUT = (Act.RECEIVE, Act.WAIT, Act.TIMED_WAIT)
 """A thread that does one of these has dealt with its last input."""
+_DOINGS = (Act.PRINT, Act.RECEIVE, *OUTPUTS, *DISK)
 ROUNDING_NS = 1000
 """How far the time of a line may be rounded down."""
 
@@ -57,6 +60,11 @@ class Thread(Timeline):
         super().__init__()
         self.process = process
 
+    @property
+    def syncs_after_input(self) -> bool:
+        """Such a thread takes steps, and does not merely print them."""
+        return self.has((Act.SYNC,), self.process.first((Act.RECEIVE,), BEGINNING))
+
     def turns_away(self, after: int) -> int:
         """When it is done with what it was doing: it turns to its next input, or it has ended."""
         if (next_input := self.first(NEXT_INPUT, after)) != NEVER:
@@ -67,6 +75,8 @@ class Thread(Timeline):
 
 
 class Process(Timeline):
+    rests = (Act.REST,)
+
     def __init__(self, life: "Life", start: int) -> None:
         super().__init__()
         self.life = life
@@ -78,11 +88,13 @@ class Process(Timeline):
     def storers(self) -> set[Thread]:
         """The threads that write or sync files, other than at its start."""
         first_input = self.first((Act.RECEIVE,), BEGINNING)
-        return {thread for thread in self.threads if thread.has((Act.STORE, Act.SYNC), first_input)}
+        return {thread for thread in self.threads if thread.has(DISK, first_input)}
 
 
 class Life(Timeline):
     """A node, from its first process until it has none."""
+
+    rests = (Act.NODE_REST,)
 
     def __init__(self, node: int, start: int) -> None:
         super().__init__()
@@ -90,6 +102,29 @@ class Life(Timeline):
         self.start = start
         self.end = NEVER
         self.processes: list[Process] = []
+
+
+class IdleTimes:
+    """How long a process or a node has been at rest."""
+
+    def __init__(self, timelines: "Timelines", timeline: Process | Life) -> None:
+        self._rests = timeline.moments[timeline.rests[0]]
+        ends = (min(timeline.end, timeline.first(_DOINGS, rest)) for rest in self._rests)
+        durations_ns = (
+            timelines.time_ns(end) - timelines.time_ns(rest) for rest, end in zip(self._rests, ends, strict=True)
+        )
+        self._before_ns = list(accumulate(durations_ns, initial=0.0))
+        """For each rest: the sum of those before it."""
+
+    def between(self, after: int, before: int) -> float:
+        """The sum of the rests that begin between these moments."""
+        return self._before_ns[bisect_left(self._rests, before)] - self._before_ns[bisect_left(self._rests, after)]
+
+    def last_rest_with(self, idle_ns: float, before: int) -> int:
+        """The last rest that, with all others that begin before this moment, lasts longer than that."""
+        total_ns = self._before_ns[bisect_left(self._rests, before)]
+        position = bisect_left(self._before_ns, total_ns - idle_ns)
+        return self._rests[position - 1] if position else BEGINNING
 
 
 class Timelines:
@@ -100,6 +135,7 @@ class Timelines:
         """By the number of the node."""
         self._processes: dict[int, Process] = {}
         self._threads: dict[int, Thread] = {}
+        self._idle_times: dict[Process | Life, IdleTimes] = {}
         for moment, (_, node, pid, tid, act) in enumerate(rows):
             process = self._processes.get(pid) or self._add_process(node, pid, moment)
             process.moments[act].append(moment)
@@ -136,6 +172,11 @@ class Timelines:
         if moment == NEVER:
             return math.inf
         return self._rows[moment].time_ns - self._started_ns - ROUNDING_NS
+
+    def idle_times(self, timeline: Process | Life) -> IdleTimes:
+        if timeline not in self._idle_times:
+            self._idle_times[timeline] = IdleTimes(self, timeline)
+        return self._idle_times[timeline]
 
     def thread_at(self, moment: int) -> Thread:
         return self._threads[self._rows[moment].thread]

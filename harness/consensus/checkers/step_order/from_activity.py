@@ -1,15 +1,17 @@
-"""The uncertainty that remains if the activity of the nodes was recorded. No rule here has a margin of time.
+"""The uncertainty that remains if the activity of the nodes was recorded.
 
 A prompt line is printed before its reply, so it dates its step. A relayed line shows only its agent's own order. A *rest*
 separates what came before it from what came after: all threads wait, so none is between a step and its line.
 """
 
+import math
 from collections.abc import Iterator, Sequence
 from functools import cache
 
 from harness.consensus.checkers.printed_record import ConsensusRecord, Step
 from harness.consensus.checkers.step_order.activity_timelines import (
     BEGINNING,
+    DISK,
     NEVER,
     NEXT_INPUT,
     OUTPUTS,
@@ -18,14 +20,14 @@ from harness.consensus.checkers.step_order.activity_timelines import (
     Timelines,
 )
 from harness.consensus.checkers.step_order.output_paths import Printer, Printers
-from harness.consensus.checkers.step_order.uncertainty import Gap, Uncertainty
+from harness.consensus.checkers.step_order.overlaps import Overlaps
+from harness.consensus.checkers.step_order.uncertainty import Cause, Gap, Uncertainty
 from harness.record.activity import Act
 
 _REST = (Act.REST,)
 _NODE_REST = (Act.NODE_REST,)
 _RECEIVE = (Act.RECEIVE,)
-_DISK = (Act.STORE, Act.SYNC)
-_WORK = (Act.RECEIVE, *_DISK, *OUTPUTS)
+_WORK = (Act.RECEIVE, *DISK, *OUTPUTS)
 
 
 class ActivityUncertainty(Uncertainty):
@@ -36,20 +38,22 @@ class ActivityUncertainty(Uncertainty):
         super().__init__(record)
         self._timelines = timelines
         self._moments = moments
-        self._printers = Printers(timelines, moments)
+        self._printers = Printers(timelines, moments, record.logs.lines)
+        self._overlaps = Overlaps(timelines, self._printers)
         numbers = {node: number for number, node in enumerate(record.declared.roles)}
         self._lives = {agent: timelines.lives[numbers[node]] for agent, node in agents.items()}
         self._restart_after = cache(timelines.restart_after)
         self._gaps = {agent: list(self._find_gaps(agent)) for agent in agents}
 
-    def reason(self, steps: Sequence[Step]) -> str:
-        if any(map(self._printers.is_relayed, self._lives)):
-            return "the thread that prints the lines does not send the replies, so they may be late"
-        if self._printers.buffer_lines:
-            return "the lines wait in a buffer, so they may be late"
-        if any(map(self.may_be_lost, steps)):
-            return "an agent crashed between a line and its reply"
-        return "a line may have come after its reply, or a crash before it"
+    def why_late(self, step: Step) -> Cause:
+        printer = self._printers.of[step.agent]
+        if printer.is_relayed:
+            return Cause.RELAYED
+        is_buffered = self._printers.buffer_lines or printer.is_held_back(self._moments[step])
+        return Cause.BUFFERED if is_buffered else Cause.AFTER_OUTPUT
+
+    def why_unordered(self) -> Cause:
+        return Cause.OVERLAP
 
     def gaps(self, agent: str) -> Sequence[Gap]:
         return self._gaps[agent]
@@ -69,19 +73,23 @@ class ActivityUncertainty(Uncertainty):
         if self._printers.buffer_lines or printer.is_held_back(write):
             return min(write, process.first(OUTPUTS, printer.last_write(process, write)))
         rest = process.last(_REST, write)
+        known = write if printer.is_thread else min(write, self._overlaps.first_reply(write))
         if len(printer.threads[process]) > 1 or not (self._printers.reply_at_once or printer.is_thread):
-            return min(write, process.first(OUTPUTS, rest))
-        return min(write, thread.first(OUTPUTS, max(rest, thread.last(NEXT_INPUT, write))))
+            return min(known, process.first(OUTPUTS, rest))
+        return min(known, thread.first(OUTPUTS, max(rest, thread.last(NEXT_INPUT, write))))
 
     def precedes(self, first: Step, second: Step) -> bool:
-        """Two threads may print in another order than they have held the lock of the state."""
         if not super().precedes(first, second):
             return False
         earlier, later = self._moments[first], self._moments[second]
-        one, other = self._timelines.thread_at(earlier), self._timelines.thread_at(later)
-        if one is other or one.process is not other.process:
+        process = self._timelines.thread_at(later).process
+        printer = self._printers.of[second.agent]
+        if process is not self._timelines.thread_at(earlier).process or printer.is_elsewhere:
             return True
-        return one.process.has(_REST, earlier, later)
+        if printer.is_relayed or self._printers.buffer_lines:
+            drained = self._drained(printer, process.life, later)
+            return self._overlaps.separates_late_lines(earlier, later, drained)
+        return self._overlaps.separates(printer, earlier, later)
 
     def keeps_order(self, first: Step, second: Step) -> bool:
         """A single thread prints them, and no other process can have handed it one."""
@@ -152,7 +160,7 @@ class ActivityUncertainty(Uncertainty):
     def _find_gaps(self, agent: str) -> Iterator[Gap]:
         printer = self._printers.of[agent]
         if printer.is_elsewhere:
-            yield Gap(self._timelines.time_ns(BEGINNING), self._timelines.time_ns(NEVER), has_replied=True)
+            yield Gap(-math.inf, math.inf, has_replied=True, cause=Cause.RELAYED)
         for life in self._lives[agent]:
             if self._printers.is_relayed(agent) or self._printers.buffer_lines:
                 yield from self._lines_on_their_way(printer, life)
@@ -172,11 +180,12 @@ class ActivityUncertainty(Uncertainty):
         rest = process.last(_REST, NEVER)
         if printer.prints_in_runs or self._is_overtaken(printer, process, rest):
             printed = min(printed, rest)
+        printed = min(printed, self._overlaps.finished_at_end(process))
         unfinished = max(printed, rest)
         reply = process.first(process.sends, unfinished)
         if reply != NEVER and not self._printers.reply_at_once:
             yield Gap(time_ns(reply), time_ns(process.end), has_replied=True)
-        taken = process.last(_DISK, NEVER)
+        taken = process.last(DISK, NEVER)
         if process.has(_RECEIVE, unfinished):
             taken = process.end
         restart = self._restart_after(process)
@@ -188,16 +197,18 @@ class ActivityUncertainty(Uncertainty):
         if len(printer.threads.get(process, ())) < 2:
             return False
         last_writes = {self._timelines.thread_at(write): write for write in printer.writes if write > rest}
-        return any(thread.has(_DISK, last_writes.get(thread, rest)) for thread in process.storers)
+        return any(thread.has(DISK, last_writes.get(thread, rest)) for thread in process.storers)
 
     def _lines_on_their_way(self, printer: Printer, life: Life) -> Iterator[Gap]:
         """Any process that is killed may take lines with it, or the lock of their queue."""
         first_crash = life.first((Act.CRASH,), BEGINNING)
         last_write = max((write for write in printer.writes if life.start <= write < life.end), default=BEGINNING)
         since = max(self._drained(printer, life, first_crash), self._drained(printer, life, last_write))
-        if life.has(_WORK, since):
+        since = self._overlaps.finished_on_node(life, since)
+        if life.has(_WORK, since) and life.has((Act.RECEIVE, *OUTPUTS)):
             known_ns = self._timelines.time_ns(life.first(_WORK, since))
-            yield Gap(known_ns, self._timelines.time_ns(life.end), has_replied=True)
+            cause = Cause.RELAYED if self._printers.has_relays else Cause.BUFFERED
+            yield Gap(known_ns, self._timelines.time_ns(life.end), has_replied=True, cause=cause)
 
     def _drained(self, printer: Printer, life: Life, before: int) -> int:
         """A moment whose lines had all been printed before this one."""

@@ -1,6 +1,7 @@
 """The uncertainty about a run whose order was not observed: one in real time, or one that an earlier release has stored.
 
-An agent's lines are taken to be in order. Each may be a *margin* of running time apart from its step.
+Each line may be a *margin* of running time apart from its step. An agent's own lines are in order, unless it has a disk
+and they are so close that their syncs may have overlapped.
 """
 
 import math
@@ -21,6 +22,7 @@ from nemesis.plan import MILLISECOND, SECOND
 
 VIRTUAL_MARGIN_NS = 50 * MILLISECOND
 REAL_MARGIN_NS = 2 * SECOND
+OVERLAP_NS = 50 * MILLISECOND
 
 
 class MarginUncertainty(Uncertainty):
@@ -34,6 +36,7 @@ class MarginUncertainty(Uncertainty):
         """Only for the agents that have come back. The others cannot act as if they had forgotten a step."""
         self._gaps: dict[str, list[Gap]] = {}
         stores_ns = _store_times(case) if (case.run.directory / FILE).exists() else None
+        self._has_disk = bool(self._record.declared.restarts) if stores_ns is None else any(stores_ns.values())
         first_step_ns = min((step.time_ns for step in steps), default=0)
         for agent, node in agents.items():
             lines = [step.line for step in steps if step.agent == agent]
@@ -56,6 +59,13 @@ class MarginUncertainty(Uncertainty):
     def earliest_ns(self, step: Step) -> float:
         return self._margin_start_ns(step.line.node, step.time_ns)
 
+    def precedes(self, first: Step, second: Step) -> bool:
+        if not super().precedes(first, second):
+            return False
+        if not self._has_disk or first.line.incarnation != second.line.incarnation:
+            return True
+        return first.time_ns < self._ran_since_ns(second.line.node, second.time_ns, OVERLAP_NS)
+
     def may_be_lost(self, step: Step) -> bool:
         from_ns = step.time_ns - self._margin_ns  # in real time, the last line is stamped after the kill
         return any(
@@ -66,14 +76,12 @@ class MarginUncertainty(Uncertainty):
     def gaps(self, agent: str) -> Sequence[Gap]:
         return self._gaps[agent]
 
-    def reason(self, steps: Sequence[Step]) -> str:
-        return (
-            f"this run shows the order of two nodes, or of a line and a crash, only to {self._margin_ns / SECOND:g} s"
-        )
-
     def _margin_start_ns(self, node: str, time_ns: int) -> int:
-        """From then until this time, the node has certainly run for the margin."""
-        start_ns = time_ns - self._margin_ns
+        return self._ran_since_ns(node, time_ns, self._margin_ns)
+
+    def _ran_since_ns(self, node: str, time_ns: int, duration_ns: int) -> int:
+        """From then until this time, the node has certainly run for so long."""
+        start_ns = time_ns - duration_ns
         for from_ns, until_ns in reversed(self._holds.get(node, ())):
             if until_ns >= start_ns and from_ns < time_ns:
                 start_ns -= min(until_ns, time_ns) - from_ns

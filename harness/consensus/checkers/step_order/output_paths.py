@@ -1,12 +1,13 @@
 """Tells from the recorded activity how an agent's lines get out.
 
 Its lines are *prompt* if the thread that prints them also sends, or hands the reply to another thread. They are *relayed*
-if that thread only prints, or if it prints for several agents in other processes. A thread that does both may still
+if that thread only prints while others work, or if it prints for agents in other processes. A thread that does both may still
 *buffer* its lines. Whenever the evidence is weak, the answer is the one that trusts the lines less.
 """
 
 from bisect import bisect_left
 from collections import Counter, defaultdict
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import pairwise, permutations
@@ -34,14 +35,24 @@ class Printer:
     """All that was printed for one agent."""
 
     timelines: Timelines
-    lines: dict[int, set[LogLine]] = field(default_factory=lambda: defaultdict(set))
-    """By the moment of their write."""
+    lines: dict[int, int] = field(default_factory=dict)
+    """The moment of a write -> how many lines it has. Those that are no steps of this agent count too."""
     samples: list[int] = field(default_factory=list)
     """The writes that show its habits: those with a new step, and not only with repeats or recovered state."""
+    new_votes: list[int] = field(default_factory=list)
+    """Those of the samples that have a value."""
+    new_steps: int = 0
     is_shared: bool = False
     """Whether one of its threads prints for another agent too."""
     neighbours: list["Printer"] = field(default_factory=list)
     """Those of the other agents in its processes."""
+
+    def add_new_step(self, step: Step, write: int) -> None:
+        self.new_steps += 1
+        if write not in self.samples[-1:]:
+            self.samples.append(write)
+        if step.value:
+            self.new_votes.append(write)
 
     @cached_property
     def writes(self) -> list[int]:
@@ -74,7 +85,7 @@ class Printer:
         """Whether it may be a flush: it has several lines, or neither follows an input nor leads to a reply."""
         process = self.timelines.thread_at(write).process
         has_cause = process.has((Act.RECEIVE, Act.SYNC), process.last((Act.REST,), write), write)
-        return len(self.lines[write]) > 1 or not (has_cause or self.is_thread or self.is_answered(write))
+        return self.lines[write] > 1 or not (has_cause or self.is_thread or self.is_answered(write))
 
     @cached_property
     def answered_writes(self) -> int:
@@ -83,7 +94,7 @@ class Printer:
     @cached_property
     def has_batches(self) -> bool:
         """Whether it has ever written several lines at once."""
-        return any(len(self.lines[write]) > 1 for write in self.samples)
+        return any(self.lines[write] > 1 for write in self.samples)
 
     @cached_property
     def prints_in_runs(self) -> bool:
@@ -101,7 +112,10 @@ class Printer:
         others = (other for process in self.threads for other in process.life.processes if other is not process)
         if self.is_shared and any(other.has((Act.SEND, Act.PASS)) for other in others):
             return True
-        if any(thread.has((Act.SEND,)) for threads in self.threads.values() for thread in threads):
+        threads = {thread for threads in self.threads.values() for thread in threads}
+        if any(thread.has((Act.SEND,)) or thread.syncs_after_input for thread in threads):
+            return False
+        if not self.is_elsewhere and not any(map(_has_colleagues, threads)):
             return False
         # Of several replies to one thread, only the first wakes it.
         rivals = self.neighbours if self.is_thread else []
@@ -109,24 +123,27 @@ class Printer:
 
     @cached_property
     def is_elsewhere(self) -> bool:
-        """Whether a node that sends nothing prints for agents on other nodes."""
+        """Whether a node that receives, but sends nothing, prints for agents on other nodes."""
+        listens = any(process.life.has((Act.RECEIVE,)) for process in self.threads)
         is_mute = not any(process.life.has((Act.SEND, Act.PASS, Act.WAKE)) for process in self.threads)
-        return self.is_shared and is_mute and len(self.timelines.lives) > 1
+        return self.is_shared and listens and is_mute and len(self.timelines.lives) > 1
 
 
 class Printers:
     """Agents of one kind run the same code, so their habits are counted together."""
 
-    def __init__(self, timelines: Timelines, moments: dict[Step, int]) -> None:
+    def __init__(self, timelines: Timelines, moments: dict[Step, int], lines: Iterable[LogLine]) -> None:
+        """``lines``: all that was printed."""
+        lines_per_write = Counter((line.pid, line.time_ns) for line in lines)
         self.of: dict[str, Printer] = defaultdict(lambda: Printer(timelines))
         agents: dict[Thread, set[str]] = defaultdict(set)
         seen = set()
         for step, moment in sorted(moments.items(), key=itemgetter(1)):
             printer = self.of[step.agent]
-            printer.lines[moment].add(step.line)
+            printer.lines[moment] = max(1, lines_per_write[step.line.pid, step.time_ns])  # a cut line is not among them
             identity = (step.agent, step.instance, step.ballot, step.value)
-            if identity not in seen and moment not in printer.samples[-1:]:
-                printer.samples.append(moment)
+            if identity not in seen:
+                printer.add_new_step(step, moment)
             seen.add(identity)
             agents[timelines.thread_at(moment)].add(step.agent)
         for names in agents.values():
@@ -141,12 +158,12 @@ class Printers:
         held_back = sum(printer.is_held_back(write) for printer in prompt for write in printer.samples)
         self.buffer_lines = held_back > HABIT_SHARE * writes
         self.reply_at_once = 2 * sum(printer.answered_writes for printer in prompt) > writes
-        self._are_some_relayed = len(prompt) < len(self.of)
+        self.has_relays = len(prompt) < len(self.of)
         self._timelines = timelines
 
     def is_relayed(self, agent: str) -> bool:
         printer = self.of[agent]
-        return printer.is_relayed if printer.writes else self._are_some_relayed
+        return printer.is_relayed if printer.writes else self.has_relays
 
     @cached_property
     def deferred_commit(self) -> Act | None:
@@ -166,6 +183,11 @@ class Printers:
         put_aside = self._timelines.thread_at(request).first(NEXT_INPUT, request)
         releases_replies = process.has(process.sends, commit, process.first((Act.REST,), commit))
         return put_aside != NEVER and process.has((Act.REST,), put_aside, commit) and releases_replies
+
+
+def _has_colleagues(thread: Thread) -> bool:
+    """Whether another thread of its node is seen to do anything, and so may hand it lines."""
+    return any(other is not thread for process in thread.process.life.processes for other in process.threads)
 
 
 def _commits_after_input(process: Process, act: Act) -> list[int]:

@@ -5,9 +5,36 @@ A print is not atomic with its step. So a line may come late, a crash may *lose*
 """
 
 from collections.abc import Sequence
+from enum import StrEnum
 from typing import NamedTuple
 
 from harness.consensus.checkers.printed_record import ConsensusRecord, Step
+
+
+class Cause(StrEnum):
+    """What the run shows that makes a line prove less than it seems to. The values are stored."""
+
+    OVERLAP = "overlap"
+    RELAYED = "relayed"
+    BUFFERED = "buffered"
+    AFTER_OUTPUT = "after-output"
+    CRASH_BEFORE_REPLY = "crash-before-reply"
+    CRASH_BEFORE_LINE = "crash-before-line"
+    NOT_OBSERVED = "not-observed"
+
+    def about(self, agent: str) -> str:
+        return _IN_WORDS[self].format(agent)
+
+
+_IN_WORDS = {
+    Cause.OVERLAP: "{} may have had both steps under way at once, and have printed them in the other order",
+    Cause.RELAYED: "the thread that prints the lines of {} does not send its replies, so they may be late",
+    Cause.BUFFERED: "the lines of {} seem to wait in a buffer, so they may be late",
+    Cause.AFTER_OUTPUT: "{} had sent something before its line, which may have been the reply",
+    Cause.CRASH_BEFORE_REPLY: "{} crashed after its line, and may not have stored or answered that step",
+    Cause.CRASH_BEFORE_LINE: "{} was ended while it may have had a step to print",
+    Cause.NOT_OBSERVED: "only virtual time records what {} did between its lines, and these are too close to tell",
+}
 
 
 class Gap(NamedTuple):
@@ -21,6 +48,7 @@ class Gap(NamedTuple):
     """Whether the agent may have gone on, and answered them. Otherwise it stopped short of the lines."""
     needs_request: bool = False
     """Whether nothing shows that it was taking a step, so that other lines must show that one was requested."""
+    cause: Cause = Cause.CRASH_BEFORE_LINE
 
 
 class Uncertainty:
@@ -48,6 +76,10 @@ class Uncertainty:
     def gaps(self, agent: str) -> Sequence[Gap]:
         return ()
 
-    def reason(self, steps: Sequence[Step]) -> str:
-        """Why the lines of these steps prove less than they seem to."""
-        return "a line may be late or missing"
+    def why_late(self, step: Step) -> Cause:
+        """Why ``earliest_ns`` is before its line."""
+        return Cause.NOT_OBSERVED
+
+    def why_unordered(self) -> Cause:
+        """Why ``precedes`` may be false for two lines that are in order."""
+        return Cause.NOT_OBSERVED

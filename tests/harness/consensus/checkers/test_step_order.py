@@ -27,8 +27,14 @@ class ObservedRecord(Record):
         (directory / "trace").mkdir()
 
     def do(self, node, script):
-        """Acts and printed lines, separated by commas. ``2:`` before one gives it to a second thread."""
+        """Acts and printed lines, separated by commas. ``2:`` before one gives it to a second thread.
+
+        `` + `` joins the lines of one write. A number lets so many milliseconds pass.
+        """
         for item in script.split(", "):
+            if item.isdigit():
+                self.now_s += int(item) / 1000
+                continue
             thread, _, text = item.rpartition(":")
             incarnation = self.incarnations[node]
             pid = 100 * NODES.index(node) + 10 * incarnation
@@ -37,7 +43,8 @@ class ObservedRecord(Record):
             self.now_s += 1e-5
             self.activity.append((ns(self.now_s), NODES.index(node), pid, tid, act))
             if act is Act.PRINT:
-                self.log(self.now_s, text, (node,), incarnation)
+                for line in text.split(" + "):
+                    self.log(self.now_s, line, (node,), incarnation)
                 (self.directory / "trace" / f"{node}.{incarnation}.pids").write_text(f"0 {pid}\n")
             self.incarnations[node] += act is Act.CRASH
 
@@ -50,6 +57,17 @@ class ObservedRecord(Record):
         self.finish()
         check = self.check(name)
         return check.violations[0].rule if check.violations else [excuse.rule for excuse in check.excused]
+
+    def finding(self):
+        """The broken rule, or else the agent and the cause of the only doubt."""
+        self.finish()
+        check = self.check("votes")
+        if check.violations:
+            return check.violations[0].rule
+        [doubt] = check.stats["in_doubt"]
+        assert doubt["instance"] == "0"
+        assert doubt["agent"] in check.excused[0].example
+        return doubt["agent"], doubt["cause"]
 
 
 @pytest.fixture
@@ -91,6 +109,82 @@ def test_crash_loses_a_promise_only_before_its_reply(record, before_crash, expec
 def test_lines_of_two_threads_are_in_order_only_across_a_rest(record, script, expected):
     record.do("n1", f"receive, {script}")
     assert record.result() == expected
+
+
+HANDED_OVER = "receive, store, wake, {0}:sync, timed_wait"
+SYNCED = "{0}:pass, receive, {1}, send, timed_wait"
+
+
+@pytest.mark.parametrize(("overlaps", "expected"), [(True, ("n1", "overlap")), (False, "promise/broken")])
+def test_steps_of_coroutines_are_in_order_only_if_their_syncs_cannot_overlap(record, overlaps, expected):
+    vote = [HANDED_OVER.format(2), SYNCED.format(2, "accepted 0 5 x")]
+    promise = [HANDED_OVER.format(3), SYNCED.format(3, "promised 9")]
+    record.do("n1", ", ".join([vote[0], *promise, vote[1]] if overlaps else [*promise, "rest", *vote]))
+    assert record.finding() == expected
+
+
+@pytest.mark.parametrize(
+    ("between", "expected"), [("send", ("n1", "overlap")), ("send, receive, store, sync", "promise/broken")]
+)
+def test_lines_of_one_batch_have_no_order(record, between, expected):
+    record.do("n1", f"receive, store, sync, promised 9, {between}, accepted 0 5 x, send, wait")
+    assert record.finding() == expected
+
+
+@pytest.mark.parametrize(("idle_ms", "expected"), [(1, ("n1", "overlap")), (50, "promise/broken")])
+def test_vote_that_waits_for_a_timer_may_be_overtaken_only_for_so_long(record, idle_ms, expected):
+    group_commit = "receive, timed_wait, rest, 10, store, sync, {}, send, timed_wait, rest"
+    for node in ("n2", "n3"):
+        record.do(node, group_commit.format("accepted 0 5 x"))
+    record.do("n1", f"receive, timed_wait, rest, 1, {HANDLED.format('promised 9')}, {idle_ms}")
+    record.do("n1", group_commit.format("accepted 0 5 x"))
+    assert record.finding() == expected
+
+
+@pytest.mark.parametrize(("is_new", "expected"), [(False, ("n1", "overlap")), (True, "promise/broken")])
+def test_vote_is_after_a_promise_if_its_value_was_submitted_after_that(record, is_new, expected):
+    record.declared["submitted"] = r"submitting (?P<value>.*)"
+    submission = ("n2", "receive, submitting x, send")
+    promise = ("n1", f"{HANDED_OVER.format(2)}, {HANDED_OVER.format(3)}, {SYNCED.format(3, 'promised 9')}")
+    for node, script in (promise, submission) if is_new else (submission, promise):
+        record.do(node, script)
+    record.do("n1", f"{HANDED_OVER.format(3)}, {SYNCED.format(3, 'accepted 0 5 x')}")
+    assert record.finding() == expected
+
+
+@pytest.mark.parametrize(
+    ("pending", "expected"), [(HANDED_OVER.format(2), ("n2", "crash-before-line")), ("rest", "decision/no-quorum")]
+)
+def test_crash_may_hide_a_step_that_another_has_overtaken(record, pending, expected):
+    record.do("n1", f"{HANDED_OVER.format(2)}, {SYNCED.format(2, 'accepted 0 5 x')}, rest")
+    record.do("n2", f"{pending}, {HANDED_OVER.format(3)}, {SYNCED.format(3, 'accepted 1 5 y')}")
+    record.do("n2", "rest, crash" if pending == "rest" else "crash")
+    record.do("n2", "receive, send, timed_wait, rest")
+    record.do("n1", "receive, learned 0 x")
+    assert record.finding() == expected
+
+
+@pytest.mark.parametrize(
+    ("printed", "expected"),
+    [("accepted 0 5 x + learned 0 x", ("n2", "buffered")), ("accepted 0 5 x, send", "decision/no-quorum")],
+)
+def test_any_write_of_several_lines_may_be_a_flush(record, printed, expected):
+    record.do("n1", HANDLED.format("accepted 0 5 x"))
+    record.do("n2", "receive, send, wait, rest")
+    record.do("n1", "receive, learned 0 x")
+    record.do("n2", f"receive, store, sync, {printed}")
+    assert record.finding() == expected
+
+
+@pytest.mark.parametrize(
+    ("colleague", "expected"), [("2:receive, 2:send", ("n2", "relayed")), ("sleep", "decision/no-quorum")]
+)
+def test_thread_that_sends_nothing_prints_for_others_only_if_there_are_any(record, colleague, expected):
+    for node in NODES:
+        record.do(node, f"{colleague}, promised 5, sleep, rest, node_rest")
+    record.do("n1", "accepted 0 5 x, sleep, rest, node_rest, learned 0 x")
+    record.do("n2", "accepted 0 5 x")
+    assert record.finding() == expected
 
 
 @pytest.mark.parametrize(
@@ -150,6 +244,15 @@ def test_one_log_is_in_order_without_any_activity(tmp_path, is_real_time):
     assert record.outcome("votes") is Verdict.PASS
     record.log(1, "accepted 1 5 y")
     assert record.outcome("votes") == "promise/broken"
+
+
+@pytest.mark.parametrize(("voted_s", "expected"), [(1.01, Verdict.PASS), (1.1, "promise/broken")])
+def test_close_lines_of_an_agent_with_a_disk_have_no_order_in_real_time(tmp_path, voted_s, expected):
+    record = Record(tmp_path)
+    record.declared |= VOTES | {"is_real_time": True, "restarts": True}
+    record.log(1, "promised 9")
+    record.log(voted_s, "accepted 0 5 x")
+    assert record.outcome("votes") == expected
 
 
 @pytest.mark.parametrize(

@@ -26,7 +26,7 @@ def main(records, programs, seed):
             totals["failed"] += bool(trial.rules)
             totals["wrong"] += bool(trial.errors)
             for error in trial.errors:
-                click.echo(f"seed {number}: {error}; {trial.style.printer}; {trial.style.mistake or 'correct'}")
+                click.echo(f"seed {number}: {error}; {trial.style}")
         click.echo(f"{count} {name}: " + ", ".join(f"{total} {what}" for what, total in totals.items()))
         is_right &= not totals["wrong"]
     sys.exit(not is_right)

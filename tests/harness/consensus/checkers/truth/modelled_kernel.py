@@ -17,11 +17,12 @@ from harness.record.rows import FaultEvent, RecordedRun
 from harness.record.store import write_rows
 from nemesis.plan import SECOND, Cluster, Fault, Plan, SystemUsed
 from nemesis.targets.child_processes import HIT
-from tests.harness.consensus.checkers.truth.program import ACCEPTORS, PATTERNS, PROPOSERS, main_of
+from tests.harness.consensus.checkers.truth.program import ACCEPTORS, ONE_BY_ONE, PATTERNS, PROPOSERS, main_of
 
 CALL_NS = 2000
 START_NS = 100 * SECOND
 BLOCKED = object()
+CRASH_POINTS = (("send",), ("print", "put"), ("store", "store_durably", "sync"), ("receive", "get", "sleep"))
 WAITS = (Act.WAIT, Act.TIMED_WAIT, Act.SLEEP)
 
 
@@ -83,7 +84,7 @@ class ModelledRun:
         self.lines = defaultdict(list)
         self.stall_share = 0 if is_real_time else rng.choice((0, 0.01, 0.05))
         self.crash_share = rng.choice((0, 0.03, 0.1))
-        self.crashes_after = rng.choice((("send",), ("print", "put"), ("store", "sync"), ("receive", "get", "sleep")))
+        self.crashes_after = rng.choice(CRASH_POINTS)
         self.crash_delay_ns = rng.choice((0, 0, self.unit_ns, 10 * self.unit_ns))
         self.kills_printers = style.printer == "relay process" and rng.random() < 0.3
         for node in self.nodes:
@@ -129,6 +130,8 @@ class ModelledRun:
         thread.turn += 1
         if self.rng.random() < self.stall_share:
             delay_ns += self.unit_ns * self.rng.uniform(0, 8)
+            stall = {"event": "stall", "agent": thread.process.node.name, "duration_ns": delay_ns}
+            self.truth.append({"time_ns": self.now_ns - START_NS, **stall})
         self.after(delay_ns + self.rng.choice((0, 5 * CALL_NS)), self.step, thread, result)
 
     def step(self, thread, result):
@@ -215,6 +218,16 @@ class ModelledRun:
     def receive(self, thread, timeout_s):
         return self.take(thread, thread.process.socket, timeout_s)
 
+    def poll(self, thread):
+        return self.receive(thread, None) if thread.process.socket.items else None
+
+    def wake(self, thread, message):
+        self.record(thread, Act.PASS)
+        self.give(thread.process.socket, message)
+
+    def now(self, _thread):
+        return self.now_ns / SECOND
+
     def send(self, thread, peer, message):
         self.record(thread, Act.SEND)
         if peer != "nobody" and self.rng.random() > 0.05:
@@ -235,20 +248,29 @@ class ModelledRun:
         self.synced[name] = len(self.files[name])
         return list(self.files[name])
 
-    def store(self, thread, name, record):
+    def store(self, thread, name, records):
         self.record(thread, Act.STORE)
         self.operations.append(FileOperation(self.now_ns, thread.process.node.name, "write", (name,)))
-        self.files[name].append(record)
+        self.files[name] += records
+
+    def store_durably(self, thread, name, records):
+        self.store(thread, name, records)
+        return self.sync(thread, name)
 
     def sync(self, thread, name):
+        written = len(self.files[name])
+
         def finish():
             if thread in thread.process.threads:
-                self.synced[name] = len(self.files[name])
+                self.synced[name] = max(self.synced[name], written)
                 self.operations.append(FileOperation(self.now_ns, thread.process.node.name, "sync", (name,)))
                 self.resume(thread, None)
 
         self.record(thread, Act.SYNC)
-        self.after(min(self.unit_ns / 2, 5e6), finish)
+        duration_ns = min(self.unit_ns / 2, 5e6)
+        if self.style.handling != ONE_BY_ONE:  # long enough for several requests to overlap
+            duration_ns = self.unit_ns * self.rng.uniform(0.1, 1.5)
+        self.after(duration_ns, finish)
         return BLOCKED
 
     def print(self, thread, text):
@@ -299,7 +321,9 @@ class ModelledRun:
             (directory / activity.FILE).write_bytes(b"".join(activity.ROW.pack(*row) for row in self.rows))
             write_file_operations(directory, self.operations)
         roles = {node: node[0] for node in self.style.nodes}
-        declared = Declaration(roles, acceptors=len(ACCEPTORS), is_real_time=self.is_real_time, **PATTERNS)
+        declared = Declaration(
+            roles, acceptors=len(ACCEPTORS), is_real_time=self.is_real_time, restarts=("a",), **PATTERNS
+        )
         notes = [
             FaultEvent(START_NS, "note", -1, "consensus", (), msgspec.to_builtins(declared)),
             FaultEvent(START_NS, "note", -1, "load", (), {"began_ns": START_NS}),

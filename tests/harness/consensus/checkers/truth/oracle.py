@@ -9,7 +9,7 @@ import re
 from collections import defaultdict
 from functools import cache
 
-from tests.harness.consensus.checkers.truth.program import ACCEPTORS, QUORUM
+from tests.harness.consensus.checkers.truth.program import ACCEPTORS, ONE_BY_ONE, QUORUM
 
 PROMISE, REUSE, DECISION, VALIDITY = "promise/broken", "vote/two-values", "decision/no-quorum", "validity/not-submitted"
 PROPOSAL = "an unsafe proposal"
@@ -17,6 +17,8 @@ PROPOSAL = "an unsafe proposal"
 PROPOSAL_RULES = ("vote/contradicts-quorum", "vote/unsafe-value", "promise/no-quorum")
 PROMPT = ("direct", "threads", "threads, unlocked")
 EAGER_RELAYS = ("relay thread", "relay process", "main process")
+OWN_EVENTS = ("received", "taken", "made", "done")
+REAL_TIME_OVERLAP_NS = 50e6
 _LINE = re.compile(r"(\w+) (promised|accepted|learned|submitted) (.*)")
 
 
@@ -56,7 +58,7 @@ class Truth:
             self.printed.setdefault((agent, kind, *rest.split()), time_ns)
             if kind in ("promised", "accepted"):
                 instance, ballot, value, *_ = *rest.split(), ""
-                steps[agent, kind, int(instance), int(ballot), value].times["printed"].append(time_ns)
+                steps[agent, kind, int(instance), style.ballot_of(ballot), value].times["printed"].append(time_ns)
         self.promises = [step for step in steps.values() if step.kind == "promised"]
         self.votes = [step for step in steps.values() if step.kind == "accepted"]
 
@@ -131,6 +133,20 @@ class Truth:
         }
         return {rule for rule, is_shown in found.items() if is_shown}
 
+    def possible_doubts(self):
+        """The causes of doubt that this run can have. Its end is a crash too."""
+        style = self.style
+        is_possible = {
+            "overlap": style.handling != ONE_BY_ONE or style.printer != "direct",
+            "relayed": style.printer not in PROMPT,
+            "buffered": style.printer not in PROMPT or style.has_sender_thread,
+            "after-output": style.handling != ONE_BY_ONE or style.printer != "direct" or style.has_heartbeats,
+            "crash-before-reply": bool(self._all("crash")),
+            "crash-before-line": True,
+            "not-observed": self.is_real_time,
+        }
+        return {cause for cause in is_possible if is_possible[cause]}
+
     def _is_proven(self, step):
         """Lines that may be late, and real time, do not show whether a crash came before the reply."""
         crashes = self._crashes(step.agent)
@@ -168,10 +184,35 @@ class Truth:
             return False
         if self.style.printer.startswith("threads") and not self._is_quiet(vote.agent, vote.first("received")):
             return False
+        if not self._cannot_overlap(promise, vote):
+            return False
         if self.is_prompt:
             is_repeatable = any(vote.first("received") < crash for crash in self._crashes(vote.agent))
             return self._is_proven(promise) and not is_repeatable
         return self._is_proven(promise)
+
+    def _cannot_overlap(self, promise, vote):
+        """Whether the acceptor has restarted between the two, or has had time to finish all that it was doing."""
+        printed_ns, requested_ns = promise.first("printed"), vote.first("received")
+        if any(printed_ns < crash < requested_ns for crash in self._crashes(vote.agent)):
+            return True
+        if self.is_real_time:
+            return vote.first("printed") - printed_ns > REAL_TIME_OVERLAP_NS
+        if self.style.handling == ONE_BY_ONE:
+            return True
+        if not self.is_prompt:
+            return False
+        has_timers = self.style.dawdles or "commit" in self.style.handling
+        idle_ns = (4 if has_timers else 0.1) * self.style.unit_s * 1e9
+        own = [one["time_ns"] for one in self.events if one["agent"] == vote.agent and one["event"] in OWN_EVENTS]
+        stalls = (one for one in self._all("stall") if one["agent"] == vote.agent and one["time_ns"] < requested_ns)
+        ends_ns = [stall["time_ns"] + stall["duration_ns"] for stall in stalls]
+        last_ns = max(ends_ns + [time_ns for time_ns in own if time_ns < requested_ns])
+        was_idle = requested_ns - last_ns > idle_ns and self._is_quiet(vote.agent, requested_ns)
+        return was_idle or self._is_newer(vote, promise)
+
+    def _is_newer(self, vote, promise):
+        return promise.first("printed") < self._submitted_ns(vote.value) < math.inf
 
     def _shows_reuse(self, one, other):
         return one.ballot == other.ballot and one.value != other.value and all(map(self._is_proven, (one, other)))

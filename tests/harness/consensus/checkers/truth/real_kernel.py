@@ -3,6 +3,7 @@
 import json
 import os
 import queue
+import select
 import socket
 import sys
 import threading
@@ -20,6 +21,8 @@ LINE_BYTES = 64
 class Kernel:
     def __init__(self):
         self.pipe_out, self.pipe_in = os.pipe()
+        self.wakes_out, self.wakes_in = socket.socketpair(type=socket.SOCK_DGRAM)
+        self.now = time.monotonic
         self.queues = defaultdict(queue.Queue)
         mutex = threading.Lock()
         self.lock, self.unlock, self.sleep = mutex.acquire, mutex.release, time.sleep
@@ -46,9 +49,14 @@ class Kernel:
         self.socket.sendto(json.dumps(message).encode(), ("127.0.0.1", PORTS[peer]))
 
     def receive(self, timeout_s):
-        self.socket.settimeout(timeout_s)
-        with suppress(TimeoutError):
-            return json.loads(self.socket.recv(1000))
+        ready, _, _ = select.select([self.socket, self.wakes_out], [], [], timeout_s)
+        return json.loads(ready[0].recv(1000)) if ready else None
+
+    def poll(self):
+        return self.receive(0)
+
+    def wake(self, message):
+        self.wakes_in.send(json.dumps(message).encode())
 
     def put(self, channel, item):
         if channel == "pipe":
@@ -64,12 +72,16 @@ class Kernel:
     def load(self, name):
         """The records that it returns are durable."""
         self.file = os.open(name, os.O_RDWR | os.O_CREAT | os.O_APPEND)
+        self.durable_file = os.open(name, os.O_WRONLY | os.O_APPEND | os.O_DSYNC)
         os.fsync(self.file)
         os.fsync(os.open(".", os.O_RDONLY))
         return Path(name).read_text().splitlines()
 
-    def store(self, _name, record):
-        os.write(self.file, f"{record}\n".encode())
+    def store(self, _name, records):
+        os.write(self.file, "\n".join([*records, ""]).encode())
+
+    def store_durably(self, _name, records):
+        os.write(self.durable_file, "\n".join([*records, ""]).encode())
 
     def sync(self, _name):
         os.fsync(self.file)

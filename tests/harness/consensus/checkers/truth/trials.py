@@ -16,7 +16,7 @@ from harness.runs.execute import execute
 from nemesis.plan import SECOND
 from tests.harness.consensus.checkers.truth.modelled_kernel import START_NS, ModelledRun
 from tests.harness.consensus.checkers.truth.oracle import Truth, wrong_verdicts
-from tests.harness.consensus.checkers.truth.program import PATTERNS, Style
+from tests.harness.consensus.checkers.truth.program import ONE_BY_ONE, PATTERNS, Style
 
 SYSTEM = """
 from harness import Consensus
@@ -41,10 +41,13 @@ class Trial(NamedTuple):
     truth: Truth
     rules: set[str]
     """Those that the checks have reported."""
+    doubts: list[dict]
 
     @property
     def errors(self):
-        return wrong_verdicts(self.truth, self.rules)
+        causes = {doubt["cause"] for doubt in self.doubts}
+        unfounded = [f"doubt without its cause: {cause}" for cause in sorted(causes - self.truth.possible_doubts())]
+        return wrong_verdicts(self.truth, self.rules) + unfounded
 
 
 def modelled(seed, directory):
@@ -53,8 +56,12 @@ def modelled(seed, directory):
     run = ModelledRun(style, is_real_time=is_real_time)
     case = run.case(directory)
     lines = [(time_ns - START_NS, text) for lines in run.lines.values() for time_ns, _, text in lines]
-    rules = {violation.rule for check in (votes, validity) for violation in check.check(case).violations}
-    return Trial(style, Truth(style, run.truth, lines, is_real_time=is_real_time), rules)
+    return _trial(Truth(style, run.truth, lines, is_real_time=is_real_time), [votes.check(case), validity.check(case)])
+
+
+def _trial(truth, checks):
+    rules = {violation.rule for check in checks for violation in check.violations}
+    return Trial(truth.style, truth, rules, [doubt for check in checks for doubt in check.stats.get("in_doubt", ())])
 
 
 def real(seed, directory):
@@ -85,7 +92,9 @@ def _faults(style):
     faults = [{"kind": "delay", "target": "all", "at_ns": 0, "duration": "forever", "params": params}]
     if "relay" in style.printer or style.printer == "main process":
         faults.append(faults[0] | {"params": params | {"way": "within"}})
-    event = rng.choice(("sent", "sent", "synced", "appended"))
+    if style.handling != ONE_BY_ONE:  # so that several requests overlap
+        faults.append(faults[0] | {"kind": "slow_sync", "params": {"delay_ns": unit_ns}})
+    event = rng.choice(("sent", "sent", "synced", "appended", "before file:sync *"))
     for number in rng.sample(range(4, 20), rng.choice((0, 2, 3))):
         kind = {"kind": "power", "params": {"unsynced": "lost"}} if rng.random() < 0.5 else {"kind": "kill"}
         faults.append(kind | {"target": "it", "trigger": f"{number}th role a {event}", "duration_ns": unit_ns})
@@ -107,5 +116,4 @@ def _compared(style, directory, checks):
             events.append({"time_ns": line.time_ns, **json.loads(line.text)})
         else:
             lines.append((line.time_ns, line.text))
-    ours = (check for check in checks if check.name in (votes.NAME, validity.NAME))
-    return Trial(style, Truth(style, events, lines), {one.rule for check in ours for one in check.violations})
+    return _trial(Truth(style, events, lines), [check for check in checks if check.name in (votes.NAME, validity.NAME)])
