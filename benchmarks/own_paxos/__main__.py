@@ -1,8 +1,8 @@
 """``python -m benchmarks.own_paxos GROUP``: run the default search on each Paxos of a group.
 
-`leader` has 16 mistakes in a Multi-Paxos with a leader, and `leaderless` 23 in two other programs. A mistake counts if a
-rule of safety breaks within the budget, which includes the start and the trial. The six programs of `correct` must have
-no finding. The campaigns are kept in store/own-paxos/.
+`leader` has 16 mistakes in a Multi-Paxos with a leader, `leaderless` 23 in two other programs, and `coroutines` 3 in one
+whose handlers overlap. A mistake counts if a rule of safety breaks within the budget, which includes the start and the
+trial. The eight programs of `correct` must have no finding. The campaigns are kept in store/own-paxos/.
 """
 
 import json
@@ -20,7 +20,7 @@ import click
 import psutil
 
 from benchmarks.children import ROOT, Children
-from benchmarks.own_paxos.catalogue import GROUPS
+from benchmarks.own_paxos.catalogue import GROUPS, Subject
 
 BUDGET_S = 60
 CORRECT_BUDGET_S = 300
@@ -99,10 +99,17 @@ class _Meter:
         return max(reported_s, sum(self._polled_s.values()))
 
 
+def _can_run(subject: Subject) -> bool:
+    if subject.runtime and not shutil.which(subject.runtime):
+        click.echo(f"{subject.name} is skipped: install `{subject.runtime}`, and put it on the PATH")
+        return False
+    return True
+
+
 @click.command(help=__doc__)
 @click.argument("group", type=click.Choice(list(GROUPS)))
 @click.option("--seed", "seeds", type=int, multiple=True, default=(0, 1000), show_default=True)
-@click.option("--only", multiple=True, help="Search only for this mistake.")
+@click.option("--only", multiple=True, help="Search only for this mistake, or in this program, such as nodejs-none.")
 @click.option(
     "--slower",
     type=click.Choice(["0.1", "1", "20"]),
@@ -111,7 +118,7 @@ class _Meter:
 )
 @click.option("--budget", type=int, help=f"Processor seconds for each [{BUDGET_S}; correct: {CORRECT_BUDGET_S}].")
 @click.option("--learners-only", is_flag=True, help="Do not declare the acceptors' promises and votes.")
-@click.option("--queued-lines", is_flag=True, help="Send all that the programs print through a queue.")
+@click.option("--queued-lines", is_flag=True, help="Send all that the Python programs print through a queue.")
 @click.option("--floor", type=int, default=0, help="Fail if a seed finds fewer mistakes than this.")
 def main(
     group: str,
@@ -129,20 +136,21 @@ def main(
         raise click.UsageError("--learners-only is for the groups with mistakes, at their usual speed")
     is_correct = group == "correct"
     budget = budget or (CORRECT_BUDGET_S if is_correct else BUDGET_S)
-    subjects = [subject for subject in GROUPS[group] if not only or subject.bug in only]
+    subjects = [subject for subject in GROUPS[group] if not only or {subject.bug, subject.name} & set(only)]
     subjects = [subject for subject in subjects if slower == "1" or subject.is_scalable]
     if learners_only:
         subjects = [subject.with_learners_only() for subject in subjects]
     if queued_lines:
-        subjects = [subject.with_queued_lines() for subject in subjects]
+        subjects = [subject.with_queued_lines() for subject in subjects if not subject.runtime]
+    subjects = list(filter(_can_run, subjects))
     scores = []
     for seed in seeds:
         found = 0
         for subject in subjects:
-            name = f"{Path(subject.system).parent}-{subject.bug}{'-queued' if queued_lines else ''}"
+            name = f"{subject.name}{'-queued' if queued_lines else ''}"
             store = ROOT / f"store/own-paxos/{name}-{slower}-{seed}"
             searched = search([*subject.options(slower), f"--seed={seed}"], store, budget)
-            click.echo(f"{name:28}{searched}")
+            click.echo(f"{name:36}{searched}")
             found += bool(searched.rules) if is_correct else searched.is_unsafe
         click.echo(f"seed {seed}: {found} of {len(subjects)} {'raised an alarm' if is_correct else 'found'}")
         scores.append(found)

@@ -12,6 +12,12 @@ class Subject(NamedTuple):
     system: str
     bug: str
     nodes: int | None = None
+    runtime: str = ""
+    """The program that runs it, if that is not Python."""
+
+    @property
+    def name(self) -> str:
+        return f"{Path(self.system).parent}-{self.bug}"
 
     def options(self, slower: str = "1") -> list[str]:
         """``slower``: a factor on all timeouts, which only the program with a leader has."""
@@ -35,6 +41,7 @@ _LEADER = "leader/system.py:MultiPaxos"
 _SCALED = "leader/system.py:Scaled"
 _UDP = "udp/system.py"
 _QUEUES = "queues/system.py"
+_COROUTINES = "coroutines/system.py"
 _OF_LEADER = (
     *("commit_blind", "omit_decided", "omit_truncated", "gap_noop", "lowest_vote", "stale_acks", "stale_promise"),
     *("double_ack", "own_vote_unsynced", "promise_volatile", "ballot_reuse", "no_node_id", "even_majority"),
@@ -47,14 +54,18 @@ _IN_MEMORY = (
     *("same_ballot", "minority"),
 )
 _ON_UDP = (*_IN_MEMORY, "accept_no_raise", "promise_not_saved", "vote_not_saved", "ballot_reused", "no_fsync")
+_OF_COROUTINES = ("refusal_falls_through", "commit_not_awaited", "promise_not_reloaded")
 
 GROUPS = {
     "leader": [Subject(_LEADER, bug, _SIZES.get(bug)) for bug in _OF_LEADER],
     "leaderless": [*(Subject(_UDP, bug) for bug in _ON_UDP), *(Subject(_QUEUES, bug) for bug in _IN_MEMORY)],
+    "coroutines": [Subject(_COROUTINES, bug) for bug in _OF_COROUTINES],
     "correct": [
         *(Subject(system, "none") for system in (_LEADER, _UDP, _QUEUES)),
         Subject("leader/system.py:Eager", "eager"),
         Subject("leader/system.py:Replay", "replay"),
         Subject("leader/system.py:OneLine", "one_line"),
+        Subject(_COROUTINES, "none"),
+        Subject("nodejs/system.py", "none", runtime="node"),
     ],
 }

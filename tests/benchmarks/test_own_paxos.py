@@ -1,11 +1,13 @@
-"""The factor of ``--slower`` reaches the nodes, which inherit none of the shell's own variables."""
+"""The benchmark starts its programs as they are meant to run."""
 
 import json
 import subprocess
 import sys
 
 import pytest
+from click.testing import CliRunner
 
+from benchmarks.own_paxos.__main__ import main
 from benchmarks.own_paxos.catalogue import GROUPS
 from harness.backends.probe.abilities import why_no_virtual_time
 from nemesis.plan import SECOND
@@ -15,7 +17,16 @@ from nemesis.plan import SECOND
 @pytest.mark.sampled
 @pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
 def test_slower_program_has_a_longer_takeover(tmp_path):
+    """The factor of ``--slower`` reaches the nodes, which inherit none of the shell's own variables."""
     options = [*GROUPS["correct"][0].options("20"), "--backend=virtual", "--duration=60s", f"--store={tmp_path}"]
     subprocess.run([sys.executable, "-m", "harness", "run", "--seed=0", *options], check=False, timeout=300)
     plan = json.loads(next(tmp_path.rglob("plan.json")).read_text())
     assert plan["pace"]["takeover_ns"] > 5 * SECOND
+
+
+def test_program_whose_runtime_is_missing_is_skipped_with_a_message(monkeypatch, tmp_path):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    result = CliRunner().invoke(main, ["correct", "--only=nodejs-none", "--seed=0"])
+    assert result.exit_code == 0
+    assert "install `node`" in result.output
+    assert "0 of 0" in result.output
