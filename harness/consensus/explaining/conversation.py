@@ -10,6 +10,7 @@ from typing import NamedTuple
 from harness.consensus.explaining.agents import Agent, Agents
 from harness.consensus.explaining.dispute import Dispute
 from harness.consensus.explaining.message_content import Content, split
+from harness.failures.explaining.decoding.http import Call
 from harness.failures.explaining.evidence import CLIENTS, Direction, Evidence, direction_of
 from harness.failures.explaining.traffic import LOG_PRECISION_NS
 from harness.record.observations import Message
@@ -85,9 +86,10 @@ class Conversation:
         self._contents: dict[tuple[str, str], Content] = {}
         self._splits: dict[tuple[str, bytes], list[Content]] = {}
         readers = self._readers(evidence, until_ns)
-        for send, heading in _sends(evidence):
+        for send, heading, data in sends_in(evidence):
             if CLIENTS not in (send.node, send.peer) and (send.peer or send.number in readers):
-                self._add(send, heading, readers.get(send.number, []))
+                is_shared = len(evidence.calls_in(send)) > 1
+                self._add(send, self._split(heading, data), readers.get(send.number, []), is_shared=is_shared)
         for messages in (self.messages, *self.sent.values()):
             messages.sort(key=lambda message: message.time_ns)
         for deliveries in self.received.values():
@@ -124,12 +126,11 @@ class Conversation:
                 readers[send.number].append(_Read(self.agents.at(send.peer, only_pid, 0), send.arrived_ns))
         return readers
 
-    def _add(self, send: Message, heading: str, readers: list[_Read]) -> None:
+    def _add(self, send: Message, contents: list[Content], readers: list[_Read], *, is_shared: bool) -> None:
         sender = self.agents.at(send.node, send.pid, send.thread)
         handed_over_ns = send.time_ns - send.queued_for_ns
-        contents = self._split(heading, send.content if send.content or heading else send.preview)
         for content in contents:
-            message = Sent(sender, handed_over_ns, content, send, shares_send=len(contents) > 1)
+            message = Sent(sender, handed_over_ns, content, send, shares_send=is_shared or len(contents) > 1)
             self.messages.append(message)
             self.sent[sender].append(message)
             for receiver, time_ns, thread in readers:
@@ -178,17 +179,19 @@ class Conversation:
         return [delivery for delivery in recent if delivery.time_ns == recent[0].time_ns]
 
 
-def _sends(evidence: Evidence) -> Iterator[tuple[Message, str]]:
-    """Each send with its HTTP heading. A heading that was sent by itself goes to the body that follows it."""
-    waiting: dict[Direction, tuple[Message, str]] = {}
+def sends_in(evidence: Evidence) -> Iterator[tuple[Message, str, bytes]]:
+    """Each send, or each HTTP call in it, with its heading and its body. A heading that was sent alone goes to its body."""
+    waiting: dict[tuple[Direction, int], tuple[Message, str, bytes]] = {}
     for send in evidence.messages:
-        heading = evidence.headings.get(send.number, "")
-        direction = direction_of(send)
-        before = waiting.pop(direction, None)
-        if before and heading:
-            yield before
-        if heading and not send.content:
-            waiting[direction] = send, heading
-        else:
-            yield send, heading or (before[1] if before else "")
+        for stream, heading, body in evidence.calls_in(send) or [Call(-1, "", send.content)]:
+            key = direction_of(send), stream
+            before = waiting.pop(key, None)
+            if before and heading:
+                yield before
+            if heading and not body:
+                waiting[key] = send, heading, body
+            elif before and not heading:
+                yield send, before[1], body
+            else:
+                yield send, heading, body if body or heading else send.preview
     yield from waiting.values()

@@ -70,6 +70,11 @@ class Content:
         self._data = data
         self._value_words = value_words
 
+    @property
+    def parts(self) -> list[Any]:
+        """Its values, or else its bytes."""
+        return [self._data] if self.values is None else self.values
+
     @cached_property
     def kind(self) -> str:
         """The same for most messages of one type."""

@@ -162,5 +162,5 @@ class Timeline:
 
     def _text(self, message: Sent, limit: int) -> str:
         content = message.content
-        part = content.values if message.shares_send else None
+        part = content.parts if message.shares_send else None
         return self._payloads.message_text(message.last_hop or message.send, content.heading, part, limit)

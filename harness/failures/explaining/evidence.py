@@ -5,7 +5,7 @@ from collections import deque
 from collections.abc import Iterable
 
 from harness.failures.explaining.decoding.formats import is_printable
-from harness.failures.explaining.decoding.http import HttpReader, NotHttp, reader_for
+from harness.failures.explaining.decoding.http import Call, HttpReader, NotHttp, reader_for
 from harness.record.observations import (
     Arrival,
     CopyChange,
@@ -57,6 +57,8 @@ class Evidence:
         self.waits: list[Waits] = []
         self.headings: dict[int, str] = {}
         """By the number of an HTTP message: its method and path, or its status. Its content is only the body."""
+        self._call_sizes: dict[int, list[tuple[int, str, int]]] = {}
+        """Likewise: the stream, the heading and the size of the body, for each call in it."""
         self.mask = Mask({})
         self._http: dict[Direction, HttpReader | None] = {}
         self._http_methods: dict[int, deque[bytes]] = {}
@@ -133,11 +135,13 @@ class Evidence:
             try:
                 if not message.content:
                     raise NotHttp
-                heading, message.content = reader.feed(message.content)
+                calls = reader.feed(message.content)
             except NotHttp:
                 self._http[direction] = None
                 return True
-            self.headings[message.number] = heading
+            message.content = b"".join(call.body for call in calls)
+            self.headings[message.number] = heading = " ".join(call.heading for call in calls if call.heading)
+            self._call_sizes[message.number] = [(call.stream, call.heading, len(call.body)) for call in calls]
             return bool(heading or message.content or message.values)
         before = self._last_sent.get(direction)
         self._last_sent[direction] = message
@@ -145,6 +149,15 @@ class Evidence:
             self.messages.pop()
             message.content = before.content + message.content
         return True
+
+    def calls_in(self, message: Message) -> list[Call]:
+        """The HTTP requests or responses in a send. Empty for any other protocol."""
+        calls = []
+        begin = 0
+        for stream, heading, size in self._call_sizes.get(message.number, ()):
+            calls.append(Call(stream, heading, message.content[begin : begin + size]))
+            begin += size
+        return calls
 
     def _count_content(self, observation: Message | FileCall) -> None:
         self._with_content.append(observation)

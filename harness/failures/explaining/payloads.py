@@ -8,6 +8,7 @@ from typing import Any
 
 from harness.failures.explaining.decoding.formats import is_printable
 from harness.failures.explaining.decoding.framing import decode
+from harness.failures.explaining.decoding.http import Call
 from harness.failures.explaining.decoding.kinds import kind_of_bytes, kind_of_values, kinds_of_records, leaves, shape
 from harness.failures.explaining.decoding.rendering import escaped, render, without_padding
 from harness.failures.explaining.evidence import CLIENTS, Evidence
@@ -72,6 +73,8 @@ class Payloads:
 
     def readable(self, payload: Payload, limit: int) -> str:
         heading = self._evidence.headings.get(payload.number)
+        if isinstance(payload, Message) and len(calls := self._evidence.calls_in(payload)) > 1:
+            return "; ".join(self._call_text(payload, call, limit // len(calls)) for call in calls)
         if heading is not None:
             body = self._rendered(payload, limit) or (payload.content and self._render([payload.content], limit))
             return self._evidence.mask.text(f"{heading} {body or ''}".strip())
@@ -86,6 +89,11 @@ class Payloads:
         is_cut = len(text) > limit or payload.size > len(payload.preview)
         return f"{text[:limit]}…" if text and is_cut else text
 
+    def _call_text(self, send: Message, call: Call, limit: int) -> str:
+        """A secret may lie across two bodies, so only a send without any is shown in parts."""
+        body = self._render(decode(call.body) or [call.body], limit) if call.body and self.is_plain(send) else ""
+        return self._evidence.mask.text(f"{call.heading} {body}".strip())
+
     def message_text(self, send: Message, heading: str, part: list[Any] | None, limit: int) -> str:
         """One message of a send. ``part``: its values, if the send has several.
 
@@ -93,6 +101,8 @@ class Payloads:
         """
         if part is not None and self.is_plain(send):
             body = self._render(part, limit)
+        elif len(self._evidence.calls_in(send)) > 1:  # the other bodies belong to other headings
+            body = ""
         elif heading:
             body = self._rendered(send, limit) or (self._render([send.content], limit) if send.content else "")
         else:

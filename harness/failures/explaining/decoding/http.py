@@ -22,10 +22,31 @@ _ERROR_HEADERS = ("grpc-status", "grpc-message")
 """Other headers are never shown, because they may hold credentials."""
 
 
-class Unwrapped(NamedTuple):
+class Call(NamedTuple):
+    """What one send holds of one request or response."""
+
+    stream: int
+    """The same for its parts in other sends."""
     heading: str
-    """Such as ``POST /append`` or ``200``."""
+    """Such as ``POST /append`` or ``200``. Empty if an earlier send had it."""
     body: bytes
+
+
+class _Calls:
+    """The calls in one send."""
+
+    def __init__(self) -> None:
+        self._headings: dict[int, list[str]] = {}
+        self._bodies: dict[int, bytes] = {}
+
+    def add(self, stream: int, heading: str = "", body: bytes = b"") -> None:
+        if heading or body:
+            self._headings.setdefault(stream, []).extend([heading] if heading else [])
+            self._bodies[stream] = self._bodies.get(stream, b"") + body
+
+    @property
+    def calls(self) -> list[Call]:
+        return [Call(stream, " ".join(words), self._bodies[stream]) for stream, words in self._headings.items()]
 
 
 class NotHttp(Exception):
@@ -33,7 +54,7 @@ class NotHttp(Exception):
 
 
 class HttpReader(Protocol):
-    def feed(self, data: bytes) -> Unwrapped:
+    def feed(self, data: bytes) -> list[Call]:
         """Takes the bytes of the next send. Raises NotHttp."""
 
 
@@ -59,6 +80,8 @@ class _Http1Reader:
         self._methods = methods
         self._reads_requests = reads_requests
         self._connection = self._connect()
+        self._stream = 0
+        """It counts the messages."""
         self._may_lack_body = False
         self._is_tunnel = False
         """Whether the connection has switched to another protocol, whose bytes are passed on."""
@@ -71,34 +94,33 @@ class _Http1Reader:
         connection.send(h11.EndOfMessage())
         return connection
 
-    def feed(self, data: bytes) -> Unwrapped:
+    def feed(self, data: bytes) -> list[Call]:
         if self._is_tunnel:
-            return Unwrapped("", data)
+            return [Call(self._stream, "", data)]
         try:
             return self._read(data)
         except h11.ProtocolError as error:
             raise NotHttp from error
 
-    def _read(self, data: bytes) -> Unwrapped:
-        headings = []
-        bodies = []
+    def _read(self, data: bytes) -> list[Call]:
+        found = _Calls()
         self._receive(data)
         while not self._is_tunnel and (event := self._next_event()) is not h11.NEED_DATA:
             if isinstance(event, h11.Request):
                 self._methods.append(event.method)
-                headings.append(f"{event.method.decode()} {_without_query(event.target.decode('latin-1'))}")
+                found.add(self._stream, f"{event.method.decode()} {_without_query(event.target.decode('latin-1'))}")
             elif isinstance(event, h11.Response | h11.InformationalResponse):
-                headings.append(str(event.status_code))
+                found.add(self._stream, str(event.status_code))
                 self._begin_reply(event.status_code)
             elif isinstance(event, h11.Data):
-                bodies.append(bytes(event.data))
+                found.add(self._stream, body=bytes(event.data))
             elif isinstance(event, h11.EndOfMessage):
                 self._end_message()
             else:
                 raise NotHttp
         if self._is_tunnel:
-            bodies.append(self._unread())
-        return Unwrapped(" ".join(headings), b"".join(bodies))
+            found.add(self._stream, body=self._unread())
+        return found.calls
 
     def _begin_reply(self, status: int) -> None:
         if status < HTTPStatus.OK:
@@ -121,6 +143,7 @@ class _Http1Reader:
         return self._connection.next_event()
 
     def _end_message(self) -> None:
+        self._stream += 1
         unread = self._unread()
         self._connection = self._connect()
         self._receive(unread)
@@ -141,19 +164,18 @@ class _Http2Reader:
         self._headers = hpack.Decoder()
         self._headers.max_allowed_table_size = MAX_BUFFERED_BYTES  # the other direction may have raised the limit
 
-    def feed(self, data: bytes) -> Unwrapped:
+    def feed(self, data: bytes) -> list[Call]:
         self._buffer = (self._buffer + data).removeprefix(PREFACE)
-        headings = []
-        bodies = []
+        found = _Calls()
         try:
             while frame := self._next_frame():
                 if isinstance(frame, DataFrame):
-                    bodies.append(bytes(frame.data))
+                    found.add(frame.stream_id, body=bytes(frame.data))
                 elif isinstance(frame, HeadersFrame | ContinuationFrame):
-                    headings += self._read_headers(frame)
+                    found.add(frame.stream_id, " ".join(self._read_headers(frame)))
         except (HyperframeError, hpack.HPACKError, ValueError) as error:
             raise NotHttp from error
-        return Unwrapped(" ".join(headings), b"".join(bodies))
+        return found.calls
 
     def _next_frame(self) -> Frame | None:
         if len(self._buffer) < FRAME_HEADER_BYTES:

@@ -18,6 +18,7 @@ from hyperframe.frame import DataFrame, HeadersFrame, PingFrame, SettingsFrame
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from harness.consensus.explaining.conversation import sends_in
 from harness.failures.explaining.decoding import http
 from harness.failures.explaining.decoding.framing import Marker, decode
 from harness.failures.explaining.decoding.kinds import kind_of_values
@@ -265,6 +266,34 @@ def test_grpc_is_decoded_with_compressed_headers():
     opening = http.PREFACE + SettingsFrame(0).serialize()
     sends = [opening, call(1, 4), PingFrame(0).serialize(), call(3, 5)]
     assert quotes(*sends) == ["POST /Raft/Vote {1:4, 2:9}", "POST /Raft/Vote {1:5, 2:9}"]
+
+
+@pytest.mark.parametrize("order", ["HDhd", "HhDd", "HhdD", "Hh|dD", "H|hD|d", "HD|hd"])
+def test_each_call_of_one_write_keeps_its_own_path(order):
+    encoder = hpack.Encoder()
+    calls = {1: ("/prepare", 4), 3: ("/accept", 5)}
+
+    def frame(letter):
+        stream = 1 if letter.isupper() else 3
+        path, term = calls[stream]
+        if letter.lower() == "d":
+            return DataFrame(stream, json.dumps({"term": term}).encode())
+        return HeadersFrame(stream, encoder.encode([(":method", "POST"), (":path", path)]), flags=["END_HEADERS"])
+
+    sends = [http.PREFACE, *(b"".join(frame(letter).serialize() for letter in write) for write in order.split("|"))]
+    assert calls_in(sends) == {f"POST {path}": {"term": term} for path, term in calls.values()}
+    assert not any("/prepare POST" in text for text in quotes(*sends))
+
+
+def test_each_request_of_a_pipeline_keeps_its_own_path():
+    data = b"".join(b'POST /%d HTTP/1.1\r\nHost: a\r\nContent-Length: 7\r\n\r\n{"n":%d}' % (n, n) for n in (1, 2))
+    assert quotes(data) == ["POST /1 {n:1}; POST /2 {n:2}"]
+
+
+def calls_in(sends):
+    fields = {"node": "n1", "peer": "n2", "connection": 1, "preview": b""}
+    messages = [Message(number=number, size=len(data), content=data, **fields) for number, data in enumerate(sends)]
+    return {heading: json.loads(body) for _, heading, body in sends_in(Evidence(messages))}
 
 
 @SEEDED
