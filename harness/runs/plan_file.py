@@ -11,6 +11,7 @@ import json
 import re
 import shlex
 import sys
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -28,7 +29,9 @@ from harness.systems.loading.find import defines_machine, load, named
 from harness.systems.loading.from_plan import system_used as with_located_workload
 from harness.systems.settings import allows
 from harness.workloads.specified.loading import is_state_machine
-from nemesis.plan import SECOND, Plan, SystemUsed, decode_plan, read_plan_bytes
+from nemesis.plan import SECOND, Plan, PlanError, SystemUsed, decode_plan, read_plan_bytes
+from nemesis.suggest import did_you_mean
+from nemesis.triggers import ENDED, FAULT, event_of
 
 PlanJson = dict[str, Any]
 AFTER_LAST_FAULT_NS = 5 * SECOND
@@ -78,7 +81,33 @@ def read_plan(path: Path, asked: PlanOptions | None = None) -> Plan:
         announce_code(written, path, own_system=bool(options.system))
         return _completed(written, asked=options, folder=file.parent, where=str(path))
 
-    return decode_plan(read_plan_bytes(file), str(path), complete)
+    return _decoded(read_plan_bytes(file), str(path), complete)
+
+
+def _decoded(data: bytes, where: str, complete: Callable[[PlanJson], PlanJson]) -> Plan:
+    """Stored and shrunk plans may wait for a fault that is gone, and must still replay."""
+    plan = decode_plan(data, where, complete)
+    mistakes = list(_unknown_fault_names(plan))
+    is_generated = plan.strategy or plan.storm or plan.reproducer
+    if mistakes and not is_generated and not _is_recorded(json.loads(data)):
+        raise PlanError(where, mistakes)
+    return plan
+
+
+def _unknown_fault_names(plan: Plan) -> Iterator[str]:
+    names = sorted({fault.name for fault in plan.faults if fault.name})
+    events = {FAULT + name + edge for name in names for edge in ("", ENDED)}
+    for index, fault in enumerate(plan.faults):
+        event = event_of(fault.until)
+        if event.startswith(FAULT) and event not in events and not fault.scenario:
+            name = event.removeprefix(FAULT).removesuffix(ENDED)
+            known = f"the names are: {', '.join(names)}" if names else 'give the awaited fault that "name"'
+            yield f"faults[{index}].until: no fault is named {name!r}{did_you_mean(name, names)}; {known}"
+
+
+def _is_recorded(written: PlanJson) -> bool:
+    """A run stores every field. A handwritten plan rarely has all three of these."""
+    return isinstance(written.get("system"), dict) and "seed" in written and "timing" in written
 
 
 def plan_path(path: Path) -> Path:
@@ -107,7 +136,7 @@ def complete_plan(data: bytes, where: str, asked: PlanOptions | None = None, fol
 
     A system file that it names is looked for in ``folder``, then in the working directory.
     """
-    return decode_plan(data, where, partial(_completed, asked=asked or PlanOptions(""), folder=folder, where=where))
+    return _decoded(data, where, partial(_completed, asked=asked or PlanOptions(""), folder=folder, where=where))
 
 
 def without_defaults(fields: PlanJson, defaults: PlanJson) -> PlanJson:
@@ -135,9 +164,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
         "seed": asked.seed or 0,
         "duration_ns": asked.duration_ns or _duration_ns(written.get("faults"), written.get("calls")),
     }
-    # A run stores every field. A handwritten plan rarely has all three of these.
-    is_recorded = isinstance(stored, dict) and "seed" in written and "timing" in written
-    if is_recorded:
+    if _is_recorded(written):
         # A plan that lacks one of these fields must replay as it ran.
         for newer_field in (
             "java_lines",

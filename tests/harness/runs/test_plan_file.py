@@ -9,11 +9,12 @@ from typing import Any
 import pytest
 
 from harness.errors import UserError
-from harness.runs.plan_file import read_plan, stale_copy_note
+from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note
 from harness.runs.system_plan import PlanOptions, plan_for
 from harness.systems.loading.from_plan import system_used
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan, PlanError, SystemUsed, decode_plan, encode_plan
+from nemesis.triggers import ENDED
 
 SYSTEM = """
 from harness.systems.system import System
@@ -131,3 +132,16 @@ def test_workload_is_found_in_a_directory_with_py_in_its_name(tmp_path, rest):
     (tmp_path / ".pyenv/load.py").touch()
     used = SystemUsed("etcd", workload=f".pyenv/load.py{rest}", directory=str(tmp_path))
     assert system_used(Plan(system=used)).workload == f"{tmp_path}/.pyenv/load.py{rest}"
+
+
+@pytest.mark.parametrize("until", ["fault:crash", "2nd fault:crash", f"fault:crash{ENDED}"])
+def test_wait_for_a_fault_that_has_no_such_name_is_refused(system: Path, until: str) -> None:
+    def read(name: str) -> Plan:
+        faults = [CUT | {"until": until}, {"kind": "kill", "at": "4s", "name": name}]
+        return complete_plan(json.dumps({"faults": faults}).encode(), "the plan", PlanOptions(str(system)))
+
+    with pytest.raises(PlanError, match=r"no fault is named 'crash'.*crsh"):
+        read("crsh")
+    stored = json.loads(encode_plan(read("crash")))
+    del stored["faults"][1]
+    assert complete_plan(json.dumps(stored).encode(), "a stored plan").faults[0].until
