@@ -1,5 +1,6 @@
 """A Consensus may vary its size, and its PASS says which sizes and transports it has had."""
 
+import json
 from collections import Counter
 
 import pytest
@@ -119,6 +120,16 @@ def test_file_with_sizes_is_not_told_to_set_them(system, tmp_path, declared, adv
     file = system(f"nodes = 3; cluster_sizes = {declared}")
     result = harness.run(file, backend="virtual", faults="none", duration="1s", store=tmp_path / "store")
     assert advice in result.results.scope.size_advice
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
+def test_fault_on_the_leader_gets_advice_that_a_consensus_can_follow(system, tmp_path):
+    plan = {"duration": "1s", "faults": [{"kind": "pause", "target": "leader", "at": "100ms", "duration": "100ms"}]}
+    (tmp_path / "plan.json").write_text(json.dumps(plan))
+    result = harness.run(system("nodes = 3"), plan=tmp_path / "plan.json", backend="virtual", store=tmp_path / "store")
+    assert "step:proposer" in result.sentence
+    assert "leader()" not in result.sentence
 
 
 def test_search_adds_up_its_sizes_and_transports():
