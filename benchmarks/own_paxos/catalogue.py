@@ -55,11 +55,18 @@ _IN_MEMORY = (
 )
 _ON_UDP = (*_IN_MEMORY, "accept_no_raise", "promise_not_saved", "vote_not_saved", "ballot_reused", "no_fsync")
 _OF_COROUTINES = ("refusal_falls_through", "commit_not_awaited", "promise_not_reloaded")
+_RAFT = "raft/system.py"
+_OF_RAFT = (
+    *("term-not-persisted", "vote-without-log-check", "commit-old-term", "commit-past-new-entries"),
+    *("ack-before-fsync", "stale-snapshot"),
+)
+"""Its other two bugs only let clients read old values. An old snapshot can wipe entries that were acknowledged."""
 
 GROUPS = {
     "leader": [Subject(_LEADER, bug, _SIZES.get(bug)) for bug in _OF_LEADER],
     "leaderless": [*(Subject(_UDP, bug) for bug in _ON_UDP), *(Subject(_QUEUES, bug) for bug in _IN_MEMORY)],
     "coroutines": [Subject(_COROUTINES, bug) for bug in _OF_COROUTINES],
+    "raft": [Subject(_RAFT, bug) for bug in _OF_RAFT],
     "correct": [
         *(Subject(system, "none") for system in (_LEADER, _UDP, _QUEUES)),
         Subject("leader/system.py:Eager", "eager"),
@@ -67,5 +74,6 @@ GROUPS = {
         Subject("leader/system.py:OneLine", "one_line"),
         Subject(_COROUTINES, "none"),
         Subject("nodejs/system.py", "none", runtime="node"),
+        Subject(_RAFT, "none"),
     ],
 }

@@ -49,7 +49,8 @@ class VoteRequests:
         self._proposers = proposers
         self._items_of = items_of
         asked = [vote for vote in votes if self._was_asked(vote)]
-        firsts = list({(vote.instance, vote.ballot): vote for vote in reversed(asked)}.values())
+        # A Raft votes for an older entry again, although the request has only newer ones.
+        firsts = list({(vote.instance, vote.value): vote for vote in reversed(asked)}.values())
         samples = firsts[:: len(firsts) // SAMPLES + 1]
         requests = list(filter(None, map(self._request_of, samples)))
         self._known_forms = {_form(request) for request in requests}

@@ -94,7 +94,8 @@ def measure_pace(calm: Observed, model: FaultModel, max_rate: float, run: Run) -
     record = calm.record
     if not calm.decided_ns:
         return Pace()
-    pace = Pace(_rounded(calm.decided_ns[0]), _rounded(calm.latency_ns), reaction_ns=_rounded(_reaction_ns(calm)))
+    start_ns = max(MILLISECOND, calm.decided_ns[0])  # a leader may decide a no-op before the load, and 0 means unknown
+    pace = Pace(_rounded(start_ns), _rounded(calm.latency_ns), reaction_ns=_rounded(_reaction_ns(calm)))
     pace = replace(pace, forked=_forked(calm, model))
     if not record.declared.has_load:
         pace = replace(pace, script_ns=_rounded(calm.decided_ns[:SCRIPT_INSTANCES][-1]))
