@@ -12,6 +12,7 @@ from harness.record.store import ensure_writable
 from harness.regression.gate import read_baseline
 from harness.regression.result import GateResult
 from harness.regression.system import judge
+from harness.regression.system.reproducing import with_commands
 from harness.regression.system.stages import Settings
 from harness.runs.system_plan import PlanOptions, run_name, system_used
 
@@ -21,6 +22,7 @@ def judge_change(asked: PlanOptions, options: dict[str, Any], jobs: int, store: 
     with Terminal(quiet=as_json) as terminal:
         request = _request(asked, options, jobs, store, terminal)
         result = judge.judge_change(request, options["build"], options["base"], options["head"])
+    result = with_commands(result, asked, store.absolute())
     return finish_gate(result, store, run_name(system_used(asked).name), as_json)
 
 
@@ -36,13 +38,14 @@ def with_costs_and_search(
     """Complete a comparison of stored plans. A baseline without costs gets no search either, unless one is asked for."""
     result = replace(result, accepted=options["accept"])
     if result.broken or result.interrupted:
-        return result
+        return with_commands(result, asked, store.absolute())
     baseline = read_baseline(baseline_path)
     if not baseline.costs and options["budget"] is None and options["seed"] is None:
         note = "the baseline has no costs; write it again to compare them, and to search for violations"
         return replace(result, notes=(*result.notes, note))
     with Terminal(quiet=as_json) as terminal:
-        return judge.judge_with_baseline(_request(asked, options, jobs, store, terminal), baseline, result)
+        result = judge.judge_with_baseline(_request(asked, options, jobs, store, terminal), baseline, result)
+    return with_commands(result, asked, store.absolute())
 
 
 def _request(asked: PlanOptions, options: dict[str, Any], jobs: int, store: Path, terminal: Terminal) -> judge.Request:

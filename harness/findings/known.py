@@ -42,7 +42,7 @@ class _File(msgspec.Struct, forbid_unknown_fields=True):
 
 def read_known(path: Path) -> list[Known]:
     """Raises UserError if the file cannot be read, or if any of it is not understood."""
-    return _parsed(_text(path), path)
+    return parse_known(_text(path), path)
 
 
 def add_known(path: Path, entry: Known) -> bool:
@@ -50,7 +50,7 @@ def add_known(path: Path, entry: Known) -> bool:
     symptoms = dict.fromkeys(replace(symptom, former=None) for symptom in entry.symptoms)
     entry = replace(entry, symptoms=tuple(symptoms))
     text = _text(path) if path.exists() else ""
-    if any(one.signature == entry.signature for one in _parsed(text, path)):
+    if any(one.signature == entry.signature for one in parse_known(text, path)):
         return False
     newline = "\r\n" if "\r\n" in text else "\n"
     lines = [
@@ -63,7 +63,7 @@ def add_known(path: Path, entry: Known) -> bool:
     for name, records in (("symptoms", entry.symptoms), ("cause", entry.cause)):
         lines += [f"{name} = [", *(f"  {_inline_table(record)}," for record in records), "]"]
     extended = newline.join(lines) + newline
-    _parsed(extended, path)
+    parse_known(extended, path)
     with writing_to(path):
         write_atomically(path, extended.encode(), sync=True)
     return True
@@ -98,7 +98,8 @@ def _text(path: Path) -> str:
         raise UserError(f"{path}, line {line}: the text is neither UTF-8 nor UTF-16; save it as UTF-8") from None
 
 
-def _parsed(text: str, path: Path) -> list[Known]:
+def parse_known(text: str, path: Path) -> list[Known]:
+    """``path`` is for messages. Raises UserError."""
     try:
         entries = msgspec.convert(tomllib.loads(text), _File).finding
     except (ValueError, RecursionError, msgspec.ValidationError) as error:

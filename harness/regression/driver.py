@@ -38,7 +38,7 @@ def run_stages(
     try:
         for stage in stages:
             stage()
-            if result_so_far().worse:
+            if result_so_far().has_regression:
                 before_early_end()
                 result = result_so_far()
                 return replace(result, notes=(*result.notes, "the gate ended early, because of the regression"))

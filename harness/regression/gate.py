@@ -12,6 +12,7 @@ import hashlib
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -65,6 +66,8 @@ class Baseline(msgspec.Struct, frozen=True):
     """How the load of these scenarios was fitted to the system."""
     reached: Reached | None = None
     """For your own Paxos: the situations that a search has reached."""
+    scope: dict[str, Any] = {}
+    """What the system file has declared."""
 
 
 class Measurement(msgspec.Struct, frozen=True):
@@ -150,10 +153,11 @@ def write_baseline(
     costs: object = None,
     fit: Fit | None = None,
     reached: Reached | None = None,
+    scope: object = None,
 ) -> None:
     """Write a ``Baseline`` as JSON with one line per plan, so that a diff shows which plans changed."""
     fields = {"schema_version": SCHEMA_VERSION, "plans_hash": plans_hash, "salts": salts, "commit": commit}
-    of_system = {"costs": costs, "fit": fit, "reached": reached}
+    of_system = {"costs": costs, "fit": fit, "reached": reached, "scope": scope}
     head = msgspec.json.encode(fields | {name: value for name, value in of_system.items() if value})
     rows = b",\n".join(msgspec.json.encode(plan_figures) for plan_figures in figures)
     path.parent.mkdir(parents=True, exist_ok=True)

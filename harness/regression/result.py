@@ -1,8 +1,9 @@
 """The result of comparing the newer code (head) with the older (base), and its exit code. ``decision`` computes it."""
 
 import math
+import re
 from collections.abc import Iterable, Sequence
-from typing import Literal
+from typing import Literal, Self
 
 import msgspec
 
@@ -22,6 +23,7 @@ DECISION_WORDS: dict[str, str] = {
     "unknown": "cannot tell",
 }
 MAX_NAMED_METRICS = 4
+NARROWER = "narrower"
 _NOT_ABOUT_A_RUN = ("unit-test/", "planted-bug/")
 
 
@@ -118,7 +120,7 @@ class Broken(msgspec.Struct, frozen=True):
     example: str = ""
     """The shrunk example of a failed Hypothesis test, in several lines."""
     command: str = ""
-    """The shell command that repeats a failed test."""
+    """The shell command that repeats a failed test, or a run of a user's system on another machine."""
 
 
 class ArmUse(msgspec.Struct, frozen=True):
@@ -179,6 +181,24 @@ class Failover(msgspec.Struct, frozen=True):
     """False if the others went on at once."""
 
 
+class Narrowing(msgspec.Struct, frozen=True):
+    """Something that the base's test demands of a user's system, and the change's test does not."""
+
+    name: str
+    """The words that accept it, such as ``narrower faults (power)``."""
+    sentence: str
+
+    @classmethod
+    def of(cls, aspect: str, item: str, sentence: str) -> Self:
+        """The name has no character that means something in a `Gate-Accept` line."""
+        words = " ".join(re.findall(r"[\w.-]+", item))
+        return cls(f"{NARROWER} {aspect} ({words})" if words else f"{NARROWER} {aspect}", sentence)
+
+    def is_accepted_by(self, accepted: Sequence[str]) -> bool:
+        """Only its whole name accepts it, so that a line about costs, such as `all`, does not."""
+        return acceptance.parse(self.name) in map(acceptance.parse, accepted)
+
+
 def functions_never_run(lines: Iterable[Line], executed: Iterable[Line]) -> tuple[str, ...]:
     """The functions that have a changed line, and in which no line at all was executed."""
     changed = {(line.path, line.function) for line in lines if line.changed}
@@ -222,6 +242,8 @@ class GateResult(msgspec.Struct, frozen=True):
     """Why no failover was measured, if one was looked for."""
     search_directory: str = ""
     """The campaign that has searched a user's system."""
+    narrowed: tuple[Narrowing, ...] = ()
+    """How the change has weakened the test of a user's system."""
 
     @property
     def judged(self) -> list[tuple[Comparison, Sequence[str]]]:
@@ -230,14 +252,29 @@ class GateResult(msgspec.Struct, frozen=True):
 
     @property
     def exit_code(self) -> int:
-        """1 if a rule was broken, 4 if a metric is worse, 130 if interrupted, 3 if inconclusive, otherwise 0."""
+        """1 if a rule was broken, 4 if a metric or the test is worse, 130 if interrupted, 3 if inconclusive, otherwise 0."""
         if self.broken:
             return 1
-        if self.worse:
+        if self.has_regression:
             return 4
         if self.interrupted:
             return 130
         return 3 if self.unknown or self.undecided or self.lacks_coverage or self.lost_situations else 0
+
+    @property
+    def has_regression(self) -> bool:
+        return bool(self.worse or self.unaccepted_narrowings)
+
+    @property
+    def unaccepted_narrowings(self) -> list[Narrowing]:
+        return [one for one in self.narrowed if not one.is_accepted_by(self.accepted)]
+
+    @property
+    def rare_situations(self) -> tuple[str, ...]:
+        """Those for which the search's budget ended too early. Empty if the gate has cut the search short itself."""
+        if self.survived is None or self.broken or self.has_regression or self.interrupted:
+            return ()
+        return self.survived.rare
 
     @property
     def lost_situations(self) -> list[Situation]:
@@ -248,7 +285,7 @@ class GateResult(msgspec.Struct, frozen=True):
     @property
     def never_ran(self) -> tuple[str, ...]:
         """The changed functions that nothing entered. Empty if the gate has ended before it could know."""
-        if self.reach is None or self.broken or self.worse or self.interrupted:
+        if self.reach is None or self.broken or self.has_regression or self.interrupted:
             return ()
         return self.reach.never_ran
 
@@ -312,8 +349,8 @@ class GateResult(msgspec.Struct, frozen=True):
         """The result in one sentence, the most important reason first."""
         if self.broken:
             return self._broken_sentence
-        if self.worse:
-            return f"Worse than {self._exceeded} in {_listed(self.worse)}."
+        if self.has_regression:
+            return self._regression_sentence
         if self.interrupted:
             return "Interrupted before everything was compared."
         if self.unknown:
@@ -327,9 +364,21 @@ class GateResult(msgspec.Struct, frozen=True):
         gaps = [f"the gate skipped {joined(self.skipped)}"] if self.skipped else []
         if self.coverage_gap:
             gaps.append(self.coverage_gap)
+        if self.rare_situations:
+            gaps.append(f"the budget ended with {count(len(self.rare_situations), 'situation')} still rare")
         if gaps:
             return f"{self._passing_sentence.removesuffix('.')}, but {'; '.join(gaps)}."
         return self._passing_sentence
+
+    @property
+    def _regression_sentence(self) -> str:
+        sentences = []
+        if narrowings := self.unaccepted_narrowings:
+            more = f", and {len(narrowings) - 1} more" if narrowings[1:] else ""
+            sentences.append(f"The change weakens its own test: {narrowings[0].sentence}{more}.")
+        if self.worse:
+            sentences.append(f"Worse than {self._exceeded} in {_listed(self.worse)}.")
+        return " ".join(sentences)
 
     @property
     def _broken_sentence(self) -> str:
@@ -348,7 +397,8 @@ class GateResult(msgspec.Struct, frozen=True):
             return f"Nothing that can affect the system has changed since {self.base}."
         findings = (finding for comparison in self.comparisons for finding in comparison.findings)
         grown = [finding for finding in findings if finding.decision in ("worse", "unknown")]
-        if accepted := [finding.metric for finding in grown if finding.is_accepted_by(self.accepted)]:
+        accepted = [finding.metric for finding in grown if finding.is_accepted_by(self.accepted)]
+        if accepted := [*accepted, *(one.name for one in self.narrowed)]:
             return f"Worse than {self.base} only in what was accepted: {_listed(accepted)}."
         if noisy := self._within_noise:
             return f"No regression from {self.base} was found; noise leaves {count(len(noisy), 'metric')} undecided."

@@ -42,6 +42,8 @@ class Survived(msgspec.Struct, frozen=True):
     situations: tuple[Situation, ...]
     never_happened: str
     """Why a pass is worth little, as `torture simulate` says it."""
+    rare: tuple[str, ...] = ()
+    """The situations that were still rare when the change's search ended."""
 
 
 def has_rare_situation(counts: Mapping[str, int]) -> bool:
@@ -61,4 +63,5 @@ def survived(base: Reached | None, head: Reached, never_happened: str) -> Surviv
         times = in_head.get(name, also_in_head.get(name))
         is_often = in_base.get(name, 0) >= OFTEN and base_runs_with.get(name, 0) >= OFTEN_RUNS
         situations.append(Situation(name, in_base.get(name), times, is_lost=is_often and not times))
-    return Survived(base.runs, head.runs, tuple(situations), never_happened) if situations else None
+    rare = tuple(name for name, times in in_head.items() if times < RARE)
+    return Survived(base.runs, head.runs, tuple(situations), never_happened, rare) if situations else None

@@ -4,11 +4,12 @@ import math
 import shlex
 import textwrap
 from collections.abc import Iterator, Sequence
-from itertools import groupby
+from itertools import chain, groupby
 
 from harness.regression.acceptance import SYNTAX, TRAILER, parse
 from harness.regression.proposals import proposed_lines
 from harness.regression.result import DECISION_WORDS, Broken, Comparison, Finding, GateResult
+from harness.regression.survival import RARE
 from harness.regression.units import written
 from reports.figures.palette import VERDICT_SIGNS
 from reports.formats.junit_document import Case, CaseOutcome, junit_document
@@ -37,6 +38,7 @@ def lines(result: GateResult) -> Iterator[str]:
     yield f"  {runs_sentence(result)}"
     for broken in result.broken[:MAX_VIOLATIONS]:
         yield from _violation_lines(broken)
+    yield from chain.from_iterable(map(_wrapped, narrowing_sentences(result)))
     if sentence := reach_sentence(result):
         yield from _wrapped(sentence)
         for place in missed_places(result, MAX_MISSED):
@@ -69,9 +71,25 @@ def caveats(result: GateResult) -> list[str]:
     sentences = []
     if result.survived and result.survived.never_happened and not result.broken:
         sentences.append(result.survived.never_happened)
+    if result.survived and result.rare_situations:
+        times = {one.situation: one.head or 0 for one in result.survived.situations}
+        rare = "; ".join(f"{name} ({times[name]})" for name in result.rare_situations)
+        sentences.append(
+            f"The budget ended too early. The search wants each situation {RARE} times, but these stayed rare: {rare}. "
+            "A mistake that needs one of them can have passed. Raise `--budget`."
+        )
     if result.recovery_not_measured:
         sentences.append(f"No plan saw a takeover, so recovery was not measured: {result.recovery_not_measured}.")
     return sentences
+
+
+def narrowing_sentences(result: GateResult) -> list[str]:
+    return [
+        f"{DECISION_SIGNS['same']} accepted {one.name}: {one.sentence}"
+        if one.is_accepted_by(result.accepted)
+        else f"{DECISION_SIGNS['worse']} {one.name}: {one.sentence}"
+        for one in result.narrowed
+    ]
 
 
 def survived_rows(result: GateResult) -> list[tuple[str, str, str]]:
@@ -279,30 +297,34 @@ def advice(result: GateResult) -> Iterator[str]:
 def _lines_without_effect(result: GateResult) -> Iterator[str]:
     """A passing gate does not list lines that match nothing: most name a scenario that it had no reason to measure."""
     findings = [finding for comparison, _ in result.judged for finding in comparison.findings]
+    with_effect = [line for line in result.accepted for one in result.narrowed if one.is_accepted_by([line])]
     for line in result.accepted:
         acceptance = parse(line)
         subject = f"The line `{TRAILER}: {shown(line, 100)}`"
         if acceptance is None:
             yield f"{subject} accepts nothing; {SYNTAX}."
-        elif any(acceptance.names(one.metric, one.unit) for one in findings):
+        elif line in with_effect or any(acceptance.names(one.metric, one.unit) for one in findings):
             continue
         elif any(acceptance.words in one.metric.casefold() for one in findings):
             yield f"{subject} accepts nothing; give its ceiling in the unit that the metric is shown in."
-        elif result.worse or result.undecided:
+        elif result.has_regression or result.undecided:
             yield f"{subject} names no metric that was measured. Unless its scenario was left out, check its spelling."
 
 
 def _how_to_accept(result: GateResult) -> Iterator[str]:
     if not _has_base_commit(result):
+        if result.unaccepted_narrowings:
+            lines = joined([f"`{TRAILER}: {one.name}`" for one in result.unaccepted_narrowings])
+            yield f"If that is intended, add {lines} to the commit message, and renew the baseline."
         if result.reach is not None and (result.worse or result.undecided) and proposed_lines(result):
             yield "If this cost is intended, renew the baseline (`--write-baseline`, or `make baseline`) and commit it."
         return
     if not lines_to_paste(result):
         return
-    if not result.worse and not result.undecided:
+    if not result.has_regression and not result.undecided:
         yield "A line without a number accepts any increase. Replace it with:"
         return
-    if not result.worse:
+    if not result.has_regression:
         yield f"{result.undecided[0].capitalize()} has grown with some seeds, by more than the base varies."
     keep = ", on top of the lines and `--accept` values that you have" if result.accepted else ""
     yield f"If that is intended, add this to the commit message{keep}:"
@@ -317,7 +339,8 @@ def lines_to_paste(result: GateResult) -> list[str]:
     """The lines for a commit message, which the last sentence of ``advice`` introduces."""
     if result.broken or result.interrupted or not _has_base_commit(result):
         return []
-    return [f"{TRAILER}: {line}" for line in proposed_lines(result)]
+    narrowings = dict.fromkeys(one.name for one in result.unaccepted_narrowings)
+    return [f"{TRAILER}: {line}" for line in (*narrowings, *proposed_lines(result))]
 
 
 def markdown(result: GateResult) -> str:
@@ -335,6 +358,7 @@ def _blocks(result: GateResult) -> Iterator[str]:
         return
     yield f"{runs_sentence(result)}."
     yield from _violation_blocks(result)
+    yield from (f"- {_with_code(sentence)}" for sentence in narrowing_sentences(result))
     if sentence := reach_sentence(result):
         yield "\n".join(
             [text(sentence, 600), *(f"- {code(place, 200)}" for place in missed_places(result, MAX_MISSED))]
@@ -365,10 +389,19 @@ def _with_code(sentence: str) -> str:
 
 def _violation_blocks(result: GateResult) -> Iterator[str]:
     for broken in result.broken[:MAX_VIOLATIONS]:
-        again = f", again: {code(f'torture replay {broken.run_directory}', 300)}" if broken.run_directory else ""
+        again = _how_to_repeat(broken)
         yield f"- {code(broken.rule, 80)} {text(broken.what, 160)}: {text(broken.sentence, 400)}{again}"
         if example := example_lines(broken):
             yield "\n".join(f"      {line}" for line in example)  # a code block within the item
+
+
+def _how_to_repeat(broken: Broken) -> str:
+    """The reader of a summary is on another machine."""
+    if not broken.run_directory:
+        return ""
+    if broken.command:
+        return " To reproduce it, build this commit, unpack the job's artifact into `store/`, and run:"
+    return f", again: {code(f'torture replay {broken.run_directory}', 300)}"
 
 
 def _comparison_blocks(comparison: Comparison, accepted: Sequence[str]) -> Iterator[str]:
@@ -399,6 +432,8 @@ def junit_xml(result: GateResult) -> str:
         cases += [_case(comparison, finding, accepted) for finding in comparison.findings]
     for number, why in enumerate(result.unknown, 1):
         cases.append(Case("gate", f"comparison {number}", CaseOutcome("error", why, "cannot tell")))
+    for one in result.unaccepted_narrowings:
+        cases.append(Case("gate.scope", one.name, CaseOutcome("failure", one.sentence, "narrower test")))
     for lost in result.lost_situations:
         cases.append(Case("gate.survived", lost.situation, CaseOutcome("error", lost.in_words, "cannot tell")))
     if result.lacks_coverage:

@@ -11,7 +11,9 @@ from harness.api.listener import Listener
 from harness.api.planning import task_maker
 from harness.api.preparing import Preparation, prepare
 from harness.failures.reproducing.backend_choice import deterministic_backend
+from harness.plugins.registry import plugin_for
 from harness.regression.provenance import Provenance
+from harness.regression.system.service import Service
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions, base_plan
 from harness.systems.loading.from_plan import system_of
@@ -39,6 +41,8 @@ class Fit(msgspec.Struct, frozen=True):
     timeout_ns: int = 0
     takeover: Takeover | None = None
     why_no_takeover: str = ""
+    unreplaced: str = ""
+    """Without a takeover: a node without which nothing was decided."""
 
 
 class Bench(NamedTuple):
@@ -50,6 +54,13 @@ class Bench(NamedTuple):
     """The first plan of its search, which has the trial's measurements, with the usual cluster."""
     preparation: Preparation
     fit: Fit = Fit()
+    watched: tuple[str, ...] = ()
+    """The patterns whose lines a measurement returns."""
+
+    def service(self) -> Service:
+        """Call this in a worker of the build."""
+        service: Service = plugin_for(self.first_plan).service(self.first_plan)
+        return service
 
     def plan(self, fields: dict[str, Any], name: str) -> Plan:
         """A plan for a measurement. Each build has its own time to recover, so a slow one is not taken for a dead one."""

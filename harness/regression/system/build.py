@@ -1,9 +1,9 @@
 """The two kinds of base: a build that the gate can run, and what a baseline has stored of one."""
 
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
@@ -17,10 +17,11 @@ from harness.regression.provenance import OtherBuildRan, Provenance
 from harness.regression.samples import USUAL_PAIRS
 from harness.regression.survival import Reached
 from harness.regression.system.bench import Bench, Fit, prepare_bench
-from harness.regression.system.costs import SCENARIOS, SHORT_FAULTS, has_short_faults, measure_costs
+from harness.regression.system.costs import COSTS_UNDER_FAULTS, SCENARIOS, measure_costs, scenarios_with_faults
 from harness.regression.system.failover import FAILOVER, with_takeover
 from harness.regression.system.recovery import measure_plan
 from harness.regression.system.runs import CostRun
+from harness.regression.system.scope.comparison import Scope, read_scope
 from harness.regression.system.search import Order, search
 from harness.regression.system.service import Amounts
 from harness.runs.system_plan import PlanOptions, base_plan
@@ -42,12 +43,13 @@ class Build:
         self.asked = asked
         self.workers = workers
         self.fit = Fit()
+        self.watched: tuple[str, ...] = ()
         self._bench: Bench | None = None
 
     @property
     def bench(self) -> Bench:
         assert self._bench is not None
-        return self._bench._replace(fit=self.fit)
+        return self._bench._replace(fit=self.fit, watched=self.watched)
 
     def begin_preparing(self, store: Path, seed: int) -> Callable[[], None]:
         """The returned function waits for the result, and raises UserError for a mistake."""
@@ -79,8 +81,14 @@ class Build:
     def counts_situations(self) -> bool:
         return plugin_for(self.bench.first_plan).checks_printed_lines
 
-    def has_short_faults(self) -> bool:
-        return all(self.workers.map(has_short_faults, [self.bench]))
+    @cached_property
+    def scope(self) -> Scope:
+        (scope,) = self.workers.map(read_scope, [self.bench.first_plan])
+        return scope
+
+    def scenarios_with_faults(self) -> list[str]:
+        (names,) = self.workers.map(scenarios_with_faults, [self.bench])
+        return names
 
     def begin_costs(self, scenario: str, seeds: Sequence[int], store: Path | None) -> Callable[[], list[CostRun]]:
         finish = self.workers.begin(partial(measure_costs, self.bench, store), [(scenario, seed) for seed in seeds])
@@ -115,13 +123,14 @@ class Stored(NamedTuple):
     """Scenario -> its samples, by seed."""
     fit: Fit | None = None
     situations: Reached | None = None
+    scope: Mapping[str, Any] = {}
 
     @property
     def is_usable(self) -> bool:
         return bool(self.costs)
 
-    def has_short_faults(self) -> bool:
-        return SHORT_FAULTS in self.costs
+    def scenarios_with_faults(self) -> list[str]:
+        return [name for name in COSTS_UNDER_FAULTS if name in self.costs]
 
     def begin_costs(self, scenario: str, seeds: Sequence[int], _store: Path | None) -> Callable[[], list[CostRun]]:
         stored = self.costs.get(scenario, ())
@@ -141,12 +150,12 @@ def to_store(build: Build, store: Path, duration_ns: int | None) -> Stored:
     names = list(SCENARIOS)
     if build.fit.takeover:
         names.append(FAILOVER)
-    if build.has_short_faults():
-        names.append(SHORT_FAULTS)
+    names += build.scenarios_with_faults()
     runs = {name: build.begin_costs(name, range(1, USUAL_PAIRS + 1), None)() for name in names}
     costs = {name: [run.sample for run in own] for name, own in runs.items() if all(run.sample for run in own)}
     fit = build.fit
     if fit.takeover and FAILOVER not in costs:
         fit = replace(fit, takeover=None, why_no_takeover="some runs of the baseline served no request")
     budget_s = BASE_SHARE * plugin_for(build.bench.first_plan).gate_budget_s
-    return Stored(costs, fit, build.reached(0, budget_s, None) if build.counts_situations else None)
+    situations = build.reached(0, budget_s, None) if build.counts_situations else None
+    return Stored(costs, fit, situations, build.scope)

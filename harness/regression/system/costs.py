@@ -19,10 +19,15 @@ from harness.record.scrubbing import WIRE
 from harness.regression.decision import RECOVERY
 from harness.regression.samples import Cost
 from harness.regression.system.bench import Bench
-from harness.regression.system.failover import FAILOVER, measure_failover
+from harness.regression.system.cost_names import AT_ENTRY, LAG, LOST, MEAN, SLOWEST
+from harness.regression.system.failover import AFTER_KILL, FAILOVER, measure_failover
+from harness.regression.system.restart import CATCH_UP, CLUSTER_RESTART, KILL, SERVES, fault_of, measure_restart
 from harness.regression.system.runs import CostRun, failed_run, recorded
-from harness.regression.system.service import Amounts, Service
+from harness.regression.system.scope.aspects import Seen
+from harness.regression.system.scope.comparison import watched_lines
+from harness.regression.system.service import Amounts
 from harness.runs.opened_files import opened_in
+from nemesis.faults import Fault
 from nemesis.plan import SECOND
 
 SYNCS = "syncs per command"
@@ -33,9 +38,6 @@ CALLS = "system calls per command"
 MEMORY = "memory kept"
 GROWTH = "memory growth"
 MEDIAN = "median latency"
-LOST = "operations lost"
-MEAN = "mean latency"
-LAG = "lag of the learners"
 COSTS = (
     Cost(SYNCS, "", 0.05, slack=0.01),
     Cost(WRITTEN, "bytes", 0.05, slack=1),
@@ -45,6 +47,8 @@ COSTS = (
     Cost(MEMORY, "bytes", 0.15, slack=250_000),
     Cost(GROWTH, "bytes", 0.25, slack=500_000),
     Cost(MEDIAN, "ns", 0.05),
+    Cost(AT_ENTRY, "ns", 0.15, slack=1_000_000, is_mean=True),
+    Cost(SLOWEST, "ns", 0.15, slack=1_000_000, is_mean=True),
     Cost(LOST, "share", 0.10, slack=0.01),
 )
 SCENARIOS: dict[str, dict[str, Any]] = {
@@ -55,14 +59,18 @@ SCENARIOS: dict[str, dict[str, Any]] = {
 CLIENTS = "clients"
 
 SHORT_FAULTS = "short faults"
+LATE_MESSAGES = "late messages"
 SHORT_FAULTS_FIELDS: dict[str, Any] = {"duration": "3s"}
+_MEAN = Cost(MEAN, "ns", 0.50, slack=10_000_000)
+_LAG = Cost(LAG, "ns", 0.50, slack=20_000_000)
+_LOST = Cost(LOST, "share", 0.50, slack=0.05)
+_SERVES = Cost(SERVES, "ns", 0.30, slack=100_000_000)
 COSTS_UNDER_FAULTS = {
-    FAILOVER: (Cost(RECOVERY, "ns", 0.20, slack=10_000_000),),
-    SHORT_FAULTS: (
-        Cost(MEAN, "ns", 0.50, slack=10_000_000),
-        Cost(LAG, "ns", 0.50, slack=20_000_000),
-        Cost(LOST, "share", 0.50, slack=0.05),
-    ),
+    FAILOVER: (Cost(RECOVERY, "ns", 0.20, slack=10_000_000), Cost(AFTER_KILL, "ns", 0.20, slack=10_000_000)),
+    KILL: (Cost(CATCH_UP, "ns", 0.30, slack=100_000_000), _SERVES, _MEAN, _LOST),
+    CLUSTER_RESTART: (_SERVES,),
+    SHORT_FAULTS: (_MEAN, _LAG, _LOST),
+    LATE_MESSAGES: (_MEAN, _LAG, _LOST),
 }
 """Faults make a cost vary, so these tolerances are wide."""
 
@@ -75,8 +83,10 @@ def measure_costs(bench: Bench, store: Path | None, scenario_and_seed: tuple[str
     scenario, seed = scenario_and_seed
     if scenario == FAILOVER:
         return measure_failover(bench, store, seed)
-    if scenario == SHORT_FAULTS:
-        return _under_short_faults(bench, store, seed)
+    if scenario in (KILL, CLUSTER_RESTART):
+        return measure_restart(bench, store, scenario, seed)
+    if scenario in (SHORT_FAULTS, LATE_MESSAGES):
+        return _under_short_faults(bench, store, scenario, seed)
     scenarios = plugin_for(bench.first_plan).cost_scenarios or SCENARIOS
     plan = bench.slowed(bench.plan(scenarios[scenario] | {"seed": seed}, f"the scenario {scenario!r}"))
     plan = replace(plan, virtual=replace(plan.virtual, lazy_leader=True))  # polls would count as the system's costs
@@ -89,23 +99,41 @@ def measure_costs(bench: Bench, store: Path | None, scenario_and_seed: tuple[str
             instances = sum(check.stats.get("compared", 0) for check in results.checks)
             sample = _resources(directory, usage[0], usage[1], instances) if instances else {}
         sentence = "" if sample else f"virtual time observed no successful operation: {results.sentence}"
+        if sample:
+            sample |= bench.service().without_faults(Case(RecordedRun(directory), plan))
         opened = opened_in(results.environment)
-        return CostRun(sample, sentence, coverage=read_coverage(directory), opened=opened)
+        seen = Seen(
+            watched_lines(directory, plan, bench.watched), _contacted(directory, usage[0]["time_ns"] if usage else 0)
+        )
+        return CostRun(sample, sentence, coverage=read_coverage(directory), opened=opened, seen=seen)
 
 
-def has_short_faults(bench: Bench) -> bool:
-    service: Service = plugin_for(bench.first_plan).service(bench.first_plan)
-    return bool(service.short_faults(SECOND))
+def scenarios_with_faults(bench: Bench) -> list[str]:
+    """Those that the system's declarations allow, apart from the failover."""
+    crashes = [name for name in (KILL, CLUSTER_RESTART) if fault_of(bench, name)]
+    return [*crashes, *(name for name in (SHORT_FAULTS, LATE_MESSAGES) if _short_faults(bench, name, SECOND))]
 
 
-def _under_short_faults(bench: Bench, store: Path | None, seed: int) -> CostRun:
-    service: Service = plugin_for(bench.first_plan).service(bench.first_plan)
-    plan = bench.slowed(bench.plan(SHORT_FAULTS_FIELDS | {"seed": seed}, f"the scenario {SHORT_FAULTS!r}"))
-    plan = replace(plan, faults=tuple(service.short_faults(plan.duration_ns)))
-    with recorded(bench, plan, SHORT_FAULTS) as (directory, results):
+def _short_faults(bench: Bench, scenario: str, duration_ns: int) -> list[Fault]:
+    service = bench.service()
+    return service.short_faults(duration_ns) if scenario == SHORT_FAULTS else service.late_messages(duration_ns)
+
+
+def _under_short_faults(bench: Bench, store: Path | None, scenario: str, seed: int) -> CostRun:
+    plan = bench.slowed(bench.plan(SHORT_FAULTS_FIELDS | {"seed": seed}, f"the scenario {scenario!r}"))
+    plan = replace(plan, faults=tuple(_short_faults(bench, scenario, plan.duration_ns)))
+    with recorded(bench, plan, scenario) as (directory, results):
         if results.violations and store is not None:
             return failed_run(plan, directory, results, store)
-        return CostRun(service.under_short_faults(Case(RecordedRun(directory), plan)))
+        sample = bench.service().under_short_faults(Case(RecordedRun(directory), plan))
+        return CostRun(sample, seen=Seen(watched_lines(directory, plan, bench.watched)))
+
+
+def _contacted(run: Path, from_ns: int) -> int:
+    """How many nodes got a message from the clients."""
+    rows = msgspec.json.Decoder().decode_lines((run / WIRE).read_bytes())
+    messages = (rest for kind, time_ns, _, *rest in rows if kind == "message" and time_ns >= from_ns)
+    return len({target for source, target, *_ in messages if source == CLIENTS})
 
 
 def costs_of(run: Path, before: Mapping[str, Any], after: Mapping[str, Any]) -> Amounts:

@@ -1,7 +1,8 @@
 """Measures a failover: removes the node that the decisions depend on, and waits until they resume.
 
 That node is found by trying: without it, new requests to the others wait far longer than any did before. Each run removes
-one node. If nothing is decided before the node returns, the next run removes it for longer.
+one node. If nothing is decided before the node returns, the next run removes it for longer. A last run kills that node,
+because the others then see its connections close.
 """
 
 from collections.abc import Iterator, Sequence
@@ -13,13 +14,14 @@ from msgspec.structs import replace
 from harness.backends.virtual.kernel.call_log import count_calls
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
-from harness.plugins.registry import plugin_for
 from harness.record.rows import RecordedRun
 from harness.regression.decision import RECOVERY
 from harness.regression.result import Failover
 from harness.regression.system.bench import Bench, Fit, Takeover
 from harness.regression.system.runs import CostRun, failed_run, recorded
-from harness.regression.system.service import Request, Service
+from harness.regression.system.scope.aspects import Line, Seen
+from harness.regression.system.scope.comparison import watched_lines
+from harness.regression.system.service import Request
 from harness.systems.loading.from_plan import system_of
 from nemesis.draws import between, stream
 from nemesis.plan import MILLISECOND, SECOND
@@ -27,6 +29,8 @@ from nemesis.scheduling.chained_scheduler import GRID_NS
 from reports.wording import span
 
 FAILOVER = "failover"
+AFTER_KILL = "takeover after a kill"
+AT_ONCE = "the others went on at once, whichever node was removed"
 FIRST_ABSENCE_NS = 1500 * MILLISECOND
 LONGEST_ABSENCE_NS = 600 * SECOND
 GROWTH = 6
@@ -86,6 +90,8 @@ class _Outcome(NamedTuple):
     failover: Failover
     stall: Stall
     calls: int
+    delay_ns: int
+    lines: list[Line]
 
 
 class _RuleBroken(Exception):
@@ -104,7 +110,7 @@ class _Removals:
         self._bench = bench
         self._seed = seed
         self._store = store
-        self._service: Service = plugin_for(bench.first_plan).service(bench.first_plan)
+        self._service = bench.service()
         self.faults = self._service.removals()
         max_rate = bench.fit.max_rate or system_of(bench.first_plan).max_rate
         self._least_gap_ns = max(LEAST_GAP_NS, 2 * bench.fit.latency_ns, int(SECOND / max_rate) + 1)
@@ -125,6 +131,15 @@ class _Removals:
                 waiting.insert(0 if outcome.stall.is_noticeable else len(waiting), name)
             else:
                 yield name, outcome
+
+    def killed(self, name: str, delay_ns: int, longest_ns: int) -> _Outcome | None:
+        """From now on, the node is removed by a kill. None if it cannot be."""
+        kill = self._service.kill_of(name)
+        if kill is None:
+            return None
+        self.faults[name] = kill
+        outcome = self._run(name, self._absence_ns, delay_ns)
+        return outcome and self.until_resumed(name, outcome, longest_ns)
 
     def until_resumed(self, name: str, outcome: _Outcome, longest_ns: int) -> _Outcome:
         """Remove the node for longer and longer, as far as that is affordable."""
@@ -151,9 +166,9 @@ class _Removals:
         with recorded(self._bench, plan, FAILOVER) as (directory, results):
             if results.violations and self._store is not None:
                 raise _RuleBroken(failed_run(plan, directory, results, self._store))
-            return self._outcome(name, Case(RecordedRun(directory), plan))
+            return self._outcome(name, Case(RecordedRun(directory), plan), delay_ns)
 
-    def _outcome(self, name: str, case: Case) -> _Outcome | None:
+    def _outcome(self, name: str, case: Case, delay_ns: int) -> _Outcome | None:
         fault = next((fault for fault in Recording(case).faults if fault.index == 0), None)
         if fault is None:
             return None
@@ -174,37 +189,46 @@ class _Removals:
             has_resumed=stall.resumed_ns is not None,
         )
         calls = count_calls(case.run.directory, case.started_ns + removed_ns, case.started_ns + returned_ns)
-        return _Outcome(failover, stall, calls.total())
+        lines = watched_lines(case.run.directory, case.plan, self._bench.watched)
+        return _Outcome(failover, stall, calls.total(), delay_ns, lines)
 
 
 def with_takeover(bench: Bench, least_absence_ns: int = 0) -> Fit:
-    """Look for a takeover, and add it to the bench's fit. Call this in a worker of the base."""
+    """Look for a takeover, and add it to the bench's fit. Call this in a worker of the build."""
     removals = _Removals(bench, 0, max(FIRST_ABSENCE_NS, least_absence_ns), None)
     if not removals.faults:
         return replace(bench.fit, why_no_takeover="the system has no node that another could replace")
     why = "no request was served around the removal of a node"
-    unreplaced = ""
+    unreplaced: Fit | None = None
     for name, outcome in removals.outcomes(list(removals.faults)):
-        why = "the others went on at once, whichever node was removed"
+        why = AT_ONCE
         if not outcome.stall.is_noticeable:
             continue
         failover = removals.until_resumed(name, outcome, LONGEST_ABSENCE_NS).failover
         fit = replace(bench.fit, takeover=Takeover(name, failover.recovery_ns))
         if not failover.has_resumed:
             absence = f"{span(failover.absence_ns)} without {failover.node}"
-            unreplaced = unreplaced or f"nothing was decided in {absence}; to wait longer, raise --duration"
+            stuck = f"nothing was decided in {absence}; to wait longer, raise --duration"
+            unreplaced = unreplaced or replace(bench.fit, why_no_takeover=stuck, unreplaced=name)
         elif not outcome.failover.has_resumed or _stalls_again(bench._replace(fit=fit)):
             return fit
-    return replace(bench.fit, why_no_takeover=unreplaced or why)
+    return unreplaced or replace(bench.fit, why_no_takeover=why)
+
+
+def with_new_stall(of_change: Fit) -> Fit:
+    """The fit for a base that depends on no node. A node that the change cannot replace is removed from both too."""
+    if not of_change.unreplaced:
+        return of_change
+    return replace(of_change, takeover=Takeover(of_change.unreplaced, FIRST_ABSENCE_NS // ABSENCES_PER_RECOVERY))
 
 
 def _stalls_again(bench: Bench) -> bool:
     """A short stall may have been a duel between proposers, which has nothing to do with the removal."""
-    failover = measure_failover(bench, None, 1).failover
+    failover = measure_failover(bench, None, 1, also_kills=False).failover
     return failover is not None and failover.is_takeover
 
 
-def measure_failover(bench: Bench, store: Path | None, seed: int) -> CostRun:
+def measure_failover(bench: Bench, store: Path | None, seed: int, *, also_kills: bool = True) -> CostRun:
     """If the decisions depend on no node in this run, the longest wait counts."""
     takeover = bench.fit.takeover
     assert takeover is not None
@@ -212,18 +236,29 @@ def measure_failover(bench: Bench, store: Path | None, seed: int) -> CostRun:
     removals = _Removals(bench, seed, absence_ns, store)
     names = sorted(removals.faults, key=lambda name: name != takeover.node)
     longest_ns = min(MAX_SLOWDOWN * takeover.recovery_ns, max(LONGEST_ABSENCE_NS, GROWTH * absence_ns))
-    failovers = []
     try:
-        for name, outcome in removals.outcomes(names):
-            if outcome.stall.is_noticeable:
-                return _as_sample(removals.until_resumed(name, outcome, longest_ns).failover)
-            failovers.append(replace(outcome.failover, is_takeover=False))
+        found = _longest_stall(removals, names, longest_ns)
+        if found is None:
+            return CostRun({}, "no request was served around the removal of a node")
+        name, outcome = found
+        killed = removals.killed(name, outcome.delay_ns, longest_ns) if also_kills else None
     except _RuleBroken as broken:
         return broken.run
-    if not failovers:
-        return CostRun({}, "no request was served around the removal of a node")
-    return _as_sample(max(failovers, key=lambda failover: failover.recovery_ns))
+    failover = _judged(outcome)
+    run = CostRun({RECOVERY: {"": failover.recovery_ns}}, failover=failover, seen=Seen(outcome.lines))
+    if killed is None:
+        return run
+    return run._replace(sample=run.sample | {AFTER_KILL: {"": killed.failover.recovery_ns}}, after_kill=_judged(killed))
 
 
-def _as_sample(failover: Failover) -> CostRun:
-    return CostRun({RECOVERY: {"": failover.recovery_ns}}, failover=failover)
+def _longest_stall(removals: _Removals, names: Sequence[str], longest_ns: int) -> tuple[str, _Outcome] | None:
+    calm = []
+    for name, outcome in removals.outcomes(names):
+        if outcome.stall.is_noticeable:
+            return name, removals.until_resumed(name, outcome, longest_ns)
+        calm.append((name, outcome))
+    return max(calm, key=lambda one: one[1].failover.recovery_ns, default=None)
+
+
+def _judged(outcome: _Outcome) -> Failover:
+    return replace(outcome.failover, is_takeover=outcome.stall.is_noticeable)

@@ -8,20 +8,22 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.errors import UserError
+from harness.own_files import file_of
 from harness.regression.build_files import DOCUMENTS
 from harness.regression.builds import BuildFailed, BuildWorkers, Place
 from harness.regression.change import Change, find_change
 from harness.regression.drift import without_release
 from harness.regression.gate import Baseline
 from harness.regression.provenance import OtherBuildRan, StaleBuild
-from harness.regression.repository import Repository
-from harness.regression.result import GateResult
+from harness.regression.repository import Commit, Repository
+from harness.regression.result import NARROWER, GateResult
 from harness.regression.seeds import seed_of
 from harness.regression.system.build import Build, Stored, to_store
 from harness.regression.system.builder import Builder
 from harness.regression.system.changed_functions import changed_numbers
+from harness.regression.system.scope.known import newly_known
 from harness.regression.system.stages import Settings, Stages
-from harness.runs.system_plan import PlanOptions
+from harness.runs.system_plan import PlanOptions, system_used
 
 
 class Request(NamedTuple):
@@ -56,6 +58,8 @@ def judge_change(request: Request, command: str, base: str | None, head: str | N
     if not change.files:
         return replace(result, unaffected=True)
     result = replace(result, seed=_seed(request, repository, change), notes=without_release(change))
+    result = replace(result, narrowed=newly_known(repository, change, request.settings.known))
+    result = replace(result, notes=(*result.notes, *_without_system_file(repository, change.base, request.asked)))
     changed = changed_numbers(repository, change)
     builder = Builder(repository, change, command, request.asked, request.settings, request.jobs)
     with ExitStack() as stack:
@@ -79,6 +83,17 @@ def judge_change(request: Request, command: str, base: str | None, head: str | N
                 raise UserError(f"{stale}, and a clean build does not run: {error}") from error
 
 
+def _without_system_file(repository: Repository, base: Commit, asked: PlanOptions) -> tuple[str, ...]:
+    """A note, if the base runs with today's system file."""
+    used = system_used(asked)
+    if used.text is None:
+        return ()
+    file = file_of(used.name).resolve()
+    if file.is_relative_to(repository.top) and repository.text(base, str(file.relative_to(repository.top))):
+        return ()
+    return (f"{base.short} has no {file.name}, so the declarations of the system were compared with nothing",)
+
+
 def _must_build(build: AbstractContextManager[Build], name: str, stack: ExitStack) -> Build:
     try:
         return stack.enter_context(build)
@@ -94,7 +109,11 @@ def judge_with_baseline(request: Request, baseline: Baseline, result: GateResult
     result = replace(result, seed=_seed(request, repository, change))
     # The history follows these metrics over commits, and would take them for those of a varying number of plans.
     result = replace(result, tracked=tuple(one for comparison in result.comparisons for one in comparison.findings))
-    stored = Stored(baseline.costs, baseline.fit, baseline.reached)
+    if repository and change:  # a baseline does not hold the known findings
+        result = replace(result, narrowed=newly_known(repository, change, request.settings.known))
+        narrowings = (line for line in change.accepted if line.casefold().startswith(NARROWER))
+        result = replace(result, accepted=(*result.accepted, *narrowings))
+    stored = Stored(baseline.costs, baseline.fit, baseline.reached, baseline.scope)
     with _in_place(request.asked, request.jobs) as build:
         return Stages(build, stored, changed, request.settings, result).run()
 

@@ -13,6 +13,7 @@ from harness.regression.provenance import checking
 from harness.regression.result import Failover
 from harness.regression.system.bench import Bench
 from harness.regression.system.evidence import keep_run
+from harness.regression.system.scope.aspects import Seen
 from harness.regression.system.service import Amounts
 from harness.runs.execute import execute
 from harness.temporary import TemporaryDirectory
@@ -30,6 +31,9 @@ class CostRun(NamedTuple):
     opened: Mapping[str, str] = {}
     """Path -> hash of the files that it used."""
     failover: Failover | None = None
+    after_kill: Failover | None = None
+    """The same failover, but with the node killed."""
+    seen: Seen = Seen()
 
 
 @contextmanager

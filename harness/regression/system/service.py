@@ -1,14 +1,17 @@
 """What the gate needs to know about a kind of system in order to measure it under faults. See ``Plugin.service``."""
 
 from collections import Counter
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from harness.checkers.case import Case
 from harness.record.service_level import attempts_in
+from harness.regression.system.scope import system_members
+from harness.regression.system.scope.aspects import Aspect
 from harness.runs.opened_files import planned_cluster
 from harness.systems.loading.from_plan import system_of, tolerates
 from harness.systems.loading.hooks import trusted_names
-from harness.systems.system import defines_leader
+from harness.systems.system import Node, defines_leader
 from nemesis.faults import Fault
 from nemesis.plan import Plan
 
@@ -29,6 +32,13 @@ class Request(NamedTuple):
     answered_ns: int | None
 
 
+class Return(NamedTuple):
+    """When a restarted node reached some state, counted from the start of the load."""
+
+    reached_ns: int | None
+    """None if the run ended first."""
+
+
 class Service:
     """A ``System``, as its clients see it. ``plan`` is the first of its search."""
 
@@ -37,23 +47,57 @@ class Service:
     """How long a run must last before it shows the usual waits, if more load does not bring that about."""
     uses_gate_plans = True
     """Whether a change is also compared on the plans of ``system_plans``."""
+    aspects: Sequence[Aspect] = system_members.ASPECTS
+    """What is compared of the system files."""
 
     def __init__(self, plan: Plan) -> None:
         self.plan = plan
 
     def removals(self) -> dict[str, Fault]:
         """The nodes that another could replace, the likely leaders first, each with the fault that removes it."""
+        names = [node.name for node in self._replaceable()]
+        kind = next((kind for kind in REMOVING_KINDS if tolerates(self.plan, kind)), None)
+        if kind is None or not names:
+            return {}
+        if defines_leader(system_of(self.plan)):
+            return {"the leader": removal(kind, "leader")}
+        return {name: removal(kind, f"agent:{name}") for name in names}
+
+    def _replaceable(self) -> list[Node]:
         system = system_of(self.plan)
         nodes = planned_cluster(self.plan, system).nodes
         sizes = Counter(node.role for node in nodes)
         trusted = trusted_names(system)
-        names = [node.name for node in nodes if sizes[node.role] > 1 and {node.name, node.role}.isdisjoint(trusted)]
-        kind = next((kind for kind in REMOVING_KINDS if tolerates(self.plan, kind)), None)
-        if kind is None or not names:
-            return {}
-        if defines_leader(system):
-            return {"the leader": removal(kind, "leader")}
-        return {name: removal(kind, f"agent:{name}") for name in names}
+        return [node for node in nodes if sizes[node.role] > 1 and {node.name, node.role}.isdisjoint(trusted)]
+
+    def kill_of(self, name: str) -> Fault | None:
+        """The fault that kills one of ``removals``, unless that has killed it, or other plans measure this."""
+        return None
+
+    def to_kill(self, leader: str) -> list[str]:
+        """The nodes of the scenario `kill`, which spares the likely leader. Without any, it is left out."""
+        names = [node.name for node in self._replaceable() if node.name != leader]
+        return names[-1:] if tolerates(self.plan, "kill") else []
+
+    def restart_of_cluster(self) -> Fault | None:
+        """The fault of the scenario `cluster restart`. Without one, it is left out."""
+        return None
+
+    def caught_up(self, case: Case, node: str, returned_ns: int) -> Return | None:
+        """When a restarted node had all that was decided before its return. None if nothing can show that."""
+        return None
+
+    def served_again(self, case: Case, node: str, removed_ns: int, returned_ns: int) -> Return | None:
+        """When a restarted node first served a new request. None if that depends on which node leads."""
+        requests = self.requests(case, removed_ns)
+        if not each_node_serves(requests, removed_ns) or all(one.node != node for one in requests):
+            return None
+        fresh = (one for one in requests if one.node == node and one.sent_ns >= returned_ns)
+        return Return(min((one.answered_ns for one in fresh if one.answered_ns is not None), default=None))
+
+    def without_faults(self, case: Case) -> Amounts:
+        """Further costs of a run without faults."""
+        return {}
 
     def requests(self, case: Case, removed_ns: int) -> list[Request]:
         """Those that need the whole cluster, in the order in which they were sent. A node may answer reads alone."""
@@ -71,8 +115,18 @@ class Service:
         """The faults of the scenario `short faults`. Without any, it is left out."""
         return []
 
+    def late_messages(self, duration_ns: int) -> list[Fault]:
+        """Likewise for the scenario `late messages`."""
+        return []
+
     def under_short_faults(self, case: Case) -> Amounts:
         return {}
+
+
+def each_node_serves(requests: Sequence[Request], until_ns: int) -> bool:
+    """Whether each node that was asked until then has served a request. A follower may refuse or drop them all."""
+    asked = [one for one in requests if one.sent_ns < until_ns and one.node]
+    return {one.node for one in asked} == {one.node for one in asked if one.answered_ns is not None}
 
 
 def removal(kind: str, target: str, process: str = "") -> Fault:

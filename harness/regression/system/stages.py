@@ -26,16 +26,20 @@ from harness.regression.driver import (
 from harness.regression.gate import Measurement, broken_runs
 from harness.regression.measure import Measured
 from harness.regression.provenance import OtherBuildRan
-from harness.regression.result import Broken, Failover, GateResult, Reach
+from harness.regression.result import Broken, Failover, GateResult, Narrowing, Reach
 from harness.regression.samples import FIRST_SEED, MIN_PAIRS, Scenario
 from harness.regression.survival import Reached, survived
 from harness.regression.system.bench import Fit
 from harness.regression.system.build import BASE_SHARE, Build, Stored
 from harness.regression.system.changed_functions import ChangedNumbers, lines_to_aim_at
-from harness.regression.system.costs import COSTS, COSTS_UNDER_FAULTS, SCENARIOS, SHORT_FAULTS
-from harness.regression.system.failover import FAILOVER
+from harness.regression.system.costs import COSTS, COSTS_UNDER_FAULTS, SCENARIOS
+from harness.regression.system.failover import AT_ONCE, FAILOVER, with_new_stall
+from harness.regression.system.loaded_files import doubt_without_lines
 from harness.regression.system.recovery import numbered_plan
+from harness.regression.system.restart import CLUSTER_RESTART, KILL
 from harness.regression.system.runs import CostRun
+from harness.regression.system.scope.aspects import Evidence, Seen
+from harness.regression.system.scope.comparison import ScopeComparison, aspects_of
 from harness.regression.system.search import Order, Searched, search
 from harness.regression.system.service import Amounts
 from harness.regression.system.sides import Sides
@@ -47,6 +51,9 @@ SHARE_AFTER_REGRESSION = 0.25
 """This much of the search is done even if a cost is worse, because a violation matters more."""
 SAME_BEHAVIOUR = 0.01
 """Under faults, costs that differ by less than this in one pair of runs show that both builds have behaved alike."""
+MAY_SHOW_NOTHING = (KILL, CLUSTER_RESTART)
+"""A correct system may give no figure in these scenarios, for example if only its leader takes requests."""
+OLD_BASELINE_NOTE = "the baseline has neither the system's declarations nor the costs of a restart; write it again"
 
 
 class Settings(NamedTuple):
@@ -98,9 +105,18 @@ class Stages:
         if isinstance(base, Build) and base.provenance and head.provenance:
             self._sides = Sides(base.provenance, head.provenance)
         self._unknown: list[str] = []
+        self._scope = ScopeComparison((), {}, {})
+        self._narrowed: tuple[Narrowing, ...] = ()
+        self._seen: tuple[list[Seen], list[Seen]] = ([], [])
+        self._opened: set[str] = set()
 
     def run(self) -> GateResult:
-        stages = (self._prepare, self._compare_costs_and_search, self._compare_recovery, self._compare_with_reference)
+        stages = (
+            self._compare_costs_and_search,
+            self._compare_recovery,
+            self._compare_patterns,
+            self._compare_with_reference,
+        )
         try:
             return run_stages(stages, self._count_situations_of_base, self._result_so_far)
         except Violated as violated:
@@ -129,6 +145,7 @@ class Stages:
             self._give_up_base("the base cannot be compared", error)
         if self._base.is_usable:
             self._use_fit(self._base.fit or Fit())
+            self._compare_declarations()
 
     def _use_fit(self, fit: Fit) -> None:
         self._head.fit = fit
@@ -141,10 +158,36 @@ class Stages:
         self._base = Stored()
         self._unknown.append(f"{what}: {error}")
 
+    # -- the scope of the test
+
+    def _compare_declarations(self) -> None:
+        head = self._head
+        base = self._base
+        if not base.scope:
+            self._note(OLD_BASELINE_NOTE)
+            return
+        self._scope = ScopeComparison(aspects_of(head.bench.first_plan), base.scope, head.scope)
+        self._narrowed = tuple(self._scope.narrowings(None))
+        head.watched = self._scope.watched
+        if isinstance(base, Build):
+            base.watched = self._scope.watched
+
+    def _compare_patterns(self) -> None:
+        """Some lines are printed only after a fault, so this comes after all measurements."""
+        base, head = (
+            Seen([line for one in runs for line in one.lines], max((one.contacted for one in runs), default=0))
+            for runs in self._seen
+        )
+        if self._base.is_usable:
+            self._narrowed = tuple(
+                self._scope.narrowings(Evidence(base if isinstance(self._base, Build) else None, head))
+            )
+
     # -- costs
 
     def _compare_costs_and_search(self) -> None:
         """A cost that may be noise is confirmed after the search, so that it does not delay a violation."""
+        self._prepare()
         for name in SCENARIOS:
             self._settings.show(f"measuring costs under {name}")
             headlines = () if self._scenarios else [cost.name for cost in COSTS]
@@ -156,7 +199,7 @@ class Stages:
             self._note(
                 "without faults, both versions opened identical files, so their costs say nothing about the change"
             )
-        self._search(SHARE_AFTER_REGRESSION if self._result_so_far().worse else 1)
+        self._search(SHARE_AFTER_REGRESSION if self._result_so_far().has_regression else 1)
         self._settings.show("confirming costs")
         self._confirm(self._scenarios)
 
@@ -165,7 +208,7 @@ class Stages:
         return self._seed if isinstance(self._base, Build) else 0  # a baseline has stored the first seeds only
 
     def _confirm(self, scenarios: Sequence[Scenario]) -> None:
-        if not self._result_so_far().worse:
+        if not self._result_so_far().has_regression:
             confirm_costs(scenarios, self._add_pairs, self._confirming_seed, self._result.accepted)
 
     def _head_costs(self, scenario: str, seeds: Sequence[int]) -> list[CostRun]:
@@ -175,6 +218,7 @@ class Stages:
         self._runs += len(heads)
         for head in heads:
             self._coverage = self._coverage.merge(head.coverage)
+            self._opened.update(head.opened)
             if head.rule:
                 raise Violated(Broken(f"scenario {scenario!r}", head.rule, head.sentence, head.directory))
         return heads
@@ -195,7 +239,8 @@ class Stages:
             return False
         for side, runs in (("measured", heads), ("measured on the base", bases)):
             if failed := next((run for run in runs if not run.sample), None):
-                self._unknown.append(f"{what} could not be {side}: {failed.sentence}")
+                report = self._note if scenario.name in MAY_SHOW_NOTHING else self._unknown.append
+                report(f"{what} could not be {side}: {failed.sentence}")
                 return False
         if scenario.base and len(bases) != len(heads):
             return False
@@ -205,7 +250,9 @@ class Stages:
         scenario.head += [run.sample for run in heads]
         scenario.base += [run.sample for run in bases]
         for failovers, runs in zip(self._failovers, (bases, heads), strict=True):
-            failovers.extend(run.failover for run in runs if run.failover)
+            failovers.extend(one for run in runs for one in (run.failover, run.after_kill) if one)
+        for seen, runs in zip(self._seen, (bases, heads), strict=True):
+            seen.extend(run.seen for run in runs)
         return True
 
     # -- faults
@@ -214,10 +261,12 @@ class Stages:
         if not self._base.is_usable:
             return
         self._compare_failover()
-        if self._head.has_short_faults() and self._base.has_short_faults():
-            self._compare_under_faults(SHORT_FAULTS)
+        of_base = self._base.scenarios_with_faults()
+        for name in self._head.scenarios_with_faults():
+            if name in of_base:
+                self._compare_under_faults(name)
         base = self._base
-        if isinstance(base, Build) and self._head.uses_gate_plans and not self._result_so_far().worse:
+        if isinstance(base, Build) and self._head.uses_gate_plans and not self._result_so_far().has_regression:
             self._compare_plans(base)
 
     def _compare_failover(self) -> None:
@@ -229,15 +278,22 @@ class Stages:
         except (UserError, HarnessFault) as error:
             self._give_up_base("the failover of the base could not be measured", error)
             return
+        if fit.why_no_takeover == AT_ONCE:
+            fit = with_new_stall(self._head.with_takeover(self._settings.duration_ns))
         self._use_fit(fit)
-        if fit.takeover is not None:
-            self._compare_under_faults(FAILOVER)
-        else:
+        if fit.takeover is None:
             self._result = replace(self._result, recovery_not_measured=fit.why_no_takeover)
+            return
+        if isinstance(self._base, Stored) and FAILOVER not in self._base.costs:
+            self._unknown.append(
+                f"the decisions now stall without {fit.takeover.node}, but those of the baseline depended on no node; "
+                "if that is intended, write it again"
+            )
+        self._compare_under_faults(FAILOVER)
 
     def _compare_under_faults(self, name: str) -> None:
         """Where the builds behave differently, a single pair could hide a regression."""
-        if self._result_so_far().worse:
+        if self._result_so_far().has_regression:
             return
         self._settings.show(f"measuring the scenario {name!r}")
         costs = COSTS_UNDER_FAULTS[name]
@@ -306,9 +362,8 @@ class Stages:
         settings = self._settings
         head = self._head
         aimed = lines_to_aim_at(self._coverage, self._changed)
-        if not aimed:
-            why = "the change is in none of its source lines" if self._coverage.programs else "it has no source lines"
-            self._note(f"the search covers the whole system evenly, because {why}")
+        if not aimed and self._coverage.programs:
+            self._note("the search covers the whole system evenly, because the change is in none of its source lines")
         order = Order(head.bench, settings.store, self._seed, head.workers.jobs, share * self._budget_s)
         order = order._replace(known=settings.known, coverage=self._coverage, aimed=aimed)
         searched = self._searched = search(head.workers.place, order, lambda text: settings.show(f"searching: {text}"))
@@ -336,7 +391,9 @@ class Stages:
             return reach
         if self._sides.ran_identical_files(searched.opened):
             return replace(reach, doubt="the change never ran: both versions used identical files")
-        return replace(reach, doubt="the gate cannot see whether the changed lines ran")
+        built = self._head.provenance
+        assert built is not None
+        return replace(reach, doubt=doubt_without_lines(built.tree, built.compared, {*self._opened, *searched.opened}))
 
     def _result_so_far(self) -> GateResult:
         base_failovers, head_failovers = self._failovers
@@ -347,6 +404,7 @@ class Stages:
             unknown=(*self._result.unknown, *self._unknown),
             base_failovers=tuple(base_failovers),
             head_failovers=tuple(head_failovers),
+            narrowed=(*self._narrowed, *self._result.narrowed),
         )
         searched = self._searched
         if searched is None:

@@ -9,9 +9,10 @@ from msgspec.structs import replace
 
 from harness.api.preparing import Preparation
 from harness.backends.probe.abilities import why_no_virtual_time
+from harness.regression.decision import RECOVERY
 from harness.regression.system import failover
 from harness.regression.system.bench import Bench, Fit, Takeover
-from harness.regression.system.failover import measure_failover, stall_in, with_takeover
+from harness.regression.system.failover import AFTER_KILL, measure_failover, stall_in, with_takeover
 from harness.regression.system.service import Request
 from harness.runs.system_plan import PlanOptions, base_plan
 from nemesis.plan import MILLISECOND, SECOND
@@ -80,12 +81,14 @@ def longest_silence_s(output):
 @pytest.mark.parametrize("max_rate", [None, 4])
 def test_recovery_time_agrees_with_the_printed_lines_at_any_rate(tmp_path, printed, max_rate):
     bench = bench_of(tmp_path, timeout_s=0.5, max_rate=max_rate)._replace(fit=Fit(takeover=Takeover("n1", SECOND // 2)))
-    measured = measure_failover(bench, None, 1).failover
-    recovery_s = measured.recovery_ns / SECOND
-    assert (measured.node, measured.has_resumed) == ("n1", True)
-    assert 0.4 <= recovery_s <= 0.6  # the timeout, give or take a heartbeat
-    longest_gap_s = 1.5 / measured.rate  # the silence began with the last value before the removal
-    assert recovery_s <= longest_silence_s(printed[-1]) <= recovery_s + 2 * longest_gap_s
+    run = measure_failover(bench, None, 1)
+    assert run.sample == {RECOVERY: {"": run.failover.recovery_ns}, AFTER_KILL: {"": run.after_kill.recovery_ns}}
+    for measured, kind, output in zip((run.failover, run.after_kill), ("pause", "kill"), printed[-2:], strict=True):
+        recovery_s = measured.recovery_ns / SECOND
+        assert (measured.node, measured.kind, measured.has_resumed) == ("n1", kind, True)
+        assert 0.4 <= recovery_s <= 0.6  # the timeout, give or take a heartbeat
+        longest_gap_s = 1.5 / measured.rate  # the silence began with the last value before the removal
+        assert recovery_s <= longest_silence_s(output) <= recovery_s + 2 * longest_gap_s
 
 
 @pytest.mark.slow

@@ -61,6 +61,16 @@ def test_lost_situation_after_a_short_search_asks_for_a_higher_budget(base_runs,
     assert any("--budget" in sentence for sentence in text.advice(lost)) is is_advised
 
 
+@pytest.mark.parametrize(("times", "is_rare"), [(8, True), (RARE - 1, True), (RARE, False)])
+def test_pass_says_for_which_situations_the_budget_ended_too_early(times, is_rare):
+    result = result_of(None, reached(times))
+    assert result.exit_code == 0
+    assert ("budget ended" in result.sentence) is is_rare
+    assert msgspec.to_builtins(result)["survived"]["rare"] == ((IN_WORDS,) if is_rare else ())
+    for output in (" ".join(text.lines(result)), text.markdown(result).replace("\\", "")):
+        assert (f"{IN_WORDS} ({times})" in " ".join(output.split())) is is_rare
+
+
 def test_counts_of_both_sides_are_on_the_screen_in_the_summary_and_in_json():
     result = result_of(reached(17), reached(23))
     for lines in (list(text.lines(result)), text.markdown(result).replace("|", "").splitlines()):

@@ -1,0 +1,137 @@
+"""Recognises a user's function or class after an edit of its names, comments, annotations or layout."""
+
+import ast
+import functools
+import hashlib
+import inspect
+import re
+import sys
+import textwrap
+from collections.abc import Mapping
+from pathlib import Path, PurePath
+from types import FunctionType, ModuleType
+from typing import Any
+
+from harness.regression.build_files import is_installed
+from harness.runs.opened_files import is_users_file
+
+_MAX_DEPTH = 12
+_ONLY_NAMES = ("name", "about")
+
+
+def fingerprint(value: object, owner: object = None) -> str:
+    """It covers the user's functions and constants that the value refers to. ``owner`` is the ``self`` of a method."""
+    return hashlib.sha256(_Reader(owner).text(value).encode()).hexdigest()[:16]
+
+
+def _is_own(definition: FunctionType | type) -> bool:
+    file = getattr(sys.modules.get(definition.__module__), "__file__", None)
+    return file is not None and is_users_file(file) and not is_installed(Path(file))
+
+
+class _Reader:
+    def __init__(self, owner: object) -> None:
+        self.owner = owner
+        self._open: list[int] = []
+
+    def text(self, value: Any) -> str:
+        if id(value) in self._open or len(self._open) > _MAX_DEPTH:
+            return "…"
+        self._open.append(id(value))
+        try:
+            return self._of_code(value) or self._of_data(value)
+        finally:
+            self._open.pop()
+
+    def _of_code(self, value: Any) -> str:
+        if isinstance(value, ModuleType):
+            return value.__name__
+        if isinstance(value, functools.partial):
+            return self.text([value.func, value.args, value.keywords])
+        if isinstance(value, property):
+            return self.text(value.fget)
+        if inspect.ismethod(value) or isinstance(value, staticmethod | classmethod):
+            return self.text(value.__func__)
+        if not isinstance(value, FunctionType | type):
+            return value.__qualname__ if inspect.isbuiltin(value) else ""
+        if not _is_own(value):
+            wrapped = getattr(value, "__wrapped__", None)
+            return f"{value.__module__}.{value.__qualname__}({self.text(wrapped)})"
+        if isinstance(value, FunctionType):
+            return self._of_function(value)
+        return self.text([value.__bases__, _attributes(value)])
+
+    def _of_data(self, value: Any) -> str:
+        if isinstance(value, PurePath):
+            return value.name  # each side has a tree of its own
+        if isinstance(value, str | bytes | int | float | range | None):
+            return repr(value).replace(str(Path.cwd()), "")
+        if isinstance(value, re.Pattern):
+            return self.text([value.pattern, value.flags])
+        if isinstance(value, Mapping):
+            return self.text(list(value.items()))
+        if isinstance(value, set | frozenset):
+            return str(sorted(map(self.text, value)))
+        if isinstance(value, list | tuple):
+            return f"[{', '.join(map(self.text, value))}]"
+        has_own_state = _is_own(type(value)) or hasattr(value, "__wrapped__")
+        return self.text([type(value), _attributes(value) if has_own_state else {}])
+
+    def _of_function(self, function: FunctionType) -> str:
+        try:
+            tree = ast.parse(textwrap.dedent(inspect.getsource(function.__code__)))
+        except (OSError, SyntaxError):  # generated code, or a lambda within a statement of several lines
+            code = function.__code__
+            return self.text([code.co_code, code.co_names, code.co_consts])
+        if function.__name__ == "<lambda>":
+            tree = ast.Module([ast.Expr(one) for one in ast.walk(tree) if isinstance(one, ast.Lambda)], [])
+        return ast.unparse(_Anonymous(self, function, tree).visit(tree))
+
+
+def _attributes(value: object) -> dict[str, object]:
+    named = dict(getattr(value, "__dict__", {}))
+    return {
+        name: named[name]
+        for name in sorted(named)
+        if name not in _ONLY_NAMES and (not name.startswith("__") or isinstance(named[name], FunctionType))
+    }
+
+
+class _Anonymous(ast.NodeTransformer):
+    """Numbers the local names, and replaces each other name by what it stands for."""
+
+    def __init__(self, reader: _Reader, function: FunctionType, tree: ast.AST) -> None:
+        self._reader = reader
+        self._outer = {**function.__globals__, **inspect.getclosurevars(function).nonlocals}
+        parameters = [node.arg for node in ast.walk(tree) if isinstance(node, ast.arg)]
+        stored = [node.id for node in ast.walk(tree) if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)]
+        self._local = {name: f"_{number}" for number, name in enumerate(dict.fromkeys([*parameters, *stored]))}
+
+    def visit_FunctionDef(self, node: ast.FunctionDef | ast.AsyncFunctionDef) -> ast.AST:
+        if ast.get_docstring(node) is not None:
+            node.body = node.body[1:] or [ast.Pass()]
+        node.name = "_"
+        node.returns = None
+        return self.generic_visit(node)
+
+    visit_AsyncFunctionDef = visit_FunctionDef
+
+    def visit_arg(self, node: ast.arg) -> ast.AST:
+        return ast.arg(self._local[node.arg])
+
+    def visit_Attribute(self, node: ast.Attribute) -> ast.AST:
+        if isinstance(node.value, ast.Name):
+            holder = self._reader.owner if node.value.id == "self" else self._outer.get(node.value.id)
+            is_own_module = isinstance(holder, ModuleType) and is_users_file(
+                getattr(holder, "__file__", None) or "/usr/"
+            )
+            if holder is not None and (is_own_module or holder is self._reader.owner):
+                return ast.Constant(self._reader.text(inspect.getattr_static(holder, node.attr, node.attr)))
+        return self.generic_visit(node)
+
+    def visit_Name(self, node: ast.Name) -> ast.AST:
+        if node.id in self._local:
+            return ast.Name(self._local[node.id], node.ctx)
+        if node.id in self._outer and not node.id.startswith("__"):
+            return ast.Constant(self._reader.text(self._outer[node.id]))
+        return node
