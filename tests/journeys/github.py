@@ -15,6 +15,7 @@ from tests.journeys.user import PATIENCE_S, hand_over
 WORKFLOW = ".github/workflows/gate.yml"
 GIT = "git -c user.name=Ada -c user.email=ada@example.invalid"
 EVEN_AFTER_FAILURE = "${{ !cancelled() }}"
+WORKSPACE = "${{ github.workspace }}"
 WITHOUT_NETWORK = {"PIP_NO_INDEX": "1", "PIP_NO_DEPS": "1", "PIP_IGNORE_INSTALLED": "1", "PIP_COMPILE": "0"}
 
 
@@ -93,7 +94,8 @@ class _Runner:
 
     def _shell(self, name, script):
         on_github = {"CI": "true", "GITHUB_BASE_REF": "main", "GITHUB_STEP_SUMMARY": self._summary}
-        variables = self._workflow["env"] | on_github | WITHOUT_NETWORK
+        own = {name: value.replace(WORKSPACE, str(self._user.folder)) for name, value in self._workflow["env"].items()}
+        variables = own | on_github | WITHOUT_NETWORK
         words = ["env", *(f"{key}={value}" for key, value in variables.items()), "bash", "-e", "-c", script]
         with self._user.start(f"{shlex.join(words)} </dev/null >../output 2>&1") as screen:
             exit_code = screen.finish(PATIENCE_S)
