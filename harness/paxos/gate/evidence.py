@@ -18,6 +18,7 @@ from harness.paxos.meters.requests import (
     CheckTour,
     Failed,
     FindBug,
+    FindMistake,
 )
 from harness.record.store import new_run_directory
 from harness.regression.result import Broken
@@ -35,7 +36,7 @@ def keep(violated: Violated, session: Session, code: Path, store: Path) -> Broke
         assignments = [f"{name}={value}" for name, value in request.variables]
         command = " ".join([*assignments, ".venv/bin/pytest", shlex.quote(outcome.failed_test)])
         return Broken(what, outcome.rule, outcome.sentence, example=outcome.example, command=command)
-    if isinstance(request, CheckTests | FindBug):
+    if isinstance(request, CheckTests | FindBug | FindMistake):
         return Broken(what, outcome.rule, outcome.sentence)
     if isinstance(request, CheckLibrary | CheckTour | CheckFiles):
         return Broken(f"{what}, seed {request.seed}", outcome.rule, outcome.sentence)

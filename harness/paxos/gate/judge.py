@@ -1,9 +1,9 @@
 """Judges a change to the built-in Paxos: safety, liveness and cost, against a base that is measured in the same run.
 
 The stages that look for violations come first, the cheapest at the front: models, message orders, the nearest tests, the
-simulator, the other quick tests, planted bugs, the slow tests, and the whole search. Only then is the base prepared, for the
-costs and the recovery from faults. If these leave some of a budget, the search continues. A stage that the change cannot
-affect is left out. The first violation ends the gate at once, and a regression ends it after its stage.
+simulator, the other quick tests, planted bugs and mistakes, the slow tests, and the whole search. Only then is the base
+prepared, for the costs and the recovery from faults. If these leave some of a budget, the search continues. A stage that
+the change cannot affect is left out. The first violation ends the gate at once, and a regression ends it after its stage.
 """
 
 import math
@@ -25,6 +25,7 @@ from harness.paxos.gate.evidence import keep
 from harness.paxos.gate.model_tests import ModelStage
 from harness.paxos.gate.nearest_tests import NearestTests
 from harness.paxos.gate.planted_bugs import PlantedBugStage
+from harness.paxos.gate.planted_mistakes import PlantedMistakeStage
 from harness.paxos.gate.recovery import RecoveryStage
 from harness.paxos.gate.revision import (
     CannotRun,
@@ -64,9 +65,12 @@ ORDERS_SHARE = 0.015
 SIMULATOR_SHARE = 0.04
 ALL_ARMS_SHARE = 0.06
 PLANTED_BUGS_SHARE = 0.05
+PLANTED_MISTAKES_SHARE = 0.15
 SLOW_TESTS_SHARE = 0.06
 FOCUS = 3
-"""Multiplies each of the last two for a change that the simulator says little about."""
+"""Multiplies each of the last three for a change that the simulator says little about."""
+MIN_PLANTED_MISTAKES = 2
+"""However short the budget is, for a change that cannot reach the built-in Paxos."""
 PROBING_SHARE = 0.12
 COSTS_SHARE = 0.3
 RECOVERY_SHARE = 0.1
@@ -261,6 +265,7 @@ class _Gate:
             self._run_models,
             self._run_quick_checks,
             self._find_planted_bugs,
+            self._find_planted_mistakes,
             self._run_slow_checks,
             self._enter_all_functions,
             self._run_search,
@@ -324,6 +329,15 @@ class _Gate:
         if texts := [self._changed[path] for path in scope.harness if path in scope.files]:
             share = PLANTED_BUGS_SHARE * (1 if scope.is_in_system else FOCUS)
             PlantedBugStage(self._session, self._code, "\n".join(texts)).run(self._after(share))
+
+    def _find_planted_mistakes(self) -> None:
+        if not self._scope.consensus:
+            return
+        stage = PlantedMistakeStage(self._session, self._code)
+        if self._affects_runs:
+            stage.run(self._after(PLANTED_MISTAKES_SHARE), at_least=0)
+        else:
+            stage.run(self._after(FOCUS * PLANTED_MISTAKES_SHARE), at_least=MIN_PLANTED_MISTAKES)
 
     def _run_slow_checks(self) -> None:
         is_in_protocol = any(arms.SIMULATOR.can_run(line.path) for line in self._scope.lines)

@@ -26,6 +26,7 @@ from harness.paxos.meters import (
     library,
     library_costs,
     orders,
+    planted_mistakes,
     real,
     requests,
     server,
@@ -128,6 +129,8 @@ def _answer(request: Request) -> object:
             from harness.paxos.meters import planted_bugs
 
             return planted_bugs.missing(request)
+        case requests.FindMistake():
+            return planted_mistakes.find(request)
         case _:
             return _measure(request)
 

@@ -157,6 +157,18 @@ class FindBug(msgspec.Struct, frozen=True):
     store: str = ""
 
 
+class FindMistake(msgspec.Struct, frozen=True):
+    """Search a ``Consensus`` until a rule breaks that begins with one of ``rules``. The answer is ``Checked``."""
+
+    bug: str
+    options: tuple[str, ...]
+    """Those of `torture simulate` that choose the program."""
+    rules: tuple[str, ...]
+    tries: int
+    seed: int = 0
+    store: str = ""
+
+
 class CheckFiles(msgspec.Struct, frozen=True):
     """Apply random operations to real files in ``store``. The answer is ``Checked``."""
 
@@ -262,5 +274,7 @@ class Failed(msgspec.Struct, frozen=True):
     sentence: str
 
 
-AnyCheck = Check | CheckOrders | CheckLibrary | CheckTour | CheckTests | CheckFiles | CheckServer | FindBug
+AnyCheck = (
+    Check | CheckOrders | CheckLibrary | CheckTour | CheckTests | CheckFiles | CheckServer | FindBug | FindMistake
+)
 Request = AnyCheck | Measure | MeasureLibrary | MeasureServer

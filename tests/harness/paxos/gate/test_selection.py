@@ -4,15 +4,18 @@ from types import SimpleNamespace
 
 import pytest
 
+from benchmarks.own_paxos.catalogue import GROUPS
 from harness.errors import UserError
 from harness.paxos.gate import arms, planted_bugs
 from harness.paxos.gate.entered_functions import RECORD, EnteredFunctions
 from harness.paxos.gate.nearest_tests import NearestTests
+from harness.paxos.gate.planted_mistakes import listed_mistakes
 from harness.paxos.gate.search import Search
 from harness.paxos.gate.sources import Scope
 from harness.paxos.gate.unit_tests import QUICK, UnitTestStage
+from harness.paxos.meters import planted_mistakes
 from harness.paxos.meters.planted_bugs import missing
-from harness.paxos.meters.requests import FindBug
+from harness.paxos.meters.requests import FindBug, FindMistake
 from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression.changed_lines import Line
 
@@ -108,3 +111,49 @@ def test_planted_bug_fails_its_checks_as_soon_as_a_base_must(bug, checks, tmp_pa
 def test_kill_matrix_has_an_easy_bug_for_the_main_rules():
     rules = {request.rule for request in planted_bugs.easiest_bugs(PACKAGE_ROOT / planted_bugs.MATRIX)}
     assert {"vote/two-values", "promise/broken", "decision/no-quorum"} <= rules
+
+
+def test_each_planted_mistake_of_the_gate_is_in_the_catalogue():
+    subjects = [subject for group in GROUPS.values() for subject in group]
+    known = {tuple(one.options()) for subject in subjects for one in (subject, subject.with_learners_only())}
+    listed = {request.options for request in listed_mistakes(PACKAGE_ROOT)}
+    assert listed
+    assert listed <= known
+
+
+@pytest.mark.parametrize(
+    ("changed", "guard"),
+    [
+        ("harness/consensus/checkers/printed_record.py", "tests/harness/consensus/checkers/test_agreement.py"),
+        ("harness/checkers/printed_steps.py", "tests/harness/consensus/checkers/test_printed_record.py"),
+        ("nemesis/faults/power.py", "tests/nemesis/faults/test_overlapping_faults.py"),
+    ],
+)
+@pytest.mark.slow
+def test_change_to_a_check_or_a_fault_gets_the_tests_of_its_behaviour(changed, guard):
+    assert guard in NearestTests(PACKAGE_ROOT).of_change([changed], [])
+
+
+@pytest.mark.parametrize(
+    ("campaigns", "rule", "runs"),
+    [
+        ([(2, ["crash/exit", "vote/two-values"])], "vote/two-values", 2),
+        ([(2, ["crash/exit"]), (3, ["vote/two-values"])], "vote/two-values", 5),
+        ([(2, ["crash/exit"]), (4, ["crash/exit"])], "", 6),
+        ([(6, [])], "", 6),
+        ([(0, [])], "", 0),
+    ],
+)
+def test_search_for_a_mistake_goes_on_after_another_finding(campaigns, rule, runs, monkeypatch):
+    waiting = list(campaigns)
+    seeds = []
+
+    def campaign(request, seed, tries):
+        ran, rules = waiting.pop(0)
+        seeds.extend(range(seed, seed + ran))
+        assert ran <= tries
+        return {"runs": ran, "findings": [{"rule": rules[0], "other_rules": rules[1:]}] if rules else []}
+
+    monkeypatch.setattr(planted_mistakes, "_campaign", campaign)
+    found = planted_mistakes.find(FindMistake("bug", (), ("vote/",), tries=6, seed=10))
+    assert (found.rule, found.runs, seeds) == (rule, runs, list(range(10, 10 + runs)))
