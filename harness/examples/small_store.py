@@ -18,6 +18,7 @@ import json
 import os
 import sys
 import uuid
+import zlib
 from pathlib import Path
 from typing import Any
 
@@ -28,21 +29,46 @@ NOTHING = ([0, ""], None)
 """The version and the value of a key that was never written."""
 
 
+def encode(key: str, version: list[Any], value: Any) -> bytes:
+    """One line of the log, with a checksum at its end."""
+    record = json.dumps([key, version, value]).encode()
+    return b"%s %08x\n" % (record, zlib.crc32(record))
+
+
+def read_values(path: Path) -> dict[str, tuple[list[Any], Any]]:
+    """A power cut can leave anything after the last synced line. None of that was acknowledged."""
+    values = {}
+    for line in path.read_bytes().split(b"\n"):
+        record, _, checksum = line.rpartition(b" ")
+        if not record or checksum != b"%08x" % zlib.crc32(record):
+            break
+        key, version, value = json.loads(record)
+        values[key] = (version, value)
+    return values
+
+
+def rewrite(path: Path, values: dict[str, tuple[list[Any], Any]]) -> None:
+    """Make what was read durable. A sync is not enough: Linux forgets that a write is due once a sync has failed."""
+    new = path.with_suffix(".new")
+    with new.open("wb") as file:
+        file.writelines(encode(key, version, value) for key, (version, value) in values.items())
+        file.flush()
+        os.fsync(file.fileno())
+    new.replace(path)
+
+
 class Log:
-    """All values with their versions, in memory and in a file that is only appended to."""
+    """All values with their versions, in memory and in a file. It relies on the disk to keep what was synced."""
 
     def __init__(self, folder: Path, sync: bool) -> None:
         self.values: dict[str, tuple[list[Any], Any]] = {}
         self.sync = sync
         path = folder / "log"
-        content = path.read_bytes() if path.exists() else b""
-        content = content[: content.rfind(b"\n") + 1]  # a line that a crash cut off was never acknowledged
-        for line in content.splitlines():
-            key, version, value = json.loads(line)
-            self.values[key] = (version, value)
+        if path.exists():
+            self.values = read_values(path)
+            rewrite(path, self.values)
         self.file = os.open(path, os.O_RDWR | os.O_CREAT, 0o644)
-        os.ftruncate(self.file, len(content))
-        os.lseek(self.file, 0, os.SEEK_END)
+        self.size = os.lseek(self.file, 0, os.SEEK_END)
         directory = os.open(folder, os.O_RDONLY)
         os.fsync(directory)  # otherwise a power cut could lose the new file
         os.close(directory)
@@ -54,13 +80,16 @@ class Log:
         stored_version, _ = self.get(key)
         if version <= stored_version:
             return
-        record = json.dumps([key, version, value]).encode() + b"\n"
-        written = os.write(self.file, record)
-        if written < len(record):
-            os.ftruncate(self.file, os.lseek(self.file, -written, os.SEEK_END))
-            raise OSError("the disk is full")
-        if self.sync:
-            os.fsync(self.file)
+        line = encode(key, version, value)
+        try:
+            if os.write(self.file, line) < len(line):
+                raise OSError("the disk is full")
+            if self.sync:
+                os.fsync(self.file)
+        except OSError:
+            os.lseek(self.file, self.size, os.SEEK_SET)  # the next line replaces this one, so that no gap remains
+            raise
+        self.size += len(line)
         self.values[key] = (version, value)
 
 
