@@ -76,4 +76,4 @@ def test_example_server_that_votes_for_any_log_fails(tmp_path):
     options = {"runs": 4, "jobs": 1, "fail_fast": True, "explain": False, "shrink_for": 0, "store": tmp_path}
     result = harness.simulate(SYSTEM, settings={"bug": "vote-without-log-check"}, **options)
     assert result.verdict == "FAIL"
-    assert result.findings[0].symptom.rule.startswith(("vote/", "agreement/"))
+    assert result.findings[0].symptoms[0].rule.startswith(("vote/", "agreement/"))
