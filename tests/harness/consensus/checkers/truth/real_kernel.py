@@ -21,7 +21,6 @@ LINE_BYTES = 64
 class Kernel:
     def __init__(self):
         self.pipe_out, self.pipe_in = os.pipe()
-        self.wakes_out, self.wakes_in = socket.socketpair(type=socket.SOCK_DGRAM)
         self.now = time.monotonic
         self.queues = defaultdict(queue.Queue)
         mutex = threading.Lock()
@@ -42,6 +41,7 @@ class Kernel:
             self.run(thread)
 
     def listen(self, name):
+        self.wakes_out, self.wakes_in = socket.socketpair(type=socket.SOCK_DGRAM)
         self.socket = socket.socket(type=socket.SOCK_DGRAM)
         self.socket.bind(("127.0.0.1", PORTS[name]))
 
