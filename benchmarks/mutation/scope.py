@@ -89,7 +89,7 @@ AREAS = {
         tests=("tests/harness/consensus",),
     ),
     "votes": Area(
-        _whole_files("harness/consensus/checkers", "votes vote_rules ballot_order step_order/*"),
+        _whole_files("harness/consensus/checkers", "votes vote_* ballot_order doubts step_order/*"),
         tests=("tests/harness/consensus",),
     ),
     "progress": Area(

@@ -2,13 +2,20 @@
 
 import ast
 import subprocess
+from contextlib import suppress
+from functools import cache, cached_property
+from importlib import import_module
+from pathlib import Path
 
+import psutil
 import pytest
 
 from benchmarks.children import ROOT
+from benchmarks.mutation import scope
 from benchmarks.mutation.edits import mutants_of
 from benchmarks.mutation.trials import Trials, observe
 from paxos_impl.learning.tally import Tally
+from tests.processes import wait_for_end
 
 TALLY = "paxos_impl/learning/tally.py"
 SOURCE = """\
@@ -43,3 +50,54 @@ def test_only_the_mutant_that_a_check_notices_is_caught():
     mutants = mutants_of(TALLY, (ROOT / TALLY).read_text())
     assert [mutant.edit for mutant in mutants if trials.first_failure(mutant)] == ["self.is_quorum(voters) => True"]
     assert one_vote_is_no_quorum()
+
+
+class Decorated:
+    @cached_property
+    def kept(self):
+        return True
+
+    @staticmethod
+    @cache
+    def remembered():
+        return True
+
+    def waits(self, is_stuck=False):
+        if is_stuck:
+            child = subprocess.Popen(["sleep", "600"], process_group=0)
+            Path("pid").write_text(str(child.pid))
+            child.wait()
+
+
+def caught(function, check):
+    path = str(Path(__file__).relative_to(ROOT))
+    # pytest's copy of this module may not be the one that a mutant is installed in.
+    decorated = import_module("tests.benchmarks.test_mutation").Decorated
+    trials = Trials([observe("check", lambda: check(decorated), [path])], budget_s=60)
+    mutants = [one for one in mutants_of(path, Path(__file__).read_text()) if one.function == function]
+    return [mutant.edit for mutant in mutants if trials.first_failure(mutant)]
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
+@pytest.mark.parametrize(
+    ("function", "check"), [("kept", lambda cls: cls().kept), ("remembered", lambda cls: cls.remembered())]
+)
+def test_mutant_replaces_a_cached_function(function, check):
+    assert caught(f"Decorated.{function}", check) == ["True => False"]
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
+def test_mutant_that_waits_for_ever_is_caught_and_leaves_no_process(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert caught("Decorated.waits", lambda cls: cls().waits() is None) == ["is_stuck => True"]
+    with suppress(psutil.NoSuchProcess):
+        wait_for_end([psutil.Process(int(Path("pid").read_text()))])
+
+
+@pytest.mark.parametrize("area", scope.AREAS)
+def test_each_file_of_an_area_exists(area):
+    sources, tests, functions = scope.AREAS[area]
+    gone = [pattern for pattern in (*sources, *tests, *functions) if not any(ROOT.glob(pattern))]
+    assert not gone, "write the new paths into benchmarks/mutation/scope.py"

@@ -4,7 +4,9 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from contextlib import suppress
+from types import SimpleNamespace
 
 import psutil
 import pytest
@@ -68,6 +70,9 @@ def test_tree_has_all_descendants_of_its_root(tree, lists_children, monkeypatch)
     forked[0].kill()
     wait_for_end(forked[:1])
     assert tree.forked() == forked[1:]
+    forked[1].suspend()
+    wait_until(lambda: len(stopped(tree)) == 2, "all that live had stopped")
+    assert tree.state() == STOPPED
 
 
 def test_tree_is_stopped_only_if_all_below_its_root_are(tree, faults):
@@ -115,6 +120,11 @@ def test_confirmation_waits_for_a_late_effect(start, faults, monkeypatch):
     states = iter(["running", "running", GONE])
     monkeypatch.setattr(victim, "state", lambda: next(states))
     assert faults.kill([victim])["n1"]["state"] == GONE
+
+
+def test_process_that_has_reused_the_pid_is_not_taken_for_the_victim(tree, monkeypatch):
+    monkeypatch.setattr(tree.process, "is_running", lambda: False)
+    assert (tree.state(), tree.members()) == (GONE, [])
 
 
 def test_signal_that_is_not_permitted_is_refused(start, faults, monkeypatch):
@@ -200,11 +210,17 @@ def test_stutter_stops_a_tree_below_its_root_and_resumes_it(tree, faults):
     assert not stopped(tree)
 
 
+def test_stutter_does_not_depend_on_the_settings_of_the_harness_python(start, faults, monkeypatch):
+    monkeypatch.setenv("PYTHONHOME", "/nonexistent")
+    faults.stutter(0, [start()], 0.5, LONG_NS)
+    assert faults.end_stutter(0)["n1"]["ended"] == "told"
+
+
 def test_end_of_a_stutter_leaves_a_paused_process_stopped(start, faults):
     victim = start()
     helper = psutil.Process(faults.stutter(0, [victim], 0.5, LONG_NS)["n1"]["stutterer_pid"])
     faults.pause([victim])
-    faults.end_stutter(0)
+    assert faults.end_stutter(0)["n1"]["ended"] == "told"
     assert victim.state() == STOPPED
     assert not helper.is_running()
 
@@ -253,6 +269,49 @@ def test_hog_shares_one_processor_with_its_living_victims_until_the_heal(start, 
     assert (set(evidence["n1"]), evidence["n2"]) == ({"cpu_ms", "preempted"}, {"state": GONE})
     assert not loop.is_running()
     assert os.sched_getaffinity(victim.process.pid) == allowed
+
+
+def test_later_hog_restores_the_processors_that_its_victim_had_then(start, faults):
+    victim = start()
+    pid = victim.process.pid
+    for allowed in (os.sched_getaffinity(0), {min(os.sched_getaffinity(0))}):
+        os.sched_setaffinity(pid, allowed)
+        faults.hog(0, [victim], hogs=0)
+        faults.end_hog(0)
+        assert os.sched_getaffinity(pid) == allowed
+
+
+@pytest.mark.parametrize("obstacle", ["no such call", "no permission"])
+def test_hog_that_cannot_pin_its_victim_is_refused(start, faults, obstacle, monkeypatch):
+    def deny(*_):
+        raise PermissionError
+
+    with monkeypatch.context() as patch:
+        if obstacle == "no permission":
+            patch.setattr(os, "sched_setaffinity", deny)
+        else:
+            patch.delattr(os, "sched_setaffinity")
+        with pytest.raises(NotSupported):
+            faults.hog(0, [start()], hogs=0)
+
+
+def test_durations_in_the_evidence_count_from_the_fault(start, faults, monkeypatch):
+    monkeypatch.setattr(processes, "time", SimpleNamespace(monotonic=lambda: 1000.0, sleep=time.sleep))
+    victim = start()
+    faults.hog(0, [victim], hogs=0)
+    assert faults.end_hog(0)["total_ms"] == 0
+    assert faults.kill([victim])["n1"]["ms"] == 0
+
+
+def test_processor_time_includes_the_kernels_and_all_processes_of_a_tree(tree, faults, monkeypatch):
+    monkeypatch.setattr(processes, "_HOG", "import time; time.sleep(600)")
+    times = SimpleNamespace(user=0.0, system=0.0)
+    monkeypatch.setattr(psutil.Process, "cpu_times", lambda process: times)
+    faults.hog(0, [tree], hogs=1)
+    times.user = 1.0
+    times.system = 0.5
+    evidence = faults.end_hog(0)
+    assert (evidence["hog_cpu_ms"], evidence["n1"]["cpu_ms"]) == (1500, 3 * 1500)
 
 
 def test_hog_reports_only_what_happened_during_it(start, faults, monkeypatch):

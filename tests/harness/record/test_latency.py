@@ -44,6 +44,11 @@ def test_each_value_belongs_to_one_window_and_a_late_one_to_the_last(duration_ns
     assert extremes.tolist() == [list(map(min, inside)), list(map(max, inside))]
 
 
+def test_window_without_values_has_no_quantile():
+    nothing = np.array([], dtype=np.int64)
+    assert np.isnan(windowed_quantiles(nothing, nothing.astype(float), 20, 10, (0.5,))).tolist() == [[True, True]]
+
+
 def call(outcome, due_ns, returned_ns, seq=0):
     return SimpleNamespace(type=outcome, intended_ns=due_ns, ret_ns=returned_ns, process=1, seq=seq)
 

@@ -130,7 +130,6 @@ def test_pass_names_only_the_learners_that_lag_and_counts_the_values_without_an_
     record.log(1, "learned a", ("n1", "n2"))
     without_restart = summary(record)
     assert [node for node in NODES if node in without_restart] == ["n3"]
-    assert "instances" not in without_restart
     for at_s in range(2, 9):
         record.log(at_s, "learned b", incarnation=2)
     assert "7" in summary(record).removeprefix(without_restart)

@@ -150,7 +150,8 @@ def test_cut_submission_is_not_contradicted_by_another_in_the_only_instance(reco
 @pytest.mark.parametrize(("last_group", "steps"), [("agent", 1), ("unused", 2)])
 def test_cut_name_of_an_agent_is_never_certain(record, last_group, steps):
     record.declared["learned"] = rf"learned (?P<instance>\d+) (?P<value>\w+) by (?P<{last_group}>\w+)"
-    record.log(1, "learned 0 a by 1", ("n1", "n2"))
+    record.log(1, "learned 0 a by 1", ("n2",))
+    record.log(2, "learned 0 a by 1", ("n2",))
     cut_last_line(record, "n2")
     assert len(read(record).decisions) == steps
 
