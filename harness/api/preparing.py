@@ -20,7 +20,7 @@ from harness.workers.deadline import OutOfTime, deadline
 from harness.workers.pool import call_within_deadline
 from harness.workloads.catalogue import likely_workload
 from harness.workloads.specified.workload import SpecifiedWorkload
-from nemesis.plan import Plan
+from nemesis.plan import Pace, Plan
 
 
 class Preparation(NamedTuple):
@@ -39,20 +39,23 @@ def prepare(
     return Preparation(notes=_preflight(plan, backend, store, listener))
 
 
-def prepare_to_retest(stored: Plan, runner: Runner, store: Path, listener: Listener) -> None:
-    """Try the plan's system as a search would. The plan keeps its own times.
+def prepare_to_retest(stored: Plan, runner: Runner, store: Path, listener: Listener) -> Pace | None:
+    """Try the plan's system as a search would, and return its pace if that was measured.
 
     Raises UserError for a mistake, unless the plan fails: its bug may be what has stopped the trial. For the same
     reason, a specification is not tried.
     """
     if not plugin_for(stored).trial:
-        return
+        return None
     asked = PlanOptions(system_used(stored), seed=0, nodes=stored.cluster.nodes, virtual=runner.deterministic)
     try:
-        prepare(plan_for(asked), runner.backend, store, listener)
+        trial = prepare(plan_for(asked), runner.backend, store, listener).trial
     except UserError:
         if not runner.attempt(stored, None).rule:
             raise
+        return None
+    pace: Pace | None = trial.options.get("pace")
+    return pace
 
 
 def _trial(plan: Plan, backend: str, store: Path, listener: Listener, clock: CampaignClock) -> Trial:

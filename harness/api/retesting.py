@@ -23,7 +23,7 @@ from harness.backends.registry import find_backend
 from harness.errors import UserError
 from harness.failures.reproducing.backend_choice import deterministic_backend, named_backend
 from harness.failures.reproducing.causes import SHORT_PLAN, signature_of
-from harness.failures.reproducing.failing_steps import missed_by_failing_run
+from harness.failures.reproducing.failing_steps import missed_by_failing_run, waits_of_failing_run
 from harness.failures.reproducing.passed_retests import note_retest
 from harness.failures.reproducing.pinning.start import on_one_build
 from harness.failures.reproducing.retest import MAX_IN_MEMORY_RUNS, MAX_RUNS, PlanRetest, Retest, RetestResult
@@ -75,14 +75,13 @@ def retest(
     ensure_writable(Path(store), "--store")
     results = []
     current = None
-    prepared = set()
+    paces = {}
     with interruptible(), TemporaryDirectory(Path(store), ".retesting-") as scratch, suppress(KeyboardInterrupt):
         for subject in subjects:
             plan = subject.plan
             runner = runner_for(_backend(plan, backend))
-            if (system_key := (msgspec.json.encode(plan.system), runner.backend)) not in prepared:
-                prepared.add(system_key)
-                prepare_to_retest(plan, runner, Path(store), listener)
+            if (system_key := (msgspec.json.encode(plan.system), runner.backend)) not in paces:
+                paces[system_key] = prepare_to_retest(plan, runner, Path(store), listener)
             tried = runner.guarded_attempt(plan, None)
             if tried is not None:
                 must_be_runnable(tried.rule, tried.sentence)
@@ -91,7 +90,16 @@ def retest(
             keep = partial(_keep, runner, Path(store), listener)
             changes = subject.changes(changed, on_cluster=cluster is not None)
             missed = missed_by_failing_run(plan, subject.path)
-            current = Retest(str(subject.path), _measured_on(runner.backend, plan), signatures, keep, changes, missed)
+            current = Retest(
+                str(subject.path),
+                _measured_on(runner.backend, plan),
+                signatures,
+                keep,
+                changes,
+                missed,
+                pace=paces[system_key],
+                waits=waits_of_failing_run(plan, subject.path),
+            )
             report = RetestReport(listener, current, runner.backend, max_runs, on_cluster=cluster is not None)
             with (
                 on_one_build(runner, plan, scratch),

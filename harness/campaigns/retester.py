@@ -10,7 +10,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from harness.errors import HarnessFault, UserError
-from harness.failures.reproducing.failing_steps import missed_by_failing_run
+from harness.failures.reproducing.failing_steps import missed_by_failing_run, waits_of_failing_run
 from harness.failures.reproducing.passed_retests import earlier_pass
 from harness.failures.reproducing.retest import MAX_IN_MEMORY_RUNS, MAX_RUNS, PlanRetest, Retest
 from harness.failures.reproducing.runner import Attempt, Runner
@@ -96,6 +96,7 @@ class Retester:
         if passed := self._earlier_pass(finding, path):
             return passed
         plan = on_todays_system(load_plan(path), self.today)
+        waits = waits_of_failing_run(plan, path)
         if plan.reproducer is None or plan.reproducer.backend != self.runner.backend:  # it has no failure rate here
             plan = replace(plan, reproducer=Reproducer(finding.symptoms, self.runner.backend))
         most = MAX_IN_MEMORY_RUNS if self.runner.in_memory else MAX_RUNS
@@ -110,6 +111,8 @@ class Retester:
             keep,
             missed_before=missed_by_failing_run(plan, path),
             on_other_failure=self.on_other_failure,
+            pace=self.today.pace,
+            waits=waits,
         )
 
         def progress(so_far: PlanRetest) -> None:

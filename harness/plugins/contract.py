@@ -153,6 +153,8 @@ class Plugin(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """``(best)``: shrinks a plan, if the usual steps do not fit. Such plans are not packed either."""
     adjust_variation: EntryPoint | None = None
     """``(plan) -> Plan``: lets a variation of a shrunk plan fail as that did."""
+    at_pace: EntryPoint | None = None
+    """``(plan, pace, waits) -> Paced``: fits a stored plan to the pace that the trial has measured on a later build."""
 
     # Checking.
 

@@ -3,11 +3,14 @@
 With it, the plan file alone is enough for a retest.
 """
 
-from typing import Annotated
+from typing import Annotated, Final, Literal
 
 import msgspec
 
 Count = Annotated[int, msgspec.Meta(ge=0, le=10**9)]
+BEFORE_FAILURE: Final = "before the failure"
+AFTER_FAILURE: Final = "with or after the failure"
+NEVER: Final = "never"
 
 
 class Spelling(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -73,6 +76,21 @@ class Packs(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How many of those failed in the same way."""
 
 
+class Wait(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Whether the `until` event of a fault came on the failing build. The first four fields identify the fault."""
+
+    kind: str
+    """The fault's kind."""
+    target: str
+    """Its target."""
+    until: str
+    """The event that it waits for."""
+    stage: int
+    """Its stage in an episode, or 0."""
+    came: Literal["before the failure", "with or after the failure", "never"]
+    """Unless this is `never`, a variation counts only if the event comes."""
+
+
 class Reproducer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How a shrunk plan fails, and how often. `torture shrink` writes it, and `torture retest` reads it."""
 
@@ -92,3 +110,5 @@ class Reproducer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The build on which the plan failed. A retest of the same build cannot pass."""
     packs: Packs | None = None
     """Without this, a retest gives each variation a run of its own."""
+    waits: tuple[Wait, ...] = ()
+    """A fault with `until` that is not listed here must be ended by its event."""

@@ -24,12 +24,14 @@ from nemesis.backend_interface import UNPLANNED, Evidence, FaultHost
 from nemesis.draws import stream
 from nemesis.faults import Fault
 from nemesis.faults.clients import ClientHost
+from nemesis.faults.steps import Active
 from nemesis.faults.verify import VERIFY
 from nemesis.plan import MILLISECOND, Plan
 from nemesis.recovery import halted_nodes
 from nemesis.recovery.verification import DEAD_CONNECTION_NS, DEAD_CONNECTIONS, Past, Verification
 from nemesis.scheduling.episodes.ballots import Declared
 from nemesis.scheduling.episodes.stages import Stages
+from nemesis.scheduling.missed_events import LIMIT_REACHED, LOAD_ENDED, MISSED_UNTIL, OTHERS_WENT_ON
 from nemesis.scheduling.scheduler import BEGIN, END, Edge, Record, Scheduler
 from nemesis.scheduling.timetable import Timetable
 from nemesis.targets import aliases
@@ -107,6 +109,8 @@ class ChainedScheduler(Scheduler):
         self._disk_errors = halted_nodes.DiskErrors()
         self.waited_ns: dict[int, int] = {}
         """Fault -> how long it took until its ``until`` fired."""
+        self._given_up: set[int] = set()
+        """The faults that have ended because their episode was left behind."""
         self.stages: Stages | None = None
         """Set by ``follow_steps``."""
         for index, fault in enumerate(plan.faults):
@@ -217,6 +221,7 @@ class ChainedScheduler(Scheduler):
     def _end_finished_episode(self) -> None:
         if self.stages is not None and not self.healed:
             for index in self.stages.end_if_finished(self._active, self._triggered_by):
+                self._given_up.add(index)
                 self._end(index)
 
     def _observe_event(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
@@ -457,6 +462,14 @@ class ChainedScheduler(Scheduler):
             self._due.add(now_ns + active.fault.linger_ns, END, index)
         else:
             self._end(index)
+
+    def _heal(self, active: Active) -> Evidence:
+        evidence = super()._heal(active)
+        if active.fault.until in (None, VERIFIED) or active.index in self.waited_ns:
+            return evidence
+        if active.index in self._given_up:
+            return evidence | {MISSED_UNTIL: OTHERS_WENT_ON}
+        return evidence | {MISSED_UNTIL: LOAD_ENDED if self._is_healing else LIMIT_REACHED}
 
     def _end(self, index: int) -> None:
         if self.plan.faults[index].kind == VERIFY and isinstance(self.backend, ClientHost):

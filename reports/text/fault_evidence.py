@@ -175,6 +175,7 @@ _PHRASES: dict[str, Phrase] = _WITH_DICTIONARY | {
     "overshadowed_by": lambda indexes: f"{_numbered_faults(indexes)} had left it nothing to affect",
     "trigger": _text("began at the event “{}”"),
     "triggered_by": _text("was triggered by {}"),
+    "missed_until": _text("ended without its event, because {}"),
     "already_down": _nodes("found {} already down"),
     "already_paused": _nodes("found {} already paused"),
     "still_down": _nodes("another fault kept {} down"),

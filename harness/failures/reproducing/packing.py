@@ -12,9 +12,9 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.failures.reproducing.odds import WELL_MEASURED, Runs, is_enough
+from harness.failures.reproducing.reach import Reach, reach_of
 from harness.failures.reproducing.runner import Attempt, Tactics, discard_record
 from harness.failures.reproducing.shrinking.excerpt import is_throughout, moved, start_ns
-from harness.failures.reproducing.trials import missed_faults
 from harness.findings.symptoms import CRASH, DISAGREEMENT, WRONG_DATA
 from harness.plugins.registry import plugin_for
 from harness.systems.loading.from_plan import system_of
@@ -51,14 +51,18 @@ class Pack(NamedTuple):
         """A run ends soon after its first failure."""
         return 1 + sum(any(index in attempt.begun for index in episode) for episode in self.episodes[1:])
 
-    def reached_episodes(self, attempt: Attempt) -> int:
-        missed = missed_faults(self.plan, attempt)
-        return sum(not any(index in episode for index in missed) for episode in self.episodes)
+    def reach(self, attempt: Attempt, measured: Reproducer) -> Reach:
+        """Only single variations can show that a missing event is excused."""
+        return reach_of(self.plan, self.plan, attempt, measured.waits, excuses_lost_quorum=False)
+
+    def reached_episodes(self, attempt: Attempt, measured: Reproducer) -> int:
+        misses = self.reach(attempt, measured).misses
+        return sum(not any(miss.fault in episode for miss in misses) for episode in self.episodes)
 
     def counts(self, attempt: Attempt, measured: Reproducer) -> bool:
         """Whether a run without a failure is a trial: it reached the sites at least half as often as expected."""
         expected = len(self.episodes) * measured.reached / max(1, measured.variations)
-        return not attempt.rule and self.reached_episodes(attempt) >= max(1, expected / 2)
+        return not attempt.rule and self.reached_episodes(attempt, measured) >= max(1, expected / 2)
 
 
 def can_pack(plan: Plan, backend: str) -> bool:

@@ -20,6 +20,8 @@ from harness.systems.loading.from_plan import named_system
 from nemesis.plan import Plan
 
 FOLDER = ".passed-retests"
+RULES_VERSION = 2
+"""Passes of version 1 are ignored, because their faults may have ended without their events."""
 
 
 class _Pass(msgspec.Struct, frozen=True):
@@ -60,5 +62,5 @@ def _setup(plan: Plan, files: Mapping[str, str]) -> str:
     """The directory and PATH are part of it, because they may lead to other programs than those in ``files``."""
     used = named_system(plan)
     system = (Path(used.name).name, used.text, used.pickled, used.arguments, used.settings, used.images)
-    parts = (system, plan.mutant, build_of(plan, files), os.environ.get("PATH", ""))
+    parts = (RULES_VERSION, system, plan.mutant, build_of(plan, files), os.environ.get("PATH", ""))
     return hashlib.sha256(msgspec.json.encode(parts, order="sorted")).hexdigest()

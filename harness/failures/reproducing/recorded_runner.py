@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from harness.backends.registry import BACKENDS
 from harness.checkers.recorded import evidence
 from harness.errors import Disturbed, UserError
+from harness.failures.reproducing.lost_quorum import lacked_quorum
 from harness.failures.reproducing.ongoing import reporting
 from harness.failures.reproducing.pinning.guard import pinned_attempt
 from harness.failures.reproducing.pinning.pins import Pins
@@ -34,6 +35,7 @@ from nemesis.backend_interface import UNPLANNED
 from nemesis.faults.interleave import INTERLEAVE, places_held
 from nemesis.plan import Plan, load_plan
 from nemesis.plan.reproducer import SourceLine, Symptom
+from nemesis.scheduling.missed_events import MISSED_UNTIL
 
 MISMATCH_TRIES = 3
 DATA, NO_RECOVERY = "lost or wrong data", "no recovery"
@@ -124,9 +126,11 @@ class RecordedRunner:
             detectable_ns[one.rule] = min(time_ns, detectable_ns.get(one.rule, time_ns))
         violations = tuple(replace(one, time_ns=detectable_ns[one.rule]) for one in first_of_each_rule(found))
         first = violations[0] if violations else Violation("", results.sentence)
-        rows = RecordedRun(directory).faults() if found else []
+        has_missed_event = any(MISSED_UNTIL in fault.evidence for fault in results.faults)
+        rows = RecordedRun(directory).faults() if found or has_missed_event else []
         unplanned = [row for row in rows if row.fault == UNPLANNED]  # of these, only the final cut has a beginning
         final_cuts_ns = (row.time_ns - results.started_ns for row in unplanned if row.edge == "begin")
+        size = load_plan(directory / "plan.json").cluster.nodes if has_missed_event else 0
         symptoms = self.symptoms(found, directory, results.started_ns)
         trail = Trail(directory, results.started_ns) if found else None
         agreement = next((check.stats for check in results.checks if check.name == "agreement"), {})
@@ -136,7 +140,7 @@ class RecordedRunner:
             first.time_ns,
             healed_ns=results.healed_ns or 0,
             operations=results.counts.get("by_type", {}).get("ok", 0),
-            begun=begun_faults(results, rows, trail),
+            begun=begun_faults(results, rows, trail, size),
             violations=violations,
             verdict=results.verdict,
             digest=str(results.environment.get("digest", "")),
@@ -203,8 +207,13 @@ def kinds_of_rules(rules: Iterable[str]) -> frozenset[str]:
     return frozenset(kinds)
 
 
-def begun_faults(results: Results, rows: Sequence[FaultEvent] = (), trail: Trail | None = None) -> dict[int, Begun]:
-    """The faults that began, by index. Their leaders come from ``rows``, and their anchors from ``trail``."""
+def begun_faults(
+    results: Results, rows: Sequence[FaultEvent] = (), trail: Trail | None = None, size: int = 0
+) -> dict[int, Begun]:
+    """The faults that began, by index. Their leaders come from ``rows``, and their anchors from ``trail``.
+
+    Only with the ``size`` of the cluster is it known whether they left a quorum.
+    """
     elections = [row for row in rows if row.kind == "leader" and row.targets]
     begun = {}
     for fault in (*results.faults, *results.verifications):
@@ -220,6 +229,8 @@ def begun_faults(results: Results, rows: Sequence[FaultEvent] = (), trail: Trail
             triggered_by=fault.evidence.get("triggered_by", ""),
             anchors=trail.anchors(fault.begin_ns, fault.targets) if trail else (),
             places=tuple(places_held(fault.targets, fault.evidence)) if fault.kind == INTERLEAVE.name else (),
+            missed_until=fault.evidence.get(MISSED_UNTIL, ""),
+            lacked_quorum=MISSED_UNTIL in fault.evidence and lacked_quorum(fault, results, rows, size),
         )
     return begun
 

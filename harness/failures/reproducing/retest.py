@@ -1,6 +1,6 @@
 """Retesting: run variations of a plan against today's build, until a pass can no longer be luck.
 
-Only a run that reached the plan's sites, and whose checks were conclusive, counts towards a pass.
+Only a run that reached what the failing run reached (``reach.py``), and whose checks were conclusive, counts towards a pass.
 """
 
 from collections import Counter
@@ -16,16 +16,17 @@ from harness.failures.reproducing.changes import Changes, Tested
 from harness.failures.reproducing.odds import HIGHEST_CHANCE, LEAST_REACHED, Runs, chance_of_passing
 from harness.failures.reproducing.packing import Pack, can_pack, pack_of
 from harness.failures.reproducing.runner import Attempt, Tactics, discard_record
-from harness.failures.reproducing.trials import Trials, missed_faults
+from harness.failures.reproducing.trials import Trials
+from harness.failures.reproducing.variations import Variation, Variations, why_unchecked
 from harness.findings.finding import STEP_IS_GONE
 from harness.findings.signature import Signature
 from harness.findings.symptoms import Failure, are_wrong_data, is_similar, title
 from harness.record.excuses import WITHHELD
 from harness.record.results import EXIT_CODES, Verdict, worst
 from harness.record.safety import is_safety_rule
-from nemesis.plan import Plan
-from nemesis.plan.reproducer import Reproducer, Symptom
-from nemesis.triggers import FAULT, event_of
+from nemesis.plan import Pace, Plan
+from nemesis.plan.reproducer import Reproducer, Symptom, Wait
+from nemesis.triggers import event_of
 from reports.wording import count
 
 MAX_RUNS = 100
@@ -47,7 +48,7 @@ class PlanRetest(msgspec.Struct):
     variations: int = 0
     """How many variations were run."""
     reached: int = 0
-    """How many of them reached all of the plan's sites, and were checked."""
+    """How many of them reached the plan's sites and the events that end its faults, and were checked."""
     failed: int = 0
     """How many failed in the same way."""
     failed_otherwise: int = 0
@@ -95,6 +96,7 @@ class Retest:
     ``changes`` compares the runs with the failing one; without it, the caller must know that the build has changed.
     ``missed_before``: the indexes of the faults that the failing run did not reach. No variation has to reach them.
     ``on_other_failure`` gets each run with a failure that is neither the plan's bug nor known.
+    ``pace``: that of today's build. ``waits`` replace those of the plan's reproducer.
     """
 
     def __init__(
@@ -106,16 +108,19 @@ class Retest:
         changes: Changes | None = None,
         missed_before: Collection[int] = (),
         on_other_failure: Callable[[Plan, Attempt], None] | None = None,
+        *,
+        pace: Pace | None = None,
+        waits: tuple[Wait, ...] = (),
     ) -> None:
         self.result = PlanRetest(name, tested=changes.tested if changes else None)
-        # A site that is gone is an error in a fault that the user wrote. A ``scenario`` marks the fault as generated,
-        # so that its site merely counts as not reached.
-        self._plan = replace(plan, faults=tuple(replace(one, scenario=one.scenario or "retest") for one in plan.faults))
         self._measured = plan.reproducer or Reproducer(symptoms=(), backend="")
         if self._measured.packs and not can_pack(plan, self._measured.backend):
             self._measured = replace(self._measured, packs=None)
         # A measured failure rate holds only for variations that reach every fault.
         self._optional = () if self._measured.variations else missed_before
+        self._measured = replace(self._measured, waits=waits or self._measured.waits)
+        self._variations = Variations(plan, pace, self._optional, self._measured)
+        self._plan = self._variations.stored
         self._known = known
         self._keep = keep
         self._changes = changes
@@ -124,9 +129,15 @@ class Retest:
         """Rule -> its first failure, for the plan's bug, each other violation of safety, and one other failure."""
         self._withheld = ""
         self._errors: list[str] = []
-        self._passed = Runs()
-        """The runs that count towards a pass."""
+        self._passed_singles = [0] * self._variations.timings
+        self._passed_packs = 0
+        self._excused: Counter[str] = Counter()
         self._missed_packs = 0
+
+    @property
+    def _passed(self) -> Runs:
+        """The runs that count towards a pass. Only one of the timings may be able to show the bug."""
+        return Runs(min(self._passed_singles), self._passed_packs)
 
     def run(self, trials: Trials, tactics: Tactics, most: int, progress: Callable[[PlanRetest], None]) -> PlanRetest:
         progress(self.result)
@@ -149,6 +160,8 @@ class Retest:
         size = count(odds.variations_in(measured, runs), "variation")
         if packed:
             size += f" in {sum(runs)} runs"
+        if self._variations.timings > 1:
+            size += f" at each of {self._variations.timings} paces"
         if not measured.variations:
             steps = "the steps that the failing run reached" if self._optional else "the steps"
             return f"{odds.UNMEASURED_REACHED} variations that reach {steps}; the plan has no measured failure rate"
@@ -168,7 +181,7 @@ class Retest:
         packed = self._packs_next(most, result.variations)
         more = odds.needed(self._measured, self._passed, packed=packed)
         variations = odds.variations_in(self._measured, Runs(packs=more) if packed else Runs(more))
-        runs_per_visit = (result.runs + 1) / (sum(self._passed) + 1)
+        runs_per_visit = (result.runs + self._variations.timings) / (sum(self._passed) + 1)
         return min(most, result.variations + ceil(variations * runs_per_visit))
 
     def interrupted(self) -> PlanRetest:
@@ -184,26 +197,26 @@ class Retest:
 
     # -- choosing the runs
 
-    def _next_batch(self, tactics: Tactics, jobs: int, most: int) -> list[Pack]:
+    def _next_batch(self, tactics: Tactics, jobs: int, most: int) -> list[Pack | Variation]:
         """The stored plan comes first. A batch has no more runs than a pass needs, even if jobs stay idle."""
-        batch: list[Pack] = []
+        batch: list[Pack | Variation] = []
         variations = self.result.variations
-        hoped = self._passed
-        while len(batch) < jobs and variations < most and not self._suffices(hoped):
+        singles, packs = list(self._passed_singles), self._passed_packs
+        while len(batch) < jobs and variations < most and not self._suffices(Runs(min(singles), packs)):
             number = self.result.runs + len(batch)
             if number and self._measured.packs and self._packs_next(most, variations):
                 batch.append(pack_of(self._plan, tactics, number, self._measured.packs.size))
-                hoped = Runs(hoped.single, hoped.packs + 1)
+                packs += 1
             else:
-                plan = tactics.variation(self._plan, number) if number else self._plan
-                batch.append(Pack(plan, (range(len(plan.faults)),)))
-                hoped = Runs(hoped.single + 1, hoped.packs)
-            variations += len(batch[-1].episodes)
+                timing = singles.index(min(singles))
+                batch.append(self._variations.make(tactics, number, timing))
+                singles[timing] += 1
+            variations += _size(batch[-1])
         return batch
 
     def _packs_next(self, most: int, variations: int) -> bool:
         packs = self._measured.packs
-        if packs is None or variations + packs.size > most:
+        if packs is None or variations + packs.size > most or not self._variations.are_as_measured:
             return False
         have_missed = self._missed_packs >= MAX_MISSED_PACKS and self._missed_packs > self._passed.packs
         return not have_missed and odds.prefers_packs(self._measured, most)
@@ -213,10 +226,10 @@ class Retest:
 
     # -- counting them
 
-    def _count(self, pack: Pack, attempt: Attempt) -> None:
+    def _count(self, pack: Pack | Variation, attempt: Attempt) -> None:
         result, plan = self.result, pack.plan
         result.runs += 1
-        result.variations += pack.begun_episodes(attempt) if attempt.rule else len(pack.episodes)
+        result.variations += pack.begun_episodes(attempt) if attempt.rule and isinstance(pack, Pack) else _size(pack)
         same = [one for one in attempt.failures if self._is_the_bug(one.symptom)]
         others = [one for one in attempt.failures if one not in same and not self._is_known(plan, attempt, one)]
         if others and self._on_other_failure is not None:
@@ -230,25 +243,26 @@ class Retest:
             result.failed_otherwise += 1
         elif attempt.verdict is Verdict.ERROR:
             self._errors.append(attempt.sentence)
-        elif len(pack.episodes) > 1:
+        elif isinstance(pack, Pack):
             self._count_pack(pack, attempt)
         else:
-            self._count_single(plan, attempt)
+            self._count_single(pack, attempt)
         if self._measured.variations:
             result.chance = chance_of_passing(self._measured, *self._passed)
 
-    def _count_single(self, plan: Plan, attempt: Attempt) -> None:
-        missed = _not_reached(plan, attempt, self._optional)
+    def _count_single(self, variation: Variation, attempt: Attempt) -> None:
+        missed, excused = self._variations.judge(variation, attempt)
         self._note_missed(missed)
+        self._excused.update(excused)
         if not missed:
             self.result.reached += 1
-            self._passed = Runs(self._passed.single + 1, self._passed.packs)
+            self._passed_singles[variation.timing] += 1
 
     def _count_pack(self, pack: Pack, attempt: Attempt) -> None:
-        self._note_missed(_not_reached(pack.plan, attempt))
+        self._note_missed(why_unchecked(pack.plan, attempt, pack.reach(attempt, self._measured)))
         if pack.counts(attempt, self._measured) and not attempt.unchecked:
-            self.result.reached += pack.reached_episodes(attempt)
-            self._passed = Runs(self._passed.single, self._passed.packs + 1)
+            self.result.reached += pack.reached_episodes(attempt, self._measured)
+            self._passed_packs += 1
         else:
             self._missed_packs += 1
 
@@ -288,6 +302,8 @@ class Retest:
         result = self.result
         if result.failed or len(self._errors) >= MAX_ERRORS or result.failed_otherwise >= LEAST_REACHED:
             return True
+        if self._variations.has_given_up:
+            return True
         runs_per_visit = (self._measured.variations + 1) / (self._measured.reached + 1)
         if not result.reached:  # give up when the sites should have been reached many times
             return result.variations >= ceil(LEAST_REACHED * runs_per_visit)
@@ -302,12 +318,24 @@ class Retest:
 
     def _passing_conclusion(self) -> tuple[Verdict, str]:
         changes = self._changes
-        if changes is None:
-            return Verdict.PASS, f"{self._tally()} {_odds(self.result.chance)}"
-        if objection := changes.objection():
+        if objection := changes and changes.objection():
             return Verdict.INCONCLUSIVE, f"{self._tally()} {objection}"
-        bug = "If the configuration made no difference, an unfixed bug" if changes.has_other_configuration else None
-        return Verdict.PASS, f"{self._tally()} {_odds(self.result.chance, bug)} {changes.summary()}"
+        if objection := self._variations.paced.objection:
+            return Verdict.INCONCLUSIVE, f"{self._tally()} But {objection}."
+        is_reconfigured = changes is not None and changes.has_other_configuration
+        bug = "If the configuration made no difference, an unfixed bug" if is_reconfigured else None
+        sentences = [self._tally(), *self._adjustments(), _odds(self.result.chance, bug)]
+        return Verdict.PASS, " ".join([*sentences, changes.summary()] if changes else sentences)
+
+    def _adjustments(self) -> list[str]:
+        """How the variations differed from those of the failing build."""
+        variations = self._variations
+        sentences = [
+            f"In {number} of them a fault ended without {why}." for why, number in self._excused.most_common(2)
+        ]
+        if variations.patience > 1:
+            sentences.append(f"The faults had to wait up to {variations.patience} times as long for their events.")
+        return [*sentences, variations.paced.note] if variations.paced.note else sentences
 
     def _conclusion(self) -> tuple[Verdict, str]:
         result = self.result
@@ -324,13 +352,15 @@ class Retest:
         if odds.is_enough(self._measured, self._passed, HIGHEST_CHANCE):
             return self._passing_conclusion()
         text = self._tally()
-        if 2 * result.reached > result.variations:
+        if 2 * result.reached > result.variations and not self._variations.has_given_up:
             advice = "That could be luck: raise --runs, or shrink the plan again so that it fails more often."
             return Verdict.INCONCLUSIVE, f"{text} {advice}"
         missed = "; ".join(f"{what} ({runs})" for what, runs in Counter(result.not_reached).most_common(3))
         advice = "" if self._measured.variations else " A plan from `torture shrink` has fewer steps to reach."
         if self._always_misses_a_step():
             advice += f" {STEP_IS_GONE}"
+        elif any(what.startswith(f"`{fault.until}`,") for what in result.not_reached for fault in self._plan.faults):
+            advice += _advice_on_missing_end(self._variations.patience)
         return Verdict.INCONCLUSIVE, f"{text} Not reached: {missed}.{advice}"
 
     def _always_misses_a_step(self) -> bool:
@@ -339,25 +369,15 @@ class Retest:
         return not result.reached and any(step in result.not_reached for step in steps)
 
 
-def _not_reached(plan: Plan, attempt: Attempt, optional: Collection[int] = ()) -> list[str]:
-    """Why a run without a new failure says nothing about the bug; empty if it does."""
-    if attempt.rule:
-        return ["the end of the run, because of a known finding"]
-    missed = []
-    for index in missed_faults(plan, attempt):
-        if index in optional:
-            continue
-        fault = plan.faults[index]
-        event = event_of(fault.trigger)
-        if index in attempt.begun or not event:
-            missed.append(f"an effect of fault {index}, {fault.params.get('name', fault.kind)}")
-        elif not missed or not event.startswith(FAULT):  # do not list a fault that only waited for a missed one
-            missed.append(f"`{event}`")
-    if plan.calls and attempt.verdict is Verdict.INCONCLUSIVE and not missed:
-        return [f"a verdict: {attempt.sentence}"]
-    if attempt.unchecked and not missed:
-        return [f"a verdict of the check {attempt.unchecked}"]
-    return list(dict.fromkeys(missed))
+def _size(run: Pack | Variation) -> int:
+    return len(run.episodes) if isinstance(run, Pack) else 1
+
+
+def _advice_on_missing_end(patience: int) -> str:
+    waited = f" The faults waited up to {patience} times as long as planned." if patience > 1 else ""
+    return (
+        f"{waited} Search this build again. If the failure did not need the event, remove that `until` from the plan."
+    )
 
 
 def _odds(chance: float | None, bug: str | None = None) -> str:

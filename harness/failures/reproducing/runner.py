@@ -56,6 +56,10 @@ class Begun(msgspec.Struct, frozen=True):
     anchors: tuple[Anchor, ...] = ()
     places: tuple[str, ...] = ()
     """Where the fault ``interleave`` has held threads, the rarest places first."""
+    missed_until: str = ""
+    """Why it ended although its ``until`` event had not come; see ``nemesis/scheduling/missed_events.py``."""
+    lacked_quorum: bool = False
+    """Whether the faults had left no quorum at that time."""
 
 
 class Attempt(msgspec.Struct, frozen=True):

@@ -17,8 +17,6 @@ from harness.workers.dask_cluster import DaskExecutor
 from harness.workers.own_process import call_in_own_process
 from harness.workers.pool import Pool, WorkerDied, local_executor
 from harness.workers.transfer import archived, code_hash, extracted, must_have_code
-from nemesis.faults import KINDS, Fault, Trait
-from nemesis.faults.verify import VERIFY
 from nemesis.plan import Plan
 
 MAX_REPEATS = 3
@@ -121,21 +119,3 @@ def _outcome(result: Callable[[], Attempt], forgiving: bool) -> Attempt:
         if isinstance(error, UserError) and not forgiving:
             raise
         return Attempt("", str(error) or "a worker process died", verdict=Verdict.ERROR)
-
-
-def missed_faults(plan: Plan, attempt: Attempt) -> list[int]:
-    """The indexes of the faults whose sites the run did not reach."""
-    return [index for index, fault in enumerate(plan.faults) if not _was_reached(fault, index, attempt)]
-
-
-def _was_reached(fault: Fault, index: int, attempt: Attempt) -> bool:
-    if fault.kind == VERIFY:
-        return True
-    if index not in attempt.begun:
-        return False
-    # A failing disk tests nothing until the node uses it, and neither does an action that the system refuses,
-    # or an interleaving whose places do not run.
-    kind = KINDS[fault.kind]
-    interleaves = kind.has(Trait.HOLDS_THREADS) and kind.has(Trait.BACKGROUND)
-    needs_effect = kind.device == "disk" or kind.has(Trait.RUNS_ACTION) or interleaves
-    return attempt.begun[index].landed or not needs_effect

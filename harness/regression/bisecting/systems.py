@@ -14,8 +14,9 @@ from harness.api.preparing import prepare_to_retest
 from harness.api.retest_subject import subject_of
 from harness.errors import HarnessFault, UserError, is_users_mistake
 from harness.failures.reproducing.backend_choice import deterministic_backend
-from harness.failures.reproducing.runner import Attempt, discard_record, runner_for
-from harness.failures.reproducing.trials import missed_faults
+from harness.failures.reproducing.failing_steps import missed_by_failing_run, waits_of_failing_run
+from harness.failures.reproducing.runner import Attempt, Tactics, discard_record, runner_for
+from harness.failures.reproducing.variations import Variations
 from harness.plugins.registry import plugin_for
 from harness.record.results import Verdict
 from harness.regression.bisecting.bisection import Target
@@ -35,12 +36,12 @@ from harness.runs.system_plan import PlanOptions
 from harness.systems.loading.find import named
 from harness.temporary import TemporaryDirectory
 from harness.workers.pool import WorkerDied
-from nemesis.plan import SECOND, Plan, SystemUsed
+from nemesis.plan import SECOND, Pace, Plan, SystemUsed
 from nemesis.plan.reproducer import Reproducer, Symptom
 
 MAX_RUNS = 200
-JOURNAL_VERSION = 2
-"""Runs of version 1 are not resumed, because nothing shows which code they ran."""
+JOURNAL_VERSION = 3
+"""Older runs are not resumed. Nothing shows whether their faults were ended by their events, or in version 1 which code ran."""
 RunTrial = Callable[[int], Trial]
 """It is called in a worker, with the number of the trial."""
 Call = Callable[..., Any]
@@ -193,23 +194,26 @@ def _in_error(error: HarnessFault) -> Trial:
 def _prepare_variations(
     file: Path, settings: Sequence[str], call: Call, provenance: Provenance, system: str, store: Path
 ) -> RunTrial:
-    call(_prepare_to_retest, file, settings, system, store)
-    return partial(_run_variation, file, settings, provenance, system)
+    pace = call(_prepare_to_retest, file, settings, system, store)
+    return partial(_run_variation, file, settings, provenance, system, pace)
 
 
-def _prepare_to_retest(file: Path, settings: Sequence[str], system: str, store: Path) -> None:
+def _prepare_to_retest(file: Path, settings: Sequence[str], system: str, store: Path) -> Pace | None:
     stored = subject_of(file, system, settings, None, Listener()).plan
-    prepare_to_retest(stored, runner_for(_backend_of(stored)), store, Listener())
+    return prepare_to_retest(stored, runner_for(_backend_of(stored)), store, Listener())
 
 
 def _backend_of(stored: Plan) -> str:
     return stored.reproducer.backend if stored.reproducer else deterministic_backend(stored)
 
 
-def _run_variation(file: Path, settings: Sequence[str], provenance: Provenance, system: str, number: int) -> Trial:
+def _run_variation(
+    file: Path, settings: Sequence[str], provenance: Provenance, system: str, pace: Pace | None, number: int
+) -> Trial:
     stored = subject_of(file, system, settings, None, Listener()).plan
-    # A ``scenario`` marks a fault as generated, so that a site which is gone merely counts as not reached.
-    stored = replace(stored, faults=tuple(replace(one, scenario=one.scenario or "bisect") for one in stored.faults))
+    measured = replace(stored.reproducer or Reproducer((), ""), waits=waits_of_failing_run(stored, file))
+    optional = () if measured.variations else missed_by_failing_run(stored, file)
+    variations = Variations(stored, pace, optional, measured, is_hasty=True)
     backend = _backend_of(stored)
     runner = runner_for(backend)
     tactics = runner.tactics()
@@ -221,17 +225,36 @@ def _run_variation(file: Path, settings: Sequence[str], provenance: Provenance, 
         provenance.refuse_other_code(done.programs)
         return done
 
-    plan = tactics.variation(stored, number) if number else stored
-    done = attempt(plan)
+    plan, done, obstacle = _run_each_timing(variations, tactics, number, attempt)
     if number == 0 and done.verdict is not Verdict.ERROR:
         is_traced = backend == deterministic_backend(stored)
         imported = [] if is_traced else _opened_in_virtual_time(plan)
         provenance.check(plan, [*done.programs, *imported])
     if not done.failures:
-        return Trial(obstacle=_obstacle(plan, done))
+        return Trial(obstacle=obstacle)
     control = without_faults(plan)
     control_symptoms = _symptoms(done if control == plan else attempt(control))
     return Trial(_symptoms(done), done.failures[0].sentence, control_symptoms)
+
+
+def _run_each_timing(
+    variations: Variations, tactics: Tactics, number: int, attempt: Callable[[Plan], Attempt]
+) -> tuple[Plan, Attempt, str]:
+    """Returns the last run, and why the trial does not count. Workers share nothing, so each trial finds its own waits."""
+    timing = 0
+    while True:
+        variation = variations.make(tactics, number, timing)
+        done = attempt(variation.plan)
+        if done.failures:
+            return variation.plan, done, ""
+        if done.verdict is Verdict.ERROR:
+            return variation.plan, done, f"its runs end in an error: {done.sentence}"
+        missed, _ = variations.judge(variation, done)
+        if missed and variations.patience == variation.patience:
+            return variation.plan, done, f"its runs do not reach {missed[0]}"
+        timing += not missed
+        if timing == variations.timings:
+            return variation.plan, done, variations.paced.objection
 
 
 def _opened_in_virtual_time(plan: Plan) -> list[str]:
@@ -248,15 +271,6 @@ def without_faults(plan: Plan) -> Plan:
 
 def _symptoms(attempt: Attempt) -> tuple[Symptom, ...]:
     return tuple(failure.symptom for failure in attempt.failures)
-
-
-def _obstacle(plan: Plan, attempt: Attempt) -> str:
-    if attempt.verdict is Verdict.ERROR:
-        return f"its runs end in an error: {attempt.sentence}"
-    if missed := missed_faults(plan, attempt):
-        fault = plan.faults[missed[0]]
-        return f"its runs do not reach `{fault.trigger}`" if fault.trigger else f"the {fault.kind} has no effect on it"
-    return f"its runs cannot be checked: {attempt.unchecked}" if attempt.unchecked else ""
 
 
 class _Meter:

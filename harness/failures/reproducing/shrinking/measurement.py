@@ -3,17 +3,16 @@
 import itertools
 from collections.abc import Sequence
 
-from msgspec.structs import replace
-
 from harness.failures.reproducing.packing import PackMeasurement
+from harness.failures.reproducing.reach import reach_of
 from harness.failures.reproducing.runner import Attempt, discard_record
 from harness.failures.reproducing.shrinking.best_plan import BestPlan
 from harness.failures.reproducing.shrinking.runs import ShrinkRuns, longest
-from harness.failures.reproducing.trials import missed_faults
+from harness.failures.reproducing.waits import Run, waits_of
 from harness.findings.symptoms import is_same
 from harness.record.results import Verdict
 from nemesis.plan import Plan
-from nemesis.plan.reproducer import Reproducer
+from nemesis.plan.reproducer import Packs, Reproducer, Symptom
 
 ENOUGH_FAILURES = 5
 MAX_MEASURED_FACTOR = 5
@@ -28,7 +27,11 @@ class Measurement:
         self._best = best
         self._runs = runs
         self._packs = PackMeasurement(runs.tactics, runs.runner.backend)
-        self._measurement: Reproducer | None = None
+        self._failed: list[Run] = []
+        self._passed: list[Run] = []
+        self._symptoms: list[Symptom] = []
+        """Those of the failed variations."""
+        self._pack_rate: Packs | None = None
 
     def run(self) -> None:
         self._measure_variations()
@@ -42,8 +45,23 @@ class Measurement:
         return reproducer
 
     def _reproducer(self) -> Reproducer:
-        symptoms = tuple(one.symptom for one in self._best.last.failures[:1])
-        return self._measurement or Reproducer(symptoms, self._runs.runner.backend, lines=self._best.last.lines)
+        plan, last = self._best.plan, self._best.last
+        symptoms = [one.symptom for one in last.failures[:1]]
+        for symptom in self._symptoms:
+            if not any(is_same(known, symptom) for known in symptoms):
+                symptoms.append(symptom)
+        waits = waits_of(plan, last, self._failed)
+        reaches = (reach_of(plan, variation, Attempt("", "", begun=begun), waits) for variation, begun in self._passed)
+        return Reproducer(
+            tuple(symptoms),
+            self._runs.runner.backend,
+            variations=len(self._failed) + len(self._passed),
+            reached=len(self._failed) + sum(not reach.misses for reach in reaches),
+            failed=len(self._failed),
+            lines=last.lines,
+            packs=self._pack_rate,
+            waits=waits,
+        )
 
     def _earlier_measurement(self) -> Reproducer | None:
         """The rate that an earlier shrink has stored in the plan, if it is of this failure on this backend."""
@@ -66,26 +84,18 @@ class Measurement:
                 discard_record(attempt.directory)
                 if attempt.verdict is Verdict.ERROR:  # it says nothing about the failure rate
                     continue
-                self._measurement = _counted(
-                    self._reproducer(), self._best.plan, attempt, self._best.target.showing(attempt)
-                )
-                self._packs.note_variation(variation, self._best.target.showing(attempt))
+                failure = self._best.target.showing(attempt)
+                if failure is None:
+                    self._passed.append((variation, attempt.begun))
+                else:
+                    self._failed.append((variation, attempt.begun))
+                    self._symptoms.append(failure.failures[0].symptom)
+                self._packs.note_variation(variation, failure)
 
     def _measure_packs(self) -> None:
         def run(plans: Sequence[Plan]) -> list[Attempt] | None:
             return self._runs.run(plans) if self._runs.clock.has_time_for(longest(plans)) else None
 
         numbers = self._runs.batches(itertools.count(FIRST_MEASURED))
-        packs = self._packs.measure(self._best.plan, self._reproducer(), numbers, run, self._best.target.showing)
-        self._measurement = replace(self._reproducer(), packs=packs)
-
-
-def _counted(so_far: Reproducer, plan: Plan, attempt: Attempt, failure: Attempt | None) -> Reproducer:
-    """Add one variation's outcome. ``failure``: the attempt, if it failed in the same way."""
-    counted = replace(so_far, variations=so_far.variations + 1)
-    if failure is None:
-        return counted if missed_faults(plan, attempt) else replace(counted, reached=counted.reached + 1)
-    symptom = failure.failures[0].symptom
-    if not any(is_same(known, symptom) for known in counted.symptoms):
-        counted = replace(counted, symptoms=(*counted.symptoms, symptom))
-    return replace(counted, reached=counted.reached + 1, failed=counted.failed + 1)
+        showing = self._best.target.showing
+        self._pack_rate = self._packs.measure(self._best.plan, self._reproducer(), numbers, run, showing)

@@ -1,0 +1,85 @@
+"""Fits a stored plan to the pace of a program that has been edited since.
+
+A plan does not say which of its times stand for a timeout, and which for a message. So if either has changed, the plan
+is tried with all times scaled by that change, and also as it is.
+"""
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from harness.consensus.planning import with_patience
+from harness.failures.reproducing.variations import Paced
+from harness.failures.reproducing.waits import when_it_came
+from harness.systems.loading.from_plan import system_of
+from nemesis.faults import Fault, Trait, has_trait
+from nemesis.plan import Pace, Plan, scaled
+from nemesis.plan.reproducer import NEVER, Wait
+from nemesis.strategies.consensus.time_scale import TimeScale
+from nemesis.wording.planned_faults import human_ns
+
+NOTABLE = 1.5
+"""Random timeouts make two measurements of one program differ by up to this factor."""
+TAKEOVERS_PER_ABSENCE = 2
+
+
+def at_pace(plan: Plan, pace: Pace, waits: Sequence[Wait]) -> Paced:
+    factors = [1.0]
+    for factor in _changes(plan, pace):
+        if all(max(factor / other, other / factor) > NOTABLE for other in factors):
+            factors.append(factor)
+    if len(factors) == 1 and plan.pace is not None:
+        return Paced((plan,), objection=_objection(plan.pace, pace))
+    plans = tuple(_with_limits(_with_times(plan, factor, pace), TimeScale(pace), waits) for factor in factors)
+    scalings = " and ".join(f"× {factor:.2g}" for factor in factors[1:])
+    note = scalings and f"For this build's pace, the plan also ran with its times {scalings}."
+    return Paced(plans, note, _objection(plan.pace or Pace(), pace))
+
+
+def _changes(plan: Plan, pace: Pace) -> list[float]:
+    """How many times as long the timeouts and the reactions take now."""
+    if plan.pace is not None:
+        before, now = TimeScale(plan.pace), TimeScale(pace)
+        return [now.unit_ns / before.unit_ns, now.reaction_ns / before.reaction_ns]
+    # The earlier pace is unknown, but an absence may have been long enough for a takeover.
+    longest_ns = max((fault.duration_ns for fault in plan.faults if _is_timed_absence(fault)), default=0)
+    return [max(1, TAKEOVERS_PER_ABSENCE * pace.takeover_ns / longest_ns)] if longest_ns > 0 else []
+
+
+def _is_timed_absence(fault: Fault) -> bool:
+    return has_trait(fault.kind, Trait.ISOLATES | Trait.RESTARTS) and fault.until is None and not fault.episode
+
+
+def _with_times(plan: Plan, factor: float, pace: Pace) -> Plan:
+    if factor == 1:
+        return plan
+    slowed = scaled(plan, factor)
+    load = replace(plan.workload, rate=min(slowed.workload.rate, system_of(plan).max_rate))
+    virtual = replace(plan.virtual, poll_ns=plan.virtual.poll_ns and TimeScale(pace).poll_ns)
+    return replace(
+        plan, faults=slowed.faults, duration_ns=slowed.duration_ns, workload=load, virtual=virtual, pace=pace
+    )
+
+
+def _with_limits(plan: Plan, scale: TimeScale, waits: Sequence[Wait]) -> Plan:
+    """A wait for an event gets at least the time that a new search would give it, and the load is longer by that."""
+    faults = []
+    added_ns = {}
+    for fault in plan.faults:
+        is_awaited = fault.episode and fault.until is not None and when_it_came(fault, waits) != NEVER
+        if is_awaited and 0 < fault.duration_ns < scale.patience_ns:
+            added_ns[fault.episode, fault.stage] = scale.patience_ns
+            faults.append(replace(fault, duration_ns=scale.patience_ns))
+        else:
+            faults.append(fault)
+    duration_ns = plan.duration_ns + sum(added_ns.values())
+    return with_patience(replace(plan, faults=tuple(faults), duration_ns=duration_ns), scale)
+
+
+def _objection(before: Pace, now: Pace) -> str:
+    if not before.takeover_ns or now.takeover_ns or not now.waited_ns:
+        return ""
+    return (
+        f"the plan's times cannot be fitted to this build: without one agent, the others decided nothing for "
+        f"{human_ns(now.waited_ns)}, and on the failing build they took {human_ns(before.takeover_ns)}"
+    )
