@@ -15,6 +15,7 @@ from harness.regression.system.cost_names import AT_ENTRY, LAG, LOST, MEAN, SLOW
 from harness.regression.system.service import (
     REMOVING_KINDS,
     Amounts,
+    FaultLimits,
     Request,
     Return,
     Service,
@@ -40,17 +41,24 @@ class ConsensusService(Service):
     uses_gate_plans = False
     aspects = gate_scope.ASPECTS
 
-    def __init__(self, plan: Plan) -> None:
-        super().__init__(plan)
+    def __init__(self, plan: Plan, limits: FaultLimits | None = None) -> None:
+        super().__init__(plan, limits)
         system = system_of(plan)
         assert isinstance(system, Consensus)
-        self._model = planned_fault_model(plan)
+        declared = planned_fault_model(plan)
+        self._model = replace(declared, kinds=declared.kinds.difference(self.limits.excluded))
         self._pace = plan.pace or Pace()
         self._is_single_decree = system.single_decree
         self._has_load = bool(load_hook(system))
         self._is_measured_under_faults = self._has_load and not system.single_decree and not self._model.is_one_program
         self._kind = next((kind for kind in REMOVING_KINDS if kind in self._model.kinds), "")
         self.lead_in_ns = 0 if self._has_load else (self._pace.start_ns + self._pace.script_ns) // 2
+
+    def tolerates(self, kind: str) -> bool:
+        return kind in self._model.kinds
+
+    def own_limits(self) -> FaultLimits:
+        return replace(super().own_limits(), most_restarted=len(self._restarted()))
 
     def removals(self) -> dict[str, Fault]:
         model = self._model
@@ -85,12 +93,15 @@ class ConsensusService(Service):
         return [nodes[-1] for nodes in spared_last]
 
     def restart_of_cluster(self) -> Fault | None:
-        """It hits as many of the nodes that restart as may be down at once."""
-        model = self._model
-        kind = next((kind for kind in ("power", "kill") if kind in model.kinds), "")
-        most = (node for role, nodes in model.roles.items() for node in nodes[: model.max_down.get(role)])
-        nodes = [node for node in most if node in model.restarting]
+        kind = next(filter(self.tolerates, ("power", "kill")), "")
+        nodes = self._restarted()
         return removal(kind, named_nodes(nodes)) if kind and nodes and self._is_measured_under_faults else None
+
+    def _restarted(self) -> list[str]:
+        """As many of the nodes that restart as may be down at once."""
+        model = self._model
+        most = (node for role, nodes in model.roles.items() for node in nodes[: model.max_down.get(role)])
+        return [node for node in most if node in model.restarting][: self.limits.most_restarted]
 
     def caught_up(self, case: Case, node: str, returned_ns: int) -> Return | None:
         record = record_of(case)

@@ -6,6 +6,7 @@ hide a slowdown. The file names neither the system nor its timeouts, so the gate
 file.
 """
 
+from collections.abc import Collection
 from pathlib import Path
 from typing import Any
 
@@ -34,13 +35,16 @@ def write_system_plans(path: Path, base: Plan, duration_ns: int = DURATION_NS) -
     path.write_bytes(b"\n".join(lines) + b"\n")
 
 
-def system_plan(seed: int, base: Plan, duration_ns: int) -> dict[str, Any]:
-    """The fault hits the leader, or a random node if the system has none, and lasts for half of the run."""
+def system_plan(seed: int, base: Plan, duration_ns: int, excluded: Collection[str] = ()) -> dict[str, Any]:
+    """The fault hits the leader, or a random node if the system has none, and lasts for half of the run.
+
+    ``excluded`` has further kinds to leave out.
+    """
     if own_plan := plugin_for(base).recovery_plan:
         return dict(own_plan(base, seed, duration_ns))
     tolerates = plugin_for(base).tolerates
     possible = [kind for kind in KINDS if base.cluster.nodes > 1 or kind != "partition"]
-    kinds = [kind for kind in possible if tolerates is None or tolerates(base, kind)]
+    kinds = [kind for kind in possible if kind not in excluded and (tolerates is None or tolerates(base, kind))]
     duration_ms = duration_ns // MILLISECOND
     return {
         "seed": seed,

@@ -79,7 +79,7 @@ def caveats(result: GateResult) -> list[str]:
             "A mistake that needs one of them can have passed. Raise `--budget`."
         )
     if result.recovery_not_measured:
-        sentences.append(f"No plan saw a takeover, so recovery was not measured: {result.recovery_not_measured}.")
+        sentences.append(f"No plan saw a takeover, so no failover was measured: {result.recovery_not_measured}.")
     return sentences
 
 

@@ -13,7 +13,7 @@ from harness.api.preparing import Preparation, prepare
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.plugins.registry import plugin_for
 from harness.regression.provenance import Provenance
-from harness.regression.system.service import Service
+from harness.regression.system.service import FaultLimits, Service
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions, base_plan
 from harness.systems.loading.from_plan import system_of
@@ -43,6 +43,7 @@ class Fit(msgspec.Struct, frozen=True):
     why_no_takeover: str = ""
     unreplaced: str = ""
     """Without a takeover: a node without which nothing was decided."""
+    faults: FaultLimits = FaultLimits()
 
 
 class Bench(NamedTuple):
@@ -59,7 +60,7 @@ class Bench(NamedTuple):
 
     def service(self) -> Service:
         """Call this in a worker of the build."""
-        service: Service = plugin_for(self.first_plan).service(self.first_plan)
+        service: Service = plugin_for(self.first_plan).service(self.first_plan, self.fit.faults)
         return service
 
     def plan(self, fields: dict[str, Any], name: str) -> Plan:
@@ -115,7 +116,8 @@ def prepare_bench(provenance: Provenance | None, asked: PlanOptions, store: Path
     preparation = prepare(plan, deterministic_backend(plan), store, listener)
     usual = base_plan(asked)  # the seed may have chosen another size and other settings
     plan = replace(first_plan(preparation.trial.options), cluster=usual.cluster, system=usual.system)
-    return Bench(provenance, asked, plan, preparation, _fit(plan))
+    bench = Bench(provenance, asked, plan, preparation)
+    return bench._replace(fit=replace(_fit(plan), faults=bench.service().own_limits()))
 
 
 def _fit(plan: Plan) -> Fit:

@@ -103,7 +103,10 @@ class Build:
         return fit
 
     def under_faults(self, numbers: Sequence[int], duration_ns: int) -> list[Measured]:
-        return self.workers.map(partial(measure_plan, self.provenance, self.asked, duration_ns=duration_ns), numbers)
+        excluded = self.fit.faults.excluded
+        return self.workers.map(
+            partial(measure_plan, self.provenance, self.asked, duration_ns=duration_ns, excluded=excluded), numbers
+        )
 
     def figures(self, duration_ns: int, numbers: Sequence[int]) -> list[Figures | None]:
         return [None if run.rule else run.figures for run in self.under_faults(numbers, duration_ns)]

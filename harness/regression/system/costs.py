@@ -47,8 +47,8 @@ COSTS = (
     Cost(MEMORY, "bytes", 0.15, slack=250_000),
     Cost(GROWTH, "bytes", 0.25, slack=500_000),
     Cost(MEDIAN, "ns", 0.05),
-    Cost(AT_ENTRY, "ns", 0.15, slack=1_000_000, is_mean=True),
-    Cost(SLOWEST, "ns", 0.15, slack=1_000_000, is_mean=True),
+    Cost(AT_ENTRY, "ns", 0.15, slack=1_000_000),
+    Cost(SLOWEST, "ns", 0.15, slack=1_000_000),
     Cost(LOST, "share", 0.10, slack=0.01),
 )
 SCENARIOS: dict[str, dict[str, Any]] = {
@@ -66,7 +66,7 @@ _LAG = Cost(LAG, "ns", 0.50, slack=20_000_000)
 _LOST = Cost(LOST, "share", 0.50, slack=0.05)
 _SERVES = Cost(SERVES, "ns", 0.30, slack=100_000_000)
 COSTS_UNDER_FAULTS = {
-    FAILOVER: (Cost(RECOVERY, "ns", 0.20, slack=10_000_000), Cost(AFTER_KILL, "ns", 0.20, slack=10_000_000)),
+    FAILOVER: (Cost(RECOVERY, "ns", 0.20, slack=10_000_000), Cost(AFTER_KILL, "ns", 0.20, slack=10_000_000), _LOST),
     KILL: (Cost(CATCH_UP, "ns", 0.30, slack=100_000_000), _SERVES, _MEAN, _LOST),
     CLUSTER_RESTART: (_SERVES,),
     SHORT_FAULTS: (_MEAN, _LAG, _LOST),

@@ -18,10 +18,11 @@ from harness.record.rows import RecordedRun
 from harness.regression.decision import RECOVERY
 from harness.regression.result import Failover
 from harness.regression.system.bench import Bench, Fit, Takeover
+from harness.regression.system.cost_names import LOST
 from harness.regression.system.runs import CostRun, failed_run, recorded
 from harness.regression.system.scope.aspects import Line, Seen
 from harness.regression.system.scope.comparison import watched_lines
-from harness.regression.system.service import Request
+from harness.regression.system.service import Amounts, Request
 from harness.systems.loading.from_plan import system_of
 from nemesis.draws import between, stream
 from nemesis.plan import MILLISECOND, SECOND
@@ -59,6 +60,8 @@ class Stall(NamedTuple):
     idle_ns: int
     """How long after the removal the first request went to another node."""
     is_noticeable: bool
+    lost: float
+    """The share of the requests to the other nodes that were never served."""
 
 
 def stall_in(requests: Sequence[Request], nodes: Sequence[str], removed_ns: int, returned_ns: int) -> Stall | None:
@@ -71,7 +74,8 @@ def stall_in(requests: Sequence[Request], nodes: Sequence[str], removed_ns: int,
     waited_ns = (returned_ns if resumed_ns is None else resumed_ns) - fresh[0].sent_ns
     usual_ns = calm_waits_ns[-2:][0]  # a single outlier may belong to the start
     is_noticeable = waited_ns > STALL_FACTOR * usual_ns + LEAST_STALL_NS
-    return Stall(resumed_ns, fresh[0].sent_ns - removed_ns, is_noticeable)
+    lost = sum(one.answered_ns is None for one in fresh) / len(fresh)
+    return Stall(resumed_ns, fresh[0].sent_ns - removed_ns, is_noticeable, lost)
 
 
 def _waits_ns(requests: Sequence[Request], until_ns: int) -> Iterator[int]:
@@ -245,7 +249,8 @@ def measure_failover(bench: Bench, store: Path | None, seed: int, *, also_kills:
     except _RuleBroken as broken:
         return broken.run
     failover = _judged(outcome)
-    run = CostRun({RECOVERY: {"": failover.recovery_ns}}, failover=failover, seen=Seen(outcome.lines))
+    sample: Amounts = {RECOVERY: {"": failover.recovery_ns}, LOST: {"": outcome.stall.lost}}
+    run = CostRun(sample, failover=failover, seen=Seen(outcome.lines))
     if killed is None:
         return run
     return run._replace(sample=run.sample | {AFTER_KILL: {"": killed.failover.recovery_ns}}, after_kill=_judged(killed))

@@ -1,5 +1,7 @@
 """Runs one of the gate's plans with faults on a user's system."""
 
+from collections.abc import Collection
+
 import msgspec
 
 from harness.regression.measure import Measured, measure
@@ -10,14 +12,20 @@ from harness.runs.system_plan import PlanOptions, base_plan
 from nemesis.plan import Plan
 
 
-def numbered_plan(asked: PlanOptions, number: int, duration_ns: int = DURATION_NS) -> Plan:
-    fields = system_plan(number, base_plan(asked), duration_ns)
+def numbered_plan(
+    asked: PlanOptions, number: int, duration_ns: int = DURATION_NS, excluded: Collection[str] = ()
+) -> Plan:
+    fields = system_plan(number, base_plan(asked), duration_ns, excluded)
     return complete_plan(msgspec.json.encode(fields), f"plan {number + 1} of the gate", asked)
 
 
 def measure_plan(
-    provenance: Provenance | None, asked: PlanOptions, number: int, duration_ns: int = DURATION_NS
+    provenance: Provenance | None,
+    asked: PlanOptions,
+    number: int,
+    duration_ns: int = DURATION_NS,
+    excluded: Collection[str] = (),
 ) -> Measured:
-    plan = numbered_plan(asked, number, duration_ns)
+    plan = numbered_plan(asked, number, duration_ns, excluded)
     with checking(provenance, plan):
         return measure(plan)

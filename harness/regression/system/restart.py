@@ -99,7 +99,7 @@ def _run(bench: Bench, store: Path | None, scenario: str, seed: int, fault: Faul
         times = _Times(injected.start_ns, injected.start_ns + fault.duration_ns)
         sample = _recovery(service, case, injected.nodes, times, catches_up=scenario == KILL)
         if scenario == KILL:
-            sample |= _while_down(service, case, injected.nodes, times, may_have_led=bench.fit.takeover is not None)
+            sample |= _at_others(service, case, injected.nodes, times, may_have_led=bench.fit.takeover is not None)
         sentence = "" if sample else "no request shows its cost"
         return CostRun(sample, sentence, seen=Seen(watched_lines(directory, plan, bench.watched)))
 
@@ -122,11 +122,11 @@ def _recovery(service: Service, case: Case, nodes: Sequence[str], times: _Times,
     return sample
 
 
-def _while_down(service: Service, case: Case, nodes: Sequence[str], times: _Times, *, may_have_led: bool) -> Amounts:
-    """The requests to the other nodes. A takeover has a cost of its own."""
+def _at_others(service: Service, case: Case, nodes: Sequence[str], times: _Times, *, may_have_led: bool) -> Amounts:
+    """The requests to the other nodes, which the return may disturb too. A takeover has a cost of its own."""
     from_ns = (times.removed_ns + times.returned_ns) // 2 if may_have_led else times.removed_ns
     requests = service.requests(case, times.removed_ns)
-    asked = [one for one in requests if from_ns <= one.sent_ns < times.returned_ns and one.node not in nodes]
+    asked = [one for one in requests if from_ns <= one.sent_ns < case.plan.duration_ns and one.node not in nodes]
     latencies_ns = [one.answered_ns - one.sent_ns for one in asked if one.answered_ns is not None]
     if not asked:
         return {}

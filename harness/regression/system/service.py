@@ -4,16 +4,19 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
+import msgspec
+
 from harness.checkers.case import Case
 from harness.record.service_level import attempts_in
 from harness.regression.system.scope import system_members
 from harness.regression.system.scope.aspects import Aspect
 from harness.runs.opened_files import planned_cluster
 from harness.systems.loading.from_plan import system_of, tolerates
-from harness.systems.loading.hooks import trusted_names
+from harness.systems.loading.hooks import MAX_NODES, trusted_names
 from harness.systems.system import Node, defines_leader
 from nemesis.faults import Fault
 from nemesis.plan import Plan
+from nemesis.tolerance.fault_model import USUAL_KINDS
 
 Amounts = dict[str, dict[str, float]]
 """A ``Sample`` that can be stored."""
@@ -30,6 +33,18 @@ class Request(NamedTuple):
     node: str
     """Empty if it is unknown."""
     answered_ns: int | None
+
+
+class FaultLimits(msgspec.Struct, frozen=True):
+    """What the measurements leave out, so that a side which tolerates more faults does not look slower for it."""
+
+    excluded: tuple[str, ...] = ()
+    most_restarted: int = MAX_NODES
+    """In the scenario `cluster restart`."""
+
+    def shared_with(self, other: "FaultLimits") -> "FaultLimits":
+        excluded = tuple(sorted({*self.excluded, *other.excluded}))
+        return FaultLimits(excluded, min(self.most_restarted, other.most_restarted))
 
 
 class Return(NamedTuple):
@@ -50,13 +65,20 @@ class Service:
     aspects: Sequence[Aspect] = system_members.ASPECTS
     """What is compared of the system files."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: Plan, limits: FaultLimits | None = None) -> None:
         self.plan = plan
+        self.limits = limits or FaultLimits()
+
+    def tolerates(self, kind: str) -> bool:
+        return kind not in self.limits.excluded and tolerates(self.plan, kind)
+
+    def own_limits(self) -> FaultLimits:
+        return FaultLimits(tuple(kind for kind in sorted(USUAL_KINDS) if not self.tolerates(kind)))
 
     def removals(self) -> dict[str, Fault]:
         """The nodes that another could replace, the likely leaders first, each with the fault that removes it."""
         names = [node.name for node in self._replaceable()]
-        kind = next((kind for kind in REMOVING_KINDS if tolerates(self.plan, kind)), None)
+        kind = next((kind for kind in REMOVING_KINDS if self.tolerates(kind)), None)
         if kind is None or not names:
             return {}
         if defines_leader(system_of(self.plan)):
@@ -77,7 +99,7 @@ class Service:
     def to_kill(self, leader: str) -> list[str]:
         """The nodes of the scenario `kill`, which spares the likely leader. Without any, it is left out."""
         names = [node.name for node in self._replaceable() if node.name != leader]
-        return names[-1:] if tolerates(self.plan, "kill") else []
+        return names[-1:] if self.tolerates("kill") else []
 
     def restart_of_cluster(self) -> Fault | None:
         """The fault of the scenario `cluster restart`. Without one, it is left out."""

@@ -29,7 +29,7 @@ from harness.regression.provenance import OtherBuildRan
 from harness.regression.result import Broken, Failover, GateResult, Narrowing, Reach
 from harness.regression.samples import FIRST_SEED, MIN_PAIRS, Scenario
 from harness.regression.survival import Reached, survived
-from harness.regression.system.bench import Fit
+from harness.regression.system.bench import Bench, Fit
 from harness.regression.system.build import BASE_SHARE, Build, Stored
 from harness.regression.system.changed_functions import ChangedNumbers, lines_to_aim_at
 from harness.regression.system.costs import COSTS, COSTS_UNDER_FAULTS, SCENARIOS
@@ -44,7 +44,6 @@ from harness.regression.system.search import Order, Searched, search
 from harness.regression.system.service import Amounts
 from harness.regression.system.sides import Sides
 from harness.regression.system_plans import DURATION_NS, PLANS
-from harness.runs.system_plan import PlanOptions
 
 ROUNDS = (range(12), range(PLANS))
 SHARE_AFTER_REGRESSION = 0.25
@@ -144,7 +143,8 @@ class Stages:
         except (UserError, HarnessFault) as error:
             self._give_up_base("the base cannot be compared", error)
         if self._base.is_usable:
-            self._use_fit(self._base.fit or Fit())
+            fit = self._base.fit or Fit()
+            self._use_fit(replace(fit, faults=fit.faults.shared_with(self._head.fit.faults)))
             self._compare_declarations()
 
     def _use_fit(self, fit: Fit) -> None:
@@ -278,6 +278,7 @@ class Stages:
         except (UserError, HarnessFault) as error:
             self._give_up_base("the failover of the base could not be measured", error)
             return
+        fit = replace(fit, faults=self._head.fit.faults)  # a baseline knows only its own
         if fit.why_no_takeover == AT_ONCE:
             fit = with_new_stall(self._head.with_takeover(self._settings.duration_ns))
         self._use_fit(fit)
@@ -323,7 +324,7 @@ class Stages:
         self._runs += len(heads)
         for number, measured in zip(numbers, heads, strict=True):
             if measured.rule and not settings.known:  # with known findings, only the search can tell them apart
-                keep = partial(_keep_plan, head.asked, self._duration_ns, settings.store, measured)
+                keep = partial(_keep_plan, head.bench, self._duration_ns, settings.store, measured)
                 (broken,) = head.workers.map(keep, [number])
                 raise Violated(broken)
         bases = base.under_faults(numbers, self._duration_ns)
@@ -418,6 +419,7 @@ class Stages:
         )
 
 
-def _keep_plan(asked: PlanOptions, duration_ns: int, store: Path, measured: Measured, number: int) -> Broken:
-    (broken,) = broken_runs([numbered_plan(asked, number, duration_ns)], Measurement(((measured,),)), store)
+def _keep_plan(bench: Bench, duration_ns: int, store: Path, measured: Measured, number: int) -> Broken:
+    plan = numbered_plan(bench.asked, number, duration_ns, bench.fit.faults.excluded)
+    (broken,) = broken_runs([plan], Measurement(((measured,),)), store)
     return replace(broken, what=f"plan {number + 1}")

@@ -12,6 +12,7 @@ from harness.backends.probe.abilities import why_no_virtual_time
 from harness.regression.decision import RECOVERY
 from harness.regression.system import failover
 from harness.regression.system.bench import Bench, Fit, Takeover
+from harness.regression.system.cost_names import LOST
 from harness.regression.system.failover import AFTER_KILL, measure_failover, stall_in, with_takeover
 from harness.regression.system.service import Request
 from harness.runs.system_plan import PlanOptions, base_plan
@@ -41,6 +42,10 @@ def test_waiting_for_the_next_request_or_for_the_removed_node_is_no_stall():
 def test_follower_that_always_drops_its_values_causes_no_stall():
     calm = [(100, "n2", None), (200, "n3", 205), (300, "n2", None), (400, "n3", 405)]
     assert not stall((1010, "n2", None), (1110, "n3", 1115), calm=calm).is_noticeable
+
+
+def test_requests_to_the_others_that_are_never_served_are_lost():
+    assert stall((1010, "n1", None), (1100, "n2", None), (1200, "n3", 2500)).lost == 0.5
 
 
 def test_answer_after_the_return_is_no_takeover():
@@ -82,7 +87,8 @@ def longest_silence_s(output):
 def test_recovery_time_agrees_with_the_printed_lines_at_any_rate(tmp_path, printed, max_rate):
     bench = bench_of(tmp_path, timeout_s=0.5, max_rate=max_rate)._replace(fit=Fit(takeover=Takeover("n1", SECOND // 2)))
     run = measure_failover(bench, None, 1)
-    assert run.sample == {RECOVERY: {"": run.failover.recovery_ns}, AFTER_KILL: {"": run.after_kill.recovery_ns}}
+    figures = {name: parts[""] for name, parts in run.sample.items()}
+    assert figures == {RECOVERY: run.failover.recovery_ns, AFTER_KILL: run.after_kill.recovery_ns, LOST: 0}
     for measured, kind, output in zip((run.failover, run.after_kill), ("pause", "kill"), printed[-2:], strict=True):
         recovery_s = measured.recovery_ns / SECOND
         assert (measured.node, measured.kind, measured.has_resumed) == ("n1", kind, True)

@@ -13,9 +13,10 @@ from harness.api.preparing import Preparation
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.consensus.fault_model import planned_fault_model
 from harness.regression.system import costs, restart
-from harness.regression.system.bench import Bench
+from harness.regression.system.bench import Bench, Fit
 from harness.regression.system.cost_names import AT_ENTRY, LOST, MEAN, SLOWEST
 from harness.regression.system.restart import CATCH_UP, CLUSTER_RESTART, KILL, SERVES, UNFINISHED
+from harness.regression.system.service import FaultLimits
 from harness.runs.system_plan import PlanOptions, base_plan
 from nemesis.plan import SECOND
 
@@ -149,6 +150,20 @@ def test_scenarios_have_only_the_declared_faults(tmp_path, declarations, left_ou
     everything = [KILL, CLUSTER_RESTART, costs.SHORT_FAULTS, costs.LATE_MESSAGES]
     names = costs.scenarios_with_faults(bench_of(tmp_path, declarations))
     assert names == [name for name in everything if name not in left_out]
+
+
+@pytest.mark.parametrize("narrow", ["excluded_faults = ('power', 'pause')", "max_down = 1", "lossy_links = False"])
+def test_side_that_tolerates_more_gets_the_faults_of_the_other(tmp_path, narrow):
+    def faults_of(declarations, limits):
+        service = bench_of(tmp_path, declarations)._replace(fit=Fit(faults=limits)).service()
+        crashes = [service.removals(), service.to_kill(""), service.restart_of_cluster()]
+        return service.own_limits(), [*crashes, service.short_faults(SECOND), service.late_messages(SECOND)]
+
+    wide = "lossy_links = True"
+    narrow_limits, narrow_faults = faults_of(f"{wide}; {narrow}", FaultLimits())
+    wide_limits, wide_faults = faults_of(wide, FaultLimits())
+    assert wide_faults != narrow_faults
+    assert faults_of(wide, wide_limits.shared_with(narrow_limits))[1] == narrow_faults
 
 
 def test_each_kind_of_fault_has_a_scenario(tmp_path):
