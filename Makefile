@@ -42,6 +42,8 @@ SIMULATE = $(BIN)/torture simulate --jobs $(JOBS) --seed "$$(date +%s)"
 SPECIAL ?= $(word $(shell echo $$(($$(date +%s) / 86400 % 4 + 1))),sizes together heavy short)
 SOAK ?= 5m
 OWN_PAXOS = $(BIN)/python -m benchmarks.own_paxos --seed "$$(date +%s)"
+MUTATION = $(BIN)/python -m benchmarks.mutation run
+RANDOM_EDITS = --sample 100 --seed "$$(date +%s)" --budget 10 --floor 60
 SCORES := store/nightly/real-bugs.jsonl
 RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state $(SCORES)
 # The newest ovsdb-server and PySyncObj soon fail with known bugs, so they cannot show a false alarm.
@@ -202,7 +204,9 @@ nightly-planted-bugs:
 	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS) --ids "$$($(BIN)/python -m harness.devtools.kill_matrix.turns)"
 
 nightly-mutation:
-	@$(BIN)/python -m benchmarks.mutation run
+	@$(MUTATION) --area paxos --area nemesis --area figures
+	@$(MUTATION) --area agreement --area votes --area progress $(RANDOM_EDITS)
+	@$(MUTATION) --area observers $(RANDOM_EDITS)
 
 nightly-tests: servers
 	@$(NIGHTLY_TESTS) $(addprefix --ignore=,$(STARTS) $(HUNT) $(ACCIDENTS) $(GUIDES) $(LIBRARY))

@@ -105,6 +105,9 @@ AREAS = {
     "observers": Area(
         _whole_files("harness/backends/observers", "links processes watch"),
         tests=("tests/harness/backends/observers",),
+        functions={
+            "harness/paxos/backends/processes/device_checks.py": "_DeviceCheck.after_inject PowerLost._objection"
+        },
     ),
     "figures": Area(
         _whole_files("harness/record", "availability latency periods service_level unstarted"),

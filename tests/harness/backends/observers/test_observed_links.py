@@ -59,3 +59,47 @@ def test_fault_may_spare_a_few_messages_by_chance_but_not_many(monkeypatch):
     monkeypatch.setattr(KINDS["drop"].on_messages, "apply", lambda rule, copies, now_ns: copies)
     assert contradicted(["drop"], messages=20) == []
     assert contradicted(["drop"], messages=200) == ["drop"]
+
+
+@pytest.mark.parametrize(
+    ("kind", "copies", "is_as_promised"),
+    [
+        ("partition", [], True),
+        ("partition", [10], False),
+        ("duplicate", [10, 20, 10], True),
+        ("duplicate", [15, 25], False),
+        ("delay", [15, 25], True),
+        ("delay", [14, 25], False),
+        ("delay", [], False),
+        ("reorder", [5, 20], True),
+        ("reorder", [10, 20], False),
+    ],
+)
+def test_fault_must_have_the_effect_of_its_own_kind(kind, copies, is_as_promised, monkeypatch):
+    """It gets two copies of a message, which are already 10 and 20 ns late."""
+
+    def change(rule, _copies, now_ns):
+        rule.count_effect()
+        return copies
+
+    monkeypatch.setattr(KINDS[kind].on_messages, "apply", change)
+    links = ObservedLinks(1, queued=lambda: 0)
+    links.add([LinkRule(0, kind, *LINK, fault_params(Fault(kind)) | {"delay_ns": 5}, kind)])
+    (rule,) = links.by_link[LINK]
+    rule.apply([10, 20], 0)
+    assert (CONTRADICTED not in links.remove(0)) == is_as_promised
+    assert links.remove(0) == {}
+
+
+def test_messages_on_healthy_links_are_not_expected_in_the_queue():
+    links = ObservedLinks(1, queued=lambda: 0)
+    links.add([LinkRule(0, "partition", *LINK, fault_params(Fault("partition")))])
+    links.fate(*reversed(LINK), 0)
+    assert CONTRADICTED not in links.remove(0)
+
+
+def test_observer_lets_a_fault_reset_a_connection():
+    links = ObservedLinks(1, queued=lambda: 0)
+    links.add([LinkRule(0, "client_reset", *LINK, fault_params(Fault("client_reset", params={"probability": 1.0})))])
+    links.fate(*LINK, 0)
+    assert links.resets_connection(*LINK)
