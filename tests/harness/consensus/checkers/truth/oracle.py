@@ -17,7 +17,7 @@ PROPOSAL = "an unsafe proposal"
 PROPOSAL_RULES = ("vote/contradicts-quorum", "vote/unsafe-value", "promise/no-quorum")
 PROMPT = ("direct", "threads", "threads, unlocked")
 EAGER_RELAYS = ("relay thread", "relay process", "main process")
-OWN_EVENTS = ("received", "taken", "made", "done")
+OWN_EVENTS = ("received", "taken", "made", "done", "stall")
 REAL_TIME_OVERLAP_NS = 50e6
 _LINE = re.compile(r"(\w+) (promised|accepted|learned|submitted) (.*)")
 
@@ -100,10 +100,20 @@ class Truth:
     def _submitted_ns(self, value):
         return min((event["time_ns"] for event in self._all("submitted") if event["value"] == value), default=math.inf)
 
+    def _binds_from_ns(self, promise):
+        """When it was taken, by the incarnation that went on to store it."""
+        made_ns = promise.first("made")
+        start_ns = max((crash for crash in self._crashes(promise.agent) if crash < made_ns), default=-math.inf)
+        return min(
+            [made_ns, *(time_ns for time_ns in promise.times["taken"] if start_ns < time_ns < made_ns < math.inf)]
+        )
+
     def broken(self):
         rules = set()
         taken = [vote for vote in self.votes if vote.times["taken"]]
-        if any(promise.first("made") < max(vote.times["taken"], default=0) for promise, vote in self._conflicts()):
+        if any(
+            self._binds_from_ns(promise) < max(vote.times["taken"], default=0) for promise, vote in self._conflicts()
+        ):
             rules.add(PROMISE)
         for rival, vote in self._pairs(taken, taken):
             if rival.ballot == vote.ballot and rival.value != vote.value:
@@ -184,12 +194,21 @@ class Truth:
             return False
         if self.style.printer.startswith("threads") and not self._is_quiet(vote.agent, vote.first("received")):
             return False
-        if not self._cannot_overlap(promise, vote):
+        if self.style.ids and promise.ballot // 10 == vote.ballot // 10:
+            return False  # the ids may have the other order
+        if not self._cannot_overlap(promise, vote) or self._may_hide(vote, promise.first("printed")):
             return False
         if self.is_prompt:
             is_repeatable = any(vote.first("received") < crash for crash in self._crashes(vote.agent))
             return self._is_proven(promise) and not is_repeatable
         return self._is_proven(promise)
+
+    def _may_hide(self, vote, by_ns):
+        """Whether a crash came amid overlapping steps, when the vote's ballot had begun. It may have been one of them."""
+        same_ballot = (one for one in self.promises if (one.instance, one.ballot) == (vote.instance, vote.ballot))
+        begun_ns = min((one.first("received") for one in same_ballot), default=math.inf)
+        crashes = (crash for crash in self._crashes(vote.agent) if begun_ns < crash < by_ns)
+        return self.style.handling != ONE_BY_ONE and not all(self._was_idle(vote.agent, crash) for crash in crashes)
 
     def _cannot_overlap(self, promise, vote):
         """Whether the acceptor has restarted between the two, or has had time to finish all that it was doing."""
@@ -202,14 +221,20 @@ class Truth:
             return True
         if not self.is_prompt:
             return False
-        has_timers = self.style.dawdles or "commit" in self.style.handling
-        idle_ns = (4 if has_timers else 0.1) * self.style.unit_s * 1e9
-        own = [one["time_ns"] for one in self.events if one["agent"] == vote.agent and one["event"] in OWN_EVENTS]
-        stalls = (one for one in self._all("stall") if one["agent"] == vote.agent and one["time_ns"] < requested_ns)
-        ends_ns = [stall["time_ns"] + stall["duration_ns"] for stall in stalls]
-        last_ns = max(ends_ns + [time_ns for time_ns in own if time_ns < requested_ns])
-        was_idle = requested_ns - last_ns > idle_ns and self._is_quiet(vote.agent, requested_ns)
-        return was_idle or self._is_newer(vote, promise)
+        return self._was_idle(vote.agent, requested_ns) or self._is_newer(vote, promise)
+
+    def _was_idle(self, acceptor, by_ns):
+        """For longer than its steps can wait for their timers. A stall can make one of those late."""
+        idle_ns = 0.1 * self.style.unit_s * 1e9
+        if self.style.dawdles or "commit" in self.style.handling:
+            longest_stall_ns = max((stall["duration_ns"] for stall in self._all("stall")), default=0)
+            idle_ns = 4 * self.style.unit_s * 1e9 + 2 * longest_stall_ns
+        busy_ns = [
+            event["time_ns"] + event.get("duration_ns", 0)
+            for event in self.events
+            if event["agent"] == acceptor and event["event"] in OWN_EVENTS and event["time_ns"] < by_ns
+        ]
+        return by_ns - max(busy_ns, default=-math.inf) > idle_ns and self._is_quiet(acceptor, by_ns)
 
     def _is_newer(self, vote, promise):
         return promise.first("printed") < self._submitted_ns(vote.value) < math.inf
