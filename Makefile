@@ -183,6 +183,7 @@ with-leader:
 without-leader:
 	@$(OWN_PAXOS) leaderless --floor 21
 	@$(OWN_PAXOS) leaderless --learners-only --floor 13
+	@$(OWN_PAXOS) coroutines --floor 2
 
 nightly-own-paxos-correct:
 	@$(SIDE_BY_SIDE) correct-programs correct-programs-with-queues
