@@ -331,7 +331,7 @@ class _Gate:
             PlantedBugStage(self._session, self._code, "\n".join(texts)).run(self._after(share))
 
     def _find_planted_mistakes(self) -> None:
-        if not self._scope.consensus:
+        if not self._scope.own_paxos:
             return
         stage = PlantedMistakeStage(self._session, self._code)
         if self._affects_runs:

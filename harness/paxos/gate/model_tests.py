@@ -31,10 +31,10 @@ class ModelStage:
         self._session = session
         self._search = search
         self._tree = "" if scope.is_in_system else str(code)
-        self._watched = tuple(path for path in scope.harness if path in (*scope.files, *scope.consensus))
+        self._watched = tuple(path for path in scope.harness if path in (*scope.files, *scope.own_paxos))
         self._files = nearest.models(scope.files, {line.function for line in scope.lines}) if scope.files else []
-        if scope.consensus and not scope.files:
-            self._files = nearest.models_of_consensus()
+        if scope.own_paxos and not scope.files:
+            self._files = nearest.models_of_own_paxos()
         # A changed constant or field may matter to a test that enters no changed function.
         self._importing = set() if scope.is_confined else set(nearest.importing(self._files, scope.files))
 

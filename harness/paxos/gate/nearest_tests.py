@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from itertools import chain, zip_longest
 from pathlib import Path, PurePosixPath
 
-from harness.paxos.gate.sources import LIBRARY, SYSTEM, is_in_consensus
+from harness.paxos.gate.sources import LIBRARY, SYSTEM, reaches_own_paxos
 
 SYSTEM_TESTS = f"tests/{SYSTEM}"
 _MODELS = "tests/models/"
@@ -14,7 +14,7 @@ _AGREEMENT_TESTS = f"{SYSTEM_TESTS}agreement/"
 _RULE_TESTS = f"{SYSTEM_TESTS}rules/"
 _TESTS_OF_FAULTS = "tests/harness/backends/observers/"
 _APPLIES_FAULTS = ("nemesis/", "harness/backends/", "harness/paxos/backends/processes/")
-_CONSENSUS_TESTS = ("tests/harness/consensus", "tests/harness/consensus/checkers")
+_OWN_PAXOS_TESTS = ("tests/harness/consensus", "tests/harness/consensus/checkers")
 _LEFT_OUT = ("tests/journeys/", f"{SYSTEM_TESTS}mutants/")
 
 
@@ -36,7 +36,7 @@ class NearestTests:
         mentions = self._mentions(self._models, words)
         return sorted(self._models, key=lambda test: (test in importing, mentions[test]), reverse=True)
 
-    def models_of_consensus(self) -> list[str]:
+    def models_of_own_paxos(self) -> list[str]:
         return [test for test in self._models if "harness.consensus" in self._texts[test]]
 
     def importing(self, tests: Iterable[str], files: Collection[str]) -> list[str]:
@@ -60,8 +60,8 @@ class NearestTests:
         else:
             tests = [test for test in self._unit_tests if _folder_of(test) == folder or self._imports(test, source)]
             tests += [test for test in self._unit_tests if _guards(test, file) and test not in tests]
-        if is_in_consensus(file):
-            tests += [test for test in self._unit_tests if _folder_of(test) in _CONSENSUS_TESTS and test not in tests]
+        if reaches_own_paxos(file):
+            tests += [test for test in self._unit_tests if _folder_of(test) in _OWN_PAXOS_TESTS and test not in tests]
         words = {source.stem, *(word for name in functions for word in name.split("."))}
         mentions = self._mentions(tests, words)
 

@@ -26,14 +26,14 @@ ABOVE_RUNS = (
     ),
 )
 """What neither configures, hosts nor checks the system. A change there gets only its tests."""
-CONSENSUS_ONLY = (
+OWN_PAXOS_ONLY = (
     "harness/consensus/",
     "nemesis/strategies/consensus/",
     "nemesis/scheduling/episodes/",
 )
 """What only tests a user's Paxos. No run of the built-in one enters it."""
-CONSENSUS = (
-    *CONSENSUS_ONLY,
+OWN_PAXOS = (
+    *OWN_PAXOS_ONLY,
     "harness/checkers/learned_values.py",
     "harness/checkers/printed_steps.py",
     "harness/record/step_fields.py",
@@ -77,17 +77,17 @@ class Scope(NamedTuple):
         return any(path.startswith(SYSTEM) for path in self.files)
 
     @property
-    def consensus(self) -> list[str]:
+    def own_paxos(self) -> list[str]:
         """The changed files that search or check a user's Paxos."""
-        return [path for path in self.harness if is_in_consensus(path)]
+        return [path for path in self.harness if reaches_own_paxos(path)]
 
     @property
     def is_in_library(self) -> bool:
         return any(path.startswith(LIBRARY) for path in self.files)
 
 
-def is_in_consensus(path: str) -> bool:
-    return path.startswith(CONSENSUS) and not path.startswith(_EXPLANATIONS)
+def reaches_own_paxos(path: str) -> bool:
+    return path.startswith(OWN_PAXOS) and not path.startswith(_EXPLANATIONS)
 
 
 def project_root() -> Path:
@@ -132,7 +132,7 @@ def scope_of(old: dict[str, str], tree: Path) -> Scope:
     modules = {path: text for path, text in old.items() if path.startswith(SYSTEM) and path.endswith(".py")}
     earlier = with_moves_applied(modules, new)
     lines = affected_lines(earlier, new)
-    files = [path for path in old if not path.startswith((*ABOVE_RUNS, *CONSENSUS_ONLY))]
+    files = [path for path in old if not path.startswith((*ABOVE_RUNS, *OWN_PAXOS_ONLY))]
     harness = [path for path in old if not path.startswith((SYSTEM, PINNED_VERSIONS))]
     # A move is never confined, because the same code may find other globals in its new module.
     is_confined = bool(old) and all(path in new and is_confined_to_functions(old[path], new[path]) for path in files)
