@@ -1,6 +1,6 @@
 """``python -m benchmarks.own_paxos GROUP``: run the default search on each Paxos of a group.
 
-`leader` has 16 mistakes in a Multi-Paxos with a leader, `leaderless` 23 in two other programs, `coroutines` 3 in one
+`leader` has 16 mistakes in a Multi-Paxos with a leader, `leaderless` 23 in two other programs, `coroutines` 4 in one
 whose handlers overlap, and `raft` 6 in the example Raft server. A mistake counts if a rule of safety breaks within the
 budget, which includes the start and the trial. The programs of `correct` must have no finding. The campaigns are kept in
 store/own-paxos/.

@@ -54,7 +54,7 @@ _IN_MEMORY = (
     *("same_ballot", "minority"),
 )
 _ON_UDP = (*_IN_MEMORY, "accept_no_raise", "promise_not_saved", "vote_not_saved", "ballot_reused", "no_fsync")
-_OF_COROUTINES = ("refusal_falls_through", "commit_not_awaited", "promise_not_reloaded")
+_OF_COROUTINES = ("refusal_falls_through", "commit_not_awaited", "promise_not_reloaded", "vote_applied_after_sync")
 _RAFT = "raft/system.py"
 _OF_RAFT = (
     *("term-not-persisted", "vote-without-log-check", "commit-old-term", "commit-past-new-entries"),
