@@ -97,10 +97,13 @@ class Build:
     def samples(self, runs: Sequence[tuple[str, int]]) -> list[Amounts | None]:
         return [run.sample or None for run in self.workers.map(partial(measure_costs, self.bench, None), runs)]
 
-    def with_takeover(self, duration_ns: int | None) -> Fit:
+    def begin_takeover(self, duration_ns: int | None) -> Callable[[], Fit]:
         """A node is away for at least half of ``duration_ns``."""
-        (fit,) = self.workers.map(partial(with_takeover, least_absence_ns=(duration_ns or 0) // 2), [self.bench])
-        return fit
+        finish = self.workers.begin(partial(with_takeover, least_absence_ns=(duration_ns or 0) // 2), [self.bench])
+        return lambda: finish()[0]
+
+    def with_takeover(self, duration_ns: int | None) -> Fit:
+        return self.begin_takeover(duration_ns)()
 
     def under_faults(self, numbers: Sequence[int], duration_ns: int) -> list[Measured]:
         excluded = self.fit.faults.excluded

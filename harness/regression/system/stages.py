@@ -273,14 +273,17 @@ class Stages:
         if self._head.uses_gate_plans and self._head.bench.first_plan.cluster.nodes == 1:
             return  # it recovers by restarting, which the plans measure
         self._settings.show("looking for the node that the decisions depend on")
+        duration_ns = self._settings.duration_ns
+        has_spare_job = isinstance(self._base, Build) and self._head.workers.jobs > 1
+        finish_head = self._head.begin_takeover(duration_ns) if has_spare_job else None
         try:
-            fit = self._base.with_takeover(self._settings.duration_ns)
+            fit = self._base.with_takeover(duration_ns)
         except (UserError, HarnessFault) as error:
             self._give_up_base("the failover of the base could not be measured", error)
             return
         fit = replace(fit, faults=self._head.fit.faults)  # a baseline knows only its own
         if fit.why_no_takeover == AT_ONCE:
-            fit = with_new_stall(self._head.with_takeover(self._settings.duration_ns))
+            fit = with_new_stall((finish_head or self._head.begin_takeover(duration_ns))())
         self._use_fit(fit)
         if fit.takeover is None:
             self._result = replace(self._result, recovery_not_measured=fit.why_no_takeover)
