@@ -2,6 +2,8 @@
 
 import itertools
 import re
+import shutil
+from pathlib import Path
 
 import msgspec
 import pytest
@@ -9,6 +11,7 @@ import pytest
 from harness import Consensus, System
 from harness.consensus import gate_scope
 from harness.findings.known import HEADER
+from harness.record.own_commit import PACKAGE_ROOT
 from harness.regression import text
 from harness.regression.change import find_change
 from harness.regression.result import GateResult, Narrowing
@@ -218,6 +221,20 @@ def test_rewording_passes(narrowings, parent, before, after):
 )
 def test_replaced_check_is_named(narrowings, parent, before, after, name):
     assert [one.name for one in narrowings(parent, before, after)] == [f"narrower {name}"]
+
+
+@pytest.mark.parametrize(("example", "names"), [("hotel.py", ["narrower workload"]), ("job_queue.py", [])])
+def test_edited_specification_is_named_unless_it_is_the_program(tmp_path, monkeypatch, example, names):
+    def scope_in(folder, edit):
+        shutil.copytree(PACKAGE_ROOT / "examples", tmp_path / folder)
+        monkeypatch.chdir(tmp_path / folder)
+        Path(example).write_text(edit(Path(example).read_text()))
+        return read_scope(base_plan(PlanOptions(example)))
+
+    base = scope_in("base", str)
+    assert scope_in("copy", lambda source: f"# A comment.\n{source}") == base
+    head = scope_in("head", lambda source: re.sub(r"return \w.*", "return None", source))
+    assert [one.name for one in ScopeComparison(system_members.ASPECTS, base, head).narrowings(NO_LINES)] == names
 
 
 def test_losing_the_load_or_the_class_is_named(narrowings):

@@ -56,7 +56,7 @@ class _Reader:
             return value.__qualname__ if inspect.isbuiltin(value) else ""
         if not _is_own(value):
             wrapped = getattr(value, "__wrapped__", None)
-            return f"{value.__module__}.{value.__qualname__}({self.text(wrapped)})"
+            return f"{value.__qualname__}({self.text(wrapped)})"  # an upgrade may move it to another module
         if isinstance(value, FunctionType):
             return self._of_function(value)
         return self.text([value.__bases__, _attributes(value)])

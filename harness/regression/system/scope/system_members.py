@@ -19,6 +19,7 @@ from harness.systems.loading.declared import checker_name, quorums_of
 from harness.systems.settings import Between, OneOf
 from harness.systems.system import Cluster, System, defines_digest, defines_leader, offers, replaces_nodes
 from harness.workloads.catalogue import find_workload
+from harness.workloads.specified.loading import is_state_machine
 from nemesis.faults import KINDS, KINDS_ON_CHILD
 from nemesis.targets import majority_size
 from nemesis.tolerance.excluded_faults import ruled_out
@@ -133,12 +134,15 @@ def _includes(new: Any, old: Any) -> bool:
 
 
 def _workload(system: System, _: Cluster) -> dict[str, str]:
-    name = hooks.default_workload(system)
+    """It may come from ``--workload``. A state machine specifies itself, but it is the program."""
+    name = system._planned_load.workload
     file, _at, options = name.partition("@")
     if not is_own_file(file):
         return {"": name}
-    classes = [system.workload] if isinstance(system.workload, type) else hooks.specifications_of(system)
-    return {"": fingerprint(classes or [find_workload(file), options])}
+    if is_state_machine(getattr(system, "machine", None)):
+        return {}
+    declared = [system.workload] if isinstance(system.workload, type) else hooks.specifications_of(system)
+    return {"": fingerprint([declared or find_workload(file), options])}
 
 
 def _checkers(system: System, _: Cluster) -> dict[str, str]:
