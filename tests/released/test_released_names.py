@@ -141,6 +141,7 @@ def test_every_old_name_in_the_table_resolves() -> None:
         "15cb03db",
         "efa636d6",
         "ddf44876",
+        "b5b8071f",
     ],
 )
 def test_program_written_against_a_release_still_runs(release: str, tmp_path: Path) -> None:

@@ -21,6 +21,11 @@ Since efa636d6 it also has a ``Consensus`` that prints its votes. In ``broken/``
 Since ddf44876 it has a campaign of that ``Consensus`` that passed.
 
     torture simulate --system my_paxos.py --duration 5s --runs 3 --jobs 1 --store searched
+
+Since b5b8071f the plans of its searches have episodes. It also has such a run that passed, and the failure is shrunk.
+
+    torture run --system my_paxos.py --backend virtual --duration 5s --seed 1 --store episodes
+    torture shrink FAILURE --budget 8 --for 25s --jobs 1 --confirm 0 --no-explain
 """
 
 import json
@@ -46,17 +51,22 @@ OWN_FAILURE = "own/campaign/latest/failure-durability-lost-write-0"
 CONSENSUS_RUN = "passed/latest"
 CONSENSUS_FAILURE = "failed/campaign/latest/failure-promise-broken-0"
 CONSENSUS_CAMPAIGN = "searched/campaign/latest"
+EPISODES_RUN = "episodes/latest"
 LOST_WRITE = "durability/lost-write"
 
 needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason=why_no_virtual_time() or "")
 
 
+def archive_of(release):
+    return ARCHIVES[0].with_name(f"{release}.tar.xz")
+
+
 def stored_by(*releases):
-    archives = [ARCHIVES[0].with_name(f"{release}.tar.xz") for release in releases]
+    archives = list(map(archive_of, releases))
     return pytest.mark.parametrize("stored", archives, ids=releases, indirect=True)
 
 
-with_consensus = stored_by("efa636d6", "ddf44876")
+with_consensus = stored_by("efa636d6", "ddf44876", "b5b8071f")
 
 
 @pytest.fixture(params=ARCHIVES, ids=lambda archive: archive.name.partition(".")[0])
@@ -185,7 +195,7 @@ def test_consensus_plan_fails_in_the_same_way(torture):
 
 @pytest.mark.slow
 @needs_virtual_time
-@stored_by("ddf44876")
+@stored_by("ddf44876", "b5b8071f")
 def test_consensus_campaign_gets_a_report_and_continues(stored, torture, read):
     assert read("report", CONSENSUS_CAMPAIGN)["warnings"] == []
     options = ("--duration", "5s", "--runs", "1", "--jobs", "1", "--store", "searched")
@@ -193,11 +203,29 @@ def test_consensus_campaign_gets_a_report_and_continues(stored, torture, read):
 
 
 @pytest.mark.slow
+@pytest.mark.sampled
 @needs_virtual_time
-@stored_by("ddf44876")
-def test_consensus_plans_make_the_same_system_calls_as_in_their_release(torture, tmp_path, monkeypatch):
+@stored_by("b5b8071f")
+def test_shrunk_episode_is_retested(stored, torture):
+    plan = f"{CONSENSUS_FAILURE}/shrunk.json"
+    assert any(fault.until for fault in load_plan(stored / plan).faults if fault.episode)
+    assert torture("retest", plan, "--system", "broken/my_paxos.py", "--jobs", "1")["verdict"] == "FAIL"
+
+
+@pytest.mark.slow
+@needs_virtual_time
+@pytest.mark.parametrize(
+    ("stored", "commit", "runs"),
+    [
+        (archive_of("ddf44876"), "ddf44876", [CONSENSUS_RUN, CONSENSUS_FAILURE]),
+        (archive_of("b5b8071f"), "b5b8071f", [EPISODES_RUN, CONSENSUS_FAILURE, f"{CONSENSUS_FAILURE}/shrunk"]),
+    ],
+    ids=["ddf44876", "b5b8071f"],
+    indirect=["stored"],
+)
+def test_consensus_plans_make_the_same_system_calls_as_in_their_release(commit, runs, torture, tmp_path, monkeypatch):
     """The stored digest holds only for one interpreter and processor, so the release itself replays the plans here."""
-    archive = subprocess.run(["git", "archive", "ddf44876", *PACKAGES], cwd=PACKAGE_ROOT, capture_output=True)
+    archive = subprocess.run(["git", "archive", commit, *PACKAGES], cwd=PACKAGE_ROOT, capture_output=True)
     if archive.returncode:
         pytest.skip("this clone has no history")
     release = tmp_path / "release"
@@ -209,7 +237,7 @@ def test_consensus_plans_make_the_same_system_calls_as_in_their_release(torture,
     def digests(tree):
         code.unlink(missing_ok=True)
         code.symlink_to(tree)
-        return [torture("replay", f"{run}/plan.json")["digest"] for run in (CONSENSUS_RUN, CONSENSUS_FAILURE)]
+        return [torture("replay", f"{run}/plan.json")["digest"] for run in runs]
 
     released = digests(release)
     assert all(released)
