@@ -130,7 +130,7 @@ SUBJECTS = {
     "leader-omit_decided": Subject(LEADER, "omit_decided"),
     "leader-promise_volatile": Subject(LEADER, "promise_volatile"),
     "leader-even_majority": Subject(LEADER, "even_majority", nodes=4),
-    "example-lowest_vote": Subject(EXAMPLE, mistake=Edit("agents.py", "max(votes)[1]", "min(votes)[1]")),
+    "example-ignores_votes": Subject(EXAMPLE, mistake=Edit("agents.py", "max(votes)[1] if votes else ", "")),
 }
 
 

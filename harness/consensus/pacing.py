@@ -8,11 +8,14 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from harness.consensus.fault_model import planned_fault_model
 from harness.consensus.planning import with_patience
 from harness.failures.reproducing.variations import Paced
 from harness.failures.reproducing.waits import when_it_came
 from harness.systems.loading.from_plan import system_of
-from nemesis.faults import Fault, Trait, has_trait
+from nemesis.faults import Fault, Parameter, Trait, has_trait
+from nemesis.faults.fault import LONGEST_NS, UNTIL_THE_END
+from nemesis.faults.messages import WITHIN
 from nemesis.plan import Pace, Plan, scaled
 from nemesis.plan.reproducer import NEVER, Wait
 from nemesis.strategies.consensus.time_scale import TimeScale
@@ -21,6 +24,8 @@ from nemesis.wording.planned_faults import human_ns
 NOTABLE = 1.5
 """Random timeouts make two measurements of one program differ by up to this factor."""
 TAKEOVERS_PER_ABSENCE = 2
+LATENCIES_PER_JITTER = 2
+_DELAYING = ("delay", "reorder")
 
 
 def at_pace(plan: Plan, pace: Pace, waits: Sequence[Wait]) -> Paced:
@@ -28,12 +33,27 @@ def at_pace(plan: Plan, pace: Pace, waits: Sequence[Wait]) -> Paced:
     for factor in _changes(plan, pace):
         if all(max(factor / other, other / factor) > NOTABLE for other in factors):
             factors.append(factor)
+    scale = TimeScale(pace)
+    plans = [_with_limits(_with_times(plan, factor, pace), scale, waits) for factor in factors]
     if len(factors) == 1 and plan.pace is not None:
-        return Paced((plan,), objection=_objection(plan.pace, pace))
-    plans = tuple(_with_limits(_with_times(plan, factor, pace), TimeScale(pace), waits) for factor in factors)
-    scalings = " and ".join(f"× {factor:.2g}" for factor in factors[1:])
-    note = scalings and f"For this build's pace, the plan also ran with its times {scalings}."
-    return Paced(plans, note, _objection(plan.pace or Pace(), pace))
+        plans = [plan]
+    additions = [f"its times × {factor:.2g}" for factor in factors[1:]]
+    if late := _late_messages(plan, scale):
+        plans.append(replace(plans[0], faults=(*plans[0].faults, late)))
+        additions.append(f"messages up to {human_ns(int(late.params['jitter_ns']))} late")
+    note = f"To fit this build's pace, the plan also ran with {', and with '.join(additions)}." if additions else ""
+    return Paced(tuple(plans), note, _objection(plan.pace or Pace(), pace))
+
+
+def _late_messages(plan: Plan, scale: TimeScale) -> Fault | None:
+    """A fault for a plan that neither waits for steps nor delays messages. It fails by a race, which any edit shifts."""
+    model = planned_fault_model(plan)
+    if "delay" not in model.kinds or any(fault.episode or fault.kind in _DELAYING for fault in plan.faults):
+        return None
+    jitter_ns = min(LONGEST_NS, max(scale.spread_ns, LATENCIES_PER_JITTER * scale.pace.latency_ns))
+    way = WITHIN if model.is_one_program else "both"
+    params: dict[str, Parameter] = {"delay_ns": 0, "jitter_ns": jitter_ns, "way": way}
+    return Fault("delay", "all", at_ns=0, duration_ns=UNTIL_THE_END, params=params, scenario="retest")
 
 
 def _changes(plan: Plan, pace: Pace) -> list[float]:

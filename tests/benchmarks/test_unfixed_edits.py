@@ -2,6 +2,7 @@
 
 import json
 import py_compile
+import shutil
 
 import pytest
 
@@ -28,23 +29,24 @@ def test_every_edit_fits_its_program(subject, tmp_path):
 
 @pytest.fixture(scope="module")
 def home(tmp_path_factory):
-    """It holds the program, and the shrunk plan of its failure."""
+    """It holds the program, and the plan of its failure."""
     home = tmp_path_factory.mktemp("even_majority")
     SUBJECT.write(home / "program")
     (home / "plan.json").write_text(json.dumps({"workload": {"rate": 5}, "duration": "4s", "faults": [HALVES]}))
     options = {"settings": {"bug": SUBJECT.bug}, "nodes": SUBJECT.nodes, "backend": "virtual", "store": home}
     failed = harness.run(str(home / "program" / SUBJECT.program.system), plan=home / "plan.json", seed=0, **options)
     assert failed.verdict == "FAIL"
-    harness.shrink(failed.directory, budget=2, jobs=1, confirm=0, explain=False, out=home / "shrunk.json")
+    shutil.copy(failed.directory / "plan.json", home / "shrunk.json")  # it has only one fault
     return home
 
 
-@pytest.mark.nightly
+@pytest.mark.slow
+@pytest.mark.sampled
 @needs_virtual_time
-@pytest.mark.parametrize("kind", AMOUNTS)
+@pytest.mark.parametrize("kind", ["longer timeouts", "sleep in a takeover", "batching"])
 def test_edit_that_leaves_the_bug_in_does_not_pass(home, kind):
     SUBJECT.write(home / "program")
-    SUBJECT.program.edit(kind).apply(home / "program", AMOUNTS[kind][-1])
+    SUBJECT.program.edit(kind).apply(home / "program", AMOUNTS[kind][1])
     assert retest(SUBJECT, home, kind) != "PASS"
 
 

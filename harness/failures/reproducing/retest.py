@@ -161,7 +161,7 @@ class Retest:
         if packed:
             size += f" in {sum(runs)} runs"
         if self._variations.timings > 1:
-            size += f" at each of {self._variations.timings} paces"
+            size += f" with each of {self._variations.timings} timings"
         if not measured.variations:
             steps = "the steps that the failing run reached" if self._optional else "the steps"
             return f"{odds.UNMEASURED_REACHED} variations that reach {steps}; the plan has no measured failure rate"

@@ -21,10 +21,11 @@ def stored(fault, pace=PACE):
 
 
 def lengths_ns(plan, pace):
+    """The length of the fault in each scaling."""
     plans = at_pace(plan, pace, ()).plans
     for one in plans:
         validate(one)
-    return [one.faults[0].duration_ns for one in plans]
+    return [one.faults[0].duration_ns for one in plans if len(one.faults) == 1]
 
 
 def test_similar_pace_leaves_the_plan_as_it_is():
@@ -52,6 +53,14 @@ def test_every_timing_waits_long_enough_for_its_event(before):
 def test_handwritten_absence_is_also_tried_with_time_for_a_takeover():
     pace = replace(PACE, takeover_ns=7 * SECOND)
     assert max(lengths_ns(stored(TIMED, None), pace)) > pace.takeover_ns
+
+
+def test_plan_that_fails_by_a_race_is_also_tried_with_late_messages():
+    plan = replace(stored(TIMED), faults=())
+    same, noisy = at_pace(plan, PACE, ()).plans
+    assert same == plan
+    assert noisy.faults[0].params["jitter_ns"] > PACE.latency_ns
+    assert at_pace(noisy, PACE, ()).plans == (noisy,)
 
 
 def test_no_timing_fits_a_program_that_has_lost_its_takeover():
