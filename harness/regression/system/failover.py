@@ -253,7 +253,8 @@ def measure_failover(bench: Bench, store: Path | None, seed: int, *, also_kills:
     run = CostRun(sample, failover=failover, seen=Seen(outcome.lines))
     if killed is None:
         return run
-    return run._replace(sample=run.sample | {AFTER_KILL: {"": killed.failover.recovery_ns}}, after_kill=_judged(killed))
+    after_kill = _judged(killed)
+    return run._replace(sample=sample | {AFTER_KILL: {"": after_kill.recovery_ns}}, after_kill=after_kill)
 
 
 def _longest_stall(removals: _Removals, names: Sequence[str], longest_ns: int) -> tuple[str, _Outcome] | None:
@@ -262,8 +263,12 @@ def _longest_stall(removals: _Removals, names: Sequence[str], longest_ns: int) -
         if outcome.stall.is_noticeable:
             return name, removals.until_resumed(name, outcome, longest_ns)
         calm.append((name, outcome))
-    return max(calm, key=lambda one: one[1].failover.recovery_ns, default=None)
+    return max(calm, key=lambda one: _judged(one[1]).recovery_ns, default=None)
 
 
 def _judged(outcome: _Outcome) -> Failover:
-    return replace(outcome.failover, is_takeover=outcome.stall.is_noticeable)
+    """Without a stall, the wait for the next request would be most of the figure, so it is left out."""
+    failover = outcome.failover
+    if outcome.stall.is_noticeable:
+        return failover
+    return replace(failover, is_takeover=False, recovery_ns=failover.recovery_ns - outcome.stall.idle_ns)

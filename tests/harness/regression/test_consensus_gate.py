@@ -98,6 +98,7 @@ def test_leader_that_only_the_change_has_is_removed_from_both(gate, monkeypatch,
     result = judge(gate)
     assert result["exit_code"] == 4
     assert "recovery time (failover)" in result["sentence"]
+    assert result["base_failovers"][0]["recovery_ns"] < 10_000_000  # less than the gap between two values
     assert (result["base_failovers"][0]["is_takeover"], result["head_failovers"][0]["is_takeover"]) == (False, True)
 
 

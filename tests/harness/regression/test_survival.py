@@ -125,7 +125,9 @@ def test_gate_passes_a_comment_and_fails_a_failover_that_is_twice_as_slow(tmp_pa
     if not base:
         file = Path("baselines/standby/metrics.json")
         released = {
-            name: value for name, value in json.loads(file.read_text()).items() if name not in ("fit", "reached")
+            name: value
+            for name, value in json.loads(file.read_text()).items()
+            if name not in ("fit", "reached", "scope")
         }
         released["costs"] = {name: released["costs"][name] for name in ("steady load", "heavy load")}
         file.write_text(json.dumps(released))
