@@ -449,6 +449,8 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     """
     outlasts_episodes: bool = False
     """The load goes on when the plan's episodes are over. A search sets it if you give `--duration`."""
+    follows_absences: bool = False
+    """Episodes take into account which agents are away, also across stages. The plans of a search set it."""
 
 
 class Pace(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -476,6 +478,8 @@ class Pace(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     """The first of `partition`, `pause` and `kill` after which the others went on."""
     waited_ns: int = 0
     """If they never did, and a longer wait would have cost too much: how long the trial waited."""
+    streams_only: bool = False
+    """Whether the agents have sent each other no datagram, so that no message can be lost or duplicated."""
 
 
 class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -36,7 +36,8 @@ from nemesis.scheduling.scheduler import BEGIN, END, Edge, Record, Scheduler
 from nemesis.scheduling.timetable import Timetable
 from nemesis.targets import aliases
 from nemesis.triggers import ENDED, FAILOVER, FAULT, SERVED, VERIFIED, event_of, parse_trigger
-from nemesis.triggers.printed_steps import STEP, PrintedStep, PrintedStepHost
+from nemesis.triggers.printed_steps import STEP, Party, PrintedStep, PrintedStepHost
+from nemesis.triggers.sites import operation_of
 
 GRID_NS = 50 * MILLISECOND
 REPORT_DELAY_NS = 150 * MILLISECOND
@@ -198,6 +199,8 @@ class ChainedScheduler(Scheduler):
         self._set_leader_polling()
 
     def observe(self, agent: int, role: str, kind: str, slot: int, now_ns: int) -> None:
+        if self._is_ignored(agent, kind):
+            return
         if kind != STEP:
             self._observe_event(agent, role, kind, slot, now_ns)
             self._end_finished_episode()
@@ -205,6 +208,11 @@ class ChainedScheduler(Scheduler):
             for step, events in self.stages.new_steps(self._active):
                 self._observe_step(step, events, now_ns)
                 self._end_finished_episode()
+
+    def _is_ignored(self, agent: int, kind: str) -> bool:
+        if self.stages is None or not self.plan.virtual.follows_absences or not operation_of(kind):
+            return False
+        return self.stages.is_away(Party(agent), self._active)
 
     def _observe_step(self, step: PrintedStep, events: list[str], now_ns: int) -> None:
         """Faults end first, so that no event of a step can end a fault which that step begins."""

@@ -9,6 +9,11 @@ Rules
 * The steps of an agent that a stage has taken away, by its name or by a step's target, are no events.
 * An episode is over when none of its faults is active or due, apart from those that last until the end. It is given up
   if all that it waits for concerns its instance, and the others have gone on to learn newer ones.
+
+With ``Virtual.follows_absences``
+---------------------------------
+* A rival's quorum that an absent agent completes is an event at that ballot's next step.
+* A stage at ``step:decided`` chooses no instance. Until one is chosen, the episode waits for all that its trigger counts.
 """
 
 from collections import deque
@@ -26,9 +31,9 @@ from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.steps import Nodes
 from nemesis.plan import Plan
 from nemesis.scheduling.episodes.ballots import Ballots, Declared
-from nemesis.scheduling.episodes.targets import StepTargets
+from nemesis.scheduling.episodes.targets import Past, StepTargets
 from nemesis.targets.child_processes import CHILD
-from nemesis.triggers import Triggers, event_of, printed_steps
+from nemesis.triggers import Triggers, event_of, parse_trigger, printed_steps
 from nemesis.triggers.printed_steps import PROCESSES, RIVAL, STEP, Party, PrintedStep, PrintedStepHost, is_step
 
 NEWER_INSTANCES = 3
@@ -75,6 +80,9 @@ class Stages:
         self._ballots = Ballots(declared)
         self._targets = StepTargets(declared, self._ballots, plan.seed)
         self._away: dict[int, list[Party]] = {}
+        self._follows_absences = plan.virtual.follows_absences
+        self._postponed: dict[tuple[str, str, str], list[str]] = {}
+        """(kind of step, instance, ballot) -> the events that absent agents have caused."""
         self.aimed: dict[int, Fault] = {}
         """The faults that have fired, with names in place of a step's target."""
         self.on_skipped: Callable[[int, str], None] = lambda index, why: None
@@ -109,10 +117,26 @@ class Stages:
             step = self._ballots.numbered(printed)
             if step is None:
                 continue
-            events = self._ballots.add(step)
-            is_away = any(step.party in self._away.get(index, ()) for index in active)
+            is_away = self.is_away(step.party, active)
+            events = self._postpone(step, self._ballots.add(step), is_away)
             if events and self._episodes and not is_away:
                 yield step, self._in_episode(self._episodes[0], step, events)
+
+    def is_away(self, party: Party, active: Collection[int]) -> bool:
+        return any(party in self._away.get(index, ()) for index in active)
+
+    def _postpone(self, step: PrintedStep, events: list[str], is_away: bool) -> list[str]:
+        """An agent that only cannot send still takes part in a rival's ballot, and may complete its quorum."""
+        if not self._follows_absences or step.kind not in (printed_steps.PROMISED, printed_steps.ACCEPTED):
+            return events
+        key = (step.kind, step.instance, step.ballot)
+        if is_away and not self.is_away(self._ballots.proposer_of(step.ballot), self._still_away()):
+            self._postponed.setdefault(key, []).extend(events)
+        return events if is_away else self._postponed.pop(key, []) + events
+
+    def _still_away(self) -> list[int]:
+        """The faults that wait for their end."""
+        return self._end_triggers.waiting()
 
     def _in_episode(self, episode: _Episode, step: PrintedStep, events: list[str]) -> list[str]:
         if printed_steps.DECIDED in events and self._ballots.is_newer(step.instance, episode.instance):
@@ -138,7 +162,9 @@ class Stages:
         missed = [index for index in stage if not self._aim_one(index, step, episode)]
         episode.stages.popleft()
         episode.has_begun = True
-        episode.instance = episode.instance or step.instance
+        awaited = event_of(self._plan.faults[stage[0]].trigger)
+        if not self._follows_absences or awaited != STEP + printed_steps.DECIDED:
+            episode.instance = episode.instance or step.instance
         episode.ballots.add(step.ballot)
         episode.newer_instances = 0
         episode.returning = list(dict.fromkeys(party for index in stage for party in self._away.get(index, ())))
@@ -151,7 +177,17 @@ class Stages:
             self._note_absence(index, self._named_by(fault.target))
             return True
         draw = stream(f"{self._plan.seed}/episode/{fault.episode}/{fault.stage}")  # the faults of a stage choose alike
-        parties = self._targets.resolve(fault, step, episode.returning, self._nodes.gone(), draw)
+        if self._follows_absences:
+            earlier = [one for one in episode.faults if self._plan.faults[one].stage < fault.stage]
+            waiting = self._still_away()
+            past = Past(
+                episode.returning,
+                absent=[party for one in earlier if one in waiting for party in self._away.get(one, ())],
+                taken=[party for one in earlier for party in self._away.get(one, ())],
+            )
+            parties = self._targets.resolve_after(past, fault, step, self._nodes.gone(), draw)
+        else:
+            parties = self._targets.resolve(fault, step, episode.returning, self._nodes.gone(), draw)
         aimed = self._with_names(fault, parties) if parties else None
         if aimed is None:
             self.on_skipped(
@@ -201,7 +237,12 @@ class Stages:
         return passing
 
     def _is_left_behind(self, episode: _Episode, passing: list[int]) -> bool:
-        if episode.newer_instances < (NEWER_INSTANCES if episode.has_begun else INSTANCES_BEFORE_START):
+        limit = NEWER_INSTANCES if episode.has_begun else INSTANCES_BEFORE_START
+        if self._follows_absences and not episode.instance:
+            limit += max(
+                (parse_trigger(str(self._plan.faults[one].trigger)).nth for one in self._next_stage()), default=0
+            )
+        if episode.newer_instances < limit:
             return False
         faults = self._plan.faults
         waiting = self._end_triggers.waiting()

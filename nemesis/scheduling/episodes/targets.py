@@ -5,19 +5,32 @@ Rules
 * The words are taken in order, and each adds agents while that leaves a quorum of their role.
 * A crash hits only agents that may crash in this run. If it lasts, they must be spare, and otherwise they must restart.
   Unless it waits for an event, it need not leave a quorum.
-* A random choice prefers the agents that the episode has not yet taken away.
+* A random choice prefers the agents that the previous stage has not taken away.
+* With ``Virtual.follows_absences``, it prefers those that no stage has, and the agents that are still away count too.
 * Without printed votes, the messages stand in: the step's senders lead back to the proposer, through a voter.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
+from typing import NamedTuple
 
-from nemesis.draws import Draw, sample
+from nemesis.draws import Draw, sample, stream
 from nemesis.faults import Fault, Trait, has_trait
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.scheduling.episodes.ballots import Ballots, Declared
 from nemesis.triggers.printed_steps import LEARNED, Party, PrintedStep, words_of
 
 _ONE_OF = {"voter": "voters", "bystander": "bystanders"}
+
+
+class Past(NamedTuple):
+    """Whom an episode's earlier stages have taken away."""
+
+    returning: list[Party]
+    """By the latest stage."""
+    absent: Sequence[Party] = ()
+    """Those that stay away."""
+    taken: Sequence[Party] = ()
+    """All of them, in order."""
 
 
 class StepTargets:
@@ -30,16 +43,41 @@ class StepTargets:
         self, fault: Fault, step: PrintedStep, returning: list[Party], gone: Collection[int], draw: Draw
     ) -> list[Party]:
         """``gone``: the nodes that are down for good."""
-        chosen: list[Party] = []
+
+        def by_preference(parties: list[Party]) -> list[Party]:
+            return sorted(sample(draw, parties, len(parties)), key=lambda party: party in returning)
+
+        return self._choose(Past(returning), fault, step, gone, by_preference)
+
+    def resolve_after(
+        self, past: Past, fault: Fault, step: PrintedStep, gone: Collection[int], draw: Draw
+    ) -> list[Party]:
+        """For plans with ``follows_absences``. Equal draws prefer the same agents, whatever the words are."""
+        salt = draw()
+        last_taken = {party: position for position, party in enumerate(past.taken)}
+
+        def rank(party: Party) -> tuple[int, float]:
+            return last_taken.get(party, -1), stream(f"{salt}/{party.node}/{party.pid}")()
+
+        return self._choose(past, fault, step, gone, lambda parties: sorted(parties, key=rank))
+
+    def _choose(
+        self,
+        past: Past,
+        fault: Fault,
+        step: PrintedStep,
+        gone: Collection[int],
+        by_preference: Callable[[list[Party]], list[Party]],
+    ) -> list[Party]:
+        away = list(dict.fromkeys(past.absent))
+        already_away = len(away)
         for word in words_of(fault.target):
-            candidates = self._meant_by(_ONE_OF.get(word, word), step, returning)
-            shuffled = sample(draw, candidates, len(candidates))
-            for party in sorted(shuffled, key=lambda party: party in returning):
-                if party not in chosen and party.node not in gone and self._may_hit(fault, party, chosen, gone):
-                    chosen.append(party)
+            for party in by_preference(self._meant_by(_ONE_OF.get(word, word), step, past.returning)):
+                if party not in away and party.node not in gone and self._may_hit(fault, party, away, gone):
+                    away.append(party)
                     if word in _ONE_OF:
                         break
-        return chosen
+        return away[already_away:]
 
     def _meant_by(self, word: str, step: PrintedStep, returning: list[Party]) -> list[Party]:
         ballots = self._ballots
