@@ -273,7 +273,7 @@ def campaign(
     _bind_memory_to_system(start, Path(system.name).name)
     trial, preflight_notes = preparation or _prepare(first, start.given, backend, store, listener, clock)
     if trial.options:
-        fitted = start.given | trial.options | {"yields": start.memory.search.yields}
+        fitted = start.given | trial.options | {"progress": start.memory.search.explored.progress}
         make_task = task_maker(start.system, fitted, listener, backend=backend, campaign=True)
     warn_of_limits(first, backend, listener)
     jobs = jobs or default_jobs(runner, cluster)

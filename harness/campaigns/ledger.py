@@ -29,7 +29,6 @@ from harness.record.campaign_verdict import FINISHED, RUNNING
 from harness.record.excuses import MAX_INCIDENTS, ROLE_WITHOUT_STEPS, UNCONFIRMED_IMAGE, Excuse, Incident
 from harness.record.safety import safety_first
 from harness.record.search_files import EPISODES
-from harness.record.situations import steering_situations
 from harness.workers.interrupt import deferred_interrupts
 from nemesis.strategies.storm.table.cells import State
 from nemesis.strategies.storm.table.request_rows import roles_without_steps
@@ -82,8 +81,11 @@ class Ledger:
                     self.crash_tests.add_run(pickle.loads(row.images), awaits_first_pass=task.starts_short)
                 self.state.table = summarize(self.memory.sites.table)
                 self.store.append(EPISODES, self.memory.take_episodes())
-            if row.situation_counts and row.plan and row.plan.faults:
-                self.memory.add_yield(row.plan.faults[0].scenario, row.calls, steering_situations(row.situation_counts))
+            if row.plan and row.plan.pace and self.state.scope:
+                explored = self.memory.search.explored
+                explored.add(row.plan.faults, row.states, row.situation_counts)
+                episodes = sum(explored.progress.played.values())
+                self.state.scope = replace(self.state.scope, episodes=episodes, states=len(explored.states))
             self.skip_seed(task)
             return bool(row.rule) and self.triage.add(task, row)
 

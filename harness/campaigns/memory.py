@@ -20,7 +20,6 @@ from harness.errors import UserError
 from harness.record.campaign_database import is_campaign
 from harness.record.search_files import SEARCH, SITES, Search, Step, read_search, read_sites, step_spacing, thinned
 from harness.runs.scheduling import known_sites
-from nemesis.strategies.steering import Yield
 from nemesis.strategies.storm import forgetting
 from nemesis.strategies.storm.memory import EpisodeRecord, Memory
 from nemesis.triggers.sites import CODE
@@ -118,9 +117,6 @@ class CampaignMemory:
             forgetting.limit_size(self.sites)
         if self._runs % step_spacing(self._runs) == 0:
             self._extend_progress()
-
-    def add_yield(self, scenario: str, calls: int, situations: Mapping[str, int]) -> None:
-        self.search.yields.setdefault(scenario, Yield()).add(calls, situations)
 
     def _follow_moved_lines(self, current: Coverage) -> bool:
         """If the first run of a continued campaign has a new binary, adapt the memory to it, and return True."""

@@ -122,6 +122,8 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
     other_rules: tuple[str, ...] = ()
     """The rules of its other violations."""
     scope: Scope | None = None
+    states: dict[str, int] = {}
+    """See ``Attempt.states``."""
 
     def stored(self) -> RunRow:
         return replace(
@@ -144,6 +146,7 @@ class RunRow(msgspec.Struct, frozen=True, omit_defaults=True):
             slots=0,
             fault_model="",
             scope=None,
+            states={},
             situation_counts={},
             calls=0,
             images=b"",
@@ -224,6 +227,7 @@ def row_of(task: Task, plan: Plan, attempt: Attempt) -> RunRow:
         slots=attempt.slots,
         fault_model=attempt.fault_model,
         scope=attempt.scope,
+        states=attempt.states,
         situation_counts=paxos_situations(attempt.reached),
         calls=attempt.calls,
         other_rules=tuple(rule for rule in attempt.rules if rule != attempt.rule),

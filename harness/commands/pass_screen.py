@@ -110,6 +110,7 @@ def survived(outcome: Outcome) -> Iterator[Paragraph]:
     caveats = caveats_of(outcome)
     for label, text in situation_rows(caveats.situations):
         yield Paragraph(label, text, "yellow" if label == NEVER else None)
+    yield Paragraph("searched", caveats.searched)
     yield Paragraph("cluster", caveats.sizes)
     yield Paragraph("pace", caveats.pace)
 

@@ -33,6 +33,7 @@ def fault_model(system: Consensus, cluster: Cluster) -> FaultModel:
         has_declared_quorum=bool(system.quorum_sizes),
         max_down=_max_down(system, roles),
         in_flight=() if "partition" in system.excluded_faults else in_flight_within(allowed_kinds(excluded)),
+        needs_peers_to_start=system.needs_peers_to_start,
     )
 
 

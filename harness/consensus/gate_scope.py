@@ -106,6 +106,7 @@ ASPECTS = (
     aspects.excuses("waived", "the check `{}` is now waived"),
     aspects.switch("single_decree", narrower=True, effect="only one value must be decided"),
     aspects.switch("skips_instances", narrower=True, effect="a learner need not print each instance"),
+    aspects.switch("needs_peers_to_start", narrower=True, effect="no fault comes while the cluster forms"),
     aspects.limit("start_delay_s"),
     aspects.demands("submitting", "the harness no longer submits {}", _checked_source, LOAD_HOOKS),
     system_members.load_aspect(LOAD_HOOKS),

@@ -73,7 +73,7 @@ def _types(system: Consensus) -> Iterator[str]:
             if name == "restarts" and not roles_of(system):
                 example = _ALL_RESTART
             yield f"{name} must be a tuple of strings, not {value!r}{example}"
-    for name in ("single_decree", "skips_instances", "lossy_links", "shared_localhost"):
+    for name in ("single_decree", "skips_instances", "lossy_links", "needs_peers_to_start", "shared_localhost"):
         if not isinstance(getattr(system, name), bool):
             yield f"{name} must be True or False, not {getattr(system, name)!r}"
     if type(system.start_delay_s) not in (int, float) or not 0 <= system.start_delay_s <= system.start_timeout_s:

@@ -62,8 +62,9 @@ class Outcome:
     situations: Sequence[SituationLine] = ()
     sizes: str = ""
     pace: str = ""
+    searched: str = ""
     never_happened: str = ""
-    """See ``Caveats`` for these three."""
+    """See ``Caveats`` for these four."""
     is_unsafe: bool = False
     """Whether its ``sentence`` is about a violation of safety."""
 
@@ -137,6 +138,7 @@ def outcome_of_campaign(title: str, campaign: CampaignResult) -> Outcome:
     outcome.situations = caveats.situations
     outcome.sizes = caveats.sizes
     outcome.pace = caveats.pace
+    outcome.searched = caveats.searched
     outcome.never_happened = caveats.never_happened
     outcome.warnings += _log_warnings(campaign.fault_model, campaign.log_warnings)
     outcome.warnings += [f"not tested: {gap}" for gap in campaign.untested]

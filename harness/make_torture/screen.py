@@ -151,6 +151,7 @@ def _survived(search: Outcome, columns: int) -> list[Line]:
         _labelled(label, text)._replace(colour="yellow" if label == NEVER else None)
         for label, text in situation_rows(search.situations)
     ]
+    lines += _paragraph("searched", search.searched, columns, ROWS)
     lines += _paragraph("cluster", search.sizes, columns, ROWS)
     return [*lines, *_paragraph("pace", search.pace, columns, ROWS)]
 

@@ -7,6 +7,8 @@ from msgspec.structs import replace
 
 from nemesis.tolerance.fault_model import describe_messages
 
+TOO_SHORT = "search for longer"
+
 
 class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
     crashes: str
@@ -25,6 +27,14 @@ class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the trial has seen the others go on without an agent."""
     has_invariants: bool = False
     """Whether the system file declares ``agreement`` or ``never_decreases``."""
+    circumstances: dict[str, str] = {}
+    """In a search: each circumstance, such as ``a dense load`` -> why no run had it, or "" if one had."""
+    episodes: int = 0
+    states: int = 0
+    """How many episodes a campaign has played, and how many abstract states of the acceptors it has reached.
+
+    Both include the campaigns that it continues.
+    """
 
     @property
     def fault_model(self) -> str:
@@ -38,5 +48,16 @@ class Scope(msgspec.Struct, frozen=True, omit_defaults=True):
             pace=self.pace or other.pace,
             has_takeover=self.has_takeover or other.has_takeover,
             sizes=dict(Counter(self.sizes) + Counter(other.sizes)),
+            circumstances={
+                name: _clearer(self.circumstances.get(name, why), why)
+                for name, why in (self.circumstances | other.circumstances).items()
+            },
             size_advice=self.size_advice if other.size_advice else "",
         )
+
+
+def _clearer(why: str, other: str) -> str:
+    """One run that had a circumstance is enough. A run that has tried it says more than one that has not."""
+    if not why or not other:
+        return ""
+    return other if why == TOO_SHORT else why

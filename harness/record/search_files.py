@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from harness.files import write_atomically
 from harness.record.campaign_database import read_document
-from nemesis.strategies.steering import Yield
+from nemesis.strategies.explored import Explored
 from nemesis.strategies.storm.memory import Memory
 from nemesis.strategies.storm.old_memory import with_tallies
 
@@ -48,8 +48,8 @@ class Search(msgspec.Struct):
     """Evenly spaced steps and the latest one, over the runs of this campaign and of those that it continues."""
     known: str = ""
     """The file of known findings."""
-    yields: dict[str, Yield] = {}
-    """For a user's Paxos: a scenario at one scale -> what its runs have cost and reached."""
+    explored: Explored = msgspec.field(default_factory=Explored)
+    """For a user's Paxos: the chains that it has played, and the states that they have reached."""
 
     @property
     def runs(self) -> int:

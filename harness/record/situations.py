@@ -67,13 +67,7 @@ def paxos_situations(reached: Counts) -> dict[str, int]:
     return {name: count for name, count in reached.items() if name in _NAMES or name.startswith(WITHOUT)}
 
 
-def steering_situations(counts: Counts) -> dict[str, int]:
-    """The counts that steer the search. If the program prints its votes, only situations about votes are used."""
-    names = _OF_VOTES if SECOND_BALLOT in counts else _NAMES
-    return {name: count for name, count in _observable(counts).items() if name in names}
-
-
-def _observable(counts: Counts) -> Counts:
+def observable(counts: Counts) -> Counts:
     """A request that cannot be seen has the count 0, although it may have come."""
     if VOTE_BELOW_PROMISE not in counts:
         return counts
@@ -82,7 +76,7 @@ def _observable(counts: Counts) -> Counts:
 
 def situation_lines(counts: Counts) -> list[SituationLine]:
     """What a PASS lists. Empty for another kind of system."""
-    return [SituationLine(_in_words(name), counts[name]) for name in _listed(_observable(counts))]
+    return [SituationLine(_in_words(name), counts[name]) for name in _listed(observable(counts))]
 
 
 def _listed(counts: Counts) -> list[str]:
@@ -106,7 +100,7 @@ def never_happened(
     """
     if DURING_ABSENCE not in counts:
         return ""
-    counts = _observable(counts)
+    counts = observable(counts)
     scope = scope or Scope("")
     gaps = list(_gaps(counts, scope))
     advice = list(_obstacles(counts, not_tried, scope)) if is_search else []

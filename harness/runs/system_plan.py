@@ -33,8 +33,8 @@ from nemesis.faults.clock_dates import fixed_date
 from nemesis.plan import SECOND, Cluster, Pace, Plan, Storm, SystemUsed, Virtual, Workload, validate
 from nemesis.plan.validation import PROCESSOR_S_TEXT, SIZES_MB, SIZES_MB_TEXT, is_name
 from nemesis.strategies import generate
+from nemesis.strategies.explored import Progress
 from nemesis.strategies.frame import Frame
-from nemesis.strategies.steering import Yield
 from nemesis.strategies.storm import varied_load
 from nemesis.strategies.torture import TIMING
 from nemesis.tolerance import storage_promises
@@ -90,8 +90,8 @@ class PlanOptions(msgspec.Struct, frozen=True):
     settle_ns: int | None = None
     pace: Pace | None = None
     """The program's latency and timeouts, as measured by the plug-in's trial."""
-    yields: dict[str, Yield] = {}
-    """The costs of the runs so far and the situations that they reached, by variant. The campaign updates them."""
+    progress: Progress | None = None
+    """What the campaign of a user's Paxos has played so far. The campaign updates it."""
 
 
 def system_used(asked: PlanOptions) -> SystemUsed:

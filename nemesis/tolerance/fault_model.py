@@ -41,6 +41,8 @@ class FaultModel(msgspec.Struct, frozen=True):
     """Role -> how many of its nodes may be down or recovering at once. The other roles have no limit."""
     in_flight: tuple[str, ...] = ()
     """What a partition may do to the messages on their way: ``lost``, ``held`` or both."""
+    needs_peers_to_start: bool = False
+    """If so, no fault comes while the cluster forms."""
 
     @property
     def nodes(self) -> list[str]:

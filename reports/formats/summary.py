@@ -116,6 +116,8 @@ def caveat_blocks(caveats: Caveats) -> Iterator[str]:
             f"- {times:,} × {situation}{'' if times else ': **never**'}" for situation, times in caveats.situations
         )
         yield "**Survived:**\n\n" + "\n".join(lines)
+    if caveats.searched:
+        yield f"**Searched:** {prose(caveats.searched, 600)}"
     if caveats.sizes:
         yield f"**Cluster:** {prose(caveats.sizes, 600)}"
     if caveats.pace:

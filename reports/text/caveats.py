@@ -85,6 +85,8 @@ class Caveats(NamedTuple):
     sizes: str = ""
     """The sizes that its cluster had, and how to try a larger one."""
     pace: str = ""
+    searched: str = ""
+    """How much its search has played, and under which circumstances."""
 
 
 def caveats_of(outcome: Outcome) -> Caveats:
@@ -104,6 +106,7 @@ def caveats_of(outcome: Outcome) -> Caveats:
             ),
             sizes=_sizes(outcome.scope, is_search=is_search) if outcome.scope else "",
             pace=outcome.scope.pace if outcome.scope else "",
+            searched=_searched(outcome.scope) if outcome.scope and is_search else "",
         )
     usual = []
     for excuse in outcome.excused:
@@ -124,6 +127,16 @@ def _sizes(scope: Scope, *, is_search: bool) -> str:
     else:
         tried = "".join(scope.sizes)
     return f"only {tried}; {scope.size_advice}" if scope.size_advice and is_search else tried
+
+
+def _searched(scope: Scope) -> str:
+    amounts = [count(scope.episodes, "episode")] if scope.episodes else []
+    if scope.states:
+        amounts.append(f"{count(scope.states, 'state')} of the acceptors")
+    tried = [name for name, why in scope.circumstances.items() if not why]
+    untried = [f"{name} ({why})" for name, why in scope.circumstances.items() if why]
+    parts = [", ".join(amounts), tried and f"with {joined(tried)}", untried and f"without {joined(untried, 'or')}"]
+    return "; ".join(part for part in parts if part)
 
 
 def situation_rows(lines: Sequence[SituationLine]) -> list[tuple[str, str]]:

@@ -7,6 +7,7 @@ from harness.checkers.blackbox.facts import declared as declared_checks
 from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
 from harness.consensus.checkers.printed_record import ConsensusRecord, record_of
+from harness.consensus.checkers.tried_circumstances import circumstances_in
 from harness.record.scope import Scope
 from nemesis.plan import Pace
 from nemesis.strategies.consensus.time_scale import pace_in_words
@@ -31,6 +32,7 @@ def scope_of(case: Case) -> Scope:
         pace=pace_in_words(plan.pace or Pace()) if plan.pace or (plan.strategy and plan.virtual.poll_ns) else "",
         has_takeover=bool(plan.pace and plan.pace.takeover_ns),
         has_invariants=bool(checks.agreement or checks.never_decreases),
+        circumstances=circumstances_in(case, None if transports is None else tuple(transports)),
     )
 
 

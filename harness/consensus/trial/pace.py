@@ -20,6 +20,7 @@ from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording
 from harness.consensus.checkers.crashed_agents import ALIVE_NOTE
 from harness.consensus.checkers.printed_record import ConsensusRecord, record_of
+from harness.consensus.checkers.tested_scope import scope_of
 from harness.record.file_operations import read_file_operations
 from harness.record.scrubbing import WIRE
 from nemesis.faults import Fault
@@ -27,9 +28,11 @@ from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.faults.messages import WITHIN
 from nemesis.faults.partition import IN_FLIGHT, LOST
 from nemesis.plan import MILLISECOND, SECOND, Pace, Plan
-from nemesis.strategies.consensus.scenarios import DECIDED, PARTITION, REPLY, can_restart
+from nemesis.strategies.consensus.program import can_restart
+from nemesis.strategies.consensus.stage_faults import PARTITION
+from nemesis.strategies.consensus.stop_events import DECIDED, REPLY
 from nemesis.strategies.consensus.time_scale import PATIENT_NS
-from nemesis.tolerance.fault_model import FaultModel, named_nodes
+from nemesis.tolerance.fault_model import UDP, FaultModel, named_nodes
 from nemesis.triggers import ordinal
 from nemesis.triggers.printed_steps import STEP
 
@@ -96,7 +99,7 @@ def measure_pace(calm: Observed, model: FaultModel, max_rate: float, run: Run) -
         return Pace()
     start_ns = max(MILLISECOND, calm.decided_ns[0])  # a leader may decide a no-op before the load, and 0 means unknown
     pace = Pace(_rounded(start_ns), _rounded(calm.latency_ns), reaction_ns=_rounded(_reaction_ns(calm)))
-    pace = replace(pace, forked=_forked(calm, model))
+    pace = replace(pace, forked=_forked(calm, model), streams_only=_uses_only_streams(calm))
     if not record.declared.has_load:
         pace = replace(pace, script_ns=_rounded(calm.decided_ns[:SCRIPT_INSTANCES][-1]))
     is_short = not record.declared.has_load and len(calm.decided_ns) < SCRIPT_INSTANCES
@@ -123,6 +126,11 @@ def _forked(calm: Observed, model: FaultModel) -> int:
         return 0
     alive = max(map(len, note(calm.case, ALIVE_NOTE).values()), default=0)
     return alive or max(0, len({line.pid for line in calm.record.logs.lines}) - 1)
+
+
+def _uses_only_streams(calm: Observed) -> bool:
+    transports = scope_of(calm.case).transports
+    return transports is not None and UDP not in transports
 
 
 def _reaction_ns(calm: Observed) -> int:

@@ -151,6 +151,7 @@ class RecordedRunner:
             slots=agreement.get("compared", 0),
             fault_model=agreement.get("fault_model", ""),
             scope=results.scope,
+            states=results.counts.get("states", {}),
             untested=tuple(f"{kind}: {why}" for kind, why in results.not_tested.items()),
             backend_processor_s=results.environment.get("processor_s", 0.0),
             calls=results.environment.get("calls", 0),

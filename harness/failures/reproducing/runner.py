@@ -122,6 +122,8 @@ class Attempt(msgspec.Struct, frozen=True):
     fault_model: str = ""
     """The faults that the system is assumed to tolerate, if a check states them."""
     scope: Scope | None = None
+    states: dict[str, int] = {}
+    """In the search of a user's Paxos: each abstract state of the acceptors -> the episode that first reached it."""
 
     @property
     def failures(self) -> tuple[Failure, ...]:

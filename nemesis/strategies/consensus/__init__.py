@@ -1,9 +1,14 @@
 """The strategy for a user's Paxos. It generates the faults of one run, within the system's fault model.
 
-* ``search.py`` chooses the kind of run for a seed, and ``../steering.py`` prefers those that reach rare situations.
-* ``scenarios.py`` generates episodes, which follow the printed steps. Most runs have those. ``catalogue.py`` says
-  which apply to a program.
-* ``noise.py`` generates timed faults on noisy links, for the others.
-* ``one_by_one.py`` generates the faults of a run in real time.
-* ``time_scale.py`` derives all times from the trial's measurements.
+Most runs play *episodes*. Each stops a few ballots of one instance, one after the other. Read the modules in this order:
+
+* ``chains.py`` says where ballots can be stopped, and enumerates the plain chains of such stops.
+* ``variations.py`` changes one choice of a chain at a time, such as who restarts.
+* ``chain_faults.py`` turns a chain into an episode, with ``stop_events.py`` and ``stage_faults.py``.
+* ``agenda.py`` chooses the chains of a run. It begins with ``aims.py``, and steers by ``states.py`` and ``../explored.py``.
+* ``circumstances.py`` varies the load and the links, independently of the chains.
+* ``sequence.py`` and ``search.py`` put these together for one ``run.py``.
+
+``noise.py`` generates timed faults for the other runs, and ``one_by_one.py`` those of a run in real time.
+``program.py`` and ``time_scale.py`` hold what the system file and the trial say about the program.
 """

@@ -4,10 +4,11 @@ import random
 from collections import Counter
 
 import pytest
+from msgspec.structs import replace
 
 from nemesis.backend_interface import AgentView
 from nemesis.faults import Fault
-from nemesis.plan import SECOND, Cluster, Plan, PlanError, SystemUsed, validate
+from nemesis.plan import SECOND, Cluster, Plan, PlanError, SystemUsed, Virtual, validate
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
 from nemesis.scheduling.episodes.ballots import Ballots, Declared
 from nemesis.triggers import printed_steps
@@ -56,8 +57,8 @@ class Backend:
 
 
 class Player:
-    def __init__(self, faults, model=THREE_REPLICAS, seed=0):
-        self.plan = plan_with(faults, model, seed)
+    def __init__(self, faults, model=THREE_REPLICAS, seed=0, follows_absences=False):
+        self.plan = replace(plan_with(faults, model, seed), virtual=Virtual(follows_absences=follows_absences))
         self.backend = Backend(model)
         self.begun = []
         self.skipped = []
@@ -188,6 +189,50 @@ def test_decisions_of_an_absent_node_do_not_end_its_absence(target):
     assert player.away == []
 
 
+def mute(fault):
+    return replace(fault, params={"shape": "one_way", "direction": "mute", "in_flight": "held"})
+
+
+@pytest.mark.parametrize(("follows_absences", "away"), [(True, ["n2"]), (False, ["n1"])])
+def test_quorum_that_a_mute_agent_completes_is_an_event_at_the_next_vote(follows_absences, away):
+    player = Player([mute(cut(1, 1, "step:vote")), cut(1, 2, "step:rival-quorum")], follows_absences=follows_absences)
+    player.prints("accepted", N1, 0, 1)
+    player.prints("accepted", N2, 0, 2)
+    player.prints("accepted", N1, 0, 2, sender=N2)
+    assert player.away == ["n1"]
+    player.prints("accepted", N3, 0, 2, sender=N2)
+    assert player.away == away
+
+
+@pytest.mark.parametrize(("follows_absences", "away"), [(True, ["n1"]), (False, [])])
+def test_file_of_an_absent_agent_is_no_step(follows_absences, away):
+    player = Player([cut(1, 1, "step:vote", until="file:rename *")], follows_absences=follows_absences)
+    player.prints("accepted", N1, 0, 1)
+    player.scheduler.observe(N1.node, "replica", "file:rename *", 0, 0)
+    assert player.away == away
+    player.scheduler.observe(N2.node, "replica", "file:rename *", 0, 0)
+    assert player.away == []
+
+
+def test_later_stage_leaves_a_quorum_beside_those_still_away():
+    player = Player([cut(1, 1, "step:vote", until="step:decided"), cut(1, 2, "step:rival-vote")], follows_absences=True)
+    player.prints("accepted", N1, 0, 1)
+    player.prints("accepted", N2, 0, 2)
+    assert player.away == ["n1"]
+
+
+def test_decision_chooses_no_instance_so_a_lag_can_precede_the_first_stop():
+    lag = cut(1, 1, "step:decided", until="5th step:vote", target="step:author")
+    player = Player([lag, cut(1, 2, "5th step:vote")], follows_absences=True)
+    player.prints("learned", N3, 0)
+    for instance in range(1, 5):
+        player.prints("accepted", N1, instance, 1)
+        player.prints("learned", N1, instance)
+    assert player.away == ["n3"]
+    player.prints("accepted", N1, 5, 1)
+    assert player.away == ["n1"]
+
+
 def take_random_steps(player, rng):
     parties = list(map(Party, range(len(player.backend.model.nodes))))
     for number in range(250):
@@ -214,7 +259,7 @@ def test_generated_episodes_keep_to_generated_models():
         faults = [fault for fault in faults_of(model, generated_scale(rng), seed) if fault.episode]
         if not faults or model.is_one_program:
             continue
-        player = Player(faults, model, seed)
+        player = Player(faults, model, seed, follows_absences=True)
         take_random_steps(player, rng)
         crashed = {node for fault, names in player.begun if fault.kind in ("kill", "power") for node in names}
         for role, nodes in model.roles.items():
@@ -223,7 +268,7 @@ def test_generated_episodes_keep_to_generated_models():
             absences = (names for fault, names in player.begun if fault.until and printed_steps.is_step(fault.target))
             assert all(len(set(names).intersection(nodes)) <= model.may_be_absent(role) for names in absences)
         begun.update(fault.kind for fault, _ in player.begun)
-    assert begun.keys() == {"partition", "pause", "kill", "power"}
+    assert begun.keys() == {"partition", "pause", "kill", "power", "delay"}
 
 
 @pytest.mark.parametrize(

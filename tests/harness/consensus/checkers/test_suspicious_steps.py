@@ -47,8 +47,8 @@ def warnings_of(record):
 )
 def test_only_a_new_step_in_a_lower_ballot_is_suspicious(tmp_path, lines, expected):
     record = with_lines(tmp_path, *lines)
-    steering = situations.steering_situations(counts(record.case())["reached"])
-    assert [steering.get(name, 0) for name in SUSPICIOUS] == expected
+    reached = situations.paxos_situations(counts(record.case())["reached"])
+    assert [reached.get(name, 0) for name in SUSPICIOUS] == expected
     assert record.outcome("votes") == "PASS"
     warnings = warnings_of(record)
     assert len(warnings) == sum(expected)

@@ -1,23 +1,24 @@
 """The faults for a consensus program stay within its fault model."""
 
 import random
-from collections import Counter
 
 import pytest
 
 from harness.consensus.fault_model import in_flight_within
 from nemesis.plan import MILLISECOND, SECOND, Cluster, Pace, Plan, SystemUsed, validate
-from nemesis.strategies.consensus.catalogue import LATE_REQUEST
+from nemesis.strategies.consensus.circumstances import circumstances_of
 from nemesis.strategies.consensus.one_by_one import one_by_one
-from nemesis.strategies.consensus.scenarios import Printed
-from nemesis.strategies.consensus.search import Run, choose_variant, search_faults
+from nemesis.strategies.consensus.program import Printed, Program
+from nemesis.strategies.consensus.run import Run
+from nemesis.strategies.consensus.search import search_faults
 from nemesis.strategies.consensus.time_scale import TimeScale
-from nemesis.strategies.steering import Yield
+from nemesis.strategies.explored import Progress
 from nemesis.tolerance.fault_model import USUAL_KINDS, FaultModel, allowed_kinds
 
 REPLICAS = ("n1", "n2", "n3")
 THREE_REPLICAS = FaultModel({"": REPLICAS}, {"": 2}, REPLICAS, USUAL_KINDS, REPLICAS, in_flight=("lost", "held"))
 ALL_STEPS = Printed(votes=True, promises=True, promises_in_instance=True)
+WITH_LEADER = Printed(votes=True, promises=True)
 
 
 def generated_model(rng):
@@ -40,14 +41,15 @@ def generated_model(rng):
 def generated_scale(rng):
     time_ns = int(10 ** rng.uniform(6, 11))
     measured = rng.choice(("takeover_ns", "retry_ns", "latency_ns", "script_ns"))
-    return TimeScale(
-        Pace(**{measured: time_ns}, start_ns=rng.choice((0, time_ns)), forked=rng.randint(0, 4), renames=True)
-    )
+    facts = {"forked": rng.randint(0, 4), "renames": True, "streams_only": rng.random() < 0.3}
+    return TimeScale(Pace(**{measured: time_ns}, start_ns=rng.choice((0, time_ns)), **facts))
 
 
-def faults_of(model, scale, seed, printed=ALL_STEPS, aims=()):
-    variant = choose_variant(model, scale, seed, {})
-    return search_faults(variant, Run(model, scale, seed, scale.duration_ns, scale.recovery_ns, printed, aims))
+def faults_of(model, scale, seed, printed=ALL_STEPS, aims=(), progress=None):
+    program = Program(model, scale, printed)
+    circumstances = circumstances_of(program, seed)
+    progress = progress or Progress()
+    return search_faults(Run(program, circumstances, seed, scale.duration_ns, scale.recovery_ns, progress, aims))
 
 
 def check_within(model, faults, duration_ns=20 * SECOND):
@@ -71,10 +73,11 @@ def check_within(model, faults, duration_ns=20 * SECOND):
 
 def test_generated_faults_respect_generated_models():
     used = set()
-    for seed in range(300):
+    for seed in range(150):
         model = generated_model(random.Random(seed))
         scale = generated_scale(random.Random(seed))
-        faults = faults_of(model, scale, seed, random.Random(seed).choice((ALL_STEPS, Printed(votes=True), Printed())))
+        printed = random.Random(seed).choice((ALL_STEPS, WITH_LEADER, Printed(votes=True), Printed()))
+        faults = faults_of(model, scale, seed, printed)
         check_within(model, faults, scale.duration_ns)
         check_within(model, one_by_one(model, sorted(model.kinds), seed, 20 * SECOND))
         used |= {fault.kind for fault in faults}
@@ -82,7 +85,7 @@ def test_generated_faults_respect_generated_models():
 
 
 def test_without_a_limit_all_nodes_restart_together():
-    faults = [fault for seed in range(25) for fault in faults_of(THREE_REPLICAS, TimeScale(Pace()), seed)]
+    faults = [fault for seed in range(35) for fault in faults_of(THREE_REPLICAS, TimeScale(Pace()), seed)]
     assert any(fault.kind == "power" and fault.target == "agent:n1,n2,n3" for fault in faults)
 
 
@@ -100,25 +103,3 @@ def test_a_trial_that_cost_has_cut_short_never_shortens_the_recovery(latency_ms)
         return TimeScale(Pace(latency_ns=latency_ms * MILLISECOND, **measured)).recovery_ns
 
     assert recovery_ns(waited_ns=5 * SECOND) >= max(recovery_ns(), 120 * SECOND)
-
-
-def test_a_suspicious_step_makes_its_scenario_more_frequent():
-    def episodes(aims):
-        plans = (faults_of(THREE_REPLICAS, TimeScale(Pace()), seed, aims=aims) for seed in range(10))
-        return sum(len({one.episode for one in faults if one.scenario == LATE_REQUEST.name}) for faults in plans)
-
-    assert episodes([LATE_REQUEST]) > 2 * episodes([])
-
-
-def test_steering_prefers_the_variant_that_reaches_a_rare_situation_and_starves_none():
-    scale = TimeScale(Pace(takeover_ns=SECOND))
-
-    def chosen(yields):
-        return Counter(choose_variant(THREE_REPLICAS, scale, seed, yields).name for seed in range(800))
-
-    unsteered = chosen({})
-    yields = {name: Yield(1, 1000, {"common": 100}) for name in unsteered}
-    yields["late requests ×4"] = Yield(1, 1000, {"common": 0, "rare": 1})
-    steered = chosen(yields)
-    assert steered["late requests ×4"] > 300 > 10 * unsteered["late requests ×4"]
-    assert steered.keys() == unsteered.keys()

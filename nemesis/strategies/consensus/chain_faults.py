@@ -1,0 +1,233 @@
+"""Turns a chain into the stages of an episode.
+
+An absence ends at the next stop, so no episode needs to know whether there is a leader. The measured pace only limits
+the wait. What a chain leaves open is drawn, such as whether messages are lost or late, and whether a crash cuts the power.
+"""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, between, choice, sample
+from nemesis.faults import Fault
+from nemesis.faults.fault import UNTIL_THE_END
+from nemesis.faults.partition import HELD, LOST
+from nemesis.plan import MILLISECOND
+from nemesis.strategies.consensus.chains import FILE_POINTS, Chain, Company, Ending, Point, Restart, Stop, Victim, Way
+from nemesis.strategies.consensus.program import Program
+from nemesis.strategies.consensus.stage_faults import Stage, StageFaults, delayed, lingering, one_way
+from nemesis.strategies.consensus.stop_events import (
+    DECIDED,
+    RIVAL_PROMISES,
+    VOTE,
+    crash_at_write,
+    final_event,
+    nth,
+    stop_triggers,
+)
+from nemesis.tolerance.fault_model import named_nodes
+from nemesis.triggers.printed_steps import STEP
+
+HELD_SHARE = 0.5
+LAG = (2, 5)
+LONG_LAG = (20, 30)
+"""In instances: enough to pass a snapshot of a program that has made one in the trial."""
+LONG_LAG_SHARE = 0.3
+PATIENCES_PER_SNAPSHOT = 4
+SLOW_LINK_UNITS = 0.5
+SLOW_RESTART_SHARE = 0.4
+LATE_UNITS = (2, 6)
+
+_COMPANIES = {Company.VOTERS: ",voters,bystanders", Company.BYSTANDERS: ",bystanders", Company.NOBODY: ""}
+_RESTARTED = {Restart.VOTERS: "voters", Restart.ACCEPTORS: "voters,bystanders"}
+_DIRECTIONS = {Way.MUTE: "mute", Way.DEAF: "deaf"}
+_IN_PHASE_1 = (Point.PROMISE, Point.PROMISES)
+
+
+def episode_faults(
+    program: Program, chain: Chain, draw: Draw, *, episode: int, skipped_instances: int = 0
+) -> Iterator[Fault]:
+    """``skipped_instances``: let so many pass before the first stop."""
+    stages = filter(None, _Episode(program, chain, skipped_instances, draw).stages())
+    for stage, faults in enumerate(stages, 1):
+        yield from (replace(fault, episode=episode, stage=stage, scenario=str(chain)) for fault in faults)
+
+
+class _Episode:
+    def __init__(self, program: Program, chain: Chain, skipped_instances: int, draw: Draw) -> None:
+        self._program = program
+        self._scale = program.scale
+        self._chain = chain
+        self._draw = draw
+        self._faults = StageFaults(program, draw)
+        self._usual_fate = HELD if draw() < HELD_SHARE else LOST
+        self._has_long_lag = chain.has_lag and program.scale.pace.renames and draw() < LONG_LAG_SHARE
+        if chain.has_lag:
+            skipped_instances += between(draw, *(LONG_LAG if self._has_long_lag else LAG))
+        self._triggers = stop_triggers(program, chain, skipped_instances, draw)
+        self._ends = [*self._triggers[1:], final_event(program, chain, draw)]
+        self._snapshot_ns = PATIENCES_PER_SNAPSHOT * program.scale.patience_ns
+        """The longest wait for a file to be replaced."""
+
+    def stages(self) -> Iterator[Stage]:
+        if self._chain.has_lag:
+            yield self._lag()
+        for position in range(len(self._chain.stops)):
+            yield from self._before_stop(position)
+            yield self._stop(position) + self._second_victim(position) + self._restart(position)
+
+    # -- the stages before a stop
+
+    def _lag(self) -> Stage:
+        first = self._chain.stops[0]
+        is_long = self._has_long_lag or first.point == Point.RENAME
+        limit_ns = self._snapshot_ns if is_long else self._scale.patience_ns
+        stage = self._faults.cut(DECIDED, "bystanders,voters", self._triggers[0], LOST, limit_ns)
+        return self._leading_to(first, stage, DECIDED, self._triggers[0])
+
+    def _before_stop(self, position: int) -> Iterator[Stage]:
+        stop = self._chain.stops[position]
+        faults = self._faults
+        if stop.victim == Victim.NO_PROMISE:  # the acceptor that has missed phase 1 is then needed for the quorum
+            yield one_way(faults.cut(RIVAL_PROMISES, "voter", self._triggers[position], LOST), "deaf")
+        if stop.victim != Victim.NOT_STORED:
+            return
+        kind, write = crash_at_write(self._program, position)
+        if stop.point == Point.LEARNED:  # the next vote completes the quorum, and no third one follows
+            yield one_way(faults.cut(VOTE, "bystander", DECIDED, LOST), "deaf")
+        else:  # this stage only lets the writes of phase 1 pass
+            phase_2 = RIVAL_PROMISES if position else nth(2, DECIDED)
+            yield faults.slow_links(phase_2, write, self._scale.reaction_ns, self._scale.patience_ns)
+        yield [Fault(kind, STEP + "author", trigger=write, duration_ns=self._scale.flight_ns)]
+
+    def _leading_to(self, following: Stop, stage: Stage, trigger: str, until: str) -> Stage:
+        """Adapts an absence to the stop at which it ends."""
+        scale = self._scale
+        if following.victim == Victim.NOT_STORED:  # a reply to the restarted node needs a new connection first
+            stage = self._faults.with_spread(stage)
+        if _has_restart(following):  # the old requests arrive when the restarted nodes are back
+            extra_ns = int(self._draw() * scale.unit_ns) // MILLISECOND * MILLISECOND
+            stage = lingering(stage, 2 * scale.flight_ns + extra_ns)
+        if following.point != Point.RENAME:
+            return stage
+        # A compaction must keep the votes that are not decided yet, and slow links let there be some.
+        if following.restart == Restart.NOBODY or self._draw() < SLOW_RESTART_SHARE:
+            stage += self._faults.slow_links(trigger, until, int(SLOW_LINK_UNITS * scale.unit_ns), self._snapshot_ns)
+        return stage
+
+    # -- a stop
+
+    def _stop(self, position: int) -> Stage:
+        stop = self._chain.stops[position]
+        faults = self._faults
+        trigger = self._triggers[position]
+        until = self._ends[position]
+        if stop.way == Way.FOR_GOOD:
+            return self._lasting_crash(trigger)
+        if stop.way == Way.RESTARTS:
+            after_ns = self._scale.reaction_ns if stop.point == Point.QUORUM else 0
+            stage = faults.cut(trigger, "voters,rivals", until, LOST) + faults.lose_in_flight(trigger, "proposer")
+            return stage + faults.restart(trigger, "proposer", after_ns)
+        if stop.victim == Victim.NOT_STORED and stop.point == Point.VOTE:  # the only witness leaves
+            return faults.cut(trigger, "author", until, LOST) + faults.lose_in_flight(trigger, "returning")
+        if stop.company == Company.HALF:
+            nodes = choice(self._draw, self._program.even_roles)
+            half = named_nodes(sample(self._draw, nodes, len(nodes) // 2))
+            return [replace(fault, target=half) for fault in faults.cut(trigger, "", until, LOST)]
+        is_last = position == len(self._chain.stops) - 1
+        return self._last_stop(position) if is_last else self._earlier_stop(position)
+
+    def _earlier_stop(self, position: int) -> Stage:
+        stop, following = self._chain.stops[position : position + 2]
+        trigger = self._triggers[position]
+        if following.victim == Victim.NO_PROMISE:
+            # Of two cuts on one link the first acts, and the proposer's must keep its requests.
+            stage = self._leave(position, stop.way, "proposer", HELD)
+            return stage + self._miss_phase_1(trigger, "bystander" if stop.point == Point.VOTE else "voter")
+        fate = HELD if _has_restart(following) else self._usual_fate
+        stage = self._leave(position, stop.way, self._leavers(position), fate)
+        return self._leading_to(following, stage, trigger, self._ends[position])
+
+    def _last_stop(self, position: int) -> Stage:
+        stop = self._chain.stops[position]
+        ending = self._chain.ending
+        way = Way.DOWN if ending == Ending.RESTARTED else stop.way
+        fate = {Ending.LATE: HELD, Ending.UNINFORMED: LOST}.get(ending, self._usual_fate)
+        stage = self._leave(position, way, self._leavers(position), fate)
+        if stop.point == Point.WRITE:  # what the author has sent must still arrive
+            return delayed(stage, self._scale.flight_ns)
+        if ending == Ending.LATE:
+            return lingering(stage, between(self._draw, *LATE_UNITS) * self._scale.unit_ns)
+        return stage
+
+    def _leavers(self, position: int) -> str:
+        stop = self._chain.stops[position]
+        if stop.point in FILE_POINTS and (position or self._chain.has_lag):  # the author stays with those returning
+            return "others" if len(self._program.model.roles) == 1 else "proposer,others"
+        author = "author," if stop.point == Point.LEARNED else ""
+        return f"{author}proposer{_COMPANIES[stop.company]}"
+
+    def _leave(self, position: int, way: Way, target: str, fate: str) -> Stage:
+        faults = self._faults
+        trigger = self._triggers[position]
+        until = self._ends[position]
+        awaits_rename = self._chain.points[position + 1 : position + 2] == [Point.RENAME]
+        limit_ns = self._snapshot_ns if awaits_rename else self._scale.patience_ns
+        if way in _DIRECTIONS:
+            return one_way(faults.cut(trigger, target, until, HELD, limit_ns), _DIRECTIONS[way])
+        if way != Way.DOWN:
+            return faults.absence(trigger, target, until, fate, limit_ns)
+        cut = faults.cut(trigger, target, until, LOST, limit_ns) if self._program.model.in_flight else []
+        return cut + faults.downtime(trigger, target, until, limit_ns)
+
+    def _miss_phase_1(self, trigger: str, target: str) -> Stage:
+        """On a stream, only a crash makes a node miss a message."""
+        if self._scale.pace.streams_only:
+            return self._faults.downtime(trigger, target, RIVAL_PROMISES, self._scale.patience_ns)
+        deaf = one_way(self._faults.cut(trigger, target, RIVAL_PROMISES, LOST), "deaf")
+        return lingering(deaf, self._scale.reaction_ns)  # the last copy of the request may still be on its way
+
+    def _lasting_crash(self, trigger: str) -> Stage:
+        stage = [Fault("kill", STEP + "proposer,voter", trigger=trigger, duration_ns=UNTIL_THE_END)]
+        stage += self._faults.lose_in_flight(trigger, "proposer")
+        return stage + self._faults.cut(trigger, "learners", DECIDED, LOST, self._scale.flight_ns)
+
+    # -- what else happens at a stop
+
+    def _second_victim(self, position: int) -> Stage:
+        stop = self._chain.stops[position]
+        trigger = self._triggers[position]
+        if stop.victim == Victim.LATE_REPLY:
+            return self._late_reply(position)
+        if stop.victim == Victim.NO_DECISION:
+            return self._faults.lose_in_flight(trigger, "learners,voters")
+        if stop.point == Point.LEARNED:  # the other learners hear of the instance only from a later ballot
+            return self._faults.lose_in_flight(trigger, "learners")
+        return []
+
+    def _late_reply(self, position: int) -> Stage:
+        """An acceptor gets this ballot's request and no later one. Its reply arrives at the last stop."""
+        model = self._program.model
+        has_voted_itself = len(model.roles) == 1 and not model.is_one_program
+        later_ballots_with_votes = sum(point not in _IN_PHASE_1 for point in self._chain.points[position + 1 :])
+        until = nth(later_ballots_with_votes, self._triggers[-1])
+        target = "bystander" if has_voted_itself else "voter"
+        absence = self._faults.cut(self._triggers[position], target, until, HELD, 2 * self._scale.patience_ns)
+        return one_way(absence, "mute") + delayed(one_way(absence, "deaf"), self._scale.flight_ns)
+
+    def _restart(self, position: int) -> Stage:
+        stop = self._chain.stops[position]
+        trigger = self._triggers[position]
+        if stop.restart == Restart.NOBODY:
+            return []
+        if stop.point == Point.WRITE:
+            kind, _ = crash_at_write(self._program, position)
+            return [Fault(kind, STEP + "author", trigger=trigger, duration_ns=MILLISECOND)]
+        if stop.point == Point.RENAME:  # it may have more files to replace
+            return self._faults.restart(trigger, "author", self._scale.flight_ns)
+        # A step that was never answered may be forgotten, so the replies leave first.
+        return self._faults.restart(trigger, _RESTARTED[stop.restart], self._scale.reaction_ns)
+
+
+def _has_restart(stop: Stop) -> bool:
+    return stop.restart != Restart.NOBODY or stop.victim == Victim.NOT_STORED

@@ -1,0 +1,52 @@
+"""What the generator knows of a program: its fault model, its pace, and which steps it prints."""
+
+from typing import NamedTuple
+
+from nemesis.strategies.consensus.time_scale import TimeScale
+from nemesis.tolerance.fault_model import FaultModel
+
+
+class Printed(NamedTuple):
+    """Which steps a system file declares, beside the learners'."""
+
+    votes: bool = False
+    promises: bool = False
+    promises_in_instance: bool = False
+    """Whether each instance has a phase 1 of its own."""
+    single_decree: bool = False
+    takes_values: bool = True
+    """Otherwise it makes its own, at its own rate."""
+
+
+class Program(NamedTuple):
+    model: FaultModel
+    scale: TimeScale
+    printed: Printed = Printed()
+
+    @property
+    def can_take_agents_away(self) -> bool:
+        has_threads_only = self.model.is_one_program and not self.scale.pace.forked
+        return not has_threads_only and bool(self.model.in_flight or "pause" in self.model.kinds)
+
+    @property
+    def can_spare_two(self) -> bool:
+        """Whether the others can go on without both a proposer and another acceptor."""
+        model = self.model
+        return model.is_one_program or sum(map(model.may_be_absent, model.roles)) > 1
+
+    @property
+    def can_restart_proposers(self) -> bool:
+        return can_restart(self.model) and not set(self.model.takers).isdisjoint(self.model.restarting)
+
+    @property
+    def has_lasting_crashes(self) -> bool:
+        model = self.model
+        return "kill" in model.kinds and not model.is_one_program and len(model.restarting) < len(model.nodes)
+
+    @property
+    def even_roles(self) -> list[tuple[str, ...]]:
+        return [nodes for nodes in self.model.roles.values() if len(nodes) > 2 and len(nodes) % 2 == 0]
+
+
+def can_restart(model: FaultModel) -> bool:
+    return bool(model.restarting and model.kinds & {"kill", "power"}) and not model.is_one_program

@@ -1,0 +1,78 @@
+"""Puts the chains of one run in order: the aims first, then the agenda, and perhaps a crash for good at the end."""
+
+from collections.abc import Iterator
+from itertools import chain as concatenated
+from itertools import islice
+
+from nemesis.draws import Draw, choice, sample
+from nemesis.strategies.consensus.agenda import Agenda
+from nemesis.strategies.consensus.chains import FILE_POINTS, Chain, Ending, Point, Stop, Victim, Way
+from nemesis.strategies.consensus.circumstances import Links
+from nemesis.strategies.consensus.program import Program, can_restart
+from nemesis.strategies.consensus.run import Run
+
+UNITS_PER_EPISODE = 6
+LEAST_UNITS_PER_EPISODE = 2
+MAX_EPISODES = 1000
+LASTING_CRASH_PERIOD = 3
+RUNS_WITH_ALL_AIMS = 2
+LATER_AIMS = 2
+"""A program may never reach a situation, and a costly one gets only a few episodes in a run."""
+
+
+def chains_of(run: Run, draw: Draw) -> list[Chain]:
+    program = run.program
+    agenda = Agenda(program, run.progress, draw)
+    if run.circumstances.links == Links.LOSSY:  # chance would spoil the enumerated chains
+        endless: Iterator[Chain] = iter(agenda.sample, None)
+    else:
+        endless = concatenated(_first_chains(run, agenda, draw), agenda)
+    chains = [_with_ending(program, chain, draw) for chain in islice(endless, _episode_count(run))]
+    if _ends_with_crash(run):
+        points = (Point.VOTE, Point.QUORUM) if program.printed.votes else (Point.LEARNED,)
+        chains.append(Chain((Stop(choice(draw, points), Way.FOR_GOOD),)))
+    return chains
+
+
+def _first_chains(run: Run, agenda: Agenda, draw: Draw) -> Iterator[Chain]:
+    printed = run.program.printed
+    if printed.single_decree and run.seed % 2:  # its only episode must not always go to an aim
+        return
+    if printed.promises_in_instance and run.program.can_restart_proposers and not printed.single_decree:
+        # A proposer that forgets its ballots begins again with its first one, in the first instance.
+        yield Chain((Stop(Point.VOTE, Way.RESTARTS),))
+    count = len(run.aims) if run.progress.runs < RUNS_WITH_ALL_AIMS else LATER_AIMS
+    yield from filter(None, map(agenda.next_for, sample(draw, run.aims, count)))
+
+
+def _with_ending(program: Program, chain: Chain, draw: Draw) -> Chain:
+    last = chain.stops[-1]
+    if last.way != Way.AWAY or last.victim == Victim.NOT_STORED or last.point in FILE_POINTS:
+        return chain
+    endings = [Ending.AT_ONCE, Ending.AT_ONCE, Ending.LATE]
+    if not program.printed.single_decree:  # these two last until later instances have been decided
+        endings += [Ending.UNINFORMED, Ending.RESTARTED] if can_restart(program.model) else [Ending.UNINFORMED]
+    return chain._replace(ending=choice(draw, endings))
+
+
+def _episode_count(run: Run) -> int:
+    """Most runs get more than they can finish."""
+    scale = run.program.scale
+    if run.program.printed.single_decree or (_ends_with_crash(run) and _needs_lasting_crash(run.program)):
+        return 1
+    must_finish = not run.progress.runs or _ends_with_crash(run)
+    if must_finish and not run.is_duration_fixed:
+        return max(1, min(run.duration_ns, scale.duration_ns) // (UNITS_PER_EPISODE * scale.unit_ns))
+    return min(MAX_EPISODES, max(1, run.duration_ns // (LEAST_UNITS_PER_EPISODE * scale.unit_ns)))
+
+
+def _ends_with_crash(run: Run) -> bool:
+    """A crash for good leaves too few agents for further episodes."""
+    program = run.program
+    has_turn = not run.progress.runs or run.seed % LASTING_CRASH_PERIOD == 0 or _needs_lasting_crash(program)
+    return program.has_lasting_crashes and has_turn and not program.printed.single_decree
+
+
+def _needs_lasting_crash(program: Program) -> bool:
+    """Whether nothing else may make the others act."""
+    return program.scale.needs_every_agent and not can_restart(program.model)

@@ -1,0 +1,98 @@
+"""The single faults from which stages are made. One that the fault model lacks is replaced, or left out."""
+
+from msgspec.structs import replace
+
+from nemesis.draws import Draw, choice
+from nemesis.faults import Fault, Parameter
+from nemesis.faults.fault import LONGEST_NS
+from nemesis.faults.partition import IN_FLIGHT, LOST
+from nemesis.plan import MILLISECOND
+from nemesis.strategies.consensus.program import Program, can_restart
+from nemesis.triggers.printed_steps import STEP
+
+PARTITION = "partition"
+PAUSE_SHARE = 0.05
+SPREAD_SHARE = 0.2
+WINDOW_SHARE = 0.8
+"""If nobody goes on without an agent, so many partitions stop only its current calls, and let it answer new ones."""
+
+Stage = list[Fault]
+
+
+class StageFaults:
+    """A ``target`` is the words after ``step:``, and a ``fate`` is what happens to the messages in flight."""
+
+    def __init__(self, program: Program, draw: Draw) -> None:
+        self._model = program.model
+        self._scale = program.scale
+        self._draw = draw
+        self._crashes = [kind for kind in ("power", "power", "kill") if kind in program.model.kinds]
+
+    def absence(self, trigger: str, target: str, until: str, fate: str, limit_ns: int) -> Stage:
+        """Takes the agents away in a manner that the others notice, and stops what they have sent."""
+        removal = self._removal()
+        if removal == PARTITION:
+            cut = self.cut(trigger, target, until, fate, limit_ns)
+            return self.with_spread(cut) if self._draw() < SPREAD_SHARE else cut
+        absence = Fault(removal, STEP + target, trigger=trigger, until=until, duration_ns=limit_ns)
+        return [*self.lose_in_flight(trigger, target), absence]
+
+    def _removal(self) -> str:
+        """Mostly the kind after which the others went on in the trial."""
+        model = self._model
+        measured = self._scale.pace.removal
+        if measured == "kill" and can_restart(model) and "kill" in model.kinds:
+            return measured
+        prefers_pause = measured == "pause" or not model.in_flight or self._draw() < PAUSE_SHARE
+        return "pause" if prefers_pause and "pause" in model.kinds else PARTITION
+
+    def cut(self, trigger: str, target: str, until: str, fate: str, limit_ns: int = 0) -> Stage:
+        """A pause stands in for a partition that the fault model lacks."""
+        fates = self._model.in_flight
+        limit_ns = limit_ns or self._scale.patience_ns
+        fault = Fault("pause", STEP + target, trigger=trigger, until=until, duration_ns=limit_ns)
+        if not fates:
+            return [fault] if "pause" in self._model.kinds else []
+        params: dict[str, Parameter] = {IN_FLIGHT: fate if fate in fates else fates[0]}
+        if self._scale.needs_every_agent and self._draw() < WINDOW_SHARE:
+            params["window_ns"] = min(LONGEST_NS, self._scale.flight_ns // 2)
+        return [replace(fault, kind=PARTITION, params=params)]
+
+    def lose_in_flight(self, trigger: str, target: str) -> Stage:
+        if not self._model.in_flight:
+            return []
+        return [replace(fault, until=None) for fault in self.cut(trigger, target, "", LOST, self._scale.flight_ns)]
+
+    def slow_links(self, trigger: str, until: str, delay_ns: int, limit_ns: int) -> Stage:
+        if "delay" not in self._model.kinds or self._model.is_one_program:
+            return []
+        params: dict[str, Parameter] = {"delay_ns": min(delay_ns, LONGEST_NS), "jitter_ns": 0, "way": "out"}
+        return [Fault("delay", "all", trigger=trigger, until=until, duration_ns=limit_ns, params=params)]
+
+    def downtime(self, trigger: str, target: str, until: str, limit_ns: int) -> Stage:
+        kind = choice(self._draw, self._crashes)
+        return [Fault(kind, STEP + target, trigger=trigger, until=until, duration_ns=limit_ns)]
+
+    def restart(self, trigger: str, target: str, after_ns: int) -> Stage:
+        kind = choice(self._draw, self._crashes)
+        return [Fault(kind, STEP + target, trigger=trigger, after_ns=after_ns, duration_ns=MILLISECOND)]
+
+    def with_spread(self, stage: Stage) -> Stage:
+        """The connections resume one by one, as they do when TCP has backed off."""
+        return _with_params(stage, spread_ns=min(LONGEST_NS, 2 * self._scale.unit_ns))
+
+
+def one_way(stage: Stage, direction: str) -> Stage:
+    return _with_params(stage, shape="one_way", direction=direction)
+
+
+def _with_params(stage: Stage, **params: Parameter) -> Stage:
+    return [replace(fault, params=fault.params | params) if fault.kind == PARTITION else fault for fault in stage]
+
+
+def lingering(stage: Stage, linger_ns: int) -> Stage:
+    return [replace(fault, linger_ns=linger_ns) if fault.until else fault for fault in stage]
+
+
+def delayed(stage: Stage, after_ns: int) -> Stage:
+    return [replace(fault, after_ns=after_ns) for fault in stage]

@@ -1,0 +1,87 @@
+"""The events at which the stops of a chain begin, and at which its last absence ends."""
+
+from nemesis.draws import Draw, between, choice
+from nemesis.strategies.consensus.chains import FILE_POINTS, Chain, Company, Ending, Point, Stop, Victim, Way
+from nemesis.strategies.consensus.program import Program
+from nemesis.triggers import ordinal, printed_steps
+from nemesis.triggers.printed_steps import RIVAL, STEP
+
+VOTE = STEP + printed_steps.VOTE
+DECIDED = STEP + printed_steps.DECIDED
+REPLY = STEP + printed_steps.REPLY
+RIVAL_PROMISES = STEP + RIVAL + printed_steps.PROMISE_QUORUM
+RENAMED = "file:rename *"
+WRITES_IN_TAKEOVER = 4
+"""Two promises and two votes."""
+
+_BALLOT_EVENTS = {
+    Point.PROMISE: printed_steps.PROMISE,
+    Point.PROMISES: printed_steps.PROMISE_QUORUM,
+    Point.VOTE: printed_steps.VOTE,
+    Point.QUORUM: printed_steps.QUORUM,
+}
+
+
+def nth(number: int, event: str) -> str:
+    return f"{ordinal(number)} {event}" if number > 1 else event
+
+
+def crash_at_write(program: Program, position: int) -> tuple[str, str]:
+    """Its kind and its trigger. A kill loses what has not been written, and a power cut what has not been synced.
+
+    After an earlier stop it is a kill, whose connections close at once. Old replies can then reach the new incarnation.
+    """
+    kinds = program.model.kinds
+    if "power" in kinds and not (position and "kill" in kinds):
+        return "power", "before file:sync *"
+    return "kill", "before file:write *"
+
+
+def stop_triggers(program: Program, chain: Chain, skipped_instances: int, draw: Draw) -> list[str]:
+    """``skipped_instances``: let so many pass before the first stop, if its event comes once in each."""
+    first, *later = (_trigger(program, chain, position, draw) for position in range(len(chain.stops)))
+    stop = chain.stops[0]
+    comes_once = stop.point in (*_BALLOT_EVENTS, Point.LEARNED) and stop.victim != Victim.NOT_STORED
+    return [nth(skipped_instances + 1, first) if comes_once else first, *later]
+
+
+def _trigger(program: Program, chain: Chain, position: int, draw: Draw) -> str:
+    stop = chain.stops[position]
+    match stop.point:
+        case Point.LEARNED:
+            return STEP + printed_steps.FIRST_LEARNER if program.printed.votes else DECIDED
+        case Point.WRITE:
+            _, write = crash_at_write(program, position)
+            return nth(between(draw, 1, WRITES_IN_TAKEOVER), write)
+        case Point.RENAME:  # a leader often replaces its file first, and a follower second
+            return nth(choice(draw, (1, 2, 2) if position or chain.has_lag else (1, 2)), RENAMED)
+        case Point.NEXT_ROUND:
+            return _replier(program, draw) + STEP + printed_steps.NEXT_ROUND
+        case Point.REPLY:
+            return nth(between(draw, 1, 3), _replier(program, draw) + REPLY)
+    # These two victims have a stage of their own in the stop's ballot, after which it is no rival any more.
+    is_rival = position > 0 and stop.victim not in (Victim.NO_PROMISE, Victim.NOT_STORED)
+    return STEP + (RIVAL if is_rival else "") + _BALLOT_EVENTS[stop.point]
+
+
+def _replier(program: Program, draw: Draw) -> str:
+    """The beginning of a trigger that only acceptors fire, if they may have a role of their own."""
+    model = program.model
+    roles = [role for role, nodes in model.roles.items() if nodes[0] not in (*model.takers, *model.likely_learners)]
+    return f"role {choice(draw, roles)} " if roles else ""
+
+
+def final_event(program: Program, chain: Chain, draw: Draw) -> str:
+    stop = chain.stops[-1]
+    if stop.company == Company.HALF:
+        return nth(between(draw, 6, 10), DECIDED)
+    if chain.ending in (Ending.UNINFORMED, Ending.RESTARTED) or stop.point in FILE_POINTS:
+        return nth(between(draw, 2, 3), DECIDED)
+    if not program.printed.votes:
+        return DECIDED
+    return STEP + ("" if _may_reuse_ballot(stop) else RIVAL) + printed_steps.QUORUM
+
+
+def _may_reuse_ballot(stop: Stop) -> bool:
+    has_restarted = stop.way == Way.RESTARTS or stop.victim == Victim.NOT_STORED
+    return has_restarted and stop.point not in (Point.QUORUM, Point.LEARNED)

@@ -1,0 +1,81 @@
+"""Which episodes the campaign of a user's Paxos has played, and which states they have reached.
+
+``search.json`` stores this, so ``--continue`` goes on from there.
+"""
+
+import zlib
+from collections import Counter
+from collections.abc import Mapping, Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from nemesis.faults import Fault
+
+BEFORE_ENDING = ", and "
+"""In an episode's scenario, this separates the name of its chain from its random ending."""
+FADING = 0.7
+"""Each run multiplies the weight of the earlier ones by this, because a family's first episodes always find new states."""
+FORGOTTEN_BELOW = 0.05
+MAX_STATES = 50_000
+"""Beyond this, no state counts as new, and the families keep their usual shares."""
+MAX_CHAINS = 10_000
+
+
+def without_ending(scenario: str) -> str:
+    return scenario.partition(BEFORE_ENDING)[0]
+
+
+class Yield(msgspec.Struct, array_like=True):
+    """Both fade."""
+
+    episodes: float = 0
+    new_states: float = 0
+
+
+class Progress(msgspec.Struct):
+    """What the next run is planned from."""
+
+    runs: int = 0
+    played: dict[str, int] = {}
+    """The name of a chain -> its episodes."""
+    yields: dict[str, Yield] = {}
+    """The same for the latest runs, with the new states that they have reached."""
+    situations: dict[str, int] = {}
+    """The counts of a PASS."""
+
+
+class Explored(msgspec.Struct):
+    progress: Progress = msgspec.field(default_factory=Progress)
+    states: set[int] = set()
+    """The checksum of each; see ``consensus/states.py``."""
+
+    def add(self, faults: Sequence[Fault], states: Mapping[str, int], situations: Mapping[str, int]) -> None:
+        """``states``: each that the run has reached -> the episode in which it first did, or 0."""
+        progress = self.progress
+        names = {fault.episode: without_ending(fault.scenario) for fault in faults if fault.episode}
+        played = Counter(progress.played) + Counter(names.values())
+        new_states = Counter(episode for state, episode in states.items() if self._add_state(state))
+        progress.runs += 1
+        progress.played = dict(played.most_common(MAX_CHAINS))
+        progress.situations = {
+            name: progress.situations.get(name, 0) + situations.get(name, 0)
+            for name in sorted({*progress.situations, *situations})
+        }
+        progress.yields = {
+            name: Yield(FADING * one.episodes, FADING * one.new_states)
+            for name, one in progress.yields.items()
+            if one.episodes > FORGOTTEN_BELOW
+        }
+        for episode, name in names.items():
+            earlier = progress.yields.get(name, Yield())
+            progress.yields[name] = replace(
+                earlier, episodes=earlier.episodes + 1, new_states=earlier.new_states + new_states[episode]
+            )
+
+    def _add_state(self, state: str) -> bool:
+        checksum = zlib.crc32(state.encode())
+        is_new = checksum not in self.states and len(self.states) < MAX_STATES
+        if is_new:
+            self.states.add(checksum)
+        return is_new

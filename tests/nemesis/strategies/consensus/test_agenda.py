@@ -1,0 +1,108 @@
+"""The order in which a campaign plays the generated chains."""
+
+from collections import Counter
+from itertools import islice, product
+
+import msgspec
+import pytest
+
+from harness.consensus.planning import AIMS
+from nemesis.draws import stream
+from nemesis.plan import SECOND, Pace
+from nemesis.strategies.consensus.agenda import PLAIN, Agenda
+from nemesis.strategies.consensus.chains import MAX_STOPS, Point, Restart, Stop, plain_chains
+from nemesis.strategies.consensus.program import Printed, Program
+from nemesis.strategies.consensus.time_scale import TimeScale
+from nemesis.strategies.consensus.variations import variations_for
+from nemesis.strategies.explored import Explored, Progress, Yield, without_ending
+from tests.nemesis.strategies.consensus.test_noise import ALL_STEPS, THREE_REPLICAS, WITH_LEADER, faults_of
+
+SCALE = TimeScale(Pace(takeover_ns=SECOND, renames=True))
+
+
+def agenda_for(printed, progress=None, seed=0):
+    return Agenda(Program(THREE_REPLICAS, SCALE, printed), progress or Progress(), stream(str(seed)))
+
+
+def scenarios(faults):
+    return list({fault.episode: without_ending(fault.scenario) for fault in faults if fault.episode}.values())
+
+
+def test_plain_chains_have_every_order_of_points_before_a_value_is_chosen():
+    chains = {tuple(chain.points) for chain in plain_chains(ALL_STEPS)}
+    for length in range(MAX_STOPS):
+        for unchosen in product((Point.PROMISES, Point.VOTE), repeat=length):
+            assert (*unchosen, Point.QUORUM) in chains
+    assert max(map(len, chains)) == MAX_STOPS
+
+
+def test_stable_leader_is_deposed_before_a_stop_in_phase_1():
+    chains = list(plain_chains(WITH_LEADER))
+    assert all(chain.points[0] != Point.PROMISES for chain in chains)
+    assert any(Point.PROMISES in chain.points for chain in chains)
+
+
+@pytest.mark.parametrize("printed", [ALL_STEPS, WITH_LEADER, Printed(votes=True), Printed()])
+def test_plain_chains_come_simplest_first_and_none_is_left_out(printed):
+    agenda = agenda_for(printed)
+    expected = set(plain_chains(printed))
+    first_plays = list(dict.fromkeys(agenda.next_of(PLAIN) for _ in range(3 * len(expected))))
+    assert set(first_plays) == expected
+    sizes = [chain.size for chain in first_plays]
+    assert all(size < later + 1 for position, size in enumerate(sizes) for later in sizes[position:])
+
+
+@pytest.mark.parametrize("printed", [ALL_STEPS, WITH_LEADER])
+def test_each_family_gets_its_turn(printed):
+    played = set(islice(agenda_for(printed), 120))
+    for variation in variations_for(Program(THREE_REPLICAS, SCALE, printed)):
+        family = {varied for chain in plain_chains(printed) for varied, _ in variation.of(chain)}
+        assert not family or family & played, variation.name
+
+
+def test_stored_campaign_goes_on_with_chains_that_it_has_not_played():
+    explored = Explored()
+    for seed in (0, 4):
+        explored.add(faults_of(THREE_REPLICAS, SCALE, seed, progress=explored.progress), {}, {})
+    stored = msgspec.json.decode(msgspec.json.encode(explored), type=Explored)
+
+    def repeats(progress):
+        return sum(str(chain) in stored.progress.played for chain in islice(agenda_for(ALL_STEPS, progress), 30))
+
+    assert repeats(stored.progress) < repeats(Progress()) / 2
+
+
+@pytest.mark.parametrize("aim", AIMS.values())
+def test_run_begins_with_its_aim(aim):
+    chain = agenda_for(WITH_LEADER).next_for(aim)
+    assert aim(chain)
+    assert scenarios(faults_of(THREE_REPLICAS, SCALE, 0, WITH_LEADER, aims=[aim]))[0] in {
+        str(agenda_for(WITH_LEADER, seed=seed).next_for(aim)) for seed in range(8)
+    }
+
+
+def test_family_with_new_states_gets_more_episodes_and_starves_none():
+    plain = next(plain_chains(WITH_LEADER))
+    restart = plain.with_stop(0, Stop(Point.QUORUM, restart=Restart.VOTERS))
+
+    def shares(progress):
+        chains = islice(agenda_for(WITH_LEADER, progress), 200)
+        return Counter("plain" if chain in plain_set else chain.stops[-1].restart for chain in chains)
+
+    plain_set = set(plain_chains(WITH_LEADER))
+    usual = shares(Progress())
+    steered = shares(Progress(yields={str(plain): Yield(10, 0), str(restart): Yield(10, 50)}))
+    assert steered[Restart.VOTERS] > 1.3 * usual[Restart.VOTERS]
+    assert 0.3 * usual["plain"] < steered["plain"] < 0.7 * usual["plain"]
+
+
+def test_only_the_first_episode_to_reach_a_state_is_credited():
+    faults = faults_of(THREE_REPLICAS, SCALE, 0)
+    first, second, *_ = dict.fromkeys(scenarios(faults))
+    episode = scenarios(faults).index(second) + 1
+    explored = Explored()
+    explored.add(faults, {"1:-": 1}, {"situation": 2})
+    explored.add(faults, {"1:-": episode, "1:1a": episode}, {"situation": 1})
+    assert explored.progress.yields[second].new_states == 1
+    assert 0 < explored.progress.yields[first].new_states < 1
+    assert explored.progress.situations == {"situation": 3}
