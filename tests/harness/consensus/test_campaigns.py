@@ -1,0 +1,49 @@
+"""Whole campaigns of a Consensus: their circumstances, and what they remember."""
+
+from pathlib import Path
+
+import pytest
+
+import harness
+from harness.backends.probe.abilities import why_no_virtual_time
+from harness.record.search_files import read_search
+from harness.record.store import load_plan_or_run
+from reports.text.caveats import caveats_of
+
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
+
+GREETING = Path(__file__).with_name("greeting_system.py")
+WITH_VOTES = Path(__file__).parents[3] / "benchmarks/schedules/example_with_votes.py"
+FORMING = "faults while the cluster forms"
+
+
+def search(system, store, **options):
+    return harness.simulate(system, store=store, jobs=1, explain=False, shrink_for=0, **options)
+
+
+def test_fault_from_the_first_instant_splits_an_election_at_the_start(tmp_path):
+    result = search(f"{GREETING}:Greeting", tmp_path, seed=0, runs=20, fail_fast=True)
+    [failed] = result.failed_runs
+    assert failed.rule == "agreement/two-values"
+    assert any(fault.while_forming for fault in load_plan_or_run(Path(failed.directory))[0].faults)
+
+
+@pytest.mark.sampled
+def test_pass_says_which_circumstances_it_has_left_out(tmp_path):
+    result = search(f"{GREETING}:NeedsPeers", tmp_path, seed=0, runs=4)
+    assert result.verdict == "PASS"
+    assert result.scope.circumstances[FORMING] == "`needs_peers_to_start`"
+    assert not result.scope.circumstances["a dense load"]
+    assert not result.scope.circumstances["duplicates"]
+    assert "needs_peers_to_start" in caveats_of(result).searched
+
+
+@pytest.mark.sampled
+def test_continued_campaign_adds_to_the_chains_and_states_of_the_first(tmp_path):
+    first = search(WITH_VOTES, tmp_path, seed=3, runs=1)
+    before = read_search(Path(first.directory)).explored
+    second = search(WITH_VOTES, tmp_path, runs=1, resume=first.directory)
+    after = read_search(Path(second.directory)).explored
+    assert before.states < after.states
+    assert before.progress.played.keys() < after.progress.played.keys()
+    assert (second.scope.states, second.scope.episodes) == (len(after.states), sum(after.progress.played.values()))
