@@ -37,8 +37,9 @@ def proposers_of(
         signs = [(step.line.node, _signs(step, arrivals)) for step in own_steps[:SAMPLED_STEPS]]
         scores = {node: _score(node, signs, may_propose=node in takers) for node in nodes}
         best = max(scores, key=scores.__getitem__, default="")
-        others = (score for node, score in scores.items() if node != best)
-        if best and scores[best] >= max(others, default=0) + CLEAR_LEAD / math.sqrt(len(signs)):
+        second = max((score for node, score in scores.items() if node != best), default=0)
+        needed_lead = CLEAR_LEAD / math.sqrt(len(signs)) if second else 0
+        if best and scores[best] > second + needed_lead:
             proposers[ballot] = best
     return proposers
 
