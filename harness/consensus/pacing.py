@@ -1,7 +1,7 @@
 """Fits a stored plan to the pace of a program that has been edited since.
 
 A plan does not say which of its times stand for a timeout, and which for a message. So if either has changed, the plan
-is tried with all times scaled by that change, and also as it is.
+is tried with all times scaled by that change, and also as it is. A plan without delays is also tried with late messages.
 """
 
 from collections.abc import Sequence
@@ -46,9 +46,9 @@ def at_pace(plan: Plan, pace: Pace, waits: Sequence[Wait]) -> Paced:
 
 
 def _late_messages(plan: Plan, scale: TimeScale) -> Fault | None:
-    """A fault for a plan that neither waits for steps nor delays messages. It fails by a race, which any edit shifts."""
+    """A fault for a plan that delays no messages. It may fail by a close race between them, which any edit can shift."""
     model = planned_fault_model(plan)
-    if "delay" not in model.kinds or any(fault.episode or fault.kind in _DELAYING for fault in plan.faults):
+    if "delay" not in model.kinds or any(fault.kind in _DELAYING for fault in plan.faults):
         return None
     jitter_ns = min(LONGEST_NS, max(scale.spread_ns, LATENCIES_PER_JITTER * scale.pace.latency_ns))
     way = WITHIN if model.is_one_program else "both"

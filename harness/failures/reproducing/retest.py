@@ -251,7 +251,10 @@ class Retest:
             result.chance = chance_of_passing(self._measured, *self._passed)
 
     def _count_single(self, variation: Variation, attempt: Attempt) -> None:
+        patience = self._variations.patience
         missed, excused = self._variations.judge(variation, attempt)
+        if self._variations.patience > patience:  # the shorter waits may have let only the harmless variations through
+            self._passed_singles = [0] * self._variations.timings
         self._note_missed(missed)
         self._excused.update(excused)
         if not missed:
@@ -349,7 +352,7 @@ class Retest:
             return Verdict.INCONCLUSIVE, f"{text} failed in another way. {self._failures()}"
         if self._withheld:
             return Verdict.INCONCLUSIVE, f"{self._tally()} But {self._withheld}."
-        if odds.is_enough(self._measured, self._passed, HIGHEST_CHANCE):
+        if odds.is_enough(self._measured, self._passed, HIGHEST_CHANCE) and not self._variations.has_given_up:
             return self._passing_conclusion()
         text = self._tally()
         if 2 * result.reached > result.variations and not self._variations.has_given_up:

@@ -26,6 +26,10 @@ PATIENCE = (1, 4, 16)
 MOST_CALLS_FACTOR = 4
 TOLERATED_MISSES = 2
 """The waits grow when variations have missed an event this many times as often as on the failing build."""
+TELLING_MISSES = 6
+TELLING_SHARE = 0.25
+HIDDEN_FAILURES = 0.75
+"""They also grow if so many variations miss an event, and at least this share, that most failures could be among them."""
 
 
 class Paced(NamedTuple):
@@ -112,7 +116,7 @@ class Variations:
     def _adapt(self, reach: Reach) -> None:
         self._reached += not reach.misses
         self._too_short += any(miss.needs_time for miss in reach.misses)
-        if self._too_short < self._tolerated * (1 + self._reached):
+        if self._too_short < self._tolerated * (1 + self._reached) and not self._may_hide_failures():
             return
         self._reached = self._too_short = 0
         if self.patience < PATIENCE[-1]:
@@ -122,6 +126,15 @@ class Variations:
             self.patience = 1  # long waits are costly, and have shown all that they can
         else:
             self.has_given_up = True
+
+    def _may_hide_failures(self) -> bool:
+        """An edit may stall exactly those variations that used to fail, and leave the others as they were."""
+        measured = self._measured
+        if self._too_short < TELLING_MISSES or not measured.variations:
+            return False
+        usual_share = 1 - measured.reached / measured.variations
+        added_share = self._too_short / (self._too_short + self._reached) - usual_share
+        return added_share >= max(TELLING_SHARE, HIDDEN_FAILURES * measured.failed / measured.variations)
 
     def _with_patience(self, plan: Plan) -> Plan:
         patience = self.patience

@@ -30,7 +30,9 @@ def lengths_ns(plan, pace):
 
 def test_similar_pace_leaves_the_plan_as_it_is():
     plan = stored(WAITING)
-    assert at_pace(plan, replace(PACE, takeover_ns=900 * MILLISECOND), ()).plans == (plan,)
+    pace = replace(PACE, takeover_ns=900 * MILLISECOND)
+    assert at_pace(plan, pace, ()).plans[0] == plan
+    assert lengths_ns(plan, pace) == [WAITING.duration_ns]
 
 
 @pytest.mark.parametrize("factor", [0.25, 2, 30])

@@ -120,6 +120,14 @@ def test_odds_count_only_the_variations_whose_event_came():
     assert result.chance == chance_of_passing(measured(), result.reached)
 
 
+def test_edit_that_stalls_as_many_variations_as_used_to_fail_does_not_pass():
+    plan = replace(shrunk(), reproducer=replace(measured(), failed=10))
+    result = retest(plan, Electing(1, has_bug=False, skips_every=2))
+    assert result.verdict is Verdict.INCONCLUSIVE
+    assert "`failover`" in result.sentence
+    assert retest(plan, Electing(1, has_bug=False, skips_every=5)).verdict is Verdict.PASS
+
+
 def test_each_timing_must_pass_and_the_odds_count_one(monkeypatch):
     class TwoTimings(Variations):
         def __init__(self, *arguments):
