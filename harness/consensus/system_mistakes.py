@@ -5,7 +5,7 @@ import inspect
 import re
 from collections.abc import Iterator
 
-from harness.consensus.system import CATCH_UP, LOAD_HOOKS, PATTERNS, PROGRESS, Consensus, defines, load_hook
+from harness.consensus.system import CATCH_UP, GAPS, LOAD_HOOKS, PATTERNS, PROGRESS, Consensus, defines, load_hook
 from harness.systems.loading.declared import ALL_NODES
 from harness.systems.loading.hooks import (
     client_roles,
@@ -121,7 +121,7 @@ def _names(system: Consensus) -> Iterator[str]:
     choices = {
         "learner_roles": roles,
         "restarts": roles,
-        "waived": [CATCH_UP, PROGRESS],
+        "waived": [CATCH_UP, PROGRESS, GAPS],
         "excluded_faults": list(KINDS),
     }
     for attribute, known in choices.items():

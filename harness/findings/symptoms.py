@@ -37,7 +37,7 @@ _KIND_OF_FAMILY = {
 }
 _VOTE_FAMILIES = ("vote/", "promise/", "decision/")
 """With an anomaly, such a violation comes from a user's Paxos, and foretells a disagreement."""
-_LIVENESS_RULES = ("progress/stalled", "progress/lost-request", "catch-up/learner-behind")
+_LIVENESS_RULES = ("progress/stalled", "progress/lost-request", "catch-up/learner-behind", "catch-up/gap")
 """A user's Paxos that lacks a retry breaks these under any fault, so each is one finding."""
 LATE_EXIT = "recovery/node-ended"
 ENDLESS_LOOP = "crash/endless-loop"
@@ -95,7 +95,7 @@ def failures_in(violations: Sequence[Violation], directory: Path, started_ns: in
     if disputed := [one.details.get("instance") for one in violations if one.rule == TWO_VALUES]:
         relevant = [one for one in relevant if not _goes_with_disagreement(one, disputed)]
     if any(one.rule == "progress/stalled" for one in violations):  # a learner cannot catch up without progress
-        relevant = [one for one in relevant if one.rule != "catch-up/learner-behind"]
+        relevant = [one for one in relevant if not one.rule.startswith("catch-up/")]
     distinct = _without_consequences([_failure(one, logs, started_ns) for one in relevant])
     return tuple(sorted(distinct, key=lambda one: (not is_safety_rule(one.symptom.rule), one.symptom.kind == OUTAGE)))
 

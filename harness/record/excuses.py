@@ -30,6 +30,7 @@ ROLE_WITHOUT_STEPS = "unchecked/role"
 STEP_IN_DOUBT = "unchecked/step-in-doubt"
 SUSPICIOUS_STEP = "vote/suspicious-step"
 UNCONFIRMED_IMAGE = "unconfirmed/crash-image"
+UNLEARNED_INSTANCE = "state/unlearned-instance"
 WITHHELD = "unconfirmed/violation"
 RULES = {
     "exit/expected": Rule(
@@ -111,6 +112,12 @@ RULES = {
     "state/learner-behind": Rule(
         "a healthy learner that [stops logging values](../reference/checkers.md#agreement) before the final heal",
         "two learners were compared, and what it has logged agrees",
+        is_warning=True,
+    ),
+    UNLEARNED_INSTANCE: Rule(
+        "an instance that [no learner has printed](../reference/consensus.md#gaps), although later ones were learned",
+        "the program also leaves out numbers without a fault, or the run does not show whether it does, "
+        "or a crash may have cost the line",
         is_warning=True,
     ),
     SUSPICIOUS_STEP: Rule(

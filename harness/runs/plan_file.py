@@ -176,6 +176,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
             "python_bytecode",
             "ready_loops",
             "late_threads",
+            "keeps_held_datagrams",
         ):
             base["virtual"].pop(newer_field, None)
         base["virtual"].pop("multicast", None)
@@ -184,6 +185,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
         base.pop("leader_from_logs", None)
         base.pop("spares_parents", None)
         base.pop("spares_helpers", None)
+        base.pop("waits_for_gaps", None)
         base["workload"].pop("audit", None)
         base["workload"].pop("warms_up", None)
         base["workload"].pop("patient", None)

@@ -34,6 +34,7 @@ _OMITTED_IF_UNUSED = (
     "spares_parents",
     "pace",
     "spares_helpers",
+    "waits_for_gaps",
     "cluster.shared_localhost",
     "cluster.roles",
     "cluster.shared_unix_sockets",

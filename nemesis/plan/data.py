@@ -451,6 +451,8 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     """The load goes on when the plan's episodes are over. A search sets it if you give `--duration`."""
     follows_absences: bool = False
     """Episodes take into account which agents are away, also across stages. The plans of a search set it."""
+    keeps_held_datagrams: bool = False
+    """The datagrams that a partition has held do not overflow the receiver's buffer. It is set for a `Consensus`."""
 
 
 class Pace(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -561,6 +563,8 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The resource tracker and the fork server of `multiprocessing` are no children. It is set for a `Consensus`."""
     pace: Pace | None = None
     """With a ``Consensus``: the measurements from which this plan was generated. Changing them has no effect."""
+    waits_for_gaps: bool = False
+    """With a `Consensus`: the run waits for an instance that nobody has learned, and fails if the gap stays."""
 
     @property
     def built_in(self) -> bool:

@@ -8,10 +8,13 @@ Rules
 * progress/stalled: a value that is submitted after the last fault is learned, if enough agents are alive.
 * progress/lost-request: a value that an agent has `received` is learned, unless that agent dies.
 * catch-up/learner-behind: each living learner learns the instances that others had learned when the last fault ended.
+* catch-up/gap: an instance is learned if a later one is, unless the program also leaves out numbers without a fault.
 """
 
+import json
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from functools import cached_property
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -24,9 +27,10 @@ from harness.checkers.recording import Recording, listed, seconds
 from harness.consensus.checkers import missing_decisions
 from harness.consensus.checkers.agreement import no_match
 from harness.consensus.checkers.crashed_agents import ALIVE_NOTE, crash_times, is_alive, killed_children
+from harness.consensus.checkers.instance_gaps import Gaps
 from harness.consensus.checkers.printed_record import ConsensusRecord, Step, record_of
-from harness.consensus.system import CATCH_UP, PROGRESS, probe_interval_s
-from harness.record.excuses import Excuse
+from harness.consensus.system import CATCH_UP, GAPS, PROGRESS, probe_interval_s
+from harness.record.excuses import UNLEARNED_INSTANCE, Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from nemesis.faults import KINDS, Trait, fault_params, has_trait
 from nemesis.faults.partition import ARRIVE, IN_FLIGHT
@@ -41,6 +45,7 @@ AFTER_LAST_MESSAGE_NS = 3 * SECOND
 PROBES_FOR_EACH_NODE = 2
 """However low the rate, a stall needs this many values in vain for each node that takes them."""
 SKIPPED = ". It has learned later instances; if it may skip some, as after a snapshot, set skips_instances = True"
+GAP_RULE = "catch-up/gap"
 QUEUE_LOCK = "a process that is killed while it holds the lock of a Queue blocks the others"
 
 
@@ -102,7 +107,7 @@ class Liveness:
         if self.why_not_demanded(check):
             return []
         if check == CATCH_UP:
-            return list(self._lagging_learners())
+            return [*self._lagging_learners(), *self._unlearned_instances()]
         return [*self._stall(), *self._lost_requests()]
 
     def why_not_demanded(self, check: str) -> str:
@@ -193,6 +198,36 @@ class Liveness:
         known_ns = (values.first[instance].evidence.time_ns for instance in values.known.get(learner, ()))
         return max(known_ns, default=-1) >= max(step.time_ns for step in missed)
 
+    @cached_property
+    def _gaps(self) -> Gaps:
+        seen_ns = self._seen_ns()
+        learned_ns = (request.learned_ns for request in self.late_requests if request.learned_ns is not None)
+        recovered_ns = min((time_ns for time_ns in learned_ns if time_ns <= seen_ns), default=self._healed_ns)
+        return Gaps(self._case, recovered_ns, seen_ns)
+
+    def _unlearned_instances(self) -> Iterator[Debt]:
+        """A plan from before this rule does not wait for a gap to be filled."""
+        if GAPS in self.record.declared.waived or not self._case.plan.waits_for_gaps or not self._gaps.suspects:
+            return
+        first, *others = self._gaps.suspects
+        text = first.in_words + (f" ({len(others) + 1} gaps)" if others else "")
+        text += ". If the learners leave out no-ops or repeated values, let them print those"
+        violation = self._run.violation(text, first.successor.line, rule=GAP_RULE, anomaly="Gap in the log")
+        debt = Debt(replace(violation, details={"instance": str(first.before + 1)}), self._gaps.last_filled_ns)
+        if self._gaps.has_control or not self.is_overdue(debt):
+            yield debt
+
+    def gap_excuses(self) -> list[Excuse]:
+        """For a run in which no gap is blamed."""
+        if GAPS in self.record.declared.waived or not (gaps := self._gaps.unexplained):
+            return []
+        text = f"{gaps[0].in_words}. If the program skips numbers, {self.how_to_waive(GAPS)}"
+        return [Excuse(UNLEARNED_INSTANCE, text, count=len(gaps))]
+
+    def how_to_waive(self, name: str) -> str:
+        names = [json.dumps(one) for one in (*self.record.declared.waived, name)]
+        return f"set waived = ({', '.join(names)}{',' if len(names) == 1 else ''})"
+
     def _last_progress_ns(self) -> int:
         return max([self._healed_ns, *(request.learned_ns or 0 for request in self.record.requests)])
 
@@ -259,7 +294,7 @@ def check_progress(case: Case) -> CheckResult:
         return CheckResult(PROGRESS, Verdict.INCONCLUSIVE, no_match(record, "received"), about=ABOUT_PROGRESS)
     is_demanded = PROGRESS not in record.declared.waived
     if is_demanded and (violations := list(stalls(case))):
-        return conclude(PROGRESS, ABOUT_PROGRESS, case, (), violations, "")
+        return conclude(PROGRESS, ABOUT_PROGRESS, case, (), _with_advice(liveness, PROGRESS, violations), "")
     checked = liveness.has_progressed() or bool(liveness.due_receipts())
     coverage = Coverage(int(checked), 1, "runs", why="no value was submitted after the faults", optional=True)
     return _result(case, liveness, PROGRESS, ABOUT_PROGRESS, "values were learned despite the faults", coverage)
@@ -285,7 +320,7 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
             f"be down or recovering at once{advice}"
         )
     overdue = (debt.violation for debt in debts if liveness.is_overdue(debt))
-    violations = [replace(violation, sentence=violation.sentence + advice) for violation in overdue]
+    violations = _with_advice(liveness, name, overdue, advice)
     if debts and not violations:
         why = "the agents were still working off a backlog when the run ended; lower max_rate, or raise recovery_s"
         if waited_ns := note(case, TOO_COSTLY_NOTE).get("waited_ns"):
@@ -296,7 +331,17 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
         return CheckResult(name, Verdict.INCONCLUSIVE, why, about=about)
     if violations and (excuse := _caused_by_harness(case)):
         return CheckResult(name, Verdict.INCONCLUSIVE, excuse.example, about=about, excused=(excuse,))
-    return conclude(name, about, case, (), violations, summary, None, coverage)
+    has_gap = any(violation.rule == GAP_RULE for violation in violations)
+    excused = liveness.gap_excuses() if name == CATCH_UP and not has_gap else []
+    return conclude(name, about, case, (), violations, summary, None, coverage, excused)
+
+
+def _with_advice(liveness: Liveness, check: str, violations: Iterable[Violation], advice: str = "") -> list[Violation]:
+    advised = []
+    for violation in violations:
+        waiver = liveness.how_to_waive(GAPS if violation.rule == GAP_RULE else check)
+        advised.append(replace(violation, sentence=f"{violation.sentence}{advice}. To accept this, {waiver}"))
+    return advised
 
 
 def _caused_by_harness(case: Case) -> Excuse | None:

@@ -70,6 +70,8 @@ class Arrivals:
         """None stands for the unknown receiver of a pipe or Unix socket within the node."""
         self._first_stop_ns: dict[int, int] = {}
         """For each partition, by its index in the plan."""
+        self.is_resuming = False
+        """Whether the message that is being delivered was held by a partition."""
         self._may_reply: set[Party] = set()
         self.on_reply: Callable[[Party], None] = lambda party: None
         self.on_release: list[Callable[[], None]] = []
@@ -157,5 +159,7 @@ class Arrivals:
 
     def _resume(self, key: _LaneKey) -> None:
         """The messages arrive anew, perhaps at another partition."""
+        self.is_resuming = True
         for message in self._held.pop(key, _Lane()).messages:
             self._arrive(message)
+        self.is_resuming = False
