@@ -1,0 +1,373 @@
+"""When progress and catching up are demanded, what is owed, and from which moment a debt is overdue."""
+
+import pytest
+from msgspec.structs import replace
+
+from harness.checkers.case import Case
+from harness.consensus.checkers import liveness
+from harness.record.line_authors import note_author
+from harness.record.results import Verdict
+from harness.record.rows import FaultEvent
+from nemesis.plan import SECOND, Workload
+from nemesis.targets.child_processes import HIT
+from tests.harness.consensus.checkers.test_checks import HEALED_S, NODES, VOTES, Record, ns
+from tests.harness.consensus.checkers.test_printed_record import submit
+
+PROGRESS, CATCH_UP = liveness.check_progress, liveness.check_catch_up
+RECOVERY_S = 5
+NOT_DEMANDED = "not demanded"
+SLOW_LOAD = Workload(clients=1, rate=0.1, keeps_rate=True)
+
+
+class Run(Record):
+    workload = None
+
+    def case(self):
+        case = super().case()
+        return Case(case.run, replace(case.plan, workload=self.workload or case.plan.workload))
+
+    def note(self, at_s, kind, **evidence):
+        self.rows.append(FaultEvent(ns(at_s), "note", -1, kind, (), evidence))
+
+    def verdict(self, check):
+        result = check(self.case())
+        return NOT_DEMANDED if result.verdict is Verdict.PASS and not result.coverage.total else result.verdict
+
+    def assert_overdue_from(self, due_s, check):
+        for self.ended_s, expected in [(due_s - 0.001, Verdict.INCONCLUSIVE), (due_s, Verdict.FAIL)]:
+            assert self.verdict(check) is expected
+
+
+@pytest.fixture
+def run(tmp_path):
+    return Run(tmp_path)
+
+
+@pytest.fixture
+def stuck(run):
+    """n3 lacks two instances, and nothing is learned after the faults."""
+    run.decide(1, 0, "a")
+    run.decide(2, 1, "b", NODES[:2])
+    run.decide(3, 2, "c", NODES[:2])
+    run.log(11, "submitting d")
+    return run
+
+
+@pytest.mark.parametrize("check", [PROGRESS, CATCH_UP])
+@pytest.mark.parametrize(
+    ("faults", "has_tcp", "due_s"),
+    [
+        ([], False, HEALED_S + RECOVERY_S),
+        ([("pause", 1, {})], True, HEALED_S + RECOVERY_S),
+        ([("partition", 4, {})], False, HEALED_S + RECOVERY_S),
+        ([("partition", 4, {})], True, 10 + 6 + 3),
+        ([("partition", 4, {}), ("partition", 9, {})], True, 10 + 6 + 3),
+        ([("partition", 4, {"in_flight": "held", "spread_ns": 4 * SECOND})], True, 10 + 4 + 3),
+        ([("partition", 1, {}), ("partition", 4, {"in_flight": "held"})], True, 10 + 9 + 3),
+        ([("delay", 1, {"delay_ns": 4 * SECOND, "jitter_ns": SECOND})], True, 10 + 5 + 3),
+        ([("delay", 1, {"delay_ns": 2 * SECOND, "jitter_ns": 0})] * 2, False, 10 + 4 + 3),
+    ],
+)
+def test_debt_is_overdue_after_the_recovery_time_and_the_last_late_message(stuck, check, faults, has_tcp, due_s):
+    for kind, begin_s, params in faults:
+        stuck.fault(kind, "n3", begin_s, HEALED_S, **params)
+    if has_tcp:
+        stuck.note(0, liveness.TCP_NOTE)
+    stuck.assert_overdue_from(due_s, check)
+
+
+def test_only_paying_off_an_old_debt_gives_more_time(stuck):
+    stuck.decide(HEALED_S, 3, "e", NODES[:2])
+    stuck.log(12, "learned 3 e", ("n3",))
+    stuck.log(13, "learned 3 e", ("n3",))
+    stuck.log(14, "learned 0 a", ("n1",))
+    stuck.log(14.5, "learned 4 other", ("n3",))
+    stuck.assert_overdue_from(12 + RECOVERY_S, CATCH_UP)
+
+
+def test_backlog_of_old_requests_delays_a_stall(stuck):
+    stuck.log(HEALED_S, "submitting old")
+    stuck.log(13, "learned 3 old")
+    stuck.assert_overdue_from(13 + RECOVERY_S, PROGRESS)
+    assert PROGRESS(stuck.case()).violations[0].time_ns == ns(13)
+
+
+@pytest.mark.parametrize(
+    ("has_load", "workload", "probes_s", "stalled_s", "behind_s"),
+    [
+        (True, None, [12, 22], 15, 15),
+        (False, SLOW_LOAD, [12, 22], 15, 15),
+        (True, SLOW_LOAD, [12, 22], 22, 17),
+        (True, SLOW_LOAD, [12, 22, 23], 22, 17),
+    ],
+)
+def test_slow_load_gets_the_time_for_its_probes(run, has_load, workload, probes_s, stalled_s, behind_s):
+    run.declared["has_load"] = has_load
+    run.workload = workload
+    run.log(1, "learned 0 a", NODES[:2])
+    submit(run, [(at_s, str(at_s), "ok", None) for at_s in probes_s])
+    run.log(12, "submitting b")
+    if stalled_s > 15:
+        stalled_s += run.case().plan.timing.operation_timeout_ns / SECOND
+    run.assert_overdue_from(stalled_s, PROGRESS)
+    run.assert_overdue_from(behind_s, CATCH_UP)
+
+
+def test_run_allows_the_longest_interval_for_each_client_and_probe(run):
+    plan = run.case().plan
+    assert liveness.probing_ns(plan, takers=3) == 0
+    assert liveness.probing_ns(replace(plan, workload=SLOW_LOAD), takers=3) == (1 + 2 * 3) * 15 * SECOND
+
+
+@pytest.mark.parametrize(("check", "name"), [(PROGRESS, "progress"), (CATCH_UP, "catch-up")])
+def test_waiver_lifts_only_its_own_check(stuck, check, name):
+    stuck.declared["waived"] = (name,)
+    assert {one: stuck.verdict(one) for one in (PROGRESS, CATCH_UP)} == {
+        one: NOT_DEMANDED if one is check else Verdict.FAIL for one in (PROGRESS, CATCH_UP)
+    }
+    assert liveness.Liveness(stuck.case()).debts(name) == []
+
+
+@pytest.mark.parametrize(("waived", "expected"), [((), Verdict.FAIL), (("progress",), NOT_DEMANDED)])
+def test_stall_beside_a_dead_minority_fails_unless_it_is_waived(stuck, waived, expected, monkeypatch):
+    violations = PROGRESS(stuck.case()).violations
+    stuck.decide(12, 3, "d")
+    stuck.declared["waived"] = waived
+    monkeypatch.setattr(liveness, "stalls", lambda case: iter(violations))
+    assert stuck.verdict(PROGRESS) == expected
+
+
+def test_interrupt_after_the_last_look_excuses_nothing(stuck):
+    stuck.note(17, "interrupted")
+    assert stuck.verdict(PROGRESS) is Verdict.FAIL
+
+
+@pytest.mark.parametrize(("has_faults", "expected"), [(False, NOT_DEMANDED), (True, Verdict.FAIL)])
+def test_run_without_any_decision_is_a_stall_only_after_faults(run, has_faults, expected):
+    run.log(11, "submitting a")
+    if has_faults:
+        run.fault("pause", "n1", 1, 2)
+    assert run.verdict(PROGRESS) == expected
+
+
+@pytest.mark.parametrize(
+    ("alive", "kind", "expected"),
+    [
+        (NODES[:2], "kill", Verdict.FAIL),
+        (NODES[:1], "kill", NOT_DEMANDED),
+        (NODES[:1], "pause", Verdict.FAIL),
+        ((), "pause", NOT_DEMANDED),
+    ],
+)
+def test_only_injected_crashes_excuse_the_lack_of_a_quorum(stuck, alive, kind, expected):
+    stuck.alive = alive
+    stuck.fault(kind, "n3", 4, 5)
+    assert stuck.verdict(PROGRESS) == expected
+
+
+def test_nothing_is_demanded_without_a_living_learner(run):
+    run.declared |= {"roles": {"n1": "acceptor", "n2": "acceptor", "n3": "learner"}, "needed": {"learner": 0}}
+    run.decide(1, 0, "a", ("n3",))
+    run.log(11, "submitting b")
+    assert run.verdict(PROGRESS) is Verdict.FAIL
+    run.alive = NODES[:2]
+    assert run.verdict(PROGRESS) == NOT_DEMANDED
+
+
+@pytest.mark.parametrize(
+    ("declared", "killed", "is_demanded"),
+    [
+        ({"acceptors": 3}, [], True),
+        ({"acceptors": 3}, [1], True),
+        ({"acceptors": 3}, [1, 2], False),
+        ({"acceptors": 4}, [1, 2], False),
+        ({"acceptors": 5}, [1, 2], True),
+        ({"acceptors": 6}, [1], False),
+        ({"acceptors": 5}, [5], False),
+        ({"acceptors": 5}, [9], False),
+        ({"acceptors": 4}, [1], True),
+        ({"acceptors": 5, "vote_quorum": 2}, [1], True),
+        ({"acceptors": 5, "vote_quorum": 2}, [1, 2], False),
+        ({"acceptors": 5, "vote_quorum": 4}, [1], True),
+        ({"acceptors": 5, "vote_quorum": 4}, [1, 2], False),
+    ],
+)
+def test_killed_child_excuses_a_stall_unless_it_was_a_spare_acceptor(run, declared, killed, is_demanded):
+    """The processes 1 to 5 of n1 vote, and the last also learns."""
+    run.declared |= VOTES | declared
+    for pid in range(1, 6):
+        note_author(run.directory / "logs/n1.1.log", pid - 1, pid)
+        run.log(1, "accepted 0 1 a")
+    run.log(2, "learned 0 a", NODES)
+    run.log(11, "submitting b")
+    for pid in killed:
+        run.fault("kill", "n1", 3, 3)
+        run.rows[-2].evidence[HIT] = {"n1": {"pid": pid}}
+    assert run.verdict(PROGRESS) == (Verdict.FAIL if is_demanded else NOT_DEMANDED)
+    assert (liveness.QUEUE_LOCK in PROGRESS(run.case()).summary) == bool(killed)
+
+
+@pytest.mark.parametrize(
+    ("declared", "dead", "is_submitted", "is_stalled"),
+    [
+        ({"takers": NODES[:2]}, None, True, True),
+        ({"takers": NODES[:2]}, None, False, False),
+        ({"takers": NODES[:2]}, "n3", True, True),
+        ({"takers": NODES[:2]}, "n1", True, False),
+        ({"takers": NODES[:2], "has_load": True}, "n1", False, True),
+        ({"takers": NODES[:1], "has_load": True}, "n1", False, False),
+        ({"single_decree": True}, None, True, False),
+    ],
+)
+def test_stall_needs_a_value_that_a_living_node_has_got(run, declared, dead, is_submitted, is_stalled):
+    run.declared |= declared
+    run.alive = tuple(node for node in NODES if node != dead)
+    run.decide(1, 77, "a")
+    if is_submitted:
+        run.log(11, "submitting b")
+    result = PROGRESS(run.case())
+    assert bool(result.violations) == is_stalled
+    if is_stalled:
+        assert "77" in result.summary
+        assert [node for node in NODES if node in result.summary] == ([dead] if dead else [])
+
+
+def test_single_decree_must_be_decided_without_a_new_value(run):
+    run.declared["single_decree"] = True
+    run.fault("pause", "n1", 1, 2)
+    assert run.verdict(PROGRESS) is Verdict.FAIL
+
+
+def test_one_new_decision_is_progress(stuck):
+    stuck.log(11.5, "submitting e")
+    stuck.log(12, "learned 3 e")
+    result = PROGRESS(stuck.case())
+    assert (result.verdict, result.coverage.checked) == (Verdict.PASS, 1)
+
+
+@pytest.mark.parametrize(("received", "checked"), [("", 0), (r"submitting (?P<value>.*)", 1)])
+def test_run_without_a_new_value_has_checked_only_its_receipts(run, received, checked):
+    run.declared["received"] = received
+    run.decide(1, 0, "a")
+    coverage = PROGRESS(run.case()).coverage
+    assert (coverage.checked, coverage.optional) == (checked, True)
+
+
+@pytest.mark.parametrize(("has_learned", "expected"), [(True, Verdict.INCONCLUSIVE), (False, NOT_DEMANDED)])
+def test_pattern_for_receipts_must_match_once_something_is_learned(run, has_learned, expected):
+    run.declared["received"] = r"received (?P<value>.*)"
+    if has_learned:
+        run.decide(1, 0, "a")
+    assert run.verdict(PROGRESS) == expected
+
+
+@pytest.mark.parametrize(
+    ("received_s", "crashes_s", "alive", "is_lost"),
+    [
+        (5, [], NODES, True),
+        (HEALED_S, [], NODES, True),
+        (HEALED_S + 0.1, [], NODES, False),
+        (5, [4], NODES, True),
+        (5, [5], NODES, False),
+        (5, [4, 6], NODES, False),
+        (5, [], NODES[:2], False),
+    ],
+)
+def test_request_is_owed_if_its_receiver_has_lived_ever_since(run, received_s, crashes_s, alive, is_lost):
+    run.declared["received"] = r"received (?P<value>.*)"
+    run.alive = alive
+    run.log(received_s, "received a", ("n3",))
+    run.decide(12, 0, "b")
+    for crash_s in crashes_s:
+        run.fault("kill", "n3", crash_s, crash_s)
+    assert [one.rule for one in PROGRESS(run.case()).violations] == ["progress/lost-request"] * is_lost
+
+
+def test_requests_get_more_time_while_their_backlog_shrinks(run):
+    run.declared["received"] = r"received (?P<value>.*)"
+    run.log(1, "received a")
+    run.log(2, "received b")
+    run.log(12, "learned 0 b")
+    run.log(13, "learned 0 b", ("n2",))
+    run.assert_overdue_from(12 + RECOVERY_S, PROGRESS)
+
+
+@pytest.mark.parametrize(
+    ("missed_s", "crashes_s", "is_behind"),
+    [
+        ([HEALED_S], [], True),
+        ([HEALED_S + 0.1], [], False),
+        ([5], [4], False),
+        ([5, 6], [4], True),
+        ([4, 6], [4], False),
+        ([5, 6], [3, 4], False),
+        ([5, 6, 7], [3, 4], True),
+        ([5, 6, 7], [3, 5.5], False),
+    ],
+)
+def test_learner_may_lack_what_came_before_its_last_crash_and_one_line_for_each(run, missed_s, crashes_s, is_behind):
+    run.decide(1, 0, "a")
+    for instance, at_s in enumerate(missed_s, 1):
+        run.decide(at_s, instance, "b", NODES[:2])
+    for crash_s in crashes_s:
+        run.fault("kill", "n3", crash_s, crash_s)
+    assert [one.details["instance"] for one in CATCH_UP(run.case()).violations] == ["1"] * is_behind
+
+
+@pytest.mark.parametrize(("known_s", "is_behind"), [([], True), ([1], True), ([1, 5], False), ([1, 6], False)])
+def test_learner_that_may_skip_owes_only_what_is_newer_than_all_that_it_knows(run, known_s, is_behind):
+    run.decide(5, 0, "a", NODES[:2])
+    for instance, at_s in enumerate(known_s, 1):
+        run.decide(at_s, instance, "b")
+    assert ("skips_instances" in CATCH_UP(run.case()).summary) != is_behind
+    run.declared["skips_instances"] = True
+    assert bool(CATCH_UP(run.case()).violations) == is_behind
+
+
+def test_restarted_learner_without_numbers_is_not_checked(run):
+    run.declared["learned"] = r"learned (?P<value>.*)"
+    run.fault("kill", "n3", 0.5, 0.6)
+    for at_s in (1, 2, 3):
+        run.log(at_s, "learned a", NODES[:2])
+    result = CATCH_UP(run.case())
+    assert result.verdict is Verdict.PASS
+    assert (result.coverage.checked, result.coverage.total, result.coverage.optional) == (2, 3, True)
+
+
+def test_learners_without_a_common_instance_are_no_evidence(run):
+    run.decide(12, 0, "a", NODES[:1])
+    assert CATCH_UP(run.case()).coverage.checked == 0
+
+
+@pytest.mark.parametrize(
+    ("kind", "nodes", "needed", "alive", "named"),
+    [
+        ("kill", NODES[:2], 2, NODES, NODES[:2]),
+        ("kill", NODES[:2], 1, NODES, ()),
+        ("kill", NODES[:1], 3, NODES, ()),
+        ("kill", NODES[1:], 2, NODES[:2], ()),
+        ("pause", NODES[:2], 2, NODES, ()),
+    ],
+)
+def test_restarts_are_named_only_if_the_other_nodes_of_their_role_are_no_quorum(run, kind, nodes, needed, alive, named):
+    run.declared["roles"] = {"n0": "client", **dict.fromkeys(NODES, "replica"), "n4": "viewer"}
+    run.declared["needed"] = {"replica": needed}
+    run.alive = alive
+    for node in nodes:
+        run.fault(kind, node, 1, 2)
+    assert liveness.Liveness(run.case()).quorum_restarted() == list(named)
+
+
+def test_starved_run_has_no_verdict_only_if_it_would_fail(stuck):
+    stuck.note(15, "recovery", processor_starved={"waited_ns": SECOND, "starved_ns": SECOND})
+    assert stuck.verdict(PROGRESS) is Verdict.INCONCLUSIVE
+    stuck.log(12, "learned 3 d")
+    assert stuck.verdict(PROGRESS) is Verdict.PASS
+
+
+def test_run_that_was_too_costly_to_continue_says_how_long_it_has_waited(stuck):
+    stuck.ended_s = 12
+    usual = PROGRESS(stuck.case()).summary
+    stuck.note(12, liveness.TOO_COSTLY_NOTE, waited_ns=77 * SECOND)
+    assert "77" in PROGRESS(stuck.case()).summary
+    assert "max_rate" in usual
