@@ -26,7 +26,7 @@ PRIOR_EPISODES = 2
 """A family counts as average until it has had more episodes than this."""
 MAX_STEERING = 2
 """New states can raise or lower a family's share by this factor. A mistake may show in a state that is known."""
-FRAGILE_REPEAT_COST = 0.3
+FRAGILE_REPEAT_COST = 0.2
 """The same for a fragile variation, and for an aim."""
 VARIATION_COST = 1.5
 EARLY_COST = 1.5

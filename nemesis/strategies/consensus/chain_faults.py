@@ -26,6 +26,7 @@ from nemesis.strategies.consensus.stop_events import (
     stop_triggers,
 )
 from nemesis.tolerance.fault_model import named_nodes
+from nemesis.triggers import FAULT
 from nemesis.triggers.printed_steps import STEP
 
 HELD_SHARE = 0.5
@@ -41,6 +42,7 @@ LATE_UNITS = (2, 6)
 _COMPANIES = {Company.VOTERS: ",voters,bystanders", Company.BYSTANDERS: ",bystanders", Company.NOBODY: ""}
 _RESTARTED = {Restart.VOTERS: "voters", Restart.ACCEPTORS: "voters,bystanders"}
 _DIRECTIONS = {Way.MUTE: "mute", Way.DEAF: "deaf"}
+_CRASH = "crash"
 _IN_PHASE_1 = (Point.PROMISE, Point.PROMISES)
 
 
@@ -98,13 +100,14 @@ class _Episode:
         else:  # this stage only lets the writes of phase 1 pass
             phase_2 = RIVAL_PROMISES if position else nth(2, DECIDED)
             yield faults.slow_links(phase_2, write, self._scale.reaction_ns, self._scale.patience_ns)
-        yield [Fault(kind, STEP + "author", trigger=write, duration_ns=self._scale.flight_ns)]
+        yield [Fault(kind, STEP + "author", trigger=write, duration_ns=self._scale.flight_ns, name=_CRASH)]
 
     def _leading_to(self, following: Stop, stage: Stage, trigger: str, until: str) -> Stage:
         """Adapts an absence to the stop at which it ends."""
         scale = self._scale
         if following.victim == Victim.NOT_STORED:  # a reply to the restarted node needs a new connection first
-            stage = self._faults.with_spread(stage)
+            spread = self._faults.with_spread(stage)
+            return [replace(fault, until=FAULT + _CRASH) if fault.until else fault for fault in spread]
         if _has_restart(following):  # the old requests arrive when the restarted nodes are back
             extra_ns = int(self._draw() * scale.unit_ns) // MILLISECOND * MILLISECOND
             stage = lingering(stage, 2 * scale.flight_ns + extra_ns)
@@ -125,9 +128,10 @@ class _Episode:
         if stop.way == Way.FOR_GOOD:
             return self._lasting_crash(trigger)
         if stop.way == Way.RESTARTS:
-            after_ns = self._scale.reaction_ns if stop.point == Point.QUORUM else 0
+            is_chosen = stop.point == Point.QUORUM
+            after_ns = self._scale.reaction_ns if is_chosen else 0
             stage = faults.cut(trigger, "voters,rivals", until, LOST) + faults.lose_in_flight(trigger, "proposer")
-            return stage + faults.restart(trigger, "proposer", after_ns)
+            return stage + faults.restart(trigger, "proposer", after_ns, prefers_power=is_chosen)
         if stop.victim == Victim.NOT_STORED and stop.point == Point.VOTE:  # the only witness leaves
             return faults.cut(trigger, "author", until, LOST) + faults.lose_in_flight(trigger, "returning")
         if stop.company == Company.HALF:
@@ -226,7 +230,8 @@ class _Episode:
         if stop.point == Point.RENAME:  # it may have more files to replace
             return self._faults.restart(trigger, "author", self._scale.flight_ns)
         # A step that was never answered may be forgotten, so the replies leave first.
-        return self._faults.restart(trigger, _RESTARTED[stop.restart], self._scale.reaction_ns)
+        is_chosen = stop.point == Point.QUORUM
+        return self._faults.restart(trigger, _RESTARTED[stop.restart], self._scale.reaction_ns, prefers_power=is_chosen)
 
 
 def _has_restart(stop: Stop) -> bool:

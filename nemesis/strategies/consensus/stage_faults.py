@@ -73,8 +73,9 @@ class StageFaults:
         kind = choice(self._draw, self._crashes)
         return [Fault(kind, STEP + target, trigger=trigger, until=until, duration_ns=limit_ns)]
 
-    def restart(self, trigger: str, target: str, after_ns: int) -> Stage:
-        kind = choice(self._draw, self._crashes)
+    def restart(self, trigger: str, target: str, after_ns: int, *, prefers_power: bool = False) -> Stage:
+        """A power cut also loses what has not been synced. A kill closes the connections at once."""
+        kind = self._crashes[0] if prefers_power else choice(self._draw, self._crashes)
         return [Fault(kind, STEP + target, trigger=trigger, after_ns=after_ns, duration_ns=MILLISECOND)]
 
     def with_spread(self, stage: Stage) -> Stage:

@@ -24,7 +24,7 @@ def search(system, store, **options):
 def test_fault_from_the_first_instant_splits_an_election_at_the_start(tmp_path):
     result = search(f"{GREETING}:Greeting", tmp_path, seed=0, runs=20, fail_fast=True)
     [failed] = result.failed_runs
-    assert failed.rule == "agreement/two-values"
+    assert failed.violations[0].rule == "agreement/two-values"
     assert any(fault.while_forming for fault in load_plan_or_run(Path(failed.directory))[0].faults)
 
 
