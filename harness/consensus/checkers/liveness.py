@@ -224,6 +224,10 @@ class Liveness:
         text = f"{gaps[0].in_words}. If the program skips numbers, {self.how_to_waive(GAPS)}"
         return [Excuse(UNLEARNED_INSTANCE, text, count=len(gaps))]
 
+    @property
+    def had_faults_while_forming(self) -> bool:
+        return any(fault.while_forming for fault in self._case.plan.faults)
+
     def how_to_waive(self, name: str) -> str:
         names = [json.dumps(one) for one in (*self.record.declared.waived, name)]
         return f"set waived = ({', '.join(names)}{',' if len(names) == 1 else ''})"
@@ -338,6 +342,8 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
 
 def _with_advice(liveness: Liveness, check: str, violations: Iterable[Violation], advice: str = "") -> list[Violation]:
     advised = []
+    if liveness.had_faults_while_forming:
+        advice += ". If a node cannot start without all its peers, set needs_peers_to_start = True"
     for violation in violations:
         waiver = liveness.how_to_waive(GAPS if violation.rule == GAP_RULE else check)
         advised.append(replace(violation, sentence=f"{violation.sentence}{advice}. To accept this, {waiver}"))
