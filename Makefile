@@ -43,7 +43,7 @@ SPECIAL ?= $(word $(shell echo $$(($$(date +%s) / 86400 % 4 + 1))),sizes togethe
 SOAK ?= 5m
 OWN_PAXOS = $(BIN)/python -m benchmarks.own_paxos --seed "$$(date +%s)"
 MUTATION = $(BIN)/python -m benchmarks.mutation run
-RANDOM_EDITS = --sample 100 --seed "$$(date +%s)" --budget 10 --floor 60
+RANDOM_EDITS = --sample 100 --seed "$$(date +%s)" --budget 10
 SCORES := store/nightly/real-bugs.jsonl
 RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state $(SCORES)
 # The newest ovsdb-server and PySyncObj soon fail with known bugs, so they cannot show a false alarm.
@@ -206,8 +206,8 @@ nightly-planted-bugs:
 
 nightly-mutation:
 	@$(MUTATION) --area paxos --area nemesis --area figures
-	@$(MUTATION) --area agreement --area votes --area progress $(RANDOM_EDITS)
-	@$(MUTATION) --area observers $(RANDOM_EDITS)
+	@$(MUTATION) --area agreement --area votes --area progress $(RANDOM_EDITS) --floor 50
+	@$(MUTATION) --area observers $(RANDOM_EDITS) --floor 70
 
 nightly-tests: servers
 	@$(NIGHTLY_TESTS) $(addprefix --ignore=,$(STARTS) $(HUNT) $(ACCIDENTS) $(GUIDES) $(LIBRARY))

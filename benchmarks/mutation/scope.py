@@ -93,7 +93,7 @@ AREAS = {
         tests=("tests/harness/consensus",),
     ),
     "progress": Area(
-        _whole_files("harness/consensus/checkers", "liveness missing_decisions"),
+        _whole_files("harness/consensus/checkers", "liveness missing_decisions instance_gaps"),
         tests=("tests/harness/consensus",),
     ),
     "nemesis": Area(

@@ -3,8 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
+from harness.checkers.blackbox.facts import FINISHED_NOTE
 from harness.checkers.case import Case
 from harness.consensus.checkers import liveness
+from harness.record.excuses import UNLEARNED_INSTANCE, Excuse
 from harness.record.line_authors import note_author
 from harness.record.results import Verdict
 from harness.record.rows import FaultEvent
@@ -371,3 +373,14 @@ def test_run_that_was_too_costly_to_continue_says_how_long_it_has_waited(stuck):
     stuck.note(12, liveness.TOO_COSTLY_NOTE, waited_ns=77 * SECOND)
     assert "77" in PROGRESS(stuck.case()).summary
     assert "max_rate" in usual
+
+
+def test_learner_whose_program_has_finished_owes_nothing(stuck):
+    stuck.rows.append(FaultEvent(ns(1.5), "note", -1, FINISHED_NOTE, ("n3",), {}))
+    assert "n3" not in liveness.Liveness(stuck.case()).living_learners()
+
+
+def test_only_the_check_of_catching_up_mentions_a_gap(run, monkeypatch):
+    monkeypatch.setattr(liveness.Liveness, "gap_excuses", lambda self: [Excuse(UNLEARNED_INSTANCE, "a gap")])
+    run.decide(12, 0, "a")
+    assert (len(PROGRESS(run.case()).excused), len(CATCH_UP(run.case()).excused)) == (0, 1)

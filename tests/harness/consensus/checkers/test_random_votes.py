@@ -211,3 +211,10 @@ def test_acceptors_and_their_quorum_are_known_or_the_check_says_what_to_declare(
         assert expected in result.summary
     else:
         assert votes.votes_in(record.case(), "0")[:2] == expected
+
+
+def test_votes_at_the_moment_of_a_decision_count_for_it(record):
+    record.log(1, "accepted 0 1 a", NODES[:2])
+    record.log(1, "learned 0 a", NODES[2:])
+    result = votes.check(record.case())
+    assert (result.verdict, result.excused) == (Verdict.PASS, ())
