@@ -61,7 +61,7 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     Faults may share a name.
     """
     wait_ns: int = 0
-    """The trigger ignores events for this long after `from_ns`."""
+    """The trigger ignores events for this long after `from_ns`, or in an episode after its stage's turn has come."""
     least_ns: int = 0
     """`until` ignores events for this long after the start of the fault."""
     must_serve: bool = False

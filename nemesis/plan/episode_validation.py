@@ -24,6 +24,8 @@ def episode_problems(plan: Plan) -> Iterator[str]:
         first = first_in_stage.setdefault((fault.episode, fault.stage), index)
         if plan.faults[first].trigger != fault.trigger:
             yield f"{where}.trigger: differs from that of faults[{first}], in the same stage; give it a later `stage`"
+        elif plan.faults[first].wait_ns != fault.wait_ns:
+            yield f"{where}.wait_ns: differs from that of faults[{first}]; the faults of a stage are armed together"
 
 
 def _outside_episode(where: str, fault: Fault) -> Iterator[str]:

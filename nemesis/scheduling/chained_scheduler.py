@@ -125,7 +125,15 @@ class ChainedScheduler(Scheduler):
         """Call this before the nodes start, if the plan has episodes."""
         cast(PrintedStepHost, self.backend).follow_steps(declared.patterns)
         self.stages = Stages(self.plan, declared, self.nodes, self._triggers, self._end_triggers)
-        self.stages.on_skipped = self._note_not_begun
+        self.stages.arm_later = self._arm_later
+        self.stages.on_skipped = self._skip
+
+    def _arm_later(self, index: int) -> None:
+        self._windows.add(self.backend.now_ns() + self.plan.faults[index].wait_ns, ARM, index)
+
+    def _skip(self, index: int, why: str) -> None:
+        self._windows.cancel(ARM, index)
+        self._note_not_begun(index, why)
 
     @property
     def watched_kinds(self) -> frozenset[str]:

@@ -3,7 +3,7 @@
 Rules
 -----
 * An episode's first stage is armed when the episode before it is over. Each later stage is armed when the one before it
-  has fired.
+  has fired. A stage with ``wait_ns`` is armed that much later.
 * The first step that fires a stage chooses the episode's instance, in which no other ballot has votes yet. From then on
   only the steps of that instance are events, except for ``step:decided`` and the replies.
 * The steps of an agent that a stage has taken away, by its name or by a step's target, are no events.
@@ -85,6 +85,8 @@ class Stages:
         """(kind of step, instance, ballot) -> the events that absent agents have caused."""
         self.aimed: dict[int, Fault] = {}
         """The faults that have fired, with names in place of a step's target."""
+        self.arm_later: Callable[[int], None] = lambda index: None
+        """It gets a fault whose trigger must be armed after its ``wait_ns``."""
         self.on_skipped: Callable[[int, str], None] = lambda index, why: None
         """It gets a fault that will never begin, and what became of its trigger."""
 
@@ -104,7 +106,11 @@ class Stages:
 
     def _arm(self) -> None:
         for index in self._next_stage():
-            self._triggers.add(index, str(self._plan.faults[index].trigger))
+            fault = self._plan.faults[index]
+            if fault.wait_ns:
+                self.arm_later(index)
+            else:
+                self._triggers.add(index, str(fault.trigger))
 
     def _next_stage(self) -> list[int]:
         return next(iter(self._episodes[0].stages), []) if self._episodes else []

@@ -33,6 +33,7 @@ HELD_SHARE = 0.5
 LAG = (2, 5)
 LONG_LAG = (20, 30)
 """In instances: enough to pass a snapshot of a program that has made one in the trial."""
+LONG_REIGN = (10, 18)
 LONG_LAG_SHARE = 0.3
 PATIENCES_PER_SNAPSHOT = 4
 SLOW_LINK_UNITS = 0.5
@@ -52,7 +53,14 @@ def episode_faults(
     """``skipped_instances``: let so many pass before the first stop."""
     stages = filter(None, _Episode(program, chain, skipped_instances, draw).stages())
     for stage, faults in enumerate(stages, 1):
-        yield from (replace(fault, episode=episode, stage=stage, scenario=str(chain)) for fault in faults)
+        wait_ns = program.scale.unit_ns if stage == 1 and episode > 1 and _needs_calm(chain) else 0
+        for fault in faults:
+            yield replace(fault, episode=episode, stage=stage, scenario=str(chain), wait_ns=wait_ns)
+
+
+def _needs_calm(chain: Chain) -> bool:
+    """Whether the episode would miss while the agents are still recovering from the one before it."""
+    return any(stop.victim != Victim.NOBODY or stop.way == Way.RESTARTS for stop in chain.stops)
 
 
 class _Episode:
@@ -66,6 +74,8 @@ class _Episode:
         self._has_long_lag = chain.has_lag and program.scale.pace.renames and draw() < LONG_LAG_SHARE
         if chain.has_lag:
             skipped_instances += between(draw, *(LONG_LAG if self._has_long_lag else LAG))
+        if chain.has_long_reign:
+            skipped_instances += between(draw, *LONG_REIGN)
         self._triggers = stop_triggers(program, chain, skipped_instances, draw)
         self._ends = [*self._triggers[1:], final_event(program, chain, draw)]
         self._snapshot_ns = PATIENCES_PER_SNAPSHOT * program.scale.patience_ns

@@ -106,6 +106,7 @@ OF_SYSTEM = [
 ]
 OF_CONSENSUS = [
     ("lossy_links", "", "lossy_links = False"),
+    ("needs_peers_to_start", "", "needs_peers_to_start = True"),
     ("restarts", "", "restarts = False"),
     ("restarts", ROLES, f"{ROLES}; restarts = ('acceptor',)"),
     ("max_down", "", "max_down = 1"),

@@ -23,9 +23,10 @@ class Backend:
         self.model = model
         self.down = set()
         self.steps = []
+        self.time_ns = 0
 
     def now_ns(self):
-        return 0
+        return self.time_ns
 
     def leader(self):
         return None
@@ -82,6 +83,7 @@ class Player:
 
     def waits(self, time_ns):
         self.now_ns += time_ns
+        self.backend.time_ns = self.now_ns
         self.scheduler.advance(self.now_ns)
 
     @property
@@ -233,6 +235,26 @@ def test_decision_chooses_no_instance_so_a_lag_can_precede_the_first_stop():
     assert player.away == ["n1"]
 
 
+def test_stage_that_waits_ignores_earlier_steps():
+    player = Player([replace(cut(1, 1, "step:vote"), wait_ns=SECOND)])
+    player.prints("accepted", N1, 0, 1)
+    assert player.away == []
+    assert not player.scheduler.is_finished()
+    player.waits(SECOND)
+    player.prints("accepted", N1, 1, 1)
+    assert player.away == ["n1"]
+
+
+def test_stage_that_is_given_up_while_it_waits_is_never_armed():
+    player = Player([replace(cut(1, 1, "step:vote"), wait_ns=SECOND)])
+    for instance in range(12):
+        player.prints("learned", N1, instance)
+    player.waits(SECOND)
+    player.prints("accepted", N1, 20, 1)
+    assert player.begun == []
+    assert player.scheduler.is_finished()
+
+
 def take_random_steps(player, rng):
     parties = list(map(Party, range(len(player.backend.model.nodes))))
     for number in range(250):
@@ -280,6 +302,7 @@ def test_generated_episodes_keep_to_generated_models():
         ([cut(1, 1, "step:votes")], "step:vote"),
         ([cut(1, 1, "step:vote", target="step:leader")], "allowed: author, proposer"),
         ([cut(1, 1, "step:vote"), cut(1, 1, "step:quorum")], "give it a later `stage`"),
+        ([cut(1, 1, "step:vote"), replace(cut(1, 1, "step:vote"), wait_ns=1)], "armed together"),
         ([Fault("kill", "one", at_ns=0, episode=1)], "begins at its trigger"),
         (
             [Fault("partition", "one", at_ns=0, duration_ns=1, params={"in_flight": "lost"})],
