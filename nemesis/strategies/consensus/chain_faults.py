@@ -15,7 +15,14 @@ from nemesis.faults.partition import HELD, LOST
 from nemesis.plan import MILLISECOND
 from nemesis.strategies.consensus.chains import FILE_POINTS, Chain, Company, Ending, Point, Restart, Stop, Victim, Way
 from nemesis.strategies.consensus.program import Program
-from nemesis.strategies.consensus.stage_faults import Stage, StageFaults, delayed, lingering, one_way
+from nemesis.strategies.consensus.stage_faults import (
+    Stage,
+    StageFaults,
+    delayed,
+    lingering,
+    one_way,
+    only_old_connections,
+)
 from nemesis.strategies.consensus.stop_events import (
     DECIDED,
     RIVAL_PROMISES,
@@ -107,26 +114,30 @@ class _Episode:
         kind, write = crash_at_write(self._program, position)
         if stop.point == Point.LEARNED:  # the next vote completes the quorum, and no third one follows
             yield one_way(faults.cut(VOTE, "bystander", DECIDED, LOST), "deaf")
-        else:  # this stage only lets the writes of phase 1 pass
-            phase_2 = RIVAL_PROMISES if position else nth(2, DECIDED)
-            yield faults.slow_links(phase_2, write, self._scale.reaction_ns, self._scale.patience_ns)
+        elif position:  # the new proposer's requests stay late, until its next incarnation can get the replies
+            late = only_old_connections(faults.cut(RIVAL_PROMISES, "returning", FAULT + _CRASH, HELD))
+            yield lingering(late, self._time_to_restart_ns() + self._scale.unit_ns // 2)
+        else:  # this stage only lets the writes of an election pass
+            yield faults.slow_links(nth(2, DECIDED), write, self._scale.reaction_ns, self._scale.patience_ns)
         yield [Fault(kind, STEP + "author", trigger=write, duration_ns=self._scale.flight_ns, name=_CRASH)]
 
     def _leading_to(self, following: Stop, stage: Stage, trigger: str, until: str) -> Stage:
         """Adapts an absence to the stop at which it ends."""
         scale = self._scale
-        if following.victim == Victim.NOT_STORED:  # a reply to the restarted node needs a new connection first
-            spread = self._faults.with_spread(stage)
-            return [replace(fault, until=FAULT + _CRASH) if fault.until else fault for fault in spread]
+        if following.victim == Victim.NOT_STORED:  # the next stage takes over from there
+            return [replace(fault, until=RIVAL_PROMISES) if fault.until else fault for fault in stage]
         if _has_restart(following):  # the old requests arrive when the restarted nodes are back
-            extra_ns = int(self._draw() * scale.unit_ns) // MILLISECOND * MILLISECOND
-            stage = lingering(stage, 2 * scale.flight_ns + extra_ns)
+            stage = lingering(stage, self._time_to_restart_ns())
         if following.point != Point.RENAME:
             return stage
         # A compaction must keep the votes that are not decided yet, and slow links let there be some.
         if following.restart == Restart.NOBODY or self._draw() < SLOW_RESTART_SHARE:
             stage += self._faults.slow_links(trigger, until, int(SLOW_LINK_UNITS * scale.unit_ns), self._snapshot_ns)
         return stage
+
+    def _time_to_restart_ns(self) -> int:
+        """The trial does not measure it, so it varies."""
+        return 2 * self._scale.flight_ns + int(self._draw() * self._scale.unit_ns) // MILLISECOND * MILLISECOND
 
     # -- a stop
 

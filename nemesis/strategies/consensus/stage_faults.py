@@ -33,7 +33,7 @@ class StageFaults:
         removal = self._removal()
         if removal == PARTITION:
             cut = self.cut(trigger, target, until, fate, limit_ns)
-            return self.with_spread(cut) if self._draw() < SPREAD_SHARE else cut
+            return self._with_spread(cut) if self._draw() < SPREAD_SHARE else cut
         absence = Fault(removal, STEP + target, trigger=trigger, until=until, duration_ns=limit_ns)
         return [*self.lose_in_flight(trigger, target), absence]
 
@@ -78,13 +78,18 @@ class StageFaults:
         kind = self._crashes[0] if prefers_power else choice(self._draw, self._crashes)
         return [Fault(kind, STEP + target, trigger=trigger, after_ns=after_ns, duration_ns=MILLISECOND)]
 
-    def with_spread(self, stage: Stage) -> Stage:
+    def _with_spread(self, stage: Stage) -> Stage:
         """The connections resume one by one, as they do when TCP has backed off."""
         return _with_params(stage, spread_ns=min(LONGEST_NS, 2 * self._scale.unit_ns))
 
 
 def one_way(stage: Stage, direction: str) -> Stage:
     return _with_params(stage, shape="one_way", direction=direction)
+
+
+def only_old_connections(stage: Stage) -> Stage:
+    """Those that already hold messages. Others work, and so do new ones."""
+    return _with_params(stage, window_ns=1)
 
 
 def _with_params(stage: Stage, **params: Parameter) -> Stage:
