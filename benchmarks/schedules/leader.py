@@ -17,6 +17,9 @@ FURTHER_MISTAKES = (
 
 
 class _Replica(core.Replica):  # type: ignore[misc]
+    votes: dict[int, Any]
+    promises: dict[int, Any]
+
     def replay(self, kind: str, *fields: Any) -> None:
         if kind == "vote" and self.bug == "loads_first_vote" and fields[0] in self.votes:
             return

@@ -158,7 +158,7 @@ def _largest_gap(result: CampaignResult) -> str:
     if result.fault_model:
         untried = fault_names(faults_not_tried(result))
         in_model = [f"no {joined(untried, 'or')} took effect"] if untried else []
-        return "; ".join([*_skipped(result), *in_model, "faults beyond that model, and what clients read"])
+        return "; ".join([*_skipped(result), *in_model, "faults beyond that model", "what clients read"])
     gaps = list(_gaps(result))
     return f"{gaps[0]}; more in the report" if gaps[1:] else "".join(gaps)
 

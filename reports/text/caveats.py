@@ -135,7 +135,7 @@ def _searched(scope: Scope) -> str:
         amounts.append(f"{count(scope.states, 'state')} of the acceptors")
     tried = [name for name, why in scope.circumstances.items() if not why]
     untried = [f"{name} ({why})" for name, why in scope.circumstances.items() if why]
-    parts = [", ".join(amounts), tried and f"with {joined(tried)}", untried and f"without {joined(untried, 'or')}"]
+    parts = [", ".join(amounts), tried and f"with {joined(tried)}", untried and f"not tried: {joined(untried)}"]
     return "; ".join(part for part in parts if part)
 
 

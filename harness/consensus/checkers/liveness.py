@@ -343,7 +343,7 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
 def _with_advice(liveness: Liveness, check: str, violations: Iterable[Violation], advice: str = "") -> list[Violation]:
     advised = []
     if liveness.had_faults_while_forming:
-        advice += ". If a node cannot start without all its peers, set needs_peers_to_start = True"
+        advice += ". A node was away while the cluster formed; if the others need it to start, set needs_peers_to_start = True"
     for violation in violations:
         waiver = liveness.how_to_waive(GAPS if violation.rule == GAP_RULE else check)
         advised.append(replace(violation, sentence=f"{violation.sentence}{advice}. To accept this, {waiver}"))

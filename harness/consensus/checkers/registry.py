@@ -42,7 +42,9 @@ def check_consensus(case: Case) -> list[CheckResult]:
 
 def not_tried(case: Case, untried: Sequence[str], checks: Sequence[CheckResult]) -> tuple[str, ...]:
     """The kinds outside the fault model are no gap, but a skipped check is. A campaign has its own advice for ``votes``."""
-    in_model = note(case, NOTE).get("kinds", untried)
+    in_model = set(note(case, NOTE).get("kinds", untried))
+    if case.plan.pace and case.plan.pace.streams_only:  # on a stream, these only make messages late, if anything
+        in_model -= {"drop", "duplicate"} if "delay" in untried else {"drop", "duplicate", "reorder"}
     skipped = (CHECK_PREFIX + check.name for check in checks if check.not_tested and check.name != votes.NAME)
     return (*(name for name in untried if name in in_model), *skipped)
 

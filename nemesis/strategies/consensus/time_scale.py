@@ -92,7 +92,8 @@ def pace_in_words(pace: Pace) -> str:
         return f"not measured, so the search waits up to {human_ns(TimeScale(pace).patience_ns)} for the agents"
     parts = [f"a value takes {human_ns(pace.latency_ns)}" if pace.latency_ns else "no latency was measured"]
     if pace.retry_ns:
-        parts.append(f"{human_ns(pace.retry_ns)} if a message is lost")
+        loss = "after a short cut of all links" if pace.streams_only else "if a message is lost"
+        parts.append(f"{human_ns(pace.retry_ns)} {loss}")
     if pace.takeover_ns:
         up_to = "up to" if pace.latency_ns else "a decision takes up to"
         how = {"pause": "paused", "kill": "killed"}.get(pace.removal, "cut off")
