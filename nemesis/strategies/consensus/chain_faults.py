@@ -48,7 +48,7 @@ SLOW_RESTART_SHARE = 0.4
 LATE_UNITS = (2, 6)
 
 _COMPANIES = {Company.VOTERS: ",voters,bystanders", Company.BYSTANDERS: ",bystanders", Company.NOBODY: ""}
-_RESTARTED = {Restart.VOTERS: "voters", Restart.ACCEPTORS: "voters,bystanders"}
+_RESTARTED = {Restart.VOTERS: "voters", Restart.ALL: "proposer,voters,bystanders"}
 _DIRECTIONS = {Way.MUTE: "mute", Way.DEAF: "deaf"}
 _CRASH = "crash"
 _IN_PHASE_1 = (Point.PROMISE, Point.PROMISES)
@@ -148,6 +148,8 @@ class _Episode:
         until = self._ends[position]
         if stop.way == Way.FOR_GOOD:
             return self._lasting_crash(trigger)
+        if stop.point == Point.RENAME and stop.restart == Restart.ALL:  # the others must get to replace theirs
+            return []
         if stop.way == Way.RESTARTS:
             is_chosen = stop.point == Point.QUORUM
             after_ns = self._scale.reaction_ns if is_chosen else 0
@@ -248,6 +250,8 @@ class _Episode:
         if stop.point == Point.WRITE:
             kind, _ = crash_at_write(self._program, position)
             return [Fault(kind, STEP + "author", trigger=trigger, duration_ns=MILLISECOND)]
+        if stop.point == Point.RENAME and stop.restart == Restart.ALL:
+            return self._faults.restart(trigger, "author,others", self._scale.flight_ns + self._scale.unit_ns // 2)
         if stop.point == Point.RENAME:  # it may have more files to replace
             return self._faults.restart(trigger, "author", self._scale.flight_ns)
         # A step that was never answered may be forgotten, so the replies leave first.

@@ -70,7 +70,7 @@ class Victim(Enum):
 class Restart(Enum):
     NOBODY = ""
     VOTERS = "the voters restart"
-    ACCEPTORS = "all acceptors restart"
+    ALL = "the proposer and all acceptors restart"
 
 
 class Ending(Enum):

@@ -54,7 +54,7 @@ def _trigger(program: Program, chain: Chain, position: int, draw: Draw) -> str:
             _, write = crash_at_write(program, position)
             return nth(between(draw, 1, WRITES_IN_TAKEOVER), write)
         case Point.RENAME:  # a leader often replaces its file first, and a follower second
-            return nth(choice(draw, (1, 2, 2) if position or chain.has_lag else (1, 2)), RENAMED)
+            return nth(choice(draw, (1, 2, 2)) if position or chain.has_lag else 1, RENAMED)
         case Point.NEXT_ROUND:
             return _replier(program, draw) + STEP + printed_steps.NEXT_ROUND
         case Point.REPLY:

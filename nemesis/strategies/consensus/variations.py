@@ -112,11 +112,11 @@ def _at_file(point: Point, restart: Restart) -> Change:
     return change
 
 
-def _from_file_to_file(chain: Chain, position: int) -> Chain | None:
-    """The proposer is stopped when it has replaced a file, and the next node to do so restarts."""
-    if position or len(chain.stops) > 1:
+def _all_restart_after_file(chain: Chain, position: int) -> Chain | None:
+    """No node is left to remind the others of what their compaction has dropped."""
+    if len(chain.stops) > 1:
         return None
-    return chain._replace(stops=(Stop(Point.RENAME), Stop(Point.RENAME, restart=Restart.VOTERS)))
+    return Chain((Stop(Point.RENAME, restart=Restart.ALL),))
 
 
 def _has_instances(program: Program) -> bool:
@@ -197,14 +197,14 @@ WITHOUT_CRASHES = (
 )
 WITH_CRASHES = (
     Variation("voters restart", _setting(at=_AT_QUORUMS, restart=Restart.VOTERS), weight=8),
-    Variation("acceptors restart", _setting(stops_after=_LAST, restart=Restart.ACCEPTORS)),
+    Variation("all restart", _setting(stops_after=_LAST, restart=Restart.ALL)),
     Variation("proposer restarts", _RESTARTED_PROPOSER, (_restarts_proposers,), weight=2.5, is_fragile=True),
     Variation("proposer is down", _setting(stops_after=_EARLIER, way=Way.DOWN)),
     Variation("crash at a write", _at_file(Point.WRITE, Restart.VOTERS), (_has_instances,), is_fragile=True),
     Variation("vote is not stored", _not_stored, (_prints_promises,), weight=1.5),
     Variation("first vote is not stored", _not_stored_after_takeover, (_prints_promises, _has_stable_leader), weight=3),
     Variation("restart at a replaced file", _at_file(Point.RENAME, Restart.VOTERS), (_renames,), is_fragile=True),
-    Variation("two replaced files", _from_file_to_file, (_renames,), weight=0.5),
+    Variation("all restart at a replaced file", _all_restart_after_file, (_renames,), weight=2),
 )
 
 
