@@ -33,6 +33,8 @@ WITHOUT = "instances decided without "
 SUSPICIOUS_IN_INCARNATION = "suspicious steps within one incarnation"
 SUSPICIOUS_ACROSS_RESTART = "suspicious steps across a restart"
 """These two are present only if they are above 0, since a correct program has none."""
+REPLACED_FILES = "files that were replaced under load"
+"""Likewise, since many programs replace none."""
 
 MISTAKES = {
     ADOPTED: "ignores the accepted values",
@@ -51,7 +53,7 @@ _OF_LEARNERS = {
     DURING_ABSENCE: "a value was decided while an agent was away",
     HANDED_OVER: "an instance ended without its first learner",
 }
-_NAMES = frozenset({*_OF_VOTES, *_OF_LEARNERS})
+_NAMES = frozenset({*_OF_VOTES, *_OF_LEARNERS, REPLACED_FILES})
 
 Counts = Mapping[str, int]
 

@@ -15,6 +15,7 @@ from harness.consensus.checkers.ballot_owners import proposers_of
 from harness.consensus.checkers.mistake_opportunities import Electorate, Observed, count_exposures
 from harness.consensus.checkers.printed_record import ConsensusRecord, Step, record_of
 from harness.consensus.checkers.reached_states import reached_states
+from harness.consensus.checkers.replaced_files import count_replaced_files
 from harness.consensus.checkers.step_order.best_evidence import uncertainty_in
 from harness.consensus.checkers.suspicious_steps import descents_in
 from harness.consensus.checkers.vote_requests import VoteRequests
@@ -40,6 +41,8 @@ def counts(case: Case) -> dict[str, dict[str, int]]:
     record = record_of(case)
     election = _Election(case)
     reached = _of_learners(record, absences(case), election)
+    if case.plan.pace and (replaced := count_replaced_files(case)):
+        reached[situations.REPLACED_FILES] = replaced
     if not record.declared.accepted:
         return {"reached": reached}
     reached |= _of_votes(record, election) | _suspicious_steps(case)

@@ -20,8 +20,8 @@ from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording
 from harness.consensus.checkers.crashed_agents import ALIVE_NOTE
 from harness.consensus.checkers.printed_record import ConsensusRecord, record_of
+from harness.consensus.checkers.replaced_files import count_replaced_files
 from harness.consensus.checkers.tested_scope import scope_of
-from harness.record.file_operations import read_file_operations
 from harness.record.scrubbing import WIRE
 from nemesis.faults import Fault
 from nemesis.faults.fault import UNTIL_THE_END
@@ -220,7 +220,7 @@ def _with_probe(pace: Pace, probe: Observed, removal: str) -> Pace:
             waits_ns.append(max(later - earlier for earlier, later in pairwise([fault.start_ns, *during_ns])))
         elif not probe.has_ended:
             in_vain_ns.append(fault.end_ns - fault.start_ns)
-    pace = replace(pace, renames=pace.renames or _has_renamed(probe))
+    pace = replace(pace, renames=pace.renames or count_replaced_files(probe.case) > 0)
     if waits_ns and max(waits_ns) >= max(in_vain_ns, default=0):
         return replace(pace, takeover_ns=_rounded(max(waits_ns)), removal=removal, waited_ns=0)
     return replace(pace, waited_ns=max([pace.waited_ns, *map(_rounded, in_vain_ns)]))
@@ -232,11 +232,6 @@ def _decided_without_ns(probe: Observed, absence: InjectedFault) -> list[int]:
     firsts = (first.evidence for first in probe.record.values.first.values())
     times_ns = sorted(first.time_ns for first in firsts if first.line.node not in absent)
     return [time_ns for time_ns in times_ns if absence.start_ns < time_ns <= absence.end_ns]
-
-
-def _has_renamed(probe: Observed) -> bool:
-    operations = read_file_operations(probe.case.run.directory)
-    return any(one.operation == "rename" and one.time_ns > probe.case.started_ns for one in operations)
 
 
 def _retry_ns(probe: Observed, loss: InjectedFault) -> int:

@@ -7,7 +7,11 @@ import pytest
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.record.search_files import read_search
+from harness.record.situations import REPLACED_FILES
 from harness.record.store import load_plan_or_run
+from harness.runs.system_plan import PlanOptions, plan_for
+from nemesis.plan import Pace
+from nemesis.strategies.explored import Progress
 from reports.text.caveats import caveats_of
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")]
@@ -47,3 +51,13 @@ def test_continued_campaign_adds_to_the_chains_and_states_of_the_first(tmp_path)
     assert before.states < after.states
     assert before.progress.played.keys() < after.progress.played.keys()
     assert (second.scope.states, second.scope.episodes) == (len(after.states), sum(after.progress.played.values()))
+
+
+def test_files_that_a_run_has_replaced_become_stops_although_the_trial_saw_none():
+    def stops_at_files(counts):
+        progress = Progress(runs=1, situations=counts)
+        options = PlanOptions(str(WITH_VOTES), seed=4, virtual=True, pace=Pace(start_ns=1), progress=progress)
+        return any("file:rename" in str(fault.trigger) for fault in plan_for(options).faults)
+
+    assert stops_at_files({REPLACED_FILES: 1})
+    assert not stops_at_files({})
