@@ -22,7 +22,7 @@ IN_MEMORY = (
 OF_DUPLICATES = ("double_promise", "double_ack")
 OF_ACCEPTOR_RESTARTS = (
     *("promise_not_saved", "vote_not_saved", "loads_first_vote", "loads_no_ballot", "loads_promise_as_ballot"),
-    *("loads_vote_as_promise", "replies_before_sync"),
+    *("loads_vote_as_promise", "replies_before_sync", "rewrites_in_place"),
 )
 OF_PROPOSER_RESTARTS = ("round_not_saved",)
 
@@ -76,11 +76,21 @@ class Acceptor:
         if self._mistake == "promise_erases_vote":
             self.votes.pop(instance, None)
         self._promised[instance] = ballot
+        if self._mistake == "rewrites_in_place":
+            self._rewrite_in_place(instance)
         if self._mistake != "promise_not_saved":
             self._host.write(("promise", instance, ballot, ""))
             self._host.sync()
         self._host.print_step(PROMISED, instance, ballot)
         self._reply(message, "promise", vote=vote)
+
+    def _rewrite_in_place(self, instance: int) -> None:
+        """It truncates the file of the instance, and then writes its vote again."""
+        host = self._host
+        host.records[:] = [record for record in host.records if record[:2] != ("vote", instance)]
+        host.synced = len(host.records)
+        if instance in self.votes:
+            host.write(("vote", instance, *self.votes[instance]))
 
     def on_accept(self, message: Message) -> None:
         instance, ballot, value = message["instance"], message["ballot"], message["value"]

@@ -28,6 +28,7 @@ def test_correct_program_breaks_no_rule(name):
         pytest.param("peers-3-udp", "promise_not_saved", id="an old request after a restart"),
         pytest.param("roles-3-udp", "stale_promise", id="late replies"),
         pytest.param("roles-3-udp", "replies_before_sync", id="a crash before a sync"),
+        pytest.param("peers-3-udp", "rewrites_in_place", id="a crash in a write"),
         pytest.param("roles-3-udp", "double_ack", id="duplicates"),
         pytest.param("leader-3-tcp", "commit_blind", id="a missed message on TCP"),
         pytest.param("leader-3-tcp", "compaction_drops_promise", id="a restart at a replaced file"),

@@ -30,6 +30,7 @@ from nemesis.strategies.consensus.stop_events import (
     crash_at_write,
     final_event,
     nth,
+    only_acceptors,
     stop_triggers,
 )
 from nemesis.tolerance.fault_model import named_nodes
@@ -37,6 +38,7 @@ from nemesis.triggers import FAULT
 from nemesis.triggers.printed_steps import STEP
 
 HELD_SHARE = 0.5
+KILL_SHARE = 0.5
 LAG = (2, 5)
 LONG_LAG = (20, 30)
 """In instances: enough to pass a snapshot of a program that has made one in the trial."""
@@ -94,6 +96,8 @@ class _Episode:
         for position in range(len(self._chain.stops)):
             yield from self._before_stop(position)
             yield self._stop(position) + self._second_victim(position) + self._restart(position)
+        if self._chain.stops[-1].victim == Victim.NEXT_WRITE:
+            yield self._crash_in_next_write()
 
     # -- the stages before a stop
 
@@ -111,7 +115,7 @@ class _Episode:
             yield one_way(faults.cut(RIVAL_PROMISES, "voter", self._triggers[position], LOST), "deaf")
         if stop.victim != Victim.NOT_STORED:
             return
-        kind, write = crash_at_write(self._program, position)
+        kind, write = crash_at_write(self._program, prefers_kill=position > 0)
         if stop.point == Point.LEARNED:  # the next vote completes the quorum, and no third one follows
             yield one_way(faults.cut(VOTE, "bystander", DECIDED, LOST), "deaf")
         elif position:  # the new proposer's requests stay late, until its next incarnation can get the replies
@@ -242,13 +246,19 @@ class _Episode:
         absence = self._faults.cut(self._triggers[position], target, until, HELD, 2 * self._scale.patience_ns)
         return one_way(absence, "mute") + delayed(one_way(absence, "deaf"), self._scale.flight_ns)
 
+    def _crash_in_next_write(self) -> Stage:
+        """A node that rewrites its state for a rival's promise may lose the vote that only it can report."""
+        kind, write = crash_at_write(self._program, prefers_kill=self._draw() < KILL_SHARE)
+        trigger = nth(between(self._draw, 1, 2), only_acceptors(self._program, self._draw) + write)
+        return [Fault(kind, STEP + "author", trigger=trigger, duration_ns=MILLISECOND)]
+
     def _restart(self, position: int) -> Stage:
         stop = self._chain.stops[position]
         trigger = self._triggers[position]
         if stop.restart == Restart.NOBODY:
             return []
         if stop.point == Point.WRITE:
-            kind, _ = crash_at_write(self._program, position)
+            kind, _ = crash_at_write(self._program, prefers_kill=position > 0)
             return [Fault(kind, STEP + "author", trigger=trigger, duration_ns=MILLISECOND)]
         if stop.point == Point.RENAME and stop.restart == Restart.ALL:
             return self._faults.restart(trigger, "author,others", self._scale.flight_ns + self._scale.unit_ns // 2)

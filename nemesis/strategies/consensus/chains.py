@@ -64,6 +64,7 @@ class Victim(Enum):
     LATE_REPLY = "an acceptor's replies are late"
     NO_PROMISE = "an acceptor votes without having promised"
     NO_DECISION = "a learner misses the decision"
+    NEXT_WRITE = "a node then crashes in a write"
     NOT_STORED = "a node has crashed just before it stored its vote"
 
 

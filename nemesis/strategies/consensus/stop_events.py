@@ -26,13 +26,13 @@ def nth(number: int, event: str) -> str:
     return f"{ordinal(number)} {event}" if number > 1 else event
 
 
-def crash_at_write(program: Program, position: int) -> tuple[str, str]:
+def crash_at_write(program: Program, *, prefers_kill: bool) -> tuple[str, str]:
     """Its kind and its trigger. A kill loses what has not been written, and a power cut what has not been synced.
 
-    After an earlier stop it is a kill, whose connections close at once. Old replies can then reach the new incarnation.
+    A kill also closes the connections at once, so old replies can reach the new incarnation.
     """
     kinds = program.model.kinds
-    if "power" in kinds and not (position and "kill" in kinds):
+    if "power" in kinds and not (prefers_kill and "kill" in kinds):
         return "power", "before file:sync *"
     return "kill", "before file:write *"
 
@@ -51,20 +51,20 @@ def _trigger(program: Program, chain: Chain, position: int, draw: Draw) -> str:
         case Point.LEARNED:
             return STEP + printed_steps.FIRST_LEARNER if program.printed.votes else DECIDED
         case Point.WRITE:
-            _, write = crash_at_write(program, position)
+            _, write = crash_at_write(program, prefers_kill=position > 0)
             return nth(between(draw, 1, WRITES_IN_TAKEOVER), write)
         case Point.RENAME:  # a leader often replaces its file first, and a follower second
             return nth(choice(draw, (1, 2, 2)) if position or chain.has_lag else 1, RENAMED)
         case Point.NEXT_ROUND:
-            return _replier(program, draw) + STEP + printed_steps.NEXT_ROUND
+            return only_acceptors(program, draw) + STEP + printed_steps.NEXT_ROUND
         case Point.REPLY:
-            return nth(between(draw, 1, 3), _replier(program, draw) + REPLY)
+            return nth(between(draw, 1, 3), only_acceptors(program, draw) + REPLY)
     # These two victims have a stage of their own in the stop's ballot, after which it is no rival any more.
     is_rival = position > 0 and stop.victim not in (Victim.NO_PROMISE, Victim.NOT_STORED)
     return STEP + (RIVAL if is_rival else "") + _BALLOT_EVENTS[stop.point]
 
 
-def _replier(program: Program, draw: Draw) -> str:
+def only_acceptors(program: Program, draw: Draw) -> str:
     """The beginning of a trigger that only acceptors fire, if they may have a role of their own."""
     model = program.model
     roles = [role for role, nodes in model.roles.items() if nodes[0] not in (*model.takers, *model.likely_learners)]

@@ -165,6 +165,7 @@ def _has_even_role(program: Program) -> bool:
 _LAST = range(1)
 _EARLIER = range(1, MAX_STOPS)
 _AT_QUORUMS = (Point.PROMISES, Point.QUORUM, Point.LEARNED, Point.REPLY)
+_CRASH_IN_NEXT_WRITE = _setting(at=(Point.QUORUM,), stops_after=_LAST, victim=Victim.NEXT_WRITE)
 _RESTARTED_PROPOSER = _setting(stops_after=_LAST, way=Way.RESTARTS)
 _TO_MISS_PHASE_1 = (_can_miss_messages, _has_company, _prints_promises)
 WITHOUT_CRASHES = (
@@ -201,6 +202,7 @@ WITH_CRASHES = (
     Variation("proposer restarts", _RESTARTED_PROPOSER, (_restarts_proposers,), weight=2.5, is_fragile=True),
     Variation("proposer is down", _setting(stops_after=_EARLIER, way=Way.DOWN)),
     Variation("crash at a write", _at_file(Point.WRITE, Restart.VOTERS), (_has_instances,), is_fragile=True),
+    Variation("crash in the next write", _CRASH_IN_NEXT_WRITE, weight=2, is_fragile=True),
     Variation("vote is not stored", _not_stored, (_prints_promises,), weight=1.5),
     Variation("first vote is not stored", _not_stored_after_takeover, (_prints_promises, _has_stable_leader), weight=3),
     Variation("restart at a replaced file", _at_file(Point.RENAME, Restart.VOTERS), (_renames,), is_fragile=True),
