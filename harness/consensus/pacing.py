@@ -13,7 +13,7 @@ from harness.consensus.planning import with_patience
 from harness.failures.reproducing.variations import Paced
 from harness.failures.reproducing.waits import when_it_came
 from harness.systems.loading.from_plan import system_of
-from nemesis.faults import Fault, Parameter, Trait, has_trait
+from nemesis.faults import KINDS, Fault, Parameter, Trait, has_trait
 from nemesis.faults.fault import LONGEST_NS, UNTIL_THE_END
 from nemesis.faults.messages import WITHIN
 from nemesis.plan import Pace, Plan, scaled
@@ -25,7 +25,6 @@ NOTABLE = 1.5
 """Random timeouts make two measurements of one program differ by up to this factor."""
 TAKEOVERS_PER_ABSENCE = 2
 LATENCIES_PER_JITTER = 2
-_DELAYING = ("delay", "reorder")
 
 
 def at_pace(plan: Plan, pace: Pace, waits: Sequence[Wait]) -> Paced:
@@ -48,12 +47,17 @@ def at_pace(plan: Plan, pace: Pace, waits: Sequence[Wait]) -> Paced:
 def _late_messages(plan: Plan, scale: TimeScale) -> Fault | None:
     """A fault for a plan that delays no messages. It may fail by a close race between them, which any edit can shift."""
     model = planned_fault_model(plan)
-    if "delay" not in model.kinds or any(fault.kind in _DELAYING for fault in plan.faults):
+    if "delay" not in model.kinds or any(map(_only_delays, plan.faults)):
         return None
     jitter_ns = min(LONGEST_NS, max(scale.spread_ns, LATENCIES_PER_JITTER * scale.pace.latency_ns))
     way = WITHIN if model.is_one_program else "both"
     params: dict[str, Parameter] = {"delay_ns": 0, "jitter_ns": jitter_ns, "way": way}
     return Fault("delay", "all", at_ns=0, duration_ns=UNTIL_THE_END, params=params, scenario="retest")
+
+
+def _only_delays(fault: Fault) -> bool:
+    on_messages = KINDS[fault.kind].on_messages
+    return on_messages is not None and on_messages.only_delays
 
 
 def _changes(plan: Plan, pace: Pace) -> list[float]:

@@ -21,6 +21,7 @@ CHOOSE_FAULTS = (
     "harness/paxos/strategies/",
     "harness/profiling/catalogue.py",
     "harness/regression/system_plans.py",
+    "harness/consensus/gate.py",
     "harness/consensus/planning.py",
     "harness/systems/",
     "nemesis/tolerance/excluded_faults.py",
