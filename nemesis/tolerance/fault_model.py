@@ -24,6 +24,11 @@ def allowed_kinds(excluded: Collection[str]) -> frozenset[str]:
     return USUAL_KINDS.difference(ruled_out(excluded))
 
 
+def needless_on_streams(untried: Collection[str]) -> set[str]:
+    """A stream loses, repeats and reorders nothing. At most its messages are late, which `delay` has tried."""
+    return {"drop", "duplicate"} if "delay" in untried else {"drop", "duplicate", "reorder"}
+
+
 class FaultModel(msgspec.Struct, frozen=True):
     roles: dict[str, tuple[str, ...]]
     """Role -> its nodes. A system without roles has the role ""."""

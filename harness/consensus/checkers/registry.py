@@ -17,6 +17,7 @@ from harness.consensus.checkers.suspicious_steps import descents_in
 from harness.consensus.system import CATCH_UP, NOTE, PROGRESS
 from harness.record.excuses import in_one_run
 from harness.record.results import CHECK_PREFIX, CheckResult, Verdict, Violation
+from nemesis.tolerance.fault_model import needless_on_streams
 
 LOG_INVARIANTS = "invariants"
 """The name of the check of ``agreement`` and ``never_decreases``, whose usual name is taken."""
@@ -43,8 +44,8 @@ def check_consensus(case: Case) -> list[CheckResult]:
 def not_tried(case: Case, untried: Sequence[str], checks: Sequence[CheckResult]) -> tuple[str, ...]:
     """The kinds outside the fault model are no gap, but a skipped check is. A campaign has its own advice for ``votes``."""
     in_model = set(note(case, NOTE).get("kinds", untried))
-    if case.plan.pace and case.plan.pace.streams_only:  # on a stream, these only make messages late, if anything
-        in_model -= {"drop", "duplicate"} if "delay" in untried else {"drop", "duplicate", "reorder"}
+    if case.plan.pace and case.plan.pace.streams_only:
+        in_model -= needless_on_streams(untried)
     skipped = (CHECK_PREFIX + check.name for check in checks if check.not_tested and check.name != votes.NAME)
     return (*(name for name in untried if name in in_model), *skipped)
 
