@@ -176,13 +176,13 @@ nightly-own-paxos:
 	@$(SIDE_BY_SIDE) with-leader without-leader
 
 with-leader:
-	@$(OWN_PAXOS) leader --floor 13
+	@$(OWN_PAXOS) leader --floor 14
 	@$(OWN_PAXOS) leader --slower 20 --floor 12
 	@$(OWN_PAXOS) leader --learners-only --floor 11
 
 without-leader:
-	@$(OWN_PAXOS) leaderless --floor 21
-	@$(OWN_PAXOS) leaderless --learners-only --floor 13
+	@$(OWN_PAXOS) leaderless --floor 22
+	@$(OWN_PAXOS) leaderless --learners-only --floor 15
 	@$(OWN_PAXOS) coroutines --floor 2
 
 nightly-own-paxos-correct:

@@ -17,8 +17,8 @@ def circumstances_in(case: Case, transports: tuple[str, ...] | None) -> dict[str
         return {}
     return {
         "a dense load": _why_not_dense(case),
-        "faults while the cluster forms": _why_not_forming(case),
         "duplicates": _why_no_duplicates(case, transports or ()),
+        "faults while the cluster forms": _why_not_forming(case),
     }
 
 
