@@ -1,7 +1,8 @@
 """A node that decides its own values alone, and tells the others. It is no Paxos: an instance follows from its value.
 
 Arguments: its number, and the seconds that it waits before it learns its own value, before it tells the last node,
-before it asks for what it has missed, and before it takes values after a restart. Each line ends with its own clock.
+before it asks for what it has missed, and before it takes values after a restart. Each line ends with its own clock,
+except that `sent` has the client's.
 """
 
 import heapq
@@ -38,6 +39,7 @@ def main():
         verb, *words = link.recv(60_000).decode().split()
         now_s = time.time()
         if verb == "new" and not (has_restarted and now_s < began_s + take_s):
+            os.write(1, f"sent {words[0]} at {words[1]}\n".encode())
             say(f"took {words[0]}")
             for to in (1, 2, 3):
                 delay_s = own_s if to == number else tell_s * (to == 3)

@@ -2,6 +2,7 @@
 
 import socket
 import sys
+import time
 from pathlib import Path
 
 from harness import Consensus
@@ -21,4 +22,4 @@ class Gossip(Consensus):
 
     def submit(self, value, node, cluster):
         with socket.socket(type=socket.SOCK_DGRAM) as link:
-            link.sendto(f"new {value}".encode(), ("127.0.0.1", 7200 + node.ordinal))
+            link.sendto(f"new {value} {time.time():.6f}".encode(), ("127.0.0.1", 7200 + node.ordinal))

@@ -14,7 +14,7 @@ from harness.backends.probe.abilities import why_no_virtual_time
 from harness.consensus.fault_model import planned_fault_model
 from harness.regression.system import costs, restart
 from harness.regression.system.bench import Bench, Fit
-from harness.regression.system.cost_names import AT_ENTRY, LOST, MEAN, SLOWEST
+from harness.regression.system.cost_names import AT_ENTRY, LAG, LOST, MEAN, SLOWEST
 from harness.regression.system.restart import CATCH_UP, CLUSTER_RESTART, KILL, SERVES, UNFINISHED
 from harness.regression.system.service import FaultLimits
 from harness.runs.system_plan import PlanOptions, base_plan
@@ -116,6 +116,22 @@ def test_costs_of_a_kill_agree_with_the_printed_lines(tmp_path, printed, ask_s, 
     assert ask_s <= sample[CATCH_UP] < ask_s + 0.1
     assert take_s <= sample[SERVES] < take_s + 0.6
     assert (sample[LOST], sample[MEAN]) == (0, pytest.approx(0, abs=0.005))
+
+
+@pytest.mark.slow
+@needs_virtual_time
+@pytest.mark.parametrize("scenario", [costs.SHORT_FAULTS, costs.LATE_MESSAGES])
+def test_costs_of_a_poor_network_agree_with_the_printed_lines(tmp_path, printed, scenario):
+    sample = measured(bench_of(tmp_path, own=0.06, tell=0.2), scenario)
+    sent = [line for line in printed if line.verb == "sent" and line.is_under_load]
+    first_s = {line.value: line.time_s for line in reversed(printed) if line.verb == "learned"}
+    latencies_s = [first_s[line.value] - line.time_s for line in sent]
+    lags_s = [line.time_s - first_s[line.value] for line in printed if line.verb == "learned"]
+    assert sample[MEAN] == pytest.approx(fmean(latencies_s), abs=0.0005)
+    assert sample[LAG] == pytest.approx(fmean(lags_s), abs=0.0005)
+    assert sample[LOST] == 0
+    assert sample[MEAN] > 0.004
+    assert sample[LAG] > 0.06
 
 
 @pytest.mark.slow
