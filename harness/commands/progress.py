@@ -48,11 +48,13 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
         self._shown: set[type] = set()
         self._throughput = Throughput()
         self._work: WorkView | None = None
+        self._view: View | None = None
 
     def __exit__(self, *_: object) -> None:
         self.close()
 
     def close(self) -> None:
+        self._view = None
         DISPLAY.show(None)
 
     def note(self, text: str) -> None:
@@ -72,7 +74,9 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
             super().frozen(processes)
 
     def busy(self, what: str) -> None:
-        self._show(BusyView(what))
+        """Steps that follow each other share a clock."""
+        began_s = self._view.began_s if isinstance(self._view, BusyView) else time.monotonic()
+        self._show(BusyView(what, began_s))
 
     def work_progress(self, work: Work) -> None:
         before = self._work
@@ -136,6 +140,7 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
         is_first = first_at_once and type(view) not in self._shown
         if is_first:
             self._shown.add(type(view))
+        self._view = view
         DISPLAY.show(view)
         if not self._quiet:
             DISPLAY.log(view, at_once=is_first)

@@ -32,6 +32,7 @@ from harness.regression.system.bench import Bench, Notebook, given_options
 from harness.regression.system.changed_functions import Aimed, executed_lines, without_aimed
 from harness.temporary import TemporaryDirectory
 from reports.text.caveats import caveats_of
+from reports.wording import count
 
 FOLDER = "gate"
 LEAST_SHARE = 0.5
@@ -115,7 +116,7 @@ class _Progress(Notebook):
 
     def campaign_progress(self, state: CampaignState) -> None:
         self._budget.state = state
-        self._status.write_text(f"{state.runs} runs, {min(1, self._budget.spent_share):.0%} of the budget")
+        self._status.write_text(f"{count(state.runs, 'run')}, {min(1, self._budget.spent_share):.0%} of the budget")
 
 
 class _AimedMemory(CampaignMemory):
