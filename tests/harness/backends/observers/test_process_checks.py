@@ -15,6 +15,7 @@ from harness.paxos.backends.processes import device_checks
 from nemesis.faults import Fault, fault_params
 from nemesis.faults.evidence import CONTRADICTED, NOT_OBSERVED, OVERSHADOWED_BY
 from nemesis.faults.steps import Active
+from nemesis.plan import SECOND
 from nemesis.processes import Victim
 from tests.processes import wait_for_end, wait_until
 
@@ -200,6 +201,31 @@ def test_living_target_of_a_hog_must_share_its_only_processor(start, own, rivals
     bring_to(state, victim)
     monkeypatch.setattr(os, "sched_getaffinity", lambda pid: own if pid == victim.process.pid else rivals)
     assert bool(check.after_inject()) == is_contradicted
+
+
+def test_one_process_of_the_target_and_one_busy_rival_are_enough_for_a_hog(start, monkeypatch):
+    victim, sibling = start(), start()
+    monkeypatch.setattr(victim, "members", lambda: [sibling.process, victim.process])
+    check = check_of(watch_of("hog", []), [victim])
+    busy, _ = start(), start()
+    monkeypatch.setattr(os, "sched_getaffinity", lambda pid: {0, 1} if pid == sibling.process.pid else {0})
+    monkeypatch.setattr(processes, "_thread_states", lambda process: {"R" if process == busy.process else "S"})
+    assert check.after_inject() == check.before_heal() == {}
+
+
+def test_process_is_dead_while_its_last_threads_are_being_removed(start, monkeypatch):
+    check = check_of(watch_of("kill", []), [start()])
+    monkeypatch.setattr(processes, "_thread_states", lambda process: {"Z", "X"})
+    assert check.after_inject() == {}
+
+
+def test_slow_stutter_gets_a_whole_period_to_show_a_stop(start):
+    watch = watch_of("stutter", [])
+    period_s = 100
+    watch.active.params["period_ns"] = period_s * SECOND
+    limits_s = []
+    processes.Stuttering(watch, {0: start()}, lambda _, within_s: limits_s.append(within_s)).before_heal()
+    assert min(limits_s) > period_s
 
 
 def test_watch_reports_the_first_objection_unless_the_fault_was_never_injected():
