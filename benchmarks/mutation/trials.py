@@ -1,5 +1,6 @@
 """Runs the tests that execute a mutant's line, in a forked process in which the mutant has replaced its function."""
 
+import gc
 import importlib
 import inspect
 import multiprocessing
@@ -137,10 +138,25 @@ def install(mutant: Mutant) -> None:
     function = _function_in(getattr(owner, name))
     codes = _codes_in(compile(mutant.source, str(ROOT / mutant.path), "exec"))
     code = next(code for code in codes if code.co_qualname == mutant.function)
+    _replace_closures(function.__code__, code)
     if code.co_freevars == function.__code__.co_freevars:
         function.__code__ = code
     else:  # it no longer calls super(), so it has no closure
         setattr(owner, name, FunctionType(code, vars(module), name, function.__defaults__))
+
+
+def _replace_closures(original: CodeType, edited: CodeType) -> None:
+    """The inner functions that it has returned already, as when a module fills a table, get the edit too."""
+    edited_codes = {code.co_qualname: code for code in _codes_in(edited)}
+    for old in _codes_in(original):
+        new = edited_codes.get(old.co_qualname)
+        is_inner_def = old is not original and old.co_name.isidentifier()
+        if not is_inner_def or new is None or new.co_freevars != old.co_freevars:
+            continue
+        gc.unfreeze()  # frozen objects are not searched
+        for closure in gc.get_referrers(old):
+            if isinstance(closure, FunctionType):
+                closure.__code__ = new
 
 
 def _function_in(member: Any) -> Any:

@@ -62,6 +62,15 @@ class Decorated:
     def remembered():
         return True
 
+    @staticmethod
+    def closure():
+        def inner():
+            return True
+
+        return inner
+
+    made_at_import = staticmethod(closure())
+
     def waits(self, is_stuck=False):
         if is_stuck:
             child = subprocess.Popen(["sleep", "600"], process_group=0)
@@ -85,6 +94,12 @@ def caught(function, check):
 )
 def test_mutant_replaces_a_cached_function(function, check):
     assert caught(f"Decorated.{function}", check) == ["True => False"]
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
+def test_mutant_replaces_an_inner_function_that_exists_already():
+    assert caught("Decorated.closure", lambda cls: cls.made_at_import()) == ["True => False"]
 
 
 @pytest.mark.slow
