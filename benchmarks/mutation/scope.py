@@ -109,6 +109,11 @@ AREAS = {
             "harness/paxos/backends/processes/device_checks.py": "_DeviceCheck.after_inject PowerLost._objection"
         },
     ),
+    "schedules": Area(
+        _whole_files("nemesis/strategies/consensus", "chains variations aims agenda states")
+        | _whole_files("nemesis/strategies/consensus", "chain_faults stop_events stage_faults"),
+        tests=("tests/nemesis/strategies/consensus",),
+    ),
     "figures": Area(
         _whole_files("harness/record", "availability latency periods service_level unstarted"),
         tests=("tests/harness/record", "tests/reports/test_statistics.py"),

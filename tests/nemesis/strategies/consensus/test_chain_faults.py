@@ -1,0 +1,234 @@
+"""An episode injects what its chain says, at the events that it names."""
+
+from itertools import pairwise
+
+import pytest
+from msgspec.structs import replace
+
+from nemesis.draws import stream
+from nemesis.strategies.consensus.chain_faults import episode_faults
+from nemesis.strategies.consensus.chains import Company, Ending, Point, Restart, Stop, Victim, Way, plain_chains
+from nemesis.tolerance.fault_model import USUAL_KINDS
+from tests.nemesis.strategies.consensus.test_noise import ALL_STEPS, WITH_LEADER
+from tests.nemesis.strategies.consensus.test_variations import (
+    MUTE_VOTE,
+    NO_PROMISE,
+    PACE,
+    QUORUM,
+    RENAME,
+    STREAMS,
+    UNSTORED_VOTE,
+    VARIATIONS,
+    VOTE,
+    chain,
+    offered,
+    program,
+)
+
+SEEDS = range(12)
+EVENTS = {Point.PROMISES: "promise-quorum", Point.VOTE: "vote", Point.QUORUM: "quorum"}
+AWAY = "away"
+CRASH = "crash"
+
+
+def faults_of(one, seed=0, of=None, episode=1, skipped_instances=0):
+    draw = stream(str(seed))
+    return list(episode_faults(of or program(), one, draw, episode=episode, skipped_instances=skipped_instances))
+
+
+def effects_of(fault):
+    """All words that describe it."""
+    if fault.kind in ("kill", "power"):
+        return {fault.kind, CRASH}
+    if fault.params.get("shape") == "one_way":
+        return {fault.params["direction"]}
+    return {fault.kind, fault.params.get("in_flight"), AWAY if fault.until and fault.kind != "delay" else None}
+
+
+def matching(faults, effect, target, event):
+    """``event`` is a part of the trigger."""
+    on_target = (fault for fault in faults if fault.target.removeprefix("step:") == target)
+    return [fault for fault in on_target if effect in effects_of(fault) and event in fault.trigger]
+
+
+@pytest.mark.parametrize("printed", [ALL_STEPS, WITH_LEADER])
+def test_each_stop_of_a_plain_chain_takes_its_ballot_away_until_a_rival_is_stopped(printed):
+    for seed, plain in enumerate(plain_chains(printed)):
+        absences = [fault for fault in faults_of(plain, seed, program(printed)) if fault.until]
+        first, *later = (EVENTS[point] for point in plain.points)
+        assert [fault.trigger for fault in absences] == [f"step:{first}", *(f"step:rival-{event}" for event in later)]
+        assert [fault.stage for fault in absences] == list(range(1, len(plain.stops) + 1))
+        assert all(earlier.until == following.trigger for earlier, following in pairwise(absences))
+        assert absences[-1].until == "step:rival-quorum"
+        assert {fault.target for fault in absences} == {"step:proposer,voters,bystanders"}
+        assert not any(fault.linger_ns or fault.after_ns for fault in absences)
+
+
+@pytest.mark.parametrize("name", VARIATIONS)
+def test_each_variation_changes_the_faults(name):
+    printed = ALL_STEPS if name in offered(program()) else WITH_LEADER
+
+    def unnamed_faults(one):
+        return [replace(fault, scenario="") for fault in faults_of(one, of=program(printed))]
+
+    for plain in plain_chains(printed):
+        for varied, _ in VARIATIONS[name].of(plain):
+            assert unnamed_faults(varied) != unnamed_faults(plain), str(varied)
+
+
+ALL = "proposer,voters,bystanders"
+LATE_REPLY = chain(Stop(Point.VOTE, victim=Victim.LATE_REPLY), VOTE, MUTE_VOTE)
+CRASH_AT_WRITE = Stop(Point.WRITE, restart=Restart.VOTERS)
+RESTARTED_VOTERS = Stop(Point.PROMISES, restart=Restart.VOTERS)
+
+
+@pytest.mark.parametrize(
+    ("one", "expected"),
+    [
+        (chain(MUTE_VOTE), [("mute", ALL, ":vote")]),
+        (chain(Stop(Point.VOTE, Way.DEAF), QUORUM), [("deaf", ALL, ":vote")]),
+        (chain(Stop(Point.VOTE, Way.DOWN), QUORUM), [(CRASH, ALL, ":vote"), ("lost", ALL, ":vote")]),
+        (
+            chain(Stop(Point.VOTE, Way.RESTARTS)),
+            [(CRASH, "proposer", ":vote"), ("lost", "proposer", ":vote"), (AWAY, "voters,rivals", ":vote")],
+        ),
+        (chain(Stop(Point.QUORUM, Way.RESTARTS)), [("power", "proposer", ":quorum")]),
+        (
+            chain(Stop(Point.VOTE, Way.FOR_GOOD)),
+            [("kill", "proposer,voter", ":vote"), ("lost", "proposer", ":vote"), ("lost", "learners", ":vote")],
+        ),
+        (chain(Stop(Point.VOTE, company=Company.BYSTANDERS)), [(AWAY, "proposer,bystanders", ":vote")]),
+        (chain(Stop(Point.VOTE, company=Company.NOBODY)), [(AWAY, "proposer", ":vote")]),
+        (chain(Stop(Point.PROMISE)), [(AWAY, ALL, ":promise")]),
+        (chain(Stop(Point.LEARNED)), [(AWAY, f"author,{ALL}", ":learned"), ("lost", "learners", ":learned")]),
+        (chain(Stop(Point.QUORUM, victim=Victim.NO_DECISION)), [("lost", "learners,voters", ":quorum")]),
+        (chain(Stop(Point.QUORUM, victim=Victim.NEXT_WRITE)), [(CRASH, "author", "before file:")]),
+        (LATE_REPLY, [("mute", "bystander", ":vote"), ("deaf", "bystander", ":vote")]),
+        (
+            chain(VOTE, NO_PROMISE),
+            [(AWAY, "proposer", ":vote"), ("deaf", "bystander", ":vote"), ("deaf", "voter", "rival-promise-quorum")],
+        ),
+        (
+            chain(Stop(Point.PROMISES, Way.MUTE), NO_PROMISE),
+            [("mute", "proposer", ":promise-quorum"), ("deaf", "voter", ":promise-quorum"), (AWAY, ALL, ":quorum")],
+        ),
+        (
+            chain(UNSTORED_VOTE),
+            [("power", "author", "before file:sync"), (AWAY, "author", ":vote"), ("lost", "returning", ":vote")],
+        ),
+        (
+            chain(VOTE, UNSTORED_VOTE),
+            [("held", "returning", "rival-promise-quorum"), ("kill", "author", "before file:write")],
+        ),
+        (
+            chain(Stop(Point.LEARNED, victim=Victim.NOT_STORED)),
+            [
+                ("deaf", "bystander", ":vote"),
+                ("power", "author", "before file:sync"),
+                (AWAY, f"author,{ALL}", "learned"),
+            ],
+        ),
+        (chain(VOTE, RESTARTED_VOTERS), [(CRASH, "voters", "rival-promise-quorum")]),
+        (chain(Stop(Point.QUORUM, restart=Restart.ALL)), [("power", ALL, ":quorum"), (AWAY, ALL, ":quorum")]),
+        (chain(CRASH_AT_WRITE, has_lag=True), [("power", "author", "file:sync"), (AWAY, "others", "file:sync")]),
+        (chain(VOTE, CRASH_AT_WRITE), [("kill", "author", "file:write"), (AWAY, "others", "file:write")]),
+        (chain(VOTE, RENAME), [("delay", "all", ":vote"), (AWAY, "others", "file:rename")]),
+        (chain(VOTE, Stop(Point.RENAME, restart=Restart.VOTERS)), [(CRASH, "author", "file:rename")]),
+        (chain(Stop(Point.RENAME, restart=Restart.ALL)), [(CRASH, "author,others", "file:rename")]),
+        (chain(VOTE, has_lag=True), [(AWAY, "bystanders,voters", ":decided")]),
+        (chain(VOTE, ending=Ending.RESTARTED), [(CRASH, ALL, ":vote")]),
+        (chain(VOTE, ending=Ending.UNINFORMED), [("lost", ALL, ":vote")]),
+    ],
+    ids=str,
+)
+def test_each_choice_of_a_chain_injects_its_fault_whatever_is_drawn(one, expected):
+    crashes = sum(effect in (CRASH, "kill", "power") for effect, _, _ in expected)
+    for seed in SEEDS:
+        faults = faults_of(one, seed)
+        for description in expected:
+            assert matching(faults, *description), description
+        assert sum(CRASH in effects_of(fault) for fault in faults) == crashes
+
+
+def test_half_of_the_nodes_leave_for_several_decisions():
+    [fault] = faults_of(chain(Stop(Point.VOTE, company=Company.HALF)))
+    assert len(fault.target.split(",")) == 3
+    assert fault.until.endswith("th step:decided")
+
+
+def test_absences_lose_or_hold_messages_and_are_sometimes_pauses():
+    absences = [fault for seed in range(60) for fault in faults_of(chain(VOTE), seed) if fault.until]
+    assert {fault.params.get("in_flight", fault.kind) for fault in absences} == {"lost", "held", "pause"}
+    assert {"spread_ns" in fault.params for fault in absences if fault.kind == "partition"} == {False, True}
+
+
+@pytest.mark.parametrize(
+    ("of", "kind"),
+    [
+        (program(pace=replace(PACE, removal="kill")), "kill"),
+        (program(pace=replace(PACE, removal="pause")), "pause"),
+        (program(in_flight=()), "pause"),
+        (program(pace=replace(PACE, removal="kill"), restarting=(), kinds=USUAL_KINDS - {"pause"}), "partition"),
+        (program(pace=replace(PACE, removal="kill"), kinds=USUAL_KINDS - {"pause", "kill"}), "partition"),
+    ],
+)
+def test_agents_leave_in_the_way_that_the_others_notice_if_the_fault_model_allows_it(of, kind):
+    for seed in SEEDS:
+        faults = faults_of(chain(VOTE), seed, of)
+        assert [fault.kind for fault in faults if fault.until] == [kind]
+        assert any(fault.kind == "partition" for fault in faults) == bool(of.model.in_flight)
+
+
+def test_on_streams_only_a_crash_makes_an_acceptor_miss_phase_1():
+    assert matching(faults_of(chain(VOTE, NO_PROMISE), of=program(pace=STREAMS)), CRASH, "bystander", ":vote")
+
+
+@pytest.mark.parametrize("one", [chain(VOTE, RESTARTED_VOTERS), chain(VOTE, ending=Ending.LATE)], ids=str)
+def test_old_messages_arrive_some_time_after_the_end_of_their_absence(one):
+    for seed in SEEDS:
+        [absence] = matching(faults_of(one, seed, program(kinds=USUAL_KINDS - {"pause"})), "held", ALL, ":vote")
+        assert absence.linger_ns > program().scale.flight_ns
+
+
+def test_voters_restart_only_after_their_replies_have_left():
+    for one in (chain(RESTARTED_VOTERS), chain(Stop(Point.QUORUM, Way.RESTARTS))):
+        assert all(fault.after_ns for fault in faults_of(one) if CRASH in effects_of(fault))
+
+
+@pytest.mark.parametrize(
+    ("one", "skipped", "least"),
+    [(chain(VOTE), 4, 5), (chain(VOTE, has_lag=True), 0, 3), (chain(VOTE, has_long_reign=True), 0, 11)],
+)
+def test_instances_pass_before_the_first_stop(one, skipped, least):
+    [absence] = matching(faults_of(one, skipped_instances=skipped), AWAY, ALL, ":vote")
+    assert int(absence.trigger.split()[0][:-2]) >= least
+
+
+@pytest.mark.parametrize(
+    ("one", "until"),
+    [
+        (chain(Stop(Point.VOTE, Way.RESTARTS)), "step:quorum"),
+        (chain(UNSTORED_VOTE), "step:quorum"),
+        (chain(Stop(Point.QUORUM, Way.RESTARTS)), "step:rival-quorum"),
+        (chain(VOTE, ending=Ending.UNINFORMED), " step:decided"),
+        (chain(VOTE, RENAME), " step:decided"),
+    ],
+    ids=str,
+)
+def test_last_absence_ends_when_the_others_have_gone_on(one, until):
+    """A restarted proposer may use its ballot again, which is then no rival."""
+    *_, last = (fault for fault in faults_of(one) if fault.until)
+    assert last.until.endswith(until)
+
+
+@pytest.mark.parametrize(
+    ("one", "episode", "waits"),
+    [
+        (chain(VOTE, QUORUM), 2, False),
+        (chain(VOTE, NO_PROMISE), 1, False),
+        (chain(VOTE, NO_PROMISE), 2, True),
+        (chain(Stop(Point.VOTE, Way.RESTARTS)), 2, True),
+    ],
+)
+def test_delicate_episode_waits_until_the_one_before_it_has_calmed_down(one, episode, waits):
+    assert {fault.stage for fault in faults_of(one, episode=episode) if fault.wait_ns} == ({1} if waits else set())
