@@ -61,7 +61,7 @@ def retest(
     """Run variations of shrunk plans against today's build, to see whether their bugs are fixed. A target is a plan
     file, a bundle, a run, or a directory of these.
 
-    ``system``, ``settings`` and ``mutant`` replace the recorded ones; the mutant "none" is the correct Paxos. The nodes
+    ``system``, ``settings`` and ``mutant`` replace the recorded ones; ``mutant="none"`` removes the planted bug. The nodes
     keep their recorded arguments, unless ``system`` gives others, as in "my_store.py --sync". "my_store.py --" removes
     them. Each plan gets at most ``runs`` variations
     (default 100; built-in Paxos: 2000). Failures of another bug that is listed in the file ``known`` are skipped. A

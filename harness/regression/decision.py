@@ -94,7 +94,7 @@ VIRTUAL: tuple[Metric, ...] = (
     ),
     Metric(
         MESSAGES,
-        "between agents before the final heal, for each slot that some learner had learned by then",
+        "between nodes before the final heal, for each slot that some learner had learned by then",
         floor=0.03,
         value=lambda plan: plan.messages / plan.decisions if plan.messages and plan.decisions else None,
         written=lambda value: written(value, ""),

@@ -96,7 +96,7 @@ class Cluster:
         self._owner = os.getpid()
         self._settle_s = 0.0 if directory is None else 2 * configs[0].heartbeat_ns / 1e9
         self.processes: dict[str, BaseProcess] = {}
-        """The latest ``multiprocessing.Process`` of each agent, by name."""
+        """The latest ``multiprocessing.Process`` of each node, by name."""
         with ExitStack() as cleanup:
             if directory is None:
                 directory = tempfile.mkdtemp(prefix="paxos-")
@@ -123,7 +123,7 @@ class Cluster:
         return AsyncClient(self._open_network, timeout_s, self._machine)
 
     def status(self) -> Status:
-        """The leader, and the lag and health of each agent."""
+        """The leader, and the lag and health of each node."""
         return self._console(TIMEOUT_S).status()
 
     def backup(self, file: str | os.PathLike[str], timeout_s: float = TIMEOUT_S) -> int:
@@ -133,15 +133,15 @@ class Cluster:
         return self._console(timeout_s).backup(file)
 
     def kill(self, name: str) -> None:
-        """Kill an agent with SIGKILL."""
+        """Kill a node with SIGKILL."""
         if os.getpid() != self._owner:
-            raise SetupError("only the process that has created a cluster can kill or restart its agents")
+            raise SetupError("only the process that has created a cluster can kill or restart its nodes")
         process = self.processes[self._known(name)]
         process.kill()
         process.join()
 
     def restart(self, name: str) -> None:
-        """Kill an agent if it runs, start it again, and wait until it has read its log. Raises NodeFailed.
+        """Kill a node if it runs, start it again, and wait until it has read its log. Raises NodeFailed.
 
         A replica whose directory was deleted gets the state from the others, and votes again once they have readmitted it.
         """
@@ -151,7 +151,7 @@ class Cluster:
         self._start([name])
 
     def close(self) -> None:
-        """Stop all agents. Every command that has returned is already on disk. In a forked child, do nothing."""
+        """Stop all nodes. Every command that has returned is already on disk. In a forked child, do nothing."""
         if os.getpid() != self._owner:
             return
         with self._cleanup:
@@ -168,7 +168,7 @@ class Cluster:
         return self
 
     def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
-        """Close the cluster. Raises NodeFailed if an agent has stopped on its own, and was not restarted."""
+        """Close the cluster. Raises NodeFailed if a node has stopped on its own, and was not restarted."""
         self.close()
         if self._reports.failures and error_type is None and os.getpid() == self._owner:
             raise NodeFailed(self._reports.describe_failures())
@@ -190,7 +190,7 @@ class Cluster:
             for identity in filter(None, identities):
                 if identity.agents != names:
                     raise SetupError(
-                        f"{self._directory} holds the agents {', '.join(identity.agents)}, not {', '.join(names)}; "
+                        f"{self._directory} holds the nodes {', '.join(identity.agents)}, not {', '.join(names)}; "
                         "use the earlier nodes and separate_roles, or another directory"
                     )
             acceptors = [self._directory / name for name in names if self._configs[name].role == "acceptor"]
@@ -321,7 +321,7 @@ class Cluster:
 
     def _known(self, name: str) -> str:
         if name not in self._configs:
-            raise SetupError(f"the cluster has no agent {name!r}; it has {', '.join(self._configs)}")
+            raise SetupError(f"the cluster has no node {name!r}; it has {', '.join(self._configs)}")
         return name
 
     def _stop_deadline_s(self, closed_s: float) -> float:

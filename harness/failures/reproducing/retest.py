@@ -42,19 +42,19 @@ class PlanRetest(msgspec.Struct):
     plan: str
     """The plan's file."""
     verdict: Verdict = Verdict.INCONCLUSIVE
-    """FAIL if a variation failed in the same way; PASS if enough reached the plan's sites and none failed."""
+    """FAIL if a variation failed in the same way; PASS if enough reached the plan's steps and none failed."""
     sentence: str = ""
     """The verdict in one sentence."""
     variations: int = 0
     """How many variations were run."""
     reached: int = 0
-    """How many of them reached the plan's sites and the events that end its faults, and were checked."""
+    """How many of them reached the plan's steps and the events that end its faults, and were checked."""
     failed: int = 0
     """How many failed in the same way."""
     failed_otherwise: int = 0
     """How many failed in another way that is not known."""
     not_reached: dict[str, int] = {}
-    """Site or fault -> the number of variations that missed it."""
+    """Step or fault -> the number of variations that missed it."""
     chance: float | None = None
     """The probability that an unfixed bug passes this many variations; None if the plan has no measured failure
     rate."""
@@ -308,7 +308,7 @@ class Retest:
         if self._variations.has_given_up:
             return True
         runs_per_visit = (self._measured.variations + 1) / (self._measured.reached + 1)
-        if not result.reached:  # give up when the sites should have been reached many times
+        if not result.reached:  # give up when the steps should have been reached many times
             return result.variations >= ceil(LEAST_REACHED * runs_per_visit)
         return self._suffices(self._passed)
 

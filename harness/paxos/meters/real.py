@@ -36,7 +36,7 @@ def measure(plan: Plan, store: Path) -> Sample | Failed:
     successes_ns = [row.time_ns for row in history if row.type == "ok"]
     agents = [json.loads(file.read_text()) for file in reports.iterdir()]
     if not successes_ns or len(agents) < plan.cluster.nodes:
-        return Failed("harness/unmeasured", f"not all agents reported their costs ({done.results.sentence})")
+        return Failed("harness/unmeasured", f"not all nodes reported their costs ({done.results.sentence})")
     costs: defaultdict[str, Counter[str]] = defaultdict(Counter)
     for agent in agents:
         for name, parts in agent.items():

@@ -168,7 +168,7 @@ def test_mistakes_are_refused_before_a_process_starts(arguments, message):
 def test_directory_serves_one_cluster_of_one_size(tmp_path):
     with Cluster(Journal, 1, tmp_path), pytest.raises(SetupError, match="in use"):
         Cluster(Journal, 1, tmp_path)
-    with pytest.raises(SetupError, match="holds the agents r0, not r0, r1, r2"):
+    with pytest.raises(SetupError, match="holds the nodes r0, not r0, r1, r2"):
         Cluster(Journal, 3, tmp_path)
     identity = tmp_path / "r0" / ".identity"
     identity.write_bytes(identity.read_bytes().replace(b'"incarnation":1', b'"incarnation":0'))
