@@ -15,6 +15,7 @@ ONE_BUG = ("search.md", "explain.md", "shrink.md", "retest.md", "known-findings.
 FOLLOWED = {
     *ONE_BUG,
     "installing.md",
+    "test-a-paxos.md",
     "test-a-server.md",
     "pytest.md",
     "gate.md",
@@ -53,6 +54,12 @@ def test_one_bug_from_the_search_to_a_known_finding(user):
 def test_example_store_passes_from_the_shell_and_from_pytest(user):
     for name in ("installing.md", "test-a-server.md", "pytest.md"):
         follow(name, user)
+
+
+@pytest.mark.nightly
+@pytest.mark.usefixtures("virtual_time")
+def test_raft_gets_the_search_of_a_paxos(user):
+    follow("test-a-paxos.md", user)
 
 
 @pytest.mark.nightly

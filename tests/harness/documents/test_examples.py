@@ -19,7 +19,6 @@ MARKS = {
     "plans.md": [pytest.mark.slow],
     "clients.md": [pytest.mark.slow],
     "mutants.md": [pytest.mark.slow],
-    "paxos.md": [pytest.mark.slow],
 }
 PAGES = [path for path in sorted(DOCS.rglob("*.md")) if "<!-- tested -->" in path.read_text(encoding="utf-8")]
 
