@@ -15,7 +15,7 @@ IDS = {
     "UUIDs": lambda rng: sorted(str(uuid.UUID(int=rng.getrandbits(128))) for _ in range(9)),
     "numbered names": lambda rng: [f"node{number}" for number in range(7, 13)],
     "numbered names as text": lambda rng: sorted(f"node{number}" for number in range(7, 13)),
-    "names in a list": lambda rng: rng.sample(["alice", "bob", "carol", "dave"], 4),
+    "names in a list": lambda rng: rng.sample(["alice", "bob", "carol", "dave", "eve"], 5),
 }
 
 

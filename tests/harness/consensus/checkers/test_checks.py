@@ -334,3 +334,20 @@ def test_crash_has_not_hidden_a_promise_if_a_lower_one_follows(record):
     assert record.outcome("votes") is Verdict.PASS
     record.log(1, "promised 1", ("n2",), incarnation=2)
     assert record.outcome("votes") == "promise/no-quorum"
+
+
+def test_only_the_rules_that_fail_in_the_kindest_order_of_the_ballots_are_reported(record):
+    record.declared |= {name: pattern.replace(r"ballot>\d+", r"ballot>\S+") for name, pattern in VOTES.items()}
+    record.log(1, "promised 1.9")
+    record.log(1, "promised 1.10", ("n2", "n3"))
+    record.log(2, "accepted 0 1.10 x")
+    record.log(3, "accepted 0 1.10 y", ("n2",))
+    assert [violation.rule for violation in record.check("votes").violations] == ["vote/two-values"]
+
+
+@pytest.mark.parametrize("incarnation", [1, 2])
+def test_broken_promise_mentions_a_restart_only_if_there_was_one(record, incarnation):
+    record.declared |= VOTES
+    record.log(1, "promised 2")
+    record.log(3, "accepted 0 1 x", incarnation=incarnation)
+    assert ("restart" in record.check("votes").violations[0].sentence) == (incarnation == 2)

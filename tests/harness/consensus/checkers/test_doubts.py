@@ -108,3 +108,9 @@ def test_cause_is_not_invented_if_the_lines_show_none():
     rules = VoteRules(list("ABC"), 2, READING, Given(), {}, promises, votes)
     [breach] = rules.breaches([])
     assert Doubts(rules, Given(), promises, votes).about(breach).cause == Cause.NOT_OBSERVED
+
+
+@pytest.mark.parametrize(("voted_ns", "is_after"), [(50, False), (6000, True)])
+def test_value_that_is_newer_than_a_promise_orders_only_a_later_line(voted_ns, is_after):
+    rules = VoteRules(list("ABC"), 2, READING, Given(unordered="B"), {"x": 5000}, [], [])
+    assert rules.votes_after(HIGHER, vote("B", 5, voted_ns)) == is_after

@@ -50,6 +50,7 @@ def test_gap_that_the_faults_have_left_is_blamed(record):
     decide_all(record)
     assert outcome(record) == BLAMED
     assert f"instance {HOLE}," in record.check("catch-up").summary
+    assert record.check("catch-up").violations[0].details == {"instance": str(HOLE)}
 
 
 @pytest.mark.parametrize(("filled_s", "expected"), [(14, Verdict.PASS), (None, Verdict.INCONCLUSIVE)])
@@ -182,6 +183,7 @@ def test_each_finding_says_how_to_waive_it(record, write, check, other, has_othe
     [violation] = record.check(check).violations
     waived = ast.literal_eval(re.search(r"waived = (\(.*\))", violation.sentence)[1])
     assert (other in waived) == has_other
+    assert ("gaps" if write is with_gap else check) in waived
     record.declared["waived"] = waived
     assert not record.check(check).violations
     assert not record.check(check).excused

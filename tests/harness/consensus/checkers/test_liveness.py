@@ -384,3 +384,26 @@ def test_only_the_check_of_catching_up_mentions_a_gap(run, monkeypatch):
     monkeypatch.setattr(liveness.Liveness, "gap_excuses", lambda self: [Excuse(UNLEARNED_INSTANCE, "a gap")])
     run.decide(12, 0, "a")
     assert (len(PROGRESS(run.case()).excused), len(CATCH_UP(run.case()).excused)) == (0, 1)
+
+
+@pytest.mark.parametrize(("lagging", "others"), [("n1", NODES[1:]), ("n3", NODES[:2])])
+def test_what_other_learners_pay_off_gives_a_lagging_one_no_time(run, lagging, others):
+    run.decide(1, 0, "a")
+    run.decide(2, 1, "b", others[:1])
+    run.log(14, "learned 1 b", others[1:])
+    run.assert_overdue_from(HEALED_S + RECOVERY_S, CATCH_UP)
+    assert lagging in CATCH_UP(run.case()).violations[0].sentence
+
+
+def test_learner_lives_on_when_the_program_of_another_has_finished(run):
+    run.decide(1, 0, "a")
+    run.rows.append(FaultEvent(ns(1.5), "note", -1, FINISHED_NOTE, ("n3",), {}))
+    assert list(liveness.Liveness(run.case()).living_learners()) == ["n1", "n2"]
+
+
+@pytest.mark.parametrize("while_forming", [False, True])
+def test_stall_after_a_fault_at_the_start_names_the_declaration(stuck, while_forming):
+    for node in NODES[:2]:
+        stuck.fault("pause", node, 0, 1)
+    stuck.faults[0] = replace(stuck.faults[0], while_forming=while_forming)
+    assert ("needs_peers_to_start" in PROGRESS(stuck.case()).violations[0].sentence) == while_forming

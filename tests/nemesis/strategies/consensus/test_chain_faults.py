@@ -6,8 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from nemesis.draws import stream
+from nemesis.plan import SECOND
 from nemesis.strategies.consensus.chain_faults import episode_faults
 from nemesis.strategies.consensus.chains import Company, Ending, Point, Restart, Stop, Victim, Way, plain_chains
+from nemesis.strategies.consensus.program import Printed
 from nemesis.tolerance.fault_model import USUAL_KINDS
 from tests.nemesis.strategies.consensus.test_noise import ALL_STEPS, WITH_LEADER
 from tests.nemesis.strategies.consensus.test_variations import (
@@ -16,6 +18,7 @@ from tests.nemesis.strategies.consensus.test_variations import (
     PACE,
     QUORUM,
     RENAME,
+    SIX,
     STREAMS,
     UNSTORED_VOTE,
     VARIATIONS,
@@ -232,3 +235,57 @@ def test_last_absence_ends_when_the_others_have_gone_on(one, until):
 )
 def test_delicate_episode_waits_until_the_one_before_it_has_calmed_down(one, episode, waits):
     assert {fault.stage for fault in faults_of(one, episode=episode) if fault.wait_ns} == ({1} if waits else set())
+
+
+SEPARATE_ROLES = {"roles": {"p": SIX[:3], "a": SIX[3:]}, "needed": {"p": 1, "a": 2}, "takers": SIX[:3]}
+
+
+@pytest.mark.parametrize(("point", "event"), [(Point.REPLY, "step:reply"), (Point.NEXT_ROUND, "step:reply-again")])
+def test_without_printed_votes_only_the_replies_of_acceptors_are_stops(point, event):
+    for seed in SEEDS:
+        *_, absence = faults_of(chain(Stop(point)), seed, program(Printed(), **SEPARATE_ROLES))
+        assert absence.trigger.endswith(f"role a {event}")
+        assert absence.until == "step:decided"
+
+
+@pytest.mark.parametrize("missing", ["kill", "power", "delay"])
+def test_episode_does_without_a_kind_that_the_fault_model_lacks(missing):
+    limited = program(kinds=USUAL_KINDS - {missing})
+    for one in (chain(VOTE, CRASH_AT_WRITE), chain(UNSTORED_VOTE), chain(VOTE, RENAME)):
+        assert missing not in {fault.kind for fault in faults_of(one, of=limited)}
+
+
+@pytest.mark.parametrize("one", [chain(VOTE, RENAME), chain(RENAME, has_lag=True)], ids=str)
+def test_absence_waits_longer_for_a_replaced_file_which_may_be_a_followers(one):
+    absences = [next(fault for fault in faults_of(one, seed) if fault.until) for seed in SEEDS]
+    assert all(fault.duration_ns > program().scale.patience_ns for fault in absences)
+    assert {fault.until for fault in absences} == {"file:rename *", "2nd file:rename *"}
+
+
+def test_requests_of_a_new_leader_are_late_until_it_has_crashed():
+    faults = faults_of(chain(VOTE, UNSTORED_VOTE), of=program(kinds=USUAL_KINDS - {"pause"}))
+    first, late, crash = faults[:3]
+    assert first.until == late.trigger
+    assert late.until == f"fault:{crash.name}"
+
+
+@pytest.mark.parametrize(("model", "target"), [({}, "bystander"), (SEPARATE_ROLES, "voter")])
+def test_late_reply_comes_from_another_node_than_the_proposer_and_arrives_at_the_last_stop(model, target):
+    [late] = matching(faults_of(LATE_REPLY, of=program(**model)), "mute", target, ":vote")
+    assert late.until == "2nd step:rival-vote"
+
+
+@pytest.mark.parametrize("needs_every_agent", [False, True])
+def test_cut_lets_new_calls_through_only_if_nobody_goes_on_without_the_agent(needs_every_agent):
+    of = program(pace=replace(PACE, waited_ns=needs_every_agent * 1000 * SECOND))
+    faults = [fault for seed in SEEDS for fault in faults_of(chain(VOTE), seed, of)]
+    assert any("window_ns" in fault.params for fault in faults) == needs_every_agent
+
+
+def test_restart_is_sometimes_a_kill_and_sometimes_a_power_cut():
+    kinds = {fault.kind for seed in SEEDS for fault in faults_of(chain(RESTARTED_VOTERS), seed)}
+    assert kinds >= {"kill", "power"}
+
+
+def test_scenario_names_the_ending_too():
+    assert len({faults_of(chain(VOTE, ending=ending))[0].scenario for ending in Ending}) == len(Ending)

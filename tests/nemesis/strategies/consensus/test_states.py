@@ -58,3 +58,22 @@ def test_promise_for_all_instances_counts_in_open_and_later_ones():
     own = last_state(vote("A", 1, "x"), promise("B", 2))
     assert last_state(vote("A", 1, "x"), promise("B", 2, instance="")) == own
     assert last_state(promise("B", 2, instance=""), vote("A", 1, "x")) == own
+
+
+def test_order_in_which_the_acceptors_have_voted_does_not_matter():
+    votes = (vote("A", 1, "x"), vote("B", 2, "y"))
+    assert last_state(*votes) == last_state(*reversed(votes))
+
+
+def test_state_marks_who_has_learned_and_who_has_restarted_since_its_last_step():
+    restart = Step(RESTARTED, "A")
+    assert last_state(vote("A", 1, "x"), Step("learned", "A", "7"), Step("learned", "learner", "7")) == "!1:1a!"
+    assert last_state(promise("A", 1), restart, promise("B", 1), vote("A", 1, "x")) == "1:-|1:1a"
+    assert last_state(promise("A", 1, instance=""), restart, vote("B", 1, "x")) == "1:-*|1:1a"
+
+
+def test_restart_concerns_no_decided_instance_but_the_latest():
+    first = (vote("A", 1, "x", "1"), Step("learned", "learner", "1"))
+    second = (vote("B", 1, "y", "2"), Step("learned", "learner", "2"))
+    assert any("*" in state for state in states_in([*first, Step(RESTARTED, "A")]))
+    assert not any("*" in state for state in states_in([*first, *second, Step(RESTARTED, "A")]))

@@ -45,7 +45,7 @@ TIMER = f"timed_wait, {IDLE}"
         "2:receive, 2:vote, 2:send, rest, receive, !2:send, vote, send",
         beside(SENDER_THREAD, "receive, store, sync, !2:send, vote, wait"),
         beside(SENDER_THREAD, "2:send, rest, receive, store, sync, !vote, wait, 2:send"),
-        beside(SENDER_THREAD, "receive, store, !send, sleep, rest, vote, wait"),
+        beside(SENDER_THREAD, "receive, store, !send, sleep, rest, sync, vote, wait"),
         "send, sleep, rest, !vote, send",
         # An agent with a thread of its own.
         "2:vote by B, 2:send, receive, send, sleep, rest, !vote by A, send",
@@ -125,7 +125,7 @@ def after_timer(idle_ms, first="receive, store, sync, promise, send"):
         (f"{STORED}, wait, {HANDS_OVER}, receive, vote, send", False),
         ("receive, 2:promise, 2:send, store, sleep, rest, vote, send", False),
         ("receive, 2:promise, 2:send, rest, receive, store, sleep, rest, vote, send", True),
-        ("receive, 2:promise, 2:send, store, sleep, rest, vote, wait", False),
+        ("receive, 2:promise, 2:send, store, sleep, rest, sync, vote, wait", False),
         ("receive, promise, send, 2:vote, 2:send", False),
         # Its inputs are in memory.
         ("promise, send, vote, send", True),
