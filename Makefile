@@ -205,9 +205,8 @@ nightly-planted-bugs:
 	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS) --ids "$$($(BIN)/python -m harness.devtools.kill_matrix.turns)"
 
 nightly-mutation:
-	@$(MUTATION) --area paxos --area nemesis --area figures
-	@$(MUTATION) --area agreement --area votes --area progress $(RANDOM_EDITS) --floor 50
-	@$(MUTATION) --area observers $(RANDOM_EDITS) --floor 70
+	@$(MUTATION) --area paxos --area nemesis --area observers --area figures
+	@$(MUTATION) --area agreement --area votes --area progress $(RANDOM_EDITS) --floor 85
 
 nightly-tests: servers
 	@$(NIGHTLY_TESTS) $(addprefix --ignore=,$(STARTS) $(HUNT) $(ACCIDENTS) $(GUIDES) $(LIBRARY))

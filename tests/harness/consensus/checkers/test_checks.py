@@ -297,6 +297,18 @@ def test_crash_can_hide_a_vote_only_once_its_value_exists(record, crash_s, expec
     assert record.outcome("votes") == expected
 
 
+@pytest.mark.parametrize(("crash_s", "expected"), [(0.5, "decision/no-quorum"), (1.5, Verdict.PASS)])
+def test_crashes_can_hide_all_votes_for_a_value_only_once_it_exists(record, crash_s, expected):
+    record.declared |= VOTES
+    record.log(0.1, "accepted 0 1 w", NODES)
+    record.log(0.2, "learned 0 w")
+    record.log(1, "submitting x")
+    record.log(3, "learned 1 x")
+    for node in ("n2", "n3"):
+        record.fault("kill", node, crash_s, crash_s + 0.001)
+    assert record.outcome("votes") == expected
+
+
 def test_crash_has_not_hidden_a_vote_that_is_printed_later(record):
     learn_on_one_vote(record)
     record.fault("kill", "n2", 2, 2.001)
