@@ -50,6 +50,10 @@ def test_numbers_never_count_downwards(texts):
     assert not rises_in_some_reading(texts)
 
 
+def test_first_ballot_may_be_a_plain_number_among_pairs():
+    assert rises_in_some_reading(["0", "(1, 2)", "(2, 1)"])
+
+
 def test_quoted_number_may_be_compared_as_text():
     assert rises_in_some_reading(["(3, 'node-10')", "(3, 'node-9')", "(10, 'node-1')"])
 

@@ -3,6 +3,7 @@
 import pytest
 
 from harness.consensus.checkers.doubts import Doubt, Doubts
+from harness.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
 from harness.consensus.checkers.step_order.uncertainty import Cause, Gap
 from harness.consensus.checkers.vote_rules import VoteRules
 from tests.harness.consensus.checkers.step_order.given_uncertainty import READING, Given, decision, promise, vote
@@ -110,7 +111,10 @@ def test_cause_is_not_invented_if_the_lines_show_none():
     assert Doubts(rules, Given(), promises, votes).about(breach).cause == Cause.NOT_OBSERVED
 
 
-@pytest.mark.parametrize(("voted_ns", "is_after"), [(50, False), (6000, True)])
-def test_value_that_is_newer_than_a_promise_orders_only_a_later_line(voted_ns, is_after):
-    rules = VoteRules(list("ABC"), 2, READING, Given(unordered="B"), {"x": 5000}, [], [])
+@pytest.mark.parametrize(
+    ("newer_ns", "voted_ns", "is_after"),
+    [(ROUNDING_NS + 1, 6000, True), (ROUNDING_NS, 6000, False), (ROUNDING_NS + 1, HIGHER.time_ns, False)],
+)
+def test_value_that_is_certainly_newer_than_a_promise_orders_a_later_line(newer_ns, voted_ns, is_after):
+    rules = VoteRules(list("ABC"), 2, READING, Given(unordered="B"), {"x": HIGHER.time_ns + newer_ns}, [], [])
     assert rules.votes_after(HIGHER, vote("B", 5, voted_ns)) == is_after

@@ -81,6 +81,8 @@ def test_gap_without_any_fault_is_only_named(record):
 def test_gap_needs_instances_without_a_fault_to_compare_with(record):
     decide_all(record, late=LATE[:3])
     assert outcome(record) == WARNED
+    record.ended_s = 15
+    assert outcome(record) is Verdict.INCONCLUSIVE  # such instances may still come
 
 
 def test_program_that_has_left_out_its_first_entry_is_not_blamed(record):

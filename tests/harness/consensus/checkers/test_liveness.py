@@ -386,7 +386,7 @@ def test_only_the_check_of_catching_up_mentions_a_gap(run, monkeypatch):
     assert (len(PROGRESS(run.case()).excused), len(CATCH_UP(run.case()).excused)) == (0, 1)
 
 
-@pytest.mark.parametrize(("lagging", "others"), [("n1", NODES[1:]), ("n3", NODES[:2])])
+@pytest.mark.parametrize(("lagging", "others"), [("n2", ("n1", "n3")), ("n2", ("n3", "n1"))])
 def test_what_other_learners_pay_off_gives_a_lagging_one_no_time(run, lagging, others):
     run.decide(1, 0, "a")
     run.decide(2, 1, "b", others[:1])
