@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable
+from itertools import product
 from pathlib import Path
 
 import numpy as np
@@ -12,6 +13,7 @@ import pytest
 from harness.record.results import Verdict
 from harness.record.rows import Operation, RowWriter
 from nemesis.faults import KINDS
+from nemesis.plan import Plan
 from reports.figures.palette import DEVICE_COLOURS
 from reports.loading import load
 from reports.model import device
@@ -56,6 +58,18 @@ def test_latency_is_measured_from_the_scheduled_start(tmp_path: Path) -> None:
     assert table["outcome"].tolist() == ["ok", "ok", "fail", "info"]
     assert table["answered"].tolist() == [True, True, True, False]
     assert table["value"].tolist()[:2] == ["a", "a"], "a read shows what it returned"
+
+
+def test_percentiles_leave_out_only_the_failures_before_the_timeout(tmp_path: Path) -> None:
+    timeout_ns = Plan().timing.operation_timeout_ns
+    ends = list(product(("ok", "info", "fail"), (MS, timeout_ns - 1, timeout_ns, 2 * timeout_ns)))
+    rows = []
+    for process, (outcome, latency_ns) in enumerate(ends):
+        rows.append(Operation("invoke", MS, process, 0, "write", "k", "a", intended_ns=MS))
+        rows.append(Operation(outcome, MS + latency_ns, process, 0, "write", "k", "a"))
+    covered = load(_history(tmp_path, rows)).in_percentiles
+    left_out = set(ends) - set(zip(covered["series"], covered["latency_ns"], strict=True))
+    assert left_out == {("fail", MS), ("fail", timeout_ns - 1)}
 
 
 def test_duplicate_and_orphaned_events_give_warnings(tmp_path: Path) -> None:

@@ -45,6 +45,15 @@ def test_healthy_link_is_absent_from_the_fault_table() -> None:
     assert not links.by_link
 
 
+@pytest.mark.parametrize("other", [(0, 2), (2, 1), (1, 0)])
+def test_links_of_one_fault_lose_their_messages_independently(other: tuple[int, int]) -> None:
+    """Otherwise a broadcast would reach all of its receivers or none."""
+    links = Links(seed=1)
+    links.add([rule("drop", 0, *link, probability=0.5) for link in ((0, 1), other)])
+    differing = sum(links.fate(0, 1, number) != links.fate(*other, number) for number in range(400))
+    assert 150 < differing < 250
+
+
 def test_second_removal_of_a_link_fault_returns_no_statistics() -> None:
     links = Links(seed=1)
     links.add([rule("drop")])
