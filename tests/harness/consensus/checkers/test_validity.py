@@ -154,3 +154,21 @@ def test_late_line_moves_only_the_earliest_time_of_its_value(record, monkeypatch
     record.log(6, "submitting a")
     submissions = Submissions(record.case())
     assert (submissions.recorded_ns("a"), submissions.earliest_ns("a")) == (3 * SECOND, 2 * SECOND)
+
+
+@pytest.mark.parametrize(
+    ("learned", "declared", "advised"),
+    [
+        ("1000003,1000005", {}, "items"),
+        ("1000003,1000005", {"items": r"\d{6}"}, "items"),
+        ("NOOP", {}, "no_op"),
+        ("NOOP", {"no_op": "noop"}, "no_op"),
+    ],
+)
+def test_invented_value_names_the_pattern_that_may_be_missing(record, learned, declared, advised):
+    record.declared |= declared
+    record.log(1, "submitting 1000003")
+    record.log(2, "submitting 1000005")
+    record.log(3, f"learned 0 {learned}")
+    (violation,) = validity.check(record.case()).violations
+    assert {name for name in ("items", "no_op") if name in violation.sentence} == {advised}
