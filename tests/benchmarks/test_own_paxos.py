@@ -30,3 +30,14 @@ def test_program_whose_runtime_is_missing_is_skipped_with_a_message(monkeypatch,
     assert result.exit_code == 0
     assert "install `node`" in result.output
     assert "0 of 0" in result.output
+
+
+@pytest.mark.nightly
+@pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
+def test_search_finds_a_leader_that_never_repeats_a_request(tmp_path):
+    """Any later takeover would cure its stall."""
+    subject = GROUPS["leader"][0]._replace(bug="no_resend")
+    options = [*subject.options(), "--runs=40", "--fail-fast", "--shrink-for=0", "--no-explain", "--json"]
+    command = [sys.executable, "-m", "harness", "simulate", "--seed=0", "--jobs=1", f"--store={tmp_path}", *options]
+    result = json.loads(subprocess.run(command, check=False, capture_output=True, timeout=1200).stdout)
+    assert {finding["rule"].split("/")[0] for finding in result["findings"]} in ({"progress"}, {"catch-up"})

@@ -25,6 +25,7 @@ from nemesis.strategies.consensus.stage_faults import (
 )
 from nemesis.strategies.consensus.stop_events import (
     DECIDED,
+    LEARNED,
     RIVAL_PROMISES,
     VOTE,
     crash_at_write,
@@ -152,6 +153,8 @@ class _Episode:
         until = self._ends[position]
         if stop.way == Way.FOR_GOOD:
             return self._lasting_crash(trigger)
+        if stop.way == Way.STAYS:
+            return self._lost_requests(trigger)
         if stop.point == Point.RENAME and stop.restart == Restart.ALL:  # the others must get to replace theirs
             return []
         if stop.way == Way.RESTARTS:
@@ -217,6 +220,11 @@ class _Episode:
             return self._faults.downtime(trigger, target, RIVAL_PROMISES, self._scale.patience_ns)
         deaf = one_way(self._faults.cut(trigger, target, RIVAL_PROMISES, LOST), "deaf")
         return lingering(deaf, self._scale.reaction_ns)  # the last copy of the request may still be on its way
+
+    def _lost_requests(self, trigger: str) -> Stage:
+        """The leader has to send them again. The episode waits for that, since the next one would replace a stuck leader."""
+        waiting = self._faults.slow_links(trigger, LEARNED, self._scale.reaction_ns, UNTIL_THE_END)
+        return self._faults.restart(trigger, "bystanders", 0) + waiting
 
     def _lasting_crash(self, trigger: str) -> Stage:
         stage = [Fault("kill", STEP + "proposer,voter", trigger=trigger, duration_ns=UNTIL_THE_END)]

@@ -46,6 +46,7 @@ class Way(Enum):
     DOWN = "the proposer is down"
     RESTARTS = "the proposer restarts and its voters leave"
     FOR_GOOD = "the proposer is killed for good"
+    STAYS = "the proposer stays and the other acceptors restart"
 
 
 class Company(Enum):

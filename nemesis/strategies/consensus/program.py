@@ -16,6 +16,7 @@ class Printed(NamedTuple):
     single_decree: bool = False
     takes_values: bool = True
     """Otherwise it makes its own, at its own rate."""
+    claims_progress: bool = True
 
 
 class Program(NamedTuple):

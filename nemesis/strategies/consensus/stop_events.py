@@ -8,6 +8,7 @@ from nemesis.triggers.printed_steps import RIVAL, STEP
 
 VOTE = STEP + printed_steps.VOTE
 DECIDED = STEP + printed_steps.DECIDED
+LEARNED = STEP + printed_steps.FIRST_LEARNER
 REPLY = STEP + printed_steps.REPLY
 RIVAL_PROMISES = STEP + RIVAL + printed_steps.PROMISE_QUORUM
 RENAMED = "file:rename *"
@@ -49,7 +50,7 @@ def _trigger(program: Program, chain: Chain, position: int, draw: Draw) -> str:
     stop = chain.stops[position]
     match stop.point:
         case Point.LEARNED:
-            return STEP + printed_steps.FIRST_LEARNER if program.printed.votes else DECIDED
+            return LEARNED if program.printed.votes else DECIDED
         case Point.WRITE:
             _, write = crash_at_write(program, prefers_kill=position > 0)
             return nth(between(draw, 1, WRITES_IN_TAKEOVER), write)

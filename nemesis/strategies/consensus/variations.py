@@ -158,6 +158,10 @@ def _prints_promises(program: Program) -> bool:
     return program.printed.promises
 
 
+def _claims_progress(program: Program) -> bool:
+    return program.printed.claims_progress
+
+
 def _has_even_role(program: Program) -> bool:
     return bool(program.even_roles)
 
@@ -167,6 +171,7 @@ _EARLIER = range(1, MAX_STOPS)
 _AT_QUORUMS = (Point.PROMISES, Point.QUORUM, Point.LEARNED, Point.REPLY)
 _CRASH_IN_NEXT_WRITE = _setting(at=(Point.QUORUM,), stops_after=_LAST, victim=Victim.NEXT_WRITE)
 _RESTARTED_PROPOSER = _setting(stops_after=_LAST, way=Way.RESTARTS)
+_LEADER_STAYS = _setting(at=(Point.VOTE,), stops_after=_LAST, way=Way.STAYS)
 _TO_MISS_PHASE_1 = (_can_miss_messages, _has_company, _prints_promises)
 WITHOUT_CRASHES = (
     Variation("mute proposer", _setting(way=Way.MUTE), (_has_links,)),
@@ -201,6 +206,7 @@ WITH_CRASHES = (
     Variation("all restart", _setting(stops_after=_LAST, restart=Restart.ALL)),
     Variation("proposer restarts", _RESTARTED_PROPOSER, (_restarts_proposers,), weight=2.5, is_fragile=True),
     Variation("proposer is down", _setting(stops_after=_EARLIER, way=Way.DOWN)),
+    Variation("leader stays", _LEADER_STAYS, (_has_stable_leader, _claims_progress), is_fragile=True),
     Variation("crash at a write", _at_file(Point.WRITE, Restart.VOTERS), (_has_instances,), is_fragile=True),
     Variation("crash in the next write", _CRASH_IN_NEXT_WRITE, weight=2, is_fragile=True),
     Variation("vote is not stored", _not_stored, (_prints_promises,), weight=1.5),

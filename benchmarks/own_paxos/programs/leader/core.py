@@ -1,7 +1,7 @@
 """Leader-based Multi-Paxos without I/O. Every node is proposer, acceptor and learner.
 
 `io` has send(to, message), write(record), sync(), rewrite(records) and say(line).
-A ballot is (round, node). `bug` switches on one of MISTAKES.
+A ballot is (round, node). `bug` switches on one of MISTAKES, or "no_resend", which can only stall the leader.
 """
 
 import os
@@ -95,7 +95,7 @@ class Replica:
             if now >= self.next_beat:
                 self.beat()
             for slot, entry in self.window.items():
-                if now - entry["sent"] >= RESEND:
+                if now - entry["sent"] >= RESEND and self.bug != "no_resend":
                     entry["sent"] = now
                     self.broadcast("accept", ballot=self.ballot, slot=slot, value=entry["value"])
         elif now >= self.deadline:

@@ -100,6 +100,7 @@ RESTARTED_VOTERS = Stop(Point.PROMISES, restart=Restart.VOTERS)
             chain(Stop(Point.VOTE, Way.FOR_GOOD)),
             [("kill", "proposer,voter", ":vote"), ("lost", "proposer", ":vote"), ("lost", "learners", ":vote")],
         ),
+        (chain(Stop(Point.VOTE, Way.STAYS)), [(CRASH, "bystanders", ":vote"), ("delay", "all", ":vote")]),
         (chain(Stop(Point.VOTE, company=Company.BYSTANDERS)), [(AWAY, "proposer,bystanders", ":vote")]),
         (chain(Stop(Point.VOTE, company=Company.NOBODY)), [(AWAY, "proposer", ":vote")]),
         (chain(Stop(Point.PROMISE)), [(AWAY, ALL, ":promise")]),

@@ -73,8 +73,12 @@ def test_program_loses_only_the_variations_that_need_what_it_lacks(limited, lost
 
 
 def test_variations_for_a_stable_leader_need_one():
-    only_with_leader = {"no promise to a leader", "long reign", "first vote is not stored"}
+    only_with_leader = {"no promise to a leader", "long reign", "first vote is not stored", "leader stays"}
     assert offered(program(WITH_LEADER)) - offered(program()) == only_with_leader
+
+
+def test_no_episode_waits_for_a_leader_that_claims_no_progress():
+    assert "leader stays" not in offered(program(WITH_LEADER._replace(claims_progress=False)))
 
 
 MUTE_VOTE = Stop(Point.VOTE, Way.MUTE)
