@@ -50,6 +50,10 @@ def has_rare_situation(counts: Mapping[str, int]) -> bool:
     return any(times < RARE for _, times in situation_lines(counts))
 
 
+def has_missed_situation(counts: Mapping[str, int]) -> bool:
+    return not all(times for _, times in situation_lines(counts))
+
+
 def survived(base: Reached | None, head: Reached, never_happened: str) -> Survived | None:
     """None for a system without situations."""
     base = base or Reached(0, {}, {})

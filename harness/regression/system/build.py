@@ -30,6 +30,8 @@ from harness.temporary import TemporaryDirectory
 Result = TypeVar("Result")
 BASE_SHARE = 0.25
 """The base is searched only to count its situations, for at most this share of the budget."""
+BASE_SHARE_FOR_DISPLAY = 0.1
+"""If the change has reached every situation, the base's counts cannot alter the verdict."""
 OLD_BASELINE = "the baseline is from before 0.10.0; write it again"
 
 

@@ -21,6 +21,7 @@ from harness.regression.samples import Cost
 from harness.regression.system.bench import Bench
 from harness.regression.system.cost_names import AT_ENTRY, LAG, LOST, MEAN, SLOWEST
 from harness.regression.system.failover import AFTER_KILL, FAILOVER, measure_failover
+from harness.regression.system.repeated_failover import REPEATED_FAILOVER, measure_repeated_failover, removals_in_turn
 from harness.regression.system.restart import CATCH_UP, CLUSTER_RESTART, KILL, SERVES, fault_of, measure_restart
 from harness.regression.system.runs import CostRun, failed_run, recorded
 from harness.regression.system.scope.aspects import Seen
@@ -67,6 +68,7 @@ _LOST = Cost(LOST, "share", 0.50, slack=0.05)
 _SERVES = Cost(SERVES, "ns", 0.30, slack=100_000_000)
 COSTS_UNDER_FAULTS = {
     FAILOVER: (Cost(RECOVERY, "ns", 0.20, slack=10_000_000), Cost(AFTER_KILL, "ns", 0.20, slack=10_000_000), _LOST),
+    REPEATED_FAILOVER: (Cost(RECOVERY, "ns", 0.50, slack=100_000_000),),
     KILL: (Cost(CATCH_UP, "ns", 0.30, slack=100_000_000), _SERVES, _MEAN, _LOST),
     CLUSTER_RESTART: (_SERVES,),
     SHORT_FAULTS: (_MEAN, _LAG, _LOST),
@@ -83,6 +85,8 @@ def measure_costs(bench: Bench, store: Path | None, scenario_and_seed: tuple[str
     scenario, seed = scenario_and_seed
     if scenario == FAILOVER:
         return measure_failover(bench, store, seed)
+    if scenario == REPEATED_FAILOVER:
+        return measure_repeated_failover(bench, store, seed)
     if scenario in (KILL, CLUSTER_RESTART):
         return measure_restart(bench, store, scenario, seed)
     if scenario in (SHORT_FAULTS, LATE_MESSAGES):
@@ -110,8 +114,10 @@ def measure_costs(bench: Bench, store: Path | None, scenario_and_seed: tuple[str
 
 def scenarios_with_faults(bench: Bench) -> list[str]:
     """Those that the system's declarations allow, apart from the failover."""
-    crashes = [name for name in (KILL, CLUSTER_RESTART) if fault_of(bench, name)]
-    return [*crashes, *(name for name in (SHORT_FAULTS, LATE_MESSAGES) if _short_faults(bench, name, SECOND))]
+    names = [REPEATED_FAILOVER] if removals_in_turn(bench) else []
+    names += [name for name in (KILL, CLUSTER_RESTART) if fault_of(bench, name)]
+    names += [name for name in (SHORT_FAULTS, LATE_MESSAGES) if _short_faults(bench, name, SECOND)]
+    return names
 
 
 def _short_faults(bench: Bench, scenario: str, duration_ns: int) -> list[Fault]:

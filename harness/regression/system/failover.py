@@ -25,7 +25,8 @@ from harness.regression.system.scope.comparison import watched_lines
 from harness.regression.system.service import Amounts, Request
 from harness.systems.loading.from_plan import system_of
 from nemesis.draws import between, stream
-from nemesis.plan import MILLISECOND, SECOND
+from nemesis.faults import Fault
+from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.scheduling.chained_scheduler import GRID_NS
 from reports.wording import span
 
@@ -90,6 +91,27 @@ def _first_answer_ns(requests: Sequence[Request], until_ns: int) -> int | None:
     return min((time_ns for time_ns in answers_ns if time_ns <= until_ns), default=None)
 
 
+def least_gap_ns(bench: Bench) -> int:
+    """Between two requests."""
+    max_rate = bench.fit.max_rate or system_of(bench.first_plan).max_rate
+    return max(LEAST_GAP_NS, 2 * bench.fit.latency_ns, int(SECOND / max_rate) + 1)
+
+
+def plan_with_removals(bench: Bench, scenario: str, seed: int, faults: Sequence[Fault], gap_ns: int) -> Plan:
+    """It has a request every ``gap_ns``, and ends with the last of the faults."""
+    fields = {
+        "seed": seed,
+        "duration_ns": (faults[-1].at_ns or 0) + faults[-1].duration_ns,
+        "workload": bench.service().load | {"rate": SECOND / gap_ns},
+        "faults": list(faults),
+    }
+    plan = bench.plan(fields, f"the scenario {scenario!r}")
+    if not bench.first_plan.virtual.poll_ns:
+        return plan
+    # Otherwise most of a long absence's cost is the harness's own.
+    return replace(plan, virtual=replace(plan.virtual, poll_ns=max(GRID_NS, gap_ns // GRID_NS * GRID_NS)))
+
+
 class _Outcome(NamedTuple):
     failover: Failover
     stall: Stall
@@ -116,8 +138,7 @@ class _Removals:
         self._store = store
         self._service = bench.service()
         self.faults = self._service.removals()
-        max_rate = bench.fit.max_rate or system_of(bench.first_plan).max_rate
-        self._least_gap_ns = max(LEAST_GAP_NS, 2 * bench.fit.latency_ns, int(SECOND / max_rate) + 1)
+        self._least_gap_ns = least_gap_ns(bench)
         self._absence_ns = max(absence_ns, LEAST_REQUESTS_PER_ABSENCE * self._least_gap_ns)
 
     def outcomes(self, names: Sequence[str]) -> Iterator[tuple[str, _Outcome]]:
@@ -158,15 +179,8 @@ class _Removals:
         # The removal must not always fall into the same phase of the heartbeats.
         phase_ns = between(stream(f"{self._seed}/failover"), 0, absence_ns // ABSENCES_PER_RECOVERY)
         at_ns = self._service.lead_in_ns + CALM_REQUESTS * gap_ns + phase_ns + delay_ns
-        fields = {
-            "seed": self._seed,
-            "duration_ns": at_ns + absence_ns,
-            "workload": self._service.load | {"rate": SECOND / gap_ns},
-            "faults": [replace(self.faults[name], at_ns=at_ns, duration_ns=absence_ns)],
-        }
-        plan = self._bench.plan(fields, f"the scenario {FAILOVER!r}")
-        if self._bench.first_plan.virtual.poll_ns:  # otherwise most of a long absence's cost is the harness's own
-            plan = replace(plan, virtual=replace(plan.virtual, poll_ns=max(GRID_NS, gap_ns // GRID_NS * GRID_NS)))
+        fault = replace(self.faults[name], at_ns=at_ns, duration_ns=absence_ns)
+        plan = plan_with_removals(self._bench, FAILOVER, self._seed, [fault], gap_ns)
         with recorded(self._bench, plan, FAILOVER) as (directory, results):
             if results.violations and self._store is not None:
                 raise _RuleBroken(failed_run(plan, directory, results, self._store))

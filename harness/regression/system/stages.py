@@ -28,9 +28,9 @@ from harness.regression.measure import Measured
 from harness.regression.provenance import OtherBuildRan
 from harness.regression.result import Broken, Failover, GateResult, Narrowing, Reach
 from harness.regression.samples import FIRST_SEED, MIN_PAIRS, Scenario
-from harness.regression.survival import Reached, survived
+from harness.regression.survival import Reached, has_missed_situation, survived
 from harness.regression.system.bench import Bench, Fit
-from harness.regression.system.build import BASE_SHARE, Build, Stored
+from harness.regression.system.build import BASE_SHARE, BASE_SHARE_FOR_DISPLAY, Build, Stored
 from harness.regression.system.changed_functions import ChangedNumbers, lines_to_aim_at
 from harness.regression.system.costs import COSTS, COSTS_UNDER_FAULTS, SCENARIOS
 from harness.regression.system.failover import AT_ONCE, FAILOVER, with_new_stall
@@ -384,8 +384,10 @@ class Stages:
         if searched is None or not self._head.counts_situations:
             return
         self._settings.show("searching the base")
+        may_have_lost_one = self._narrowed or has_missed_situation(searched.reached.counts)
+        share = BASE_SHARE if may_have_lost_one else BASE_SHARE_FOR_DISPLAY
         try:
-            self._base_reached = self._base.reached(self._seed, BASE_SHARE * self._budget_s, searched.reached.runs)
+            self._base_reached = self._base.reached(self._seed, share * self._budget_s, searched.reached.runs)
         except (UserError, HarnessFault) as error:
             self._give_up_base("the base could not be searched", error)
 

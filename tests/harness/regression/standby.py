@@ -12,6 +12,7 @@ link = socket.socket(type=socket.SOCK_DGRAM)
 link.bind(PEERS[rank])
 alive_until = [time.monotonic() + TIMEOUT_S] * rank
 waiting, done, next_beat = {{}}, set(), 0
+patience_s = TIMEOUT_S
 
 
 def tell_all(*words):
@@ -27,7 +28,9 @@ while True:
         elif verb == "keep" and word not in done:
             waiting[word] = None
         elif verb == "alive" and int(word) < rank:
-            alive_until[int(word)] = time.monotonic() + TIMEOUT_S
+            if word == "0" and alive_until[0] < time.monotonic():
+                patience_s *= {back_off}
+            alive_until[int(word)] = time.monotonic() + patience_s
         elif verb == "done" and word not in done:
             done.add(word)
             waiting.pop(word, None)
@@ -69,10 +72,14 @@ ALWAYS = "True"
 ONLY_THE_FIRST = "rank == 0"
 
 
-def files(timeout_s=0.5, leads=AFTER_TIMEOUT, word="learned", max_rate=None):
-    """``leads``: when a node decides. ``word``: what its lines begin with."""
+def files(timeout_s=0.5, leads=AFTER_TIMEOUT, word="learned", max_rate=None, back_off=1):
+    """``leads``: when a node decides. ``word``: what its lines begin with.
+
+    ``back_off``: the factor by which the timeout grows whenever the first node returns.
+    """
     limit = f"\n\nStandby.max_rate = {max_rate}\n" if max_rate else ""
-    return {"agent.py": AGENT.format(timeout_s=timeout_s, leads=leads, word=word), "standby.py": SYSTEM + limit}
+    agent = AGENT.format(timeout_s=timeout_s, leads=leads, word=word, back_off=back_off)
+    return {"agent.py": agent, "standby.py": SYSTEM + limit}
 
 
 def write(folder: Path, **options) -> Path:

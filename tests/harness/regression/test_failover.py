@@ -3,6 +3,7 @@
 import re
 from contextlib import contextmanager
 from itertools import pairwise
+from statistics import fmean
 
 import pytest
 from msgspec.structs import replace
@@ -10,7 +11,7 @@ from msgspec.structs import replace
 from harness.api.preparing import Preparation
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.regression.decision import RECOVERY
-from harness.regression.system import failover
+from harness.regression.system import failover, repeated_failover
 from harness.regression.system.bench import Bench, Fit, Takeover
 from harness.regression.system.cost_names import LOST
 from harness.regression.system.failover import AFTER_KILL, measure_failover, stall_in, with_takeover
@@ -70,15 +71,16 @@ def printed(monkeypatch):
             yield directory, results
 
     monkeypatch.setattr(failover, "recorded", keeping_output)
+    monkeypatch.setattr(repeated_failover, "recorded", keeping_output)
     return outputs
 
 
-def longest_silence_s(output):
+def silences_s(output):
     """By the program's own clock."""
     first_s = {}
     for instance, time_s in re.findall(r"learned (\d+) \d+ at ([\d.]+)", output):
         first_s[instance] = min(float(time_s), first_s.get(instance, float(time_s)))
-    return max(later - earlier for earlier, later in pairwise(sorted(first_s.values())))
+    return [later - earlier for earlier, later in pairwise(sorted(first_s.values()))]
 
 
 @pytest.mark.slow
@@ -94,7 +96,26 @@ def test_recovery_time_agrees_with_the_printed_lines_at_any_rate(tmp_path, print
         assert (measured.node, measured.kind, measured.has_resumed) == ("n1", kind, True)
         assert 0.4 <= recovery_s <= 0.6  # the timeout, give or take a heartbeat
         longest_gap_s = 1.5 / measured.rate  # the silence began with the last value before the removal
-        assert recovery_s <= longest_silence_s(output) <= recovery_s + 2 * longest_gap_s
+        assert recovery_s <= max(silences_s(output)) <= recovery_s + 2 * longest_gap_s
+
+
+@pytest.mark.slow
+@needs_virtual_time
+@pytest.mark.parametrize(("back_off", "expected_s"), [(1, 0.5), (3, 1.0)])
+def test_later_takeovers_count_in_the_repeated_failover(tmp_path, printed, back_off, expected_s):
+    """The first node leads whenever it is there, so two removals stall the others, each for at most its 1.5 s."""
+    fit = Fit(takeover=Takeover("n1", SECOND // 2))
+    bench = bench_of(tmp_path, timeout_s=0.5, back_off=back_off)._replace(fit=fit)
+    recovery_s = repeated_failover.measure_repeated_failover(bench, None, 1).sample[RECOVERY][""] / SECOND
+    stalls_s = sorted(silences_s(printed[-1]))[-2:]
+    assert recovery_s <= fmean(stalls_s) <= recovery_s + 0.25  # a silence begins with the last value before the removal
+    assert recovery_s == pytest.approx(expected_s, abs=0.1)
+
+
+def test_program_without_a_takeover_gets_no_repeated_failover(tmp_path):
+    bench = bench_of(tmp_path)
+    assert not repeated_failover.removals_in_turn(bench)
+    assert len(repeated_failover.removals_in_turn(bench._replace(fit=Fit(takeover=Takeover("n2", SECOND))))) == 6
 
 
 @pytest.mark.slow

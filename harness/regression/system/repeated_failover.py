@@ -1,0 +1,83 @@
+"""Measures failovers that follow each other. A timeout that backs off too far looks normal in the first one.
+
+Each node that could lead is removed in turn, twice round, so the run has several takeovers whichever nodes win them.
+"""
+
+from collections.abc import Iterator
+from pathlib import Path
+from statistics import fmean
+
+from msgspec.structs import replace
+
+from harness.checkers.case import Case
+from harness.checkers.recording import Recording
+from harness.record.rows import RecordedRun
+from harness.regression.decision import RECOVERY
+from harness.regression.system.bench import Bench
+from harness.regression.system.failover import (
+    ABSENCES_PER_RECOVERY,
+    CALM_REQUESTS,
+    least_gap_ns,
+    plan_with_removals,
+    stall_in,
+)
+from harness.regression.system.runs import CostRun, failed_run, recorded
+from harness.regression.system.service import Service
+from harness.runs.opened_files import planned_cluster
+from harness.systems.loading.from_plan import system_of
+from nemesis.faults import Fault
+
+REPEATED_FAILOVER = "repeated failover"
+ROUNDS = 2
+LEAST_REMOVALS = 4
+REQUESTS_PER_ABSENCE = 15
+
+
+def removals_in_turn(bench: Bench) -> list[Fault]:
+    """They have no times yet. There are none without a takeover, or if a removed node may never return."""
+    takeover = bench.fit.takeover
+    if takeover is None:
+        return []
+    cluster = planned_cluster(bench.first_plan, system_of(bench.first_plan))
+    roles = {node.name: node.role for node in cluster.nodes}
+    rivals = [
+        fault
+        for name, fault in bench.service().removals().items()
+        if roles.get(name) == roles.get(takeover.node) and fault.kind != "kill"
+    ]
+    count = max(LEAST_REMOVALS, ROUNDS * len(rivals)) if rivals else 0
+    return [rivals[turn % len(rivals)] for turn in range(count)]
+
+
+def measure_repeated_failover(bench: Bench, store: Path | None, seed: int) -> CostRun:
+    """Its cost is the mean recovery time of the removals that stalled the others."""
+    removals = removals_in_turn(bench)
+    if not removals or bench.fit.takeover is None:
+        return CostRun({}, "the system has no leader that can be removed and return")
+    service = bench.service()
+    gap_ns = max(least_gap_ns(bench), ABSENCES_PER_RECOVERY * bench.fit.takeover.recovery_ns // REQUESTS_PER_ABSENCE)
+    absence_ns = REQUESTS_PER_ABSENCE * gap_ns
+    turn_ns = absence_ns + absence_ns // ABSENCES_PER_RECOVERY
+    first_ns = service.lead_in_ns + CALM_REQUESTS * gap_ns
+    faults = [
+        replace(fault, at_ns=first_ns + turn * turn_ns, duration_ns=absence_ns) for turn, fault in enumerate(removals)
+    ]
+    plan = plan_with_removals(bench, REPEATED_FAILOVER, seed, faults, gap_ns)
+    with recorded(bench, plan, REPEATED_FAILOVER) as (directory, results):
+        if results.violations and store is not None:
+            return failed_run(plan, directory, results, store)
+        recoveries_ns = list(_recoveries_ns(service, Case(RecordedRun(directory), plan), absence_ns))
+    return CostRun({RECOVERY: {"": fmean(recoveries_ns or [0])}})
+
+
+def _recoveries_ns(service: Service, case: Case, absence_ns: int) -> Iterator[int]:
+    """If nobody has taken over when the node returns, its whole absence counts."""
+    faults = [fault for fault in Recording(case).faults if fault.index >= 0]  # not the power cut that ends a run
+    calm_until_ns = min((fault.start_ns for fault in faults), default=0)
+    for fault in faults:
+        removed_ns = fault.start_ns
+        returned_ns = removed_ns + absence_ns
+        requests = [one for one in service.requests(case, removed_ns) if not calm_until_ns <= one.sent_ns < removed_ns]
+        stall = stall_in(requests, () if fault.process else fault.nodes, removed_ns, returned_ns)
+        if stall is not None and stall.is_noticeable:
+            yield (stall.resumed_ns or returned_ns) - removed_ns
