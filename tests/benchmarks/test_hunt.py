@@ -1,4 +1,4 @@
-"""The bugs of benchmarks/hunt/README.md stay reproducible, if `make nightly` can install their systems."""
+"""The bugs of benchmarks/hunt/README.md stay reproducible, if `make weekly` can install their systems."""
 
 import os
 import re
