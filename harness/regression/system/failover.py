@@ -33,6 +33,7 @@ from reports.wording import span
 FAILOVER = "failover"
 AFTER_KILL = "takeover after a kill"
 AT_ONCE = "the others went on at once, whichever node was removed"
+NOTHING_SERVED = "no request was served around the removal of a node"
 FIRST_ABSENCE_NS = 1500 * MILLISECOND
 LONGEST_ABSENCE_NS = 600 * SECOND
 GROWTH = 6
@@ -216,7 +217,7 @@ def with_takeover(bench: Bench, least_absence_ns: int = 0) -> Fit:
     removals = _Removals(bench, 0, max(FIRST_ABSENCE_NS, least_absence_ns), None)
     if not removals.faults:
         return replace(bench.fit, why_no_takeover="the system has no node that another could replace")
-    why = "no request was served around the removal of a node"
+    why = NOTHING_SERVED
     unreplaced: Fit | None = None
     for name, outcome in removals.outcomes(list(removals.faults)):
         why = AT_ONCE
@@ -257,7 +258,7 @@ def measure_failover(bench: Bench, store: Path | None, seed: int, *, also_kills:
     try:
         found = _longest_stall(removals, names, longest_ns)
         if found is None:
-            return CostRun({}, "no request was served around the removal of a node")
+            return CostRun({}, NOTHING_SERVED)
         name, outcome = found
         killed = removals.killed(name, outcome.delay_ns, longest_ns) if also_kills else None
     except _RuleBroken as broken:

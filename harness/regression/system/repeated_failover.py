@@ -3,7 +3,7 @@
 Each node that could lead is removed in turn, twice round, so the run has several takeovers whichever nodes win them.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from statistics import fmean
 
@@ -17,6 +17,8 @@ from harness.regression.system.bench import Bench
 from harness.regression.system.failover import (
     ABSENCES_PER_RECOVERY,
     CALM_REQUESTS,
+    NOTHING_SERVED,
+    Stall,
     least_gap_ns,
     plan_with_removals,
     stall_in,
@@ -50,7 +52,7 @@ def removals_in_turn(bench: Bench) -> list[Fault]:
 
 
 def measure_repeated_failover(bench: Bench, store: Path | None, seed: int) -> CostRun:
-    """Its cost is the mean recovery time of the removals that stalled the others."""
+    """Its cost is the mean recovery time of the removals that stalled the others. If none did, the longest wait counts."""
     removals = removals_in_turn(bench)
     if not removals or bench.fit.takeover is None:
         return CostRun({}, "the system has no leader that can be removed and return")
@@ -66,18 +68,32 @@ def measure_repeated_failover(bench: Bench, store: Path | None, seed: int) -> Co
     with recorded(bench, plan, REPEATED_FAILOVER) as (directory, results):
         if results.violations and store is not None:
             return failed_run(plan, directory, results, store)
-        recoveries_ns = list(_recoveries_ns(service, Case(RecordedRun(directory), plan), absence_ns))
-    return CostRun({RECOVERY: {"": fmean(recoveries_ns or [0])}})
+        stalls = dict(_stalls(service, Case(RecordedRun(directory), plan), absence_ns))
+    if not stalls:
+        return CostRun({}, NOTHING_SERVED)
+    return CostRun({RECOVERY: {"": _recovery_ns(stalls, absence_ns)}})
 
 
-def _recoveries_ns(service: Service, case: Case, absence_ns: int) -> Iterator[int]:
-    """If nobody has taken over when the node returns, its whole absence counts."""
+def _stalls(service: Service, case: Case, absence_ns: int) -> Iterator[tuple[int, Stall]]:
+    """The time of each removal, and what the requests show about it."""
     faults = [fault for fault in Recording(case).faults if fault.index >= 0]  # not the power cut that ends a run
     calm_until_ns = min((fault.start_ns for fault in faults), default=0)
     for fault in faults:
         removed_ns = fault.start_ns
-        returned_ns = removed_ns + absence_ns
         requests = [one for one in service.requests(case, removed_ns) if not calm_until_ns <= one.sent_ns < removed_ns]
-        stall = stall_in(requests, () if fault.process else fault.nodes, removed_ns, returned_ns)
-        if stall is not None and stall.is_noticeable:
-            yield (stall.resumed_ns or returned_ns) - removed_ns
+        stall = stall_in(requests, () if fault.process else fault.nodes, removed_ns, removed_ns + absence_ns)
+        if stall is not None:
+            yield removed_ns, stall
+
+
+def _recovery_ns(stalls: Mapping[int, Stall], absence_ns: int) -> float:
+    """If nobody has taken over when the node returns, its whole absence counts."""
+    recoveries_ns = []
+    waits_ns = []
+    for removed_ns, stall in stalls.items():
+        silence_ns = absence_ns if stall.resumed_ns is None else stall.resumed_ns - removed_ns
+        if stall.is_noticeable:
+            recoveries_ns.append(silence_ns)
+        else:
+            waits_ns.append(silence_ns - stall.idle_ns)
+    return fmean(recoveries_ns) if recoveries_ns else max(waits_ns)

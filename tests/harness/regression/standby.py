@@ -69,6 +69,7 @@ class Standby(Consensus):
 """
 AFTER_TIMEOUT = "all(until < now for until in alive_until)"
 ALWAYS = "True"
+NEVER = "False"
 ONLY_THE_FIRST = "rank == 0"
 
 

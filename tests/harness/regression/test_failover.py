@@ -112,6 +112,22 @@ def test_later_takeovers_count_in_the_repeated_failover(tmp_path, printed, back_
     assert recovery_s == pytest.approx(expected_s, abs=0.1)
 
 
+@pytest.mark.slow
+@needs_virtual_time
+def test_repeated_failover_has_no_figure_if_nothing_is_served(tmp_path):
+    bench = bench_of(tmp_path, leads=standby.NEVER)._replace(fit=Fit(takeover=Takeover("n1", SECOND // 10)))
+    run = repeated_failover.measure_repeated_failover(bench, None, 1)
+    assert (run.sample, run.sentence) == ({}, failover.NOTHING_SERVED)
+
+
+@pytest.mark.slow
+@needs_virtual_time
+def test_repeated_failover_without_a_stall_reports_the_longest_wait(tmp_path):
+    bench = bench_of(tmp_path, leads=standby.ALWAYS)._replace(fit=Fit(takeover=Takeover("n1", SECOND // 10)))
+    wait_ns = repeated_failover.measure_repeated_failover(bench, None, 1).sample[RECOVERY][""]
+    assert 0 < wait_ns < failover.LEAST_STALL_NS
+
+
 def test_program_without_a_takeover_gets_no_repeated_failover(tmp_path):
     bench = bench_of(tmp_path)
     assert not repeated_failover.removals_in_turn(bench)
