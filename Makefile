@@ -41,7 +41,7 @@ SIMULATE = $(BIN)/torture simulate --jobs $(JOBS) --seed "$$(date +%s)"
 # The special searches of the built-in Paxos take turns by day, and last for SOAK. Every night has new seeds.
 SPECIAL ?= $(word $(shell echo $$(($$(date +%s) / 86400 % 4 + 1))),sizes together heavy short)
 SOAK ?= 5m
-OWN_PAXOS = $(BIN)/python -m benchmarks.own_paxos --seed "$$(date +%s)"
+OWN_PAXOS = $(BIN)/python -m benchmarks.own_paxos --jobs $(JOBS) --seed "$$(date +%s)"
 MUTATION = $(BIN)/python -m benchmarks.mutation run
 RANDOM_EDITS = --sample 100 --seed "$$(date +%s)" --budget 10
 SCORES := store/nightly/real-bugs.jsonl
@@ -53,9 +53,6 @@ NIGHTLY_PARTS := own-paxos own-paxos-correct paxos paxos-special planted-bugs mu
 WEEKLY_PARTS := starts oldest newest toolchains hunt etcd real-bugs tables applications buggy-releases newest-releases
 NIGHTLY_TARGETS := $(addprefix nightly-,$(NIGHTLY_PARTS) $(WEEKLY_PARTS))
 RUN_PARTS = exec $(BIN)/python -m tools.nightly $(NIGHTLY_PARTS) $(WEEKLY_PARTS) --only
-# A search of your own Paxos uses one core.
-SIDE_BY_SIDE = $(MAKE) --no-print-directory --keep-going --jobs $(JOBS) --output-sync=target
-OWN_PAXOS_SEARCHES := with-leader without-leader correct-programs correct-programs-with-queues
 
 # Container images often set this. The tests start hundreds of Python processes, which would each compile what they import.
 unexport PYTHONDONTWRITEBYTECODE
@@ -64,7 +61,7 @@ export PATH := $(PATH):$(CURDIR)/build/bin
 
 .DEFAULT_GOAL := help
 .PHONY: help set-up lock torture test test-slow test-listed journeys test-oldest test-newest check format docs pictures site real-bugs gate \
-	baseline bench nightly weekly test-toolchains power clean servers $(NIGHTLY_TARGETS) $(OWN_PAXOS_SEARCHES)
+	baseline bench nightly weekly test-toolchains power clean servers $(NIGHTLY_TARGETS)
 
 help: ## print this
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## (.*)/  make \1\t\2/' | expand -t 20
@@ -173,25 +170,15 @@ servers: set-up
 
 # CONTRIBUTING.md has the figures from which the floors of the parts come.
 nightly-own-paxos:
-	@$(SIDE_BY_SIDE) with-leader without-leader
-
-with-leader:
 	@$(OWN_PAXOS) leader --floor 14
 	@$(OWN_PAXOS) leader --slower 20 --floor 12
 	@$(OWN_PAXOS) leader --learners-only --floor 11
-
-without-leader:
 	@$(OWN_PAXOS) leaderless --floor 22
 	@$(OWN_PAXOS) leaderless --learners-only --floor 15
 	@$(OWN_PAXOS) coroutines --floor 2
 
 nightly-own-paxos-correct:
-	@$(SIDE_BY_SIDE) correct-programs correct-programs-with-queues
-
-correct-programs:
 	@$(OWN_PAXOS) correct
-
-correct-programs-with-queues:
 	@$(OWN_PAXOS) correct --queued-lines --budget 100
 
 nightly-paxos:

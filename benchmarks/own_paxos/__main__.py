@@ -7,13 +7,16 @@ store/own-paxos/.
 """
 
 import json
+import multiprocessing
+import os
 import shutil
 import subprocess
 import sys
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -22,6 +25,7 @@ import psutil
 
 from benchmarks.children import ROOT, Children
 from benchmarks.own_paxos.catalogue import GROUPS, Subject
+from harness.ipc.children import die_with_parent
 
 BUDGET_S = 60
 CORRECT_BUDGET_S = 300
@@ -73,6 +77,20 @@ def search(options: Sequence[str], store: Path, budget_s: float) -> Searched:
     return searched
 
 
+class Campaign(NamedTuple):
+    options: Sequence[str]
+    store: Path
+
+    def search(self, budget_s: float) -> Searched:
+        return search(self.options, self.store, budget_s)
+
+
+def search_all(campaigns: Sequence[Campaign], budget_s: float, jobs: int) -> Iterator[Searched]:
+    """The results come in order. The budget is processor time, so it means the same for any number of ``jobs``."""
+    with multiprocessing.get_context("fork").Pool(jobs, die_with_parent, (os.getpid(),)) as pool:
+        yield from pool.imap(partial(Campaign.search, budget_s=budget_s), campaigns)
+
+
 def _finished_runs(store: Path) -> list[dict[str, Any]]:
     file = store / "campaign/latest/rows.jsonl"
     *complete_lines, _ = file.read_text().split("\n") if file.exists() else [""]
@@ -121,6 +139,7 @@ def _can_run(subject: Subject) -> bool:
 @click.option("--learners-only", is_flag=True, help="Do not declare the acceptors' promises and votes.")
 @click.option("--queued-lines", is_flag=True, help="Send all that the Python programs print through a queue.")
 @click.option("--floor", type=int, default=0, help="Fail if a seed finds fewer mistakes than this.")
+@click.option("--jobs", type=click.IntRange(min=1), default=1, show_default=True, help="Searches at a time.")
 def main(
     group: str,
     seeds: tuple[int, ...],
@@ -130,6 +149,7 @@ def main(
     learners_only: bool,
     queued_lines: bool,
     floor: int,
+    jobs: int,
 ) -> None:
     if queued_lines and (slower != "1" or learners_only):
         raise click.UsageError("--queued-lines goes with neither --slower nor --learners-only")
@@ -144,13 +164,15 @@ def main(
     if queued_lines:
         subjects = [subject.with_queued_lines() for subject in subjects if not subject.runtime]
     subjects = list(filter(_can_run, subjects))
+    names = [f"{subject.name}{'-queued' if queued_lines else ''}" for subject in subjects]
     scores = []
     for seed in seeds:
         found = 0
-        for subject in subjects:
-            name = f"{subject.name}{'-queued' if queued_lines else ''}"
-            store = ROOT / f"store/own-paxos/{name}-{slower}-{seed}"
-            searched = search([*subject.options(slower), f"--seed={seed}"], store, budget)
+        campaigns = [
+            Campaign([*subject.options(slower), f"--seed={seed}"], ROOT / f"store/own-paxos/{name}-{slower}-{seed}")
+            for name, subject in zip(names, subjects, strict=True)
+        ]
+        for name, searched in zip(names, search_all(campaigns, budget, jobs), strict=True):
             click.echo(f"{name:36}{searched}")
             found += bool(searched.rules) if is_correct else searched.is_unsafe
         click.echo(f"seed {seed}: {found} of {len(subjects)} {'raised an alarm' if is_correct else 'found'}")

@@ -1,13 +1,14 @@
 """The benchmark starts its programs as they are meant to run."""
 
 import json
+import multiprocessing
 import subprocess
 import sys
 
 import pytest
 from click.testing import CliRunner
 
-from benchmarks.own_paxos.__main__ import main
+from benchmarks.own_paxos.__main__ import Searched, main
 from benchmarks.own_paxos.catalogue import GROUPS
 from harness.backends.probe.abilities import why_no_virtual_time
 from nemesis.plan import SECOND
@@ -41,3 +42,20 @@ def test_search_finds_a_leader_that_never_repeats_a_request(tmp_path):
     command = [sys.executable, "-m", "harness", "simulate", "--seed=0", "--jobs=1", f"--store={tmp_path}", *options]
     result = json.loads(subprocess.run(command, check=False, capture_output=True, timeout=1200).stdout)
     assert {finding["rule"].split("/")[0] for finding in result["findings"]} in ({"progress"}, {"catch-up"})
+
+
+def test_searches_run_side_by_side_and_each_result_has_its_own_name(monkeypatch):
+    both_have_begun = multiprocessing.get_context("fork").Barrier(2)
+
+    def search(options, store, budget_s):
+        both_have_begun.wait(timeout=60)
+        return Searched([{"rule": "vote/x" if "coroutines" in store.name else ""}], budget_s)
+
+    subjects = [GROUPS["coroutines"][0], GROUPS["leader"][0]]
+    monkeypatch.setitem(GROUPS, "leader", subjects)
+    monkeypatch.setattr("benchmarks.own_paxos.__main__.search", search)
+    result = CliRunner().invoke(main, ["leader", "--seed=0", "--jobs=2", "--floor=2"])
+    found, missed, total, *_ = result.output.splitlines()
+    assert (found.split()[0], "vote/x" in found) == (subjects[0].name, True)
+    assert (missed.split()[0], "vote/x" in missed) == (subjects[1].name, False)
+    assert ("1 of 2" in total, result.exit_code) == (True, 1)
