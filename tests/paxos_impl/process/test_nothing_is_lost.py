@@ -237,8 +237,9 @@ def test_acknowledged_commands_survive_each_careless_step(tmp_path):
 
 
 @pytest.mark.nightly
-def test_acknowledged_commands_survive_a_careless_user(tmp_path):
+@pytest.mark.parametrize("number", range(1, 5))
+def test_acknowledged_commands_survive_a_careless_user(tmp_path, number):
     seen = Counter()
-    limits = settings(max_examples=200, stateful_step_count=12, phases=[Phase.generate])
-    run_state_machine_as_test(seed(1)(lambda: CarelessUser(tmp_path, seen)), settings=limits)
+    limits = settings(max_examples=50, stateful_step_count=12, phases=[Phase.generate])
+    run_state_machine_as_test(seed(number)(lambda: CarelessUser(tmp_path, seen)), settings=limits)
     assert set(seen) == OUTCOMES
