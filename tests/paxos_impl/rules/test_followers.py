@@ -75,6 +75,23 @@ def test_leader_misses_its_quorum_a_timeout_after_a_pause():
     assert node.state != LEADING
 
 
+@pytest.mark.parametrize("paused_after_ns", [0, 1, TIMEOUT])
+def test_only_the_part_of_a_pause_after_an_answer_excuses_silence(paused_after_ns):
+    """A leader that wakes up may read the waiting answers before it notices its pause."""
+    node = leading(adaptive=False)
+    followers = followers_of(node)
+    followers.note_pause(TIMEOUT)  # an earlier one
+    node.wait(10 * TIMEOUT)
+    for source in (3, 4):
+        followers.hear(source)
+    node.wait(paused_after_ns)
+    followers.note_pause(10 * TIMEOUT)
+    node.wait(TIMEOUT)
+    assert followers.hears_quorum()
+    node.wait(1)
+    assert not followers.hears_quorum()
+
+
 def test_quorum_was_heard_when_the_earliest_of_its_latest_answers_came():
     node = leading()
     assert followers_of(node).quorum_heard_ns() == node.now_ns
