@@ -27,6 +27,8 @@ TOOLCHAINS := python=3.11 python=3.12 python=3.13 python=3.14 go=1.15 go openjdk
 SLOW_WITH_ETCD := tests/harness/runs/test_known_systems_slow.py tests/harness/backends/boxes/disk/test_databases.py
 # These nightly tests are parts of their own.
 STARTS := tests/harness/systems/bundled/test_starts.py
+REPLAYS := tests/harness/backends/virtual/test_bundled_systems.py
+REQUESTS := tests/harness/backends/virtual/requests
 HUNT := tests/benchmarks/test_hunt.py
 ACCIDENTS := tests/harness/campaigns/test_accidents.py
 GUIDES := tests/journeys/test_guides.py
@@ -36,7 +38,7 @@ LIBRARY := tests/paxos_impl/process/test_nothing_is_lost.py
 EARLIER_SEARCH := 4b189b24
 SHORT := --duration 350ms --settle 1300ms --clients 3 --rate 60 --keys 2
 # The log names each test as it ends, in case the part is stopped, and lists the slowest.
-NIGHTLY_TESTS = $(BIN)/pytest -v --durations 40 -n $(JOBS) --dist worksteal -m nightly
+NIGHTLY_TESTS = $(BIN)/pytest -v --durations 40 -n $$(($(JOBS) + 1)) --dist worksteal -m nightly
 SIMULATE = $(BIN)/torture simulate --jobs $(JOBS) --seed "$$(date +%s)"
 # The special searches of the built-in Paxos take turns by day, and last for SOAK. Every night has new seeds.
 SPECIAL ?= $(word $(shell echo $$(($$(date +%s) / 86400 % 4 + 1))),sizes together heavy short)
@@ -50,7 +52,8 @@ RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state $(SCO
 SOUND_RELEASES := etcd-3.5.30,redis-8.8.0,nats-2.15.1
 NIGHTLY_PARTS := own-paxos own-paxos-correct paxos paxos-special planted-bugs mutation tests accidents guides library search
 # These depend on the releases of other projects.
-WEEKLY_PARTS := starts oldest newest toolchains hunt etcd real-bugs tables applications buggy-releases newest-releases
+WEEKLY_PARTS := starts replays requests oldest newest toolchains hunt etcd real-bugs tables applications \
+	buggy-releases newest-releases
 NIGHTLY_TARGETS := $(addprefix nightly-,$(NIGHTLY_PARTS) $(WEEKLY_PARTS))
 RUN_PARTS = exec $(BIN)/python -m tools.nightly $(NIGHTLY_PARTS) $(WEEKLY_PARTS) --only
 
@@ -196,7 +199,7 @@ nightly-mutation:
 	@$(MUTATION) --area agreement --area votes --area progress $(RANDOM_EDITS) --floor 85
 
 nightly-tests: servers
-	@$(NIGHTLY_TESTS) $(addprefix --ignore=,$(STARTS) $(HUNT) $(ACCIDENTS) $(GUIDES) $(LIBRARY))
+	@$(NIGHTLY_TESTS) $(addprefix --ignore=,$(STARTS) $(REPLAYS) $(REQUESTS) $(HUNT) $(ACCIDENTS) $(GUIDES) $(LIBRARY))
 
 nightly-accidents: servers
 	@$(NIGHTLY_TESTS) $(ACCIDENTS)
@@ -213,6 +216,12 @@ nightly-search:
 
 nightly-starts: servers
 	@$(NIGHTLY_TESTS) $(STARTS)
+
+nightly-replays: servers
+	@$(NIGHTLY_TESTS) $(REPLAYS)
+
+nightly-requests: servers
+	@$(NIGHTLY_TESTS) $(REQUESTS)
 
 nightly-oldest: servers test-oldest
 

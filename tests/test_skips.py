@@ -39,7 +39,7 @@ def test_unlisted_skips_fail_only_in_ci(ci, summary, tmp_path):
 
 
 def test_nightly_must_run_the_servers_that_it_installs(monkeypatch):
-    replay = "test_runs.py::test_a_bundled_system_runs_and_replays_exactly"
+    replay = "test_bundled_systems.py::test_bundled_system_runs_and_replays_exactly"
     monkeypatch.delenv("NIGHTLY", raising=False)
     assert is_allowed("test_databases.py::test", "etcd is not installed")
     monkeypatch.setenv("NIGHTLY", "true")

@@ -13,10 +13,8 @@ import harness
 from harness.backends.contract import CannotRun
 from harness.backends.virtual.inspection import Frozen, Inspection, inspecting
 from harness.errors import UserError
-from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
-from harness.systems.loading.find import BUNDLED
 from nemesis.faults import Fault
 from nemesis.plan import SECOND, load_plan
 from tests.harness.runs.habits import plan_with
@@ -154,23 +152,6 @@ def test_a_maelstrom_run_replays_exactly(tmp_path):
     assert harness.replay(tmp_path / "latest").exit_code == 0
     first, again = (json.loads((tmp_path / "latest" / name).read_text()) for name in ("env.json", "replay/env.json"))
     assert first["digest"] == again["digest"]
-
-
-@pytest.mark.slow
-@pytest.mark.nightly
-@pytest.mark.parametrize("name", [name for name in BUNDLED if name != "maelstrom"])
-def test_a_bundled_system_runs_and_replays_exactly(name, tmp_path):
-    try:
-        first = run(plan(name, seconds=3), tmp_path, adaptive=True)
-    except UserError as error:
-        if "install" not in str(error):
-            raise
-        pytest.skip(str(error))
-    again = run(load_plan(first.directory / "plan.json"), tmp_path)
-    assert first.results.verdict != "ERROR" and RecordedRun(first.directory).history()
-    if name == "mongodb":  # a documented limitation: it counts the iterations of a busy wait
-        return
-    assert again.results.environment["digest"] == first.results.environment["digest"]
 
 
 @pytest.mark.slow
