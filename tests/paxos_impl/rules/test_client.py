@@ -401,6 +401,15 @@ def test_adaptive_local_read_avoids_silent_readers(adaptive, readers):
 
 
 @both_modes
+@pytest.mark.parametrize("retries", [1, 2])
+def test_silent_reader_does_not_make_the_client_forget_the_leader(adaptive, retries):
+    client = Client(adaptive=adaptive).complete(0)
+    client.invoke(LOCAL_READ).wait_until(retries * RETRY)
+    assert client.session.on_local_value(client.target, LocalValue(CLIENT, client.last.seq, "found", 1))
+    assert client.invoke().target == 0
+
+
+@both_modes
 def test_refused_local_read_is_repeated_and_starts_no_search(adaptive):
     client = Client(session=0, adaptive=adaptive).invoke(LOCAL_READ)
     client.reply(7, BUSY)
