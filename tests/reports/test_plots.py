@@ -16,6 +16,7 @@ from PIL import Image
 
 from harness.runs.checking import render
 from reports.figures.palette import OUTCOME_COLOURS
+from reports.figures.picture_header import HEADER_ROWS
 from reports.loading import load
 from reports.plots import _label_decades, _lane_names, _plain_number
 from reports.render import PICTURES, draw_all
@@ -36,13 +37,14 @@ def _chunks(png: bytes) -> dict[str, bytes]:
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("name", PICTURES)
-def test_the_same_run_gives_the_same_bytes_and_no_metadata(make_run: MakeRun, name: str) -> None:
+def test_the_same_run_gives_the_same_bytes_without_a_date_or_version(make_run: MakeRun, name: str) -> None:
     run = make_run("agreement", operations=300)
     first, again = (PICTURES[name](load(run)) for _ in range(2))
     assert first is not None and first == again
     assert first.startswith(SIGNATURE)
     chunks = _chunks(first)
-    assert chunks.keys() <= {"IHDR", "PLTE", "pHYs", "IDAT", "IEND"}, "no date, no version of the library"
+    assert chunks.keys() <= {"IHDR", "PLTE", "pHYs", "tEXt", "IDAT", "IEND"}, "no date"
+    assert Image.open(io.BytesIO(first)).text.keys() == {HEADER_ROWS}, "no version of a library"
     assert int.from_bytes(chunks["IHDR"][:4], "big") >= 1000
 
 
