@@ -29,6 +29,7 @@ SLOW_WITH_ETCD := tests/harness/runs/test_known_systems_slow.py tests/harness/ba
 STARTS := tests/harness/systems/bundled/test_starts.py
 REPLAYS := tests/harness/backends/virtual/test_bundled_systems.py
 REQUESTS := tests/harness/backends/virtual/requests
+DEPLOYMENTS := tests/harness/systems/bundled/test_deployments.py
 HUNT := tests/benchmarks/test_hunt.py
 ACCIDENTS := tests/harness/campaigns/test_accidents.py
 GUIDES := tests/journeys/test_guides.py
@@ -52,8 +53,8 @@ RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state $(SCO
 SOUND_RELEASES := etcd-3.5.30,redis-8.8.0,nats-2.15.1
 NIGHTLY_PARTS := own-paxos own-paxos-correct paxos paxos-special planted-bugs mutation tests accidents guides library search
 # These depend on the releases of other projects.
-WEEKLY_PARTS := starts replays requests oldest newest toolchains hunt etcd real-bugs tables applications \
-	buggy-releases newest-releases
+WEEKLY_PARTS := starts replays requests deployments oldest newest toolchains hunt etcd real-bugs tables \
+	applications buggy-releases newest-releases
 NIGHTLY_TARGETS := $(addprefix nightly-,$(NIGHTLY_PARTS) $(WEEKLY_PARTS))
 RUN_PARTS = exec $(BIN)/python -m tools.nightly $(NIGHTLY_PARTS) $(WEEKLY_PARTS) --only
 
@@ -199,7 +200,7 @@ nightly-mutation:
 	@$(MUTATION) --area agreement --area votes --area progress $(RANDOM_EDITS) --floor 85
 
 nightly-tests: servers
-	@$(NIGHTLY_TESTS) $(addprefix --ignore=,$(STARTS) $(REPLAYS) $(REQUESTS) $(HUNT) $(ACCIDENTS) $(GUIDES) $(LIBRARY))
+	@$(NIGHTLY_TESTS) $(addprefix --ignore=,$(STARTS) $(REPLAYS) $(REQUESTS) $(DEPLOYMENTS) $(HUNT) $(ACCIDENTS) $(GUIDES) $(LIBRARY))
 
 nightly-accidents: servers
 	@$(NIGHTLY_TESTS) $(ACCIDENTS)
@@ -222,6 +223,9 @@ nightly-replays: servers
 
 nightly-requests: servers
 	@$(NIGHTLY_TESTS) $(REQUESTS)
+
+nightly-deployments: servers
+	@$(NIGHTLY_TESTS) $(DEPLOYMENTS)
 
 nightly-oldest: servers test-oldest
 

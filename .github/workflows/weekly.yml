@@ -15,7 +15,7 @@ jobs:
       fail-fast: false
       matrix:
         part:
-          [starts, replays, requests, oldest, newest, toolchains, hunt, etcd,
+          [starts, replays, requests, deployments, oldest, newest, toolchains, hunt, etcd,
            real-bugs, tables, applications, buggy-releases, newest-releases]
     runs-on: ubuntu-24.04
     timeout-minutes: 200 # a part is stopped after three hours
