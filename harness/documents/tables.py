@@ -44,6 +44,7 @@ _GENERATED_FIELDS = (
     "leader_from_logs",
     "exact_slowdowns",
     "cluster.names",
+    "timing.waits_for_room",
     "workload.settle_rate",
     "workload.lists_apart",
     "workload.bound",

@@ -49,6 +49,7 @@ _OMITTED_IF_UNUSED = (
     "workload.slows_down",
     "workload.waits",
     "timing.adaptive",
+    "timing.waits_for_room",
     "steps",
     "exact_slowdowns",
     "calls",

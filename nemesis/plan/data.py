@@ -143,6 +143,8 @@ class Timing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     It is on in a handwritten plan, which has no ``version``. Without it, the protocol behaves as before 0.5.
     """
+    waits_for_room: bool = False
+    """Clients of the built-in Paxos ask a leader with a full queue again, even without ``adaptive``."""
 
 
 class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

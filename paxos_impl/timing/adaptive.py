@@ -5,6 +5,7 @@ Rules
 * An acceptor protects a candidate that has just got its promise like a leader. It does not protect a leader that has resigned.
 * A learner **waits longer** each time that no peer has answered, because the answers may be filling slow links.
   A few small values cannot do that, so their answers were lost.
+* A separate learner then also waits for **a random time**, or each request could meet a link that a heartbeat has just filled.
 * A sync holds up the replies to clients. So the slower the disk is, the rarer are the syncs that no message needs.
 """
 
@@ -53,7 +54,10 @@ class Adaptive(Timing):
 
     def catch_up_wait_ns(self, unanswered: int, expects_little: bool) -> int:
         rotations = 0 if expects_little else unanswered // len(self.config.learners)
-        return self.config.retransmit_ns << min(rotations, CATCH_UP_DOUBLINGS_MAX)
+        wait_ns = self.config.retransmit_ns << min(rotations, CATCH_UP_DOUBLINGS_MAX)
+        if unanswered >= len(self.config.learners) and not self.config.collapsed:
+            wait_ns += int(self.process.draw() * self.config.heartbeat_ns)
+        return wait_ns
 
     def sync_ns(self) -> int:
         return self.delays.syncs.usual_ns()

@@ -1,5 +1,7 @@
 """The adaptive timing of a proposer's Prepares and heartbeats. Each heartbeat also measures a round trip."""
 
+from collections.abc import Collection
+
 from paxos_impl.messages import Pace, PaceReply, Prepare, ProbeReply
 from paxos_impl.timing.adaptive_election import AdaptiveElection
 from paxos_impl.timing.adaptive_proposals import AdaptiveProposals
@@ -8,6 +10,11 @@ from paxos_impl.timing.mechanism import Delays, Mechanism
 from paxos_impl.timing.round_trips import RoundTrips
 from paxos_impl.timing.takeover import Takeover
 from paxos_impl.timing.views import ProcessView, ProposerView
+
+RETRY_TIMEOUTS = 3
+"""For this many election timeouts after a client has repeated a command, it counts as still waiting."""
+LEFT_OUT_SHARE = 0.5
+"""Separate learners do not get this share of the heartbeats while clients wait for them."""
 
 
 class AdaptiveProposer(Mechanism, ProposerTiming):
@@ -72,6 +79,8 @@ class AdaptiveProposer(Mechanism, ProposerTiming):
     def on_heartbeat_due(self) -> None:
         """Heartbeats must not fill a slow link. If their answers take over an election timeout, there are two in one."""
         self.round_trips.ticks += 1
+        if self.are_learners_late():
+            self.delays.slow_links.watch()
         timeout_ns = self.config.election_timeout_ns
         interval_ns = timeout_ns // 2 if self.round_trips.latest_ns > timeout_ns else 0
         if self.context.now_ns - self.heartbeat_sent_ns >= interval_ns:
@@ -79,6 +88,20 @@ class AdaptiveProposer(Mechanism, ProposerTiming):
             self.send_timed_heartbeat()
         else:
             self.proposer.set_heartbeat_timer()
+
+    def are_learners_late(self) -> bool:
+        """Heartbeats and their answers may be crowding out a learner's request for a missing value."""
+        requests = self.proposer.requests
+        if not (requests.retried_ns and requests.are_learners_awaited()):
+            return False
+        return self.context.now_ns - requests.retried_ns < RETRY_TIMEOUTS * self.config.election_timeout_ns
+
+    def left_out_of_heartbeat(self) -> Collection[int]:
+        """A link that only just carries the heartbeats does not look slow, but has no room for anything else.
+
+        The choice is random, because any regular pattern would exactly fill a link of some other speed.
+        """
+        return self.config.learners if self.are_learners_late() and self.context.draw() < LEFT_OUT_SHARE else ()
 
     def send_timed_heartbeat(self) -> None:
         """A stalled Accept and the report go first, because a congested link drops the end of a burst."""

@@ -125,7 +125,7 @@ class FixedClient(ClientTiming):
         return self.config.retry_ns
 
     def pause_ns(self, refusal: Refusal, now_ns: int) -> int | None:
-        if refusal.attempts > refusal.refused:
+        if refusal.attempts > refusal.refused and not refusal.is_leader_busy:
             return None
         if refusal.leader != NO_NODE and refusal.refused <= QUICK_REDIRECTS:
             return 0

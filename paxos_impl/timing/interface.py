@@ -102,6 +102,10 @@ class ProposerTiming(ABC):
     @abstractmethod
     def on_heartbeat_due(self) -> None: ...
 
+    def left_out_of_heartbeat(self) -> Collection[int]:
+        """The agents that do not get the heartbeat that is being sent."""
+        return ()
+
     def on_leading(self, phase_1_ns: int) -> None: ...
 
     def on_request(self) -> None: ...

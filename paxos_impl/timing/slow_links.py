@@ -3,7 +3,8 @@
 On such a link, requests crowd out their answers. So no round trip can be measured, and every wait ends too soon.
 
 Rules
-* Only a node **in trouble** watches its links: one that asks for pre-votes, or whose first open slot is stalled.
+* Only a node **in trouble** watches its links: one that asks for pre-votes, whose first open slot is stalled, or whose
+  clients repeat a command while separate learners have yet to apply a chosen one.
 * A link is **slow** if several messages in a row arrive further apart than heartbeats, and more were sent than have
   arrived. Fewer gaps are enough if they are even, as behind a full queue. The shortest gap is the link's *interval*.
 * Each shorter gap lowers the interval, but at most by half, because jitter can bring two messages together.

@@ -124,6 +124,10 @@ class RequestsView(Protocol):
     batch_bytes: int
     """Commands beyond this size wait for the next slot."""
 
+    @property
+    def retried_ns(self) -> int: ...
+    def are_learners_awaited(self) -> bool: ...
+
 
 class SlotsView(Protocol):
     @property
@@ -157,3 +161,5 @@ class Refusal(NamedTuple):
     attempts: int
     refused: int
     """How many attempts at this request were refused, including this one."""
+    is_leader_busy: bool
+    """The leader has no room for the request, so it is not working on an earlier attempt either."""

@@ -54,7 +54,11 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan = replace(
         plan, strategy=released("extreme-sizes"), limits=frame.limits or limits, workload=frame.workload or workload
     )
-    return _with_full_list(plan) if full_list else plan
+    if full_list:
+        return _with_full_list(plan)
+    if plan.limits.queue_commands < _SHORT_QUEUE:
+        return replace(plan, timing=replace(plan.timing, waits_for_room=True))
+    return plan
 
 
 def _timing(draw: Draw) -> Timing:

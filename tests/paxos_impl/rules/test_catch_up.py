@@ -8,6 +8,9 @@ from paxos_impl.messages import NO_NODE, NO_OP, CatchUp, Heartbeat, Learn
 from tests.paxos_impl.agreement.one_node import OLD, value
 from tests.paxos_impl.rules.learning_node import LearningNode
 
+JITTER_NS = HEARTBEAT_NS // 2
+"""The random part of a separate learner's wait after a silent rotation. This node always draws one half."""
+
 
 def lagging(source=0, role="learner", **settings):
     node = LearningNode(role, **settings)
@@ -74,7 +77,7 @@ def test_adaptive_wait_doubles_with_each_silent_rotation(adaptive):
     for requests in range(1, 3 * DOUBLINGS_MAX + 5):
         node.fire("catch_up")
         doublings = min(requests // 3, DOUBLINGS_MAX) if adaptive else 0
-        assert node.delay_ns("catch_up") == RETRANSMIT_NS << doublings
+        assert node.delay_ns("catch_up") == (RETRANSMIT_NS << doublings) + (JITTER_NS if doublings else 0)
 
 
 @pytest.mark.parametrize(("size", "commit", "backs_off"), [(10, 5, False), (2000, 5, True), (10, 100, True)])
@@ -82,7 +85,7 @@ def test_wait_does_not_grow_for_a_few_small_values(size, commit, backs_off):
     node = LearningNode("learner", adaptive=True)
     node.ask(0, Learn(1, (value(1, size),), commit))
     peers_asked(node, 9)
-    assert (node.delay_ns("catch_up") > RETRANSMIT_NS) == backs_off
+    assert (node.delay_ns("catch_up") > RETRANSMIT_NS + JITTER_NS) == backs_off
 
 
 @pytest.mark.parametrize(("event", "quick_requests"), [("value", 3), ("progress", 2), ("leader", 2)])
@@ -98,7 +101,7 @@ def test_backoff_starts_over(event, quick_requests):
     peers_asked(node, quick_requests)
     assert node.delay_ns("catch_up") == RETRANSMIT_NS
     node.fire("catch_up")
-    assert node.delay_ns("catch_up") == 2 * RETRANSMIT_NS
+    assert node.delay_ns("catch_up") == 2 * RETRANSMIT_NS + JITTER_NS
 
 
 @pytest.mark.parametrize(("requests", "delay_ns"), [(2, RETRANSMIT_NS - 5), (3, RETRANSMIT_NS), (4, RETRANSMIT_NS)])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from paxos_impl.client import LOCAL_READ, OUTDATED, ClientSession, Finished
+from paxos_impl.client import BUSY_ATTEMPTS, LOCAL_READ, OUTDATED, ClientSession, Finished
 from paxos_impl.extensions.epochs import EPOCH_QUERY_SEQ, WHICH_EPOCH
 from paxos_impl.messages import (
     BUSY,
@@ -219,12 +219,40 @@ def test_rotation_continues_after_a_redirect_to_a_dead_server(adaptive, leader, 
 
 
 @both_modes
-@pytest.mark.parametrize(("status", "leader"), [(BUSY, 2), (NOT_LEADER, NO_NODE), (NOT_LEADER, 7)])
-def test_refusal_without_a_redirect_leads_to_the_next_server_after_a_pause(adaptive, status, leader):
+@pytest.mark.parametrize("leader", [NO_NODE, 7])
+def test_refusal_without_a_redirect_leads_to_the_next_server_after_a_pause(adaptive, leader):
     client = Client(adaptive=adaptive).invoke()
-    client.reply(0, status, leader=leader)
+    client.refuse(leader)
     client.tick()
     assert client.asked == [(0, 0), (PAUSE, 1)]
+
+
+@pytest.mark.parametrize(
+    ("settings", "attempts"), [({}, 1), ({"adaptive": True}, BUSY_ATTEMPTS), ({"waits_for_room": True}, BUSY_ATTEMPTS)]
+)
+def test_busy_leader_is_asked_again_before_the_next_server(settings, attempts):
+    client = Client(**settings).invoke()
+    for _ in range(attempts):
+        client.reply(0, BUSY, leader=2)
+        client.tick()
+    assert client.asked == [*((number * PAUSE, 0) for number in range(attempts)), (attempts * PAUSE, 1)]
+
+
+def test_each_operation_has_its_own_attempts_at_a_busy_leader():
+    client = Client(waits_for_room=True)
+    for _ in range(BUSY_ATTEMPTS):
+        client.invoke().reply(0, BUSY)
+        client.tick()
+        assert client.target == 0
+        client.reply(0)
+
+
+def test_lost_attempt_does_not_delay_the_next_one_at_a_busy_leader():
+    client = Client(waits_for_room=True).invoke()
+    client.tick()
+    client.reply(1, BUSY)
+    client.tick()
+    assert client.asked[-1] == (RETRY + PAUSE, 1)
 
 
 @both_modes
@@ -400,13 +428,12 @@ def test_adaptive_local_read_avoids_silent_readers(adaptive, readers):
     assert client.invoke().deadline == RETRY
 
 
-@both_modes
-@pytest.mark.parametrize("retries", [1, 2])
-def test_silent_reader_does_not_make_the_client_forget_the_leader(adaptive, retries):
+@pytest.mark.parametrize(("adaptive", "retries", "server"), [(True, 1, 0), (True, 2, 0), (False, 1, 1)])
+def test_silent_reader_does_not_make_an_adaptive_client_forget_the_leader(adaptive, retries, server):
     client = Client(adaptive=adaptive).complete(0)
     client.invoke(LOCAL_READ).wait_until(retries * RETRY)
     assert client.session.on_local_value(client.target, LocalValue(CLIENT, client.last.seq, "found", 1))
-    assert client.invoke().target == 0
+    assert client.invoke().target == server
 
 
 @both_modes
