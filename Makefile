@@ -51,6 +51,8 @@ SCORES := store/nightly/real-bugs.jsonl
 RELEASES = $(BIN)/torture matrix --systems --releases --budget 120 --state $(SCORES)
 # The newest ovsdb-server and PySyncObj soon fail with known bugs, so they cannot show a false alarm.
 SOUND_RELEASES := etcd-3.5.30,redis-8.8.0,nats-2.15.1
+# The Patroni of Debian 12 can lose writes (benchmarks/hunt/without-reproducer.md), and the newest refuses short timeouts.
+PATRONI := patroni[etcd3]==3.0.4
 NIGHTLY_PARTS := own-paxos own-paxos-correct paxos paxos-special planted-bugs mutation tests accidents guides library search
 # These depend on the releases of other projects.
 WEEKLY_PARTS := starts replays requests deployments oldest newest toolchains hunt etcd real-bugs tables \
@@ -170,7 +172,8 @@ $(NIGHTLY_TARGETS): set-up
 servers: set-up
 	@.ci/install-programs --nightly
 	@$(BIN)/python .ci/install-clients
-	@$(BIN)/pip install --quiet --disable-pip-version-check dramatiq==2.2.1 redis
+	@$(BIN)/pip install --quiet --disable-pip-version-check dramatiq==2.2.1 redis '$(PATRONI)'
+	@ln -sf $(CURDIR)/$(BIN)/patroni build/bin/
 
 # CONTRIBUTING.md has the figures from which the floors of the parts come.
 nightly-own-paxos:
