@@ -13,6 +13,8 @@ from benchmarks.search.tables import OTHERS, RAREST
 from benchmarks.stores import __main__ as stores
 from harness.devtools.known_bugs.state import BugResult, Score, Unmatched
 from harness.record import state_file
+from harness.record.results import Violation
+from harness.record.rows import FaultEvent
 
 
 def runs_that_trigger(bugs, number=10):
@@ -45,6 +47,17 @@ def newest(**verdicts):
     return Score("etcd-3.5.30", (), "abc", "tonight", "storm", 120, verdicts, {}, ())
 
 
+def floor_of(monkeypatch, directory, option, scores):
+    """The exit code of the command."""
+    side = SimpleNamespace(code="tonight", strategy="storm", directory=lambda _: directory)
+    monkeypatch.setattr(floors.Side, "of", lambda *_: side)
+    file = directory / "scores.jsonl"
+    state_file.create(file)
+    for score in scores:
+        state_file.append(file, score)
+    return CliRunner().invoke(search.main, ["floor", str(file), option], catch_exceptions=False).exit_code
+
+
 def failed_redis(*titles):
     failures = tuple(Unmatched(title, 1, 5) for title in titles)
     return Score("redis-8.8.0", (), "abc", "tonight", "storm", 120, {"PASS": 1, "FAIL": 2}, {}, failures)
@@ -60,17 +73,36 @@ def failed_redis(*titles):
         ("--passing=1", [newest(PASS=2, INCONCLUSIVE=1)], 0),
         ("--passing=1", [newest(PASS=2, FAIL=1)], 1),
         ("--passing=1", [newest(INCONCLUSIVE=2)], 1),
-        ("--passing=1", [failed_redis(floors.TRACED_DEFECTS["redis-8.8.0"])], 0),
-        ("--passing=1", [failed_redis(floors.TRACED_DEFECTS["redis-8.8.0"], "Lost write")], 1),
     ],
 )
 def test_floor_counts_only_confirmed_results_of_this_source(monkeypatch, tmp_path, option, scores, exit_code):
-    monkeypatch.setattr(floors.Side, "of", lambda *_: SimpleNamespace(code="tonight", strategy="storm"))
-    file = tmp_path / "scores.jsonl"
-    state_file.create(file)
-    for score in scores:
-        state_file.append(file, score)
-    assert CliRunner().invoke(search.main, ["floor", str(file), option], catch_exceptions=False).exit_code == exit_code
+    assert floor_of(monkeypatch, tmp_path, option, scores) == exit_code
+
+
+@pytest.mark.parametrize(
+    ("other_titles", "faults", "exit_code"),
+    [
+        ((), "n1:power n1:io_error n1:kill n1:power CRASH n1:power", 0),
+        ((), "n1:sync_error n2:power n2:power CRASH", 0),
+        (("Lost write",), "n1:io_error n1:power CRASH", 1),
+        ((), "n1:power CRASH n1:io_error", 1),
+        ((), "n2:io_error n1:power CRASH", 1),
+        ((), "n1:io_error n1:power n1:power CRASH", 1),
+    ],
+)
+def test_traced_defect_counts_only_after_its_cause(monkeypatch, tmp_path, other_titles, faults, exit_code):
+    events = []
+    for time_ns, step in enumerate(faults.split()):
+        if step == "CRASH":
+            crash = Violation("crash/cannot-restart", "it failed", time_ns, agents=("n1",))
+        else:
+            node, kind = step.split(":")
+            events.append(FaultEvent(100 + time_ns, "begin", 0, kind, (node,), {}))
+    (tmp_path / "failed/1").mkdir(parents=True)
+    monkeypatch.setattr(floors, "read_results", lambda _: SimpleNamespace(violations=[crash], started_ns=100))
+    monkeypatch.setattr(floors, "RecordedRun", lambda _: SimpleNamespace(faults=lambda: events))
+    score = failed_redis(floors.TRACED_DEFECTS["redis-8.8.0"], *other_titles)
+    assert floor_of(monkeypatch, tmp_path, "--passing=1", [score]) == exit_code
 
 
 @pytest.mark.parametrize(
