@@ -10,9 +10,10 @@ from harness.backends.probe.abilities import why_no_virtual_time
 from harness.cli import main
 from harness.record import situations
 from harness.regression import text
-from harness.regression.result import GateResult
+from harness.regression.result import GateResult, Reach
 from harness.regression.survival import OFTEN, RARE, Reached, survived
-from harness.regression.system.search import Order, _Budget
+from harness.regression.system.build import BASE_SHARE
+from harness.regression.system.search import Order, Searched, _Budget
 from tests.harness.regression import standby
 from tests.harness.regression.repositories import commit, new_repository
 
@@ -95,6 +96,40 @@ def test_search_goes_on_within_its_budget_while_a_situation_is_rare(counts, spen
     budget.state.situation_counts.update(counts)
     budget.state.processor_s = spent_s
     assert (budget.search_left_s() > 0) is goes_on
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")
+@pytest.mark.parametrize(("times", "exit_code"), [(0, 3), (1, 0)], ids=["lost", "reached"])
+def test_base_gets_its_whole_search_only_if_the_change_misses_a_situation(
+    tmp_path, monkeypatch, capsys, times, exit_code
+):
+    """The base needs all of its share of the budget to reach the situation often."""
+    whole_budget_s = 100
+
+    def search_change(*_):
+        reach = Reach(runs=4, runs_on_change=4, real_runs=0, lines=0, missed=())
+        return Searched((), "", reach, reached(times), "", {}, [], "")
+
+    def search_base(_build, _seed, budget_s, _max_runs):
+        return reached(int(OFTEN * budget_s / (BASE_SHARE * whole_budget_s)))
+
+    stages = "harness.regression.system.stages"
+    monkeypatch.setattr(f"{stages}.search", search_change)
+    monkeypatch.setattr(f"{stages}.Build.reached", search_base)
+    monkeypatch.setattr(f"{stages}.Stages._compare_recovery", lambda *_: None)
+    monkeypatch.setattr(f"{stages}.SCENARIOS", [])
+    monkeypatch.setenv("TORTURE_PICTURES", "0")
+    monkeypatch.chdir(tmp_path)
+    commit(new_repository(tmp_path), standby.files())
+    standby.write(tmp_path, timeout_s=0.51)
+    options = f"--system standby.py --build true --base HEAD --budget {whole_budget_s}s --jobs 1 --json"
+    with pytest.raises(SystemExit):
+        main(["gate", *options.split()])
+    result = json.loads(capsys.readouterr().out)
+    first, _ = result["survived"]["situations"]
+    assert result["exit_code"] == exit_code
+    assert (first["base"] < OFTEN) is bool(times)
 
 
 @pytest.mark.nightly
