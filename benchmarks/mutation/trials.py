@@ -1,5 +1,6 @@
 """Runs the tests that execute a mutant's line, in a forked process in which the mutant has replaced its function."""
 
+import ast
 import gc
 import importlib
 import inspect
@@ -14,14 +15,14 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property, reduce
-from types import CodeType, FrameType, FunctionType
+from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
 import psutil
 import pytest
 
 from benchmarks.children import ROOT
-from benchmarks.mutation.edits import Mutant
+from benchmarks.mutation.edits import Mutant, functions_in
 from harness.ipc.children import die_with_parent
 
 SPARE_BYTES = 1 << 30
@@ -48,7 +49,12 @@ class Check:
 def observe(name: str, passes: Callable[[], bool], paths: Collection[str]) -> Check:
     """Run a check on the unchanged code, and note which lines of these files it executes."""
     watched = {str(ROOT / path): path for path in paths}
+    packages = {_module_name(path).rpartition(".")[0] for path in paths}
     lines = set()
+
+    def passes_uncached() -> bool:
+        _clear_caches(packages)
+        return passes()
 
     def on_line(frame: FrameType, _event: str, _argument: object) -> Any:
         lines.add((watched[frame.f_code.co_filename], frame.f_lineno))
@@ -61,12 +67,34 @@ def observe(name: str, passes: Callable[[], bool], paths: Collection[str]) -> Ch
     used_s = time.process_time()
     sys.settrace(on_call)
     try:
-        has_passed = passes()
+        has_passed = passes_uncached()
     finally:
         sys.settrace(None)
     if not has_passed:
         pytest.exit(f"{name} fails without any mutant; repair that first")
-    return Check(name, passes, lines, time.process_time() - used_s, time.monotonic() - began_s)
+    return Check(name, passes_uncached, lines, time.process_time() - used_s, time.monotonic() - began_s)
+
+
+def _module_name(path: str) -> str:
+    return path.removesuffix(".py").replace("/", ".")
+
+
+def _clear_caches(packages: Collection[str]) -> None:
+    """Otherwise only the first check would execute a cached function, and all would see the original's results."""
+    for name, module in list(sys.modules.items()):
+        if name.rpartition(".")[0] in packages:
+            for member in _members_of(module):
+                if hasattr(member, "cache_clear") and member.__module__ == name:
+                    member.cache_clear()
+
+
+def _members_of(module: ModuleType) -> Iterator[Any]:
+    """Including those of its classes."""
+    for member in list(vars(module).values()):
+        if isinstance(member, type):
+            yield from (getattr(method, "__func__", method) for method in vars(member).values())
+        else:
+            yield member
 
 
 class Trials:
@@ -132,17 +160,22 @@ def _kill_session(leader: int) -> None:
 
 
 def install(mutant: Mutant) -> None:
-    module = importlib.import_module(mutant.path.removesuffix(".py").replace("/", "."))
-    *classes, name = mutant.function.split(".")
-    owner = reduce(getattr, classes, module)
-    function = _function_in(getattr(owner, name))
-    codes = _codes_in(compile(mutant.source, str(ROOT / mutant.path), "exec"))
-    code = next(code for code in codes if code.co_qualname == mutant.function)
+    module = importlib.import_module(_module_name(mutant.path))
+    function = _function_in(reduce(getattr, mutant.function.split("."), module))
+    code = _compiled(mutant, function.__code__)
     _replace_closures(function.__code__, code)
-    if code.co_freevars == function.__code__.co_freevars:
-        function.__code__ = code
-    else:  # it no longer calls super(), so it has no closure
-        setattr(owner, name, FunctionType(code, vars(module), name, function.__defaults__))
+    function.__code__ = code
+
+
+def _compiled(mutant: Mutant, original: CodeType) -> CodeType:
+    """A function only takes new code with the same free variables, so dead code names those that an edit may drop."""
+    tree = ast.parse(mutant.source)
+    free_variables = {code.co_name: code.co_freevars for code in _codes_in(original)}
+    for node in ast.walk(dict(functions_in(tree))[mutant.function]):
+        if isinstance(node, ast.FunctionDef) and free_variables.get(node.name):
+            node.body += ast.parse(f"if False: {', '.join(free_variables[node.name])}").body
+    codes = _codes_in(compile(tree, str(ROOT / mutant.path), "exec"))
+    return next(code for code in codes if code.co_qualname == mutant.function)
 
 
 def _replace_closures(original: CodeType, edited: CodeType) -> None:
@@ -151,7 +184,7 @@ def _replace_closures(original: CodeType, edited: CodeType) -> None:
     for old in _codes_in(original):
         new = edited_codes.get(old.co_qualname)
         is_inner_def = old is not original and old.co_name.isidentifier()
-        if not is_inner_def or new is None or new.co_freevars != old.co_freevars:
+        if not is_inner_def or new is None:
             continue
         gc.unfreeze()  # frozen objects are not searched
         for closure in gc.get_referrers(old):
@@ -160,15 +193,13 @@ def _replace_closures(original: CodeType, edited: CodeType) -> None:
 
 
 def _function_in(member: Any) -> Any:
-    """The plain function behind a method or a decorator. What a cache has kept of the original is dropped."""
+    """The plain function behind a method or a decorator."""
     if isinstance(member, property):
         member = member.fget
     elif isinstance(member, cached_property):
         member = member.func
     elif inspect.ismethod(member):
         member = member.__func__
-    if hasattr(member, "cache_clear"):
-        member.cache_clear()
     return inspect.unwrap(member)
 
 

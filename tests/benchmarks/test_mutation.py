@@ -3,7 +3,7 @@
 import ast
 import subprocess
 from contextlib import suppress
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from importlib import import_module
 from pathlib import Path
 
@@ -63,13 +63,22 @@ class Decorated:
         return True
 
     @staticmethod
-    def closure():
+    def inside_cache():
+        return True
+
+    @staticmethod
+    @cache
+    def remembered_call():
+        return Decorated.inside_cache()
+
+    @staticmethod
+    def closure(first, second):
         def inner():
-            return True
+            return first or second
 
         return inner
 
-    made_at_import = staticmethod(closure())
+    made_at_import = staticmethod(closure(first=0, second=1))
 
     def waits(self, is_stuck=False):
         if is_stuck:
@@ -78,11 +87,11 @@ class Decorated:
             child.wait()
 
 
-def caught(function, check):
+def caught(function, *checks):
     path = str(Path(__file__).relative_to(ROOT))
     # pytest's copy of this module may not be the one that a mutant is installed in.
     decorated = import_module("tests.benchmarks.test_mutation").Decorated
-    trials = Trials([observe("check", lambda: check(decorated), [path])], budget_s=60)
+    trials = Trials([observe("check", partial(check, decorated), [path]) for check in checks], budget_s=60)
     mutants = [one for one in mutants_of(path, Path(__file__).read_text()) if one.function == function]
     return [mutant.edit for mutant in mutants if trials.first_failure(mutant)]
 
@@ -98,8 +107,15 @@ def test_mutant_replaces_a_cached_function(function, check):
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
+def test_cache_that_an_earlier_check_has_filled_hides_no_mutant():
+    checks = (lambda cls: cls.remembered_call() is not None, lambda cls: cls.remembered_call())
+    assert caught("Decorated.inside_cache", *checks) == ["True => False"]
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
 def test_mutant_replaces_an_inner_function_that_exists_already():
-    assert caught("Decorated.closure", lambda cls: cls.made_at_import()) == ["True => False"]
+    assert caught("Decorated.closure", lambda cls: cls.made_at_import()) == ["first or second => first"]
 
 
 @pytest.mark.slow
