@@ -199,7 +199,7 @@ nightly-planted-bugs:
 	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS) --ids "$$($(BIN)/python -m harness.devtools.kill_matrix.turns)"
 
 nightly-mutation:
-	@$(MUTATION) --area paxos --area nemesis --area observers --area figures
+	@$(MUTATION) --area paxos --area nemesis --area observers --area figures --area schedules
 	@$(MUTATION) --area agreement --area votes --area progress $(RANDOM_EDITS) --floor 85
 
 nightly-tests: servers

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from itertools import islice, product
+from unittest import mock
 
 import msgspec
 import pytest
@@ -9,15 +10,17 @@ import pytest
 from harness.consensus.planning import AIMS
 from nemesis.draws import stream
 from nemesis.plan import SECOND, Pace
-from nemesis.strategies.consensus.agenda import PLAIN, Agenda
-from nemesis.strategies.consensus.chains import MAX_STOPS, Point, Restart, Stop, plain_chains
+from nemesis.strategies.consensus.agenda import MAX_STEERING, PAIRS, PAIRS_SHARE, PLAIN, PLAIN_SHARE, Agenda
+from nemesis.strategies.consensus.chains import MAX_STOPS, Chain, Point, Restart, Stop, plain_chains
 from nemesis.strategies.consensus.program import Printed, Program
 from nemesis.strategies.consensus.time_scale import TimeScale
 from nemesis.strategies.consensus.variations import variations_for
 from nemesis.strategies.explored import Explored, Progress, Yield, without_ending
 from tests.nemesis.strategies.consensus.test_noise import ALL_STEPS, THREE_REPLICAS, WITH_LEADER, faults_of
+from tests.nemesis.strategies.consensus.test_variations import MUTE_VOTE, VOTE
 
 SCALE = TimeScale(Pace(takeover_ns=SECOND, renames=True))
+SEEDS = range(12)
 
 
 def agenda_for(printed, progress=None, seed=0):
@@ -94,6 +97,73 @@ def test_family_with_new_states_gets_more_episodes_and_starves_none():
     steered = shares(Progress(yields={str(plain): Yield(10, 0), str(restart): Yield(10, 50)}))
     assert steered[Restart.VOTERS] > 1.3 * usual[Restart.VOTERS]
     assert 0.3 * usual["plain"] < steered["plain"] < 0.7 * usual["plain"]
+
+
+def families_played(agenda, count):
+    with mock.patch.object(agenda, "next_of", wraps=agenda.next_of) as next_of:
+        list(islice(agenda, count))
+    return Counter(call.args[0] for call in next_of.call_args_list)
+
+
+def test_plain_chains_and_pairs_of_variations_get_their_shares():
+    played = families_played(agenda_for(WITH_LEADER), 300)
+    assert played[PLAIN] == pytest.approx(300 * PLAIN_SHARE, abs=3)
+    assert played[PAIRS] == pytest.approx(300 * PAIRS_SHARE, abs=3)
+
+
+def test_one_lucky_family_does_not_take_over_the_search():
+    muted = Chain((MUTE_VOTE,))
+    others = {str(chain): Yield(100, 0) for chain in plain_chains(WITH_LEADER)}
+    lucky = Progress(yields=others | {str(muted): Yield(10, 1000)})
+    usual = families_played(agenda_for(WITH_LEADER), 300)["mute proposer"]
+    steered = families_played(agenda_for(WITH_LEADER, lucky), 300)["mute proposer"]
+    assert usual < steered <= MAX_STEERING**2 * usual
+
+
+def test_seeds_begin_with_different_families_and_different_chains_of_one_size():
+    assert len({family for seed in range(30) for family in families_played(agenda_for(ALL_STEPS, seed=seed), 1)}) > 1
+    assert len({agenda_for(ALL_STEPS, seed=seed).next_of(PLAIN) for seed in SEEDS}) > 1
+
+
+def test_program_without_variations_gets_only_plain_chains(monkeypatch):
+    monkeypatch.setattr("nemesis.strategies.consensus.agenda.variations_for", lambda _: [])
+    agenda = agenda_for(ALL_STEPS)
+    assert {*islice(agenda, 20), agenda.sample()} <= set(plain_chains(ALL_STEPS))
+
+
+def test_sampled_chains_include_some_that_no_single_variation_gives():
+    variations = variations_for(Program(THREE_REPLICAS, SCALE, ALL_STEPS))
+    plain = set(plain_chains(ALL_STEPS))
+    varied = {one for variation in variations for chain in plain for one, _ in variation.of(chain)}
+    agenda = agenda_for(ALL_STEPS)
+    assert {agenda.sample() for _ in range(20)} - plain - varied
+
+
+@pytest.mark.parametrize(
+    ("earlier", "later"),
+    [
+        (Chain((VOTE,)), Chain((MUTE_VOTE,))),
+        (Chain((MUTE_VOTE,)), Chain((VOTE, VOTE, VOTE, VOTE))),
+        (Chain((VOTE, MUTE_VOTE)), Chain((MUTE_VOTE, VOTE))),
+    ],
+    ids=["plain before varied", "varied before much longer", "last stop first"],
+)
+def test_aim_gets_the_simpler_chain_first_and_the_other_one_later(earlier, later):
+    for seed in SEEDS:
+        agenda = agenda_for(ALL_STEPS, seed=seed)
+        assert agenda.next_for({earlier, later}.__contains__) == earlier
+    assert later in (agenda.next_for({earlier, later}.__contains__) for _ in range(30))
+
+
+def test_aim_that_no_chain_fits_gets_none():
+    assert agenda_for(ALL_STEPS).next_for(lambda _: False) is None
+
+
+def test_aimed_chains_use_up_the_turns_of_their_family():
+    agenda = agenda_for(Printed(votes=True))
+    for _ in range(10):
+        agenda.next_for(Chain((VOTE,)).__eq__)
+    assert not families_played(agenda, 20)[PLAIN]
 
 
 def test_only_the_first_episode_to_reach_a_state_is_credited():

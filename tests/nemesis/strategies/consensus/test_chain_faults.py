@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from nemesis.draws import stream
+from nemesis.faults.fault import LONGEST_NS
 from nemesis.plan import SECOND
 from nemesis.strategies.consensus.chain_faults import episode_faults
 from nemesis.strategies.consensus.chains import Company, Ending, Point, Restart, Stop, Victim, Way, plain_chains
@@ -24,6 +25,7 @@ from tests.nemesis.strategies.consensus.test_variations import (
     VARIATIONS,
     VOTE,
     chain,
+    family,
     offered,
     program,
 )
@@ -290,3 +292,131 @@ def test_restart_is_sometimes_a_kill_and_sometimes_a_power_cut():
 
 def test_scenario_names_the_ending_too():
     assert len({faults_of(chain(VOTE, ending=ending))[0].scenario for ending in Ending}) == len(Ending)
+
+
+WITHOUT_PAUSES = program(kinds=USUAL_KINDS - {"pause"})
+UNSTORED_AFTER_TAKEOVER = chain(VOTE, UNSTORED_VOTE)
+RESTART_AT_RENAME = Stop(Point.RENAME, restart=Restart.VOTERS)
+ALL_RESTART_AT_RENAME = chain(Stop(Point.RENAME, restart=Restart.ALL))
+EVERY_FAMILY = {
+    name: min(family(name, ALL_STEPS) or family(name, WITH_LEADER), key=lambda one: (one.size, str(one)))
+    for name in VARIATIONS
+}
+"""A variation -> its shortest chain."""
+
+
+@pytest.mark.parametrize("kinds", [USUAL_KINDS, USUAL_KINDS - {"pause"}], ids=["with pauses", "without"])
+def test_program_without_links_is_paused_instead_of_cut_off_if_it_allows_that(kinds):
+    limited = program(in_flight=(), kinds=kinds)
+    for name in offered(limited):
+        assert {fault.kind for fault in faults_of(EVERY_FAMILY[name], of=limited)} <= kinds - {"partition"}
+    pauses = [fault for fault in faults_of(chain(VOTE, has_lag=True), of=limited) if fault.kind == "pause"]
+    assert len(pauses) == (2 if "pause" in kinds else 0)
+
+
+@pytest.mark.parametrize("one", [chain(Stop(Point.VOTE, Way.DOWN)), chain(Stop(Point.LEARNED))], ids=str)
+def test_no_pause_stands_in_for_the_loss_of_messages(one):
+    assert len(faults_of(one, of=program(in_flight=()))) == 1
+
+
+def test_pause_gets_no_parameter_of_a_partition():
+    faults = faults_of(UNSTORED_AFTER_TAKEOVER, of=program(in_flight=()))
+    assert not any(fault.params for fault in faults if fault.kind == "pause")
+
+
+def test_threads_of_one_program_get_no_slow_links_and_their_voter_replies_late():
+    threads = program(roles={"": SIX[:1]}, needed={"": 1}, restarting=(), takers=SIX[:1])
+    assert "delay" not in {fault.kind for fault in faults_of(chain(VOTE, RENAME), of=threads)}
+    assert matching(faults_of(LATE_REPLY, of=threads), "mute", "voter", ":vote")
+
+
+@pytest.mark.parametrize("latency_ns", [0, 100 * LONGEST_NS], ids=["usual", "very slow"])
+def test_times_of_links_follow_the_pace_up_to_their_limit(latency_ns):
+    pace = replace(PACE, latency_ns=latency_ns, reaction_ns=latency_ns, waited_ns=1000 * (latency_ns + SECOND))
+    of = program(pace=pace)
+    faults = [fault for seed in range(30) for fault in faults_of(chain(VOTE, RENAME), seed, of)]
+    for name in ("window_ns", "delay_ns", "spread_ns"):
+        [time_ns] = {fault.params[name] for fault in faults if name in fault.params}
+        assert time_ns == LONGEST_NS if latency_ns else 0 < time_ns < of.scale.patience_ns
+    assert {"window_ns" in fault.params for fault in faults if fault.kind == "partition"} == {False, True}
+
+
+def test_lag_may_last_for_a_snapshot_only_if_it_is_long_enough_for_one():
+    patience_ns = program().scale.patience_ns
+    lags = (faults_of(chain(VOTE, has_lag=True), seed)[0] for seed in SEEDS)
+    kinds = {(int(lag.until.split()[0][:-2]) > 10, lag.duration_ns > patience_ns) for lag in lags}
+    assert kinds == {(False, False), (True, True)}
+
+
+def test_absence_that_awaits_no_file_ends_with_the_usual_patience():
+    absences = (fault for fault in faults_of(chain(VOTE, VOTE, RENAME)) if AWAY in effects_of(fault))
+    assert [fault.duration_ns > program().scale.patience_ns for fault in absences] == [False, True, False]
+
+
+def test_crash_before_the_first_stop_has_no_earlier_leader_to_wait_for():
+    assert not any("rival" in fault.trigger for fault in faults_of(chain(UNSTORED_VOTE)))
+
+
+def test_late_requests_arrive_at_varying_times_well_after_the_restart():
+    lingers = {faults_of(UNSTORED_AFTER_TAKEOVER, seed, WITHOUT_PAUSES)[1].linger_ns for seed in SEEDS}
+    assert len(lingers) > 1
+    assert min(lingers) > WITHOUT_PAUSES.scale.unit_ns // 2
+
+
+def test_old_requests_are_kept_for_a_node_that_has_not_stored_its_vote():
+    assert all(
+        matching(faults_of(UNSTORED_AFTER_TAKEOVER, seed, WITHOUT_PAUSES), "held", ALL, ":vote") for seed in SEEDS
+    )
+
+
+def test_messages_of_a_paused_node_are_lost_for_a_moment_and_not_for_its_whole_absence():
+    loss, pause, *_ = faults_of(UNSTORED_AFTER_TAKEOVER, of=program(pace=replace(PACE, removal="pause")))
+    assert (loss.until, pause.until) == (None, "step:rival-promise-quorum")
+
+
+def test_earlier_absence_loses_or_holds_messages_unless_a_restart_follows():
+    fates = {faults_of(chain(VOTE, QUORUM), seed, WITHOUT_PAUSES)[0].params["in_flight"] for seed in SEEDS}
+    assert fates == {"lost", "held"}
+
+
+def test_restart_at_a_replaced_file_comes_with_and_without_slow_links():
+    episodes = (faults_of(chain(VOTE, RESTART_AT_RENAME), seed) for seed in SEEDS)
+    assert {any(fault.kind == "delay" for fault in faults) for faults in episodes} == {False, True}
+
+
+def test_all_nodes_get_time_to_replace_their_files_before_they_restart():
+    [restart] = faults_of(ALL_RESTART_AT_RENAME)
+    assert restart.after_ns > program().scale.unit_ns // 2
+
+
+def test_proposer_with_a_single_vote_restarts_at_once():
+    [restart] = matching(faults_of(chain(Stop(Point.VOTE, Way.RESTARTS))), CRASH, "proposer", ":vote")
+    assert not restart.after_ns
+
+
+def test_what_a_node_has_sent_before_its_write_still_arrives():
+    [absence] = matching(faults_of(chain(VOTE, CRASH_AT_WRITE)), AWAY, "others", "file:write")
+    assert absence.after_ns >= program().scale.flight_ns
+
+
+@pytest.mark.parametrize(
+    ("one", "model", "target"),
+    [(chain(RENAME), {}, ALL), (chain(VOTE, RENAME), SEPARATE_ROLES, "proposer,others")],
+    ids=["nobody returns", "separate roles"],
+)
+def test_proposer_leaves_at_a_replaced_file_too(one, model, target):
+    assert matching(faults_of(one, of=program(**model)), AWAY, target, "file:rename")
+
+
+def test_restart_of_all_nodes_begins_at_the_first_replaced_file():
+    assert {faults_of(ALL_RESTART_AT_RENAME, seed)[0].trigger for seed in SEEDS} == {"file:rename *"}
+
+
+def test_stop_after_a_crash_is_the_next_vote_however_many_instances_were_to_pass():
+    [absence] = matching(faults_of(chain(UNSTORED_VOTE), skipped_instances=4), AWAY, "author", ":vote")
+    assert absence.trigger == "step:vote"
+
+
+def test_without_printed_votes_a_stop_at_a_decision_waits_for_a_new_one():
+    *_, last = faults_of(chain(Stop(Point.LEARNED)), of=program(Printed()))
+    assert last.trigger == "step:decided"

@@ -77,3 +77,16 @@ def test_restart_concerns_no_decided_instance_but_the_latest():
     second = (vote("B", 1, "y", "2"), Step("learned", "learner", "2"))
     assert any("*" in state for state in states_in([*first, Step(RESTARTED, "A")]))
     assert not any("*" in state for state in states_in([*first, *second, Step(RESTARTED, "A")]))
+
+
+def test_vote_in_a_lower_ballot_leaves_the_promise_as_it_was():
+    assert last_state(promise("A", 2), vote("A", 1, "x")) == "2:1a"
+
+
+def test_restart_of_a_node_without_a_step_does_not_make_it_an_acceptor():
+    assert last_state(Step(RESTARTED, "learner"), vote("A", 1, "x")) == last_state(vote("A", 1, "x"))
+
+
+def test_restart_concerns_the_latest_decided_instance_however_many_have_learned_it():
+    learned = (Step("learned", name, "7") for name in ("first", "second"))
+    assert "*" in last_state(vote("A", 1, "x"), *learned, Step(RESTARTED, "A"))

@@ -93,6 +93,7 @@ RENAME = Stop(Point.RENAME)
         ("mute proposer", chain(VOTE, VOTE), [chain(MUTE_VOTE, VOTE), chain(VOTE, MUTE_VOTE)]),
         ("mute proposer", chain(Stop(Point.VOTE, Way.DEAF), RENAME), []),
         ("proposer is down", chain(VOTE, QUORUM), [chain(Stop(Point.VOTE, Way.DOWN), QUORUM)]),
+        ("halves", chain(Stop(Point.VOTE, company=Company.NOBODY)), []),
         ("halves", chain(VOTE, QUORUM), [chain(VOTE, Stop(Point.QUORUM, company=Company.HALF))]),
         ("first learner", chain(VOTE, QUORUM), [chain(VOTE, Stop(Point.LEARNED))]),
         ("lag", chain(VOTE, QUORUM), [chain(VOTE, QUORUM, has_lag=True)]),
@@ -130,6 +131,11 @@ def test_different_chains_have_different_names():
     """A campaign remembers by name what it has played."""
     chains = {varied for name in VARIATIONS for varied in family(name, ALL_STEPS)} | set(plain_chains(ALL_STEPS))
     assert len(set(map(str, chains))) == len(chains)
+
+
+def test_name_of_a_chain_stays_what_stored_campaigns_know_it_by():
+    one = chain(VOTE, Stop(Point.QUORUM, Way.DOWN, restart=Restart.VOTERS))
+    assert str(one) == "stop at first vote, then quorum (the proposer is down; the voters restart)"
 
 
 @pytest.mark.parametrize(
