@@ -60,6 +60,12 @@ def test_vote_before_the_quorum_is_blamed_for_its_missing_promises(tmp_path):
     assert blamed(dispute) == ("promise/no-quorum", "n3")
 
 
+def test_vote_without_any_promise_says_that_nobody_promised(tmp_path):
+    votes = ["n3 accepted 0 2 y", "n1 accepted 0 1 x", "n2 accepted 0 1 x"]
+    dispute, _ = explained(tmp_path, PHASE_1 + votes, "vote/contradicts-quorum")
+    assert "nobody" in dispute.headline
+
+
 def test_safe_proposal_is_not_blamed_for_a_promise_that_is_broken_later(tmp_path):
     votes = ["n1 accepted 0 1 x", "n2 promised 2", "n3 promised 2", "n3 accepted 0 2 y", "n2 accepted 0 1 x"]
     dispute, summary = explained(tmp_path, PHASE_1 + votes, "vote/contradicts-quorum")
