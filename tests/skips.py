@@ -24,15 +24,14 @@ ALWAYS_ALLOWED = [
     ("test_crashes_and_output.py", "boxes refuse no call"),
     # Programs that .ci/install-programs does not install
     ("test_databases.py", "postgres is not installed"),
-    ("test_line_coverage.py", "needs lcov"),
-    ("test_runs_in_images.py", "musl-tools or umoci"),
     ("test_tables.py", "needs rustc"),
     ("test_stacks.py", "rustc is not installed"),
-    ("test_unpacking.py", "skopeo is not installed"),
 ]
 ALLOWED_EXCEPT_NIGHTLY = [
     ("test_databases.py", "etcd is not installed"),
     ("test_known_systems_slow.py", "etcd-server"),
+    ("test_line_coverage.py", "needs lcov"),
+    ("test_unpacking.py", "skopeo is not installed"),
 ]
 
 
