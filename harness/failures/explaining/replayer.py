@@ -1,8 +1,8 @@
 """Runs the observed replays of a plan."""
 
 import time
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from itertools import takewhile
 from pathlib import Path
@@ -14,7 +14,7 @@ from harness.backends.virtual.kernel.call_log import are_equal_until, count_equa
 from harness.backends.virtual.stacks.stack import Stacks
 from harness.checkers.case import Case
 from harness.checkers.recording import Op, Recording
-from harness.errors import HarnessFault, UserError
+from harness.errors import Disturbed, HarnessFault, UserError
 from harness.failures.explaining.subject import Subject
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.shrinking.excerpt import start_ns
@@ -22,6 +22,7 @@ from harness.record.observations import Watch
 from harness.record.results import Verdict
 from harness.record.rows import UNPLANNED, RecordedRun
 from harness.record.store import read_environment
+from harness.runs.disturbances import blames_full_disk
 from harness.runs.execute import execute
 from harness.workers.deadline import seconds_left
 from nemesis.plan import MILLISECOND, SECOND, Plan, PlanError, validate
@@ -50,7 +51,7 @@ class Replayer:
         """Returns the replay's directory. Raises HarnessFault or UserError."""
         self.count += 1
         self.progress(f"replay {self.count}: {purpose}")
-        with inspecting(Inspection(watch=watch)):
+        with _full_disk_as_disturbance(), inspecting(Inspection(watch=watch)):
             attempt = RecordedRunner(self.backend).attempt(self.plan, self.scratch)
         if attempt.verdict is Verdict.ERROR:
             raise HarnessFault(attempt.sentence)
@@ -115,13 +116,26 @@ class Replayer:
         directory = self.scratch / f"replay-{self.count}"
         directory.mkdir()
         directory.chmod(0o755)  # nodes may run as another user
-        with inspecting(inspection), suppress(Frozen):
+        with _full_disk_as_disturbance(), inspecting(inspection), suppress(Frozen):
             done = execute(self.plan, self.scratch, backend=self.backend, directory=directory, report=False)
             if done.results.interrupted:
                 raise KeyboardInterrupt
+            if done.disturbance:
+                raise Disturbed(done.disturbance)
             if done.results.verdict is Verdict.ERROR:
                 raise HarnessFault(done.results.sentence)
         return directory
+
+
+@contextmanager
+def _full_disk_as_disturbance() -> Iterator[None]:
+    """A UserError would mean that the plan cannot be replayed at all, and the explanation would say so for good."""
+    try:
+        yield
+    except UserError as error:
+        if blames_full_disk([str(error)]):
+            raise Disturbed("the disk was full during a replay; free some space, and explain the run again") from error
+        raise
 
 
 def is_exact(replay: Path, subject: Subject) -> bool:

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 import harness
-from harness.errors import UserError
+from harness.errors import Disturbed, UserError
 from harness.record.explanation import read_explanation
 from harness.runs.execute import execute
 from nemesis.plan import MILLISECOND, Plan
@@ -135,6 +135,20 @@ def test_replay_that_does_not_fail_is_not_presented_as_the_run(lost_write, tmp_p
     assert not explanation.exact
     assert "from the record alone" in explanation.notes[0]
     assert not [event for event in explanation.events if event.lane == "disk"]
+
+
+@pytest.mark.slow
+def test_full_disk_leaves_no_worse_explanation_behind(lost_write, tmp_path, monkeypatch):
+    def fail_to_start(*_arguments, **_options):
+        raise UserError("the tracer has failed:\nTraceback ...\nOSError: [Errno 28] No space left on device")
+
+    failed = shutil.copytree(lost_write, tmp_path / "run", ignore=shutil.ignore_patterns("explanation.json"))
+    with monkeypatch.context() as patch:
+        patch.setattr("harness.runs.run.record_run", fail_to_start)
+        with pytest.raises(Disturbed, match="disk was full"):
+            harness.explain(failed)
+    assert read_explanation(failed) is None
+    assert harness.explain(failed).exact
 
 
 @pytest.mark.slow
