@@ -13,8 +13,7 @@ JOURNEYS := slow
 WARNED := -W default::DeprecationWarning
 # These tests depend on how the pinned msgspec writes a schema, and reports the signatures of its own methods.
 UNPINNED := $(WARNED) --deselect 'tests/harness/documents/test_pages.py::test_a_generated_page_is_not_stale[schemas/plan.schema.json]' \
-	--deselect tests/reports/formats/test_machine_readers.py::test_the_committed_schema_is_not_stale \
-	--deselect tests/released/test_released_names.py::test_released_callables_accept_their_old_arguments
+	--deselect tests/reports/formats/test_machine_readers.py::test_the_committed_schema_is_not_stale
 # Older versions of Hypothesis warn about their own random generator if the garbage collector has frozen it.
 OLD_HYPOTHESIS := -W 'ignore:It looks like `register_random`'
 # The options of the four parts of `make torture`. With start-up and reports, they must fit into two minutes on two cores.

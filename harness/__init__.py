@@ -7,11 +7,7 @@ They are imported on first use, so that ``import harness`` stays fast.
 
 from __future__ import annotations
 
-import sys
 from importlib import import_module
-from types import ModuleType
-
-from harness import _compat
 
 TYPE_CHECKING = False  # type checkers take this name as true; importing it from `typing` would be slow
 if TYPE_CHECKING:
@@ -80,30 +76,14 @@ _EXPORTS = {
 __all__ = sorted(name for names in _EXPORTS.values() for name in names)
 
 
-class _Package(ModuleType):
-    """``run``, ``replay`` and ``shrink`` were modules in earlier releases.
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})
 
-    As a result, each name acts as both function and module.
-    """
 
-    def __getattr__(self, name: str) -> object:
+if not TYPE_CHECKING:
+
+    def __getattr__(name: str) -> object:
         module = next((module for module, names in _EXPORTS.items() if name in names), None)
         if module is None:
             raise AttributeError(f"module 'harness' has no attribute {name!r}")
-        value = getattr(import_module(module), name)
-        former_module = _compat.old_modules.MODULES.get(f"harness.{name}")
-        if former_module is not None:
-            value = _compat.module_names.FunctionAndModule(value, former_module)
-        setattr(self, name, value)  # so that this method is not called again
-        return value
-
-    def __setattr__(self, name: str, value: object) -> None:
-        if not (name in __all__ and isinstance(value, ModuleType)):  # `import harness.run` would hide the function
-            super().__setattr__(name, value)
-
-    def __dir__(self) -> list[str]:
-        return sorted({*super().__dir__(), *__all__})
-
-
-sys.modules[__name__].__class__ = _Package
-_compat.install(__name__)
+        return getattr(import_module(module), name)

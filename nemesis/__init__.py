@@ -8,7 +8,3 @@
 
 Faults act through ``backend_interface.py``. ``processes.py`` kills and pauses real processes.
 """
-
-from harness._compat import install
-
-install(__name__)

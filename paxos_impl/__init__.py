@@ -22,10 +22,7 @@ Three steps still grow with the state: loading a snapshot (about 1 s per million
 (0.2 s at 1.4 million keys), and scanning the votes for a Prepare (0.1 s for 300,000).
 """
 
-import os
-import sys
 from importlib import import_module
-from importlib.util import find_spec
 
 TYPE_CHECKING = False  # importing `typing` would slow down every process that needs only the queues
 if TYPE_CHECKING:
@@ -95,20 +92,6 @@ _MODULES = {
     "serve": "process.tcp.server",
 }
 
-
-def _is_harness_ours() -> bool:
-    """A program may have a ``harness`` of its own, which must not even be imported from here."""
-    if "harness" in sys.modules:
-        folders = getattr(sys.modules["harness"], "__path__", None)
-    else:
-        folders = getattr(find_spec("harness"), "submodule_search_locations", None)
-    return any(os.access(f"{folder}/_compat/old_modules.py", os.F_OK) for folder in folders or ())
-
-
-if _is_harness_ours():
-    from harness._compat import install
-
-    install(__name__)
 
 if not TYPE_CHECKING:
 

@@ -120,3 +120,11 @@ class Parts:
 
 
 CORRECT = Parts()
+PARTS_OF_ROLES = {
+    "proposer": (
+        "leadership", "slots", "collector", "quorums", "election", "followers", "learners", "requests", "decrees",
+        "phases", "leases", "read_only", "changes", "round_trips", "takeover",
+    ),
+    "learner": ("chosen", "applier", "scans", "checksums", "snapshots", "schedule", "server", "fetcher", "catch_up"),
+}  # fmt: skip
+"""A role's field of ``Parts`` -> the fields of the parts that it is made of."""

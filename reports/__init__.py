@@ -8,7 +8,3 @@
 
 ``text/`` has the sentences that these share with the terminal, and ``paxos/`` what needs the steps of a Paxos.
 """
-
-from harness._compat import install
-
-install(__name__)

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from harness.checkers.recording import Recording
-from harness.systems import raft_kv  # type: ignore[attr-defined]
+from harness.systems.bundled import raft_kv
 from harness.systems.system import Cluster, Node
 
 RECORDS = "WITNESS_RECORDS"

@@ -37,7 +37,7 @@ from types import ModuleType
 from typing import TypeVar
 
 from paxos_impl.mutants.source import OWN, text_of
-from paxos_impl.parts import CORRECT, Parts
+from paxos_impl.parts import CORRECT, PARTS_OF_ROLES, Parts
 
 PAPERS = {"PTP": "The Part-Time Parliament", "PMS": "Paxos Made Simple", "PML": "Paxos Made Live"}
 DEPLOYMENTS = ("collapsed", "classic")
@@ -145,7 +145,7 @@ def mutant(
 
     def mark(class_: Class) -> Class:
         part = part_of(class_)
-        defect = _missing_override(class_, part)
+        defect = _misplaced_override(class_, part) or _missing_override(class_, part)
         if defect:
             caller = traceback.extract_stack(limit=2)[0]
             defect = f"{caller.filename}, line {caller.lineno}: planted bug {id_}: {defect}"
@@ -197,11 +197,31 @@ def part_of(class_: type) -> str:
     raise MutantError(f"{class_.__name__} derives from no class of Parts; a mutant is a subclass of one of them")
 
 
+def _own_names(class_: type, base: type) -> list[str]:
+    own_classes = class_.__mro__[: class_.__mro__.index(base)]
+    return [name for owner in own_classes for name in vars(owner) if not name.startswith("__")]
+
+
+def _misplaced_override(class_: type, part: str) -> str:
+    """An error message if a role's subclass defines a method of one of its parts, which nothing would call."""
+    role = getattr(CORRECT, part)
+    for name in _own_names(class_, role):
+        if hasattr(role, name):
+            continue
+        parts = (getattr(CORRECT, field) for field in PARTS_OF_ROLES.get(part, ()))
+        owners = [f"{one.__module__}.{one.__name__}" for one in parts if callable(getattr(one, name, None))]
+        if owners:
+            return (
+                f"{name} is not a method of {role.__name__}, but of one of its parts. "
+                f"Derive {class_.__name__} from {' or '.join(owners)}"
+            )
+    return ""
+
+
 def _missing_override(class_: type, part: str) -> str:
     """An error message if the class overrides nothing, and so is just the correct code. Otherwise ""."""
     base = getattr(CORRECT, part)
-    own_classes = class_.__mro__[: class_.__mro__.index(base)]
-    own = [name for owner in own_classes for name in vars(owner) if not name.startswith("__")]
+    own = _own_names(class_, base)
     known = dir(base)
     if "__init__" in vars(class_) or any(name in known for name in own):
         return ""

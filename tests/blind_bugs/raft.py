@@ -4,7 +4,7 @@ import tomllib
 from pathlib import Path
 from typing import ClassVar
 
-from harness.systems import raft_kv
+from harness.systems.bundled import raft_kv
 
 BUGS = {bug["id"]: bug for bug in tomllib.loads(Path(__file__).with_suffix(".toml").read_text())["bug"]}
 

@@ -37,14 +37,12 @@ def plan_of(system: Any, **options: Any) -> Plan:
 
 
 @pytest.mark.slow
-def test_importing_harness_loads_nothing_heavy_and_old_modules_keep_their_names(tmp_path: Path) -> None:
+def test_importing_harness_loads_nothing_heavy(tmp_path: Path) -> None:
     program = """
 import sys, harness
 assert not {"msgspec", "click", "pandas", "nemesis"} & set(sys.modules)
-import harness.shrink
 from harness import shrink
-from harness.shrink import Shrinker
-assert callable(shrink) and harness.shrink.Shrinker is shrink.Shrinker is Shrinker
+assert callable(shrink)
 assert not {"pandas", "matplotlib", "paxos_impl.runtime.agent"} & set(sys.modules)
 """
     python(program, tmp_path)

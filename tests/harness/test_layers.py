@@ -19,7 +19,7 @@ from harness.backends.probe.abilities import why_no_boxes
 
 ROOT = Path(harness.__file__).parents[1]
 LAYERS = (
-    {"harness.__main__", "harness.pytest_fixture", "harness._compat"},
+    {"harness.__main__", "harness.pytest_fixture"},
     {"harness.make_torture", "harness.documents"},
     {"harness.cli"},
     {"harness.commands"},
@@ -39,6 +39,7 @@ LAYERS = (
     {"harness.workloads", "harness.maelstrom"},
     {"harness.redaction", "harness.own_files"},
     {"harness.abridging", "harness.errors", "harness.consistency_levels", "harness.files", "harness.temporary"},
+    {"harness.stored"},
     {"nemesis"},
     {"paxos_impl"},
     {"harness.plugins", "harness.ipc"},
@@ -156,8 +157,7 @@ def import_statements(source: str) -> list[ast.stmt]:
 @functools.cache
 def imports() -> dict[str, set[str]]:
     """Module -> the project's modules that it imports, also inside functions and for types only. The public API in
-    ``harness/__init__.py`` is left out: it imports everything, on first use. So is the import hook in
-    ``harness/_compat/__init__.py``, which each top-level package installs."""
+    ``harness/__init__.py`` is left out: it imports everything, on first use."""
     paths = sources()
     found: dict[str, set[str]] = {}
     for module, path in paths.items():
@@ -168,7 +168,7 @@ def imports() -> dict[str, set[str]]:
             elif isinstance(node, ast.ImportFrom):
                 members = (f"{node.module}.{alias.name}" for alias in node.names)
                 named |= {member if member in paths else str(node.module) for member in members}
-        found[module] = {one for one in named - {module, "harness", "harness._compat"} if one.split(".")[0] in paths}
+        found[module] = {one for one in named - {module, "harness"} if one.split(".")[0] in paths}
     del found["harness"]
     return found
 
@@ -212,14 +212,14 @@ def test_top_of_a_folder_stays_readable(folder: str) -> None:
     assert 0 < len(list((ROOT / folder).glob("*.py"))) <= MAX_MODULES_AT_TOP[folder], "put the module into a package"
 
 
-def test_no_module_is_imported_by_its_old_path() -> None:
+def test_every_imported_module_exists() -> None:
     assert [edge for edge in edges() if edge[1] not in imports()] == []
 
 
 @pytest.mark.slow
 def test_every_module_is_used_by_the_product() -> None:
-    """A module that only tests or benchmarks import is dead. If a release had it, it belongs in ``harness/_compat``."""
-    product = {module: path for module, path in sources().items() if not module.startswith("harness._compat")}
+    """A module that only tests or benchmarks import is dead."""
+    product = sources()
     used = {module for user, module in edges() if user in product}
     for path in (*product.values(), *ROOT.glob("harness/**/*.toml"), *ROOT.glob("*.py"), ROOT / "Makefile"):
         used.update(re.findall(r"(?:harness|nemesis|paxos_impl|reports)(?:\.\w+)+", text_of(path)))
@@ -289,7 +289,7 @@ def test_the_cycle_of_kernel_types_does_not_grow() -> None:
 
 
 def test_generic_code_does_not_import_the_built_in_paxos() -> None:
-    allowed = (*PAXOS, "harness.commands", "harness.devtools", "harness.documents", "harness._compat")
+    allowed = (*PAXOS, "harness.commands", "harness.devtools", "harness.documents")
     found = [edge for edge in edges() if is_paxos(edge[1]) and package_of(edge[0]) not in allowed]
     about_state_machines = ("harness.workloads.specified.machines", "harness.examples.job_queue")
     found = [edge for edge in found if edge[0] not in about_state_machines]
@@ -304,7 +304,7 @@ def is_consensus(module: str) -> bool:
 
 def test_generic_code_does_not_import_the_code_of_consensus() -> None:
     """Without those imports, it can name neither the class nor its notes."""
-    allowed = ("harness.documents", "harness._compat")
+    allowed = ("harness.documents",)
     found = [edge for edge in edges() if is_consensus(edge[1]) and not is_consensus(edge[0])]
     found = [edge for edge in found if package_of(edge[0]) not in allowed]
     assert found == [], "add a capability or an entry point to harness/plugins/contract.py"
@@ -342,7 +342,7 @@ def test_special_case_for_consensus_is_found_in_code_but_not_in_comments(code: s
 
 @pytest.mark.slow
 def test_generic_code_does_not_name_the_plugin_of_consensus() -> None:
-    exempt = ("harness.plugins.registry", "nemesis.plan.data", "harness.documents", "harness._compat")
+    exempt = ("harness.plugins.registry", "nemesis.plan.data", "harness.documents")
     generic = [module for module in sources() if not module.startswith(exempt) and not is_consensus(module)]
     generic.remove("harness")  # it exports the class
     found = [(module, line) for module in generic for line in special_cases_for_consensus(text_of(sources()[module]))]
@@ -354,7 +354,7 @@ def test_importing_the_plugin_registry_imports_no_plugin() -> None:
     code = "import sys, harness.plugins.registry; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
     own = {module for module in loaded if package_of(module) in LAYER_OF}
-    assert {module for module in own if package_of(module) not in ("harness.plugins", "harness._compat")} == set()
+    assert {module for module in own if package_of(module) != "harness.plugins"} == set()
 
 
 def test_generic_code_never_branches_on_the_system_under_test() -> None:
@@ -365,7 +365,6 @@ def test_generic_code_never_branches_on_the_system_under_test() -> None:
         "harness.systems.loading.from_plan",
         "harness.devtools",
         "harness.documents",
-        "harness._compat",
     )
     found = [
         f"{module}: {line.strip()}"

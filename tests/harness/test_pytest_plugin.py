@@ -196,12 +196,6 @@ def test_fixture_works_beside_a_projects_own_reports_package(pytester: pytest.Py
     pytester.runpytest_subprocess().assert_outcomes(passed=1)
 
 
-def test_plugin_loads_under_its_released_name(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delenv("PYTEST_PLUGINS")
-    pytester.makepyfile("def test_fixture(torture): assert callable(torture)")
-    run(pytester, "-p", "harness.pytest_plugin").assert_outcomes(passed=1)
-
-
 def test_system_beside_the_test_may_have_dot_py_in_its_directory(pytester, runs):
     file = pytester.mkdir(".pyenv") / "my_store.py"
     file.touch()

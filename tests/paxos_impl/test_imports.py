@@ -61,9 +61,9 @@ def test_protocol_code_imports_no_clock_randomness_or_io(path: Path) -> None:
         assert not called & {"open", "print", "input", "exec", "eval", "id", "hash", "__import__"}
 
 
-def test_only_the_hook_for_old_names_comes_from_the_harness() -> None:
+def test_library_imports_nothing_from_the_harness() -> None:
     for path in PACKAGE.rglob("*.py"):
-        text = path.read_text().replace("from harness._compat import install\n", "pass\n")
+        text = path.read_text()
         if any(package in text for package in OUTSIDERS):  # parsing every file is slow
             assert not imported(ast.parse(text)) & OUTSIDERS, path
 

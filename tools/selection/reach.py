@@ -19,7 +19,7 @@ IMPLIED = 3
 UNEXPLAINED = 12
 """The distance of every file from a change whose users are unknown."""
 
-SHARED_BY_ALL = ("tests/conftest.py", "harness/_compat/")
+SHARED_BY_ALL = ("tests/conftest.py",)
 """Every test loads these, and they name nearly every module. The fixed set covers that, so no chain leads through them."""
 KILL_MATRIX = ("harness/devtools/kill_matrix/gate.py", "harness/commands/matrix.py", "docs/kill-matrix.json")
 PROSE_AND_PICTURES = (".md", ".png", ".svg", ".html")

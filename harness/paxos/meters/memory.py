@@ -10,8 +10,6 @@ from itertools import pairwise
 import msgspec
 
 _CODE = (type, types.ModuleType, types.FunctionType, types.MethodType, types.BuiltinFunctionType, types.FrameType)
-_HOOKED_PARTS = "harness._compat.paxos_hooks"
-"""It derives a class from each part of the library's learner. Their instances still belong to the system."""
 _OLD_QUEUES = "harness.ipc.seq_queue"
 """In version 0.3 the agents' queues, with their buffers, were part of the harness."""
 
@@ -48,8 +46,6 @@ def _reachable(roots: Iterable[object]) -> Iterator[tuple[str, object]]:
         if id(one) in seen or isinstance(one, _CODE):
             continue
         kind = type(one)
-        if kind.__module__ == _HOOKED_PARTS:
-            kind = kind.__bases__[0]
         module = kind.__module__
         if module.startswith(("harness", "nemesis")) and module != _OLD_QUEUES:
             continue

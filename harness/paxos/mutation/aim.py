@@ -107,7 +107,7 @@ def _overridden_methods(mutant: Mutant) -> Iterator[FunctionType]:
     for part, buggy_class in mutant.classes:
         correct_class = getattr(CORRECT, part)
         for name in vars(buggy_class):
-            method = getattr(correct_class, name, None)  # an old alias resolves to the current method
+            method = getattr(correct_class, name, None)
             if isfunction(method):
                 yield method
 

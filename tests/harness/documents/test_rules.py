@@ -37,7 +37,7 @@ def defined():
 @pytest.fixture(scope="module")
 def sources():
     paths = {str(path.relative_to(HARNESS)): path for path in HARNESS.rglob("*.py")}
-    return {name: path.read_text() for name, path in paths.items() if not name.startswith(("_compat/", "examples/"))}
+    return {name: path.read_text() for name, path in paths.items() if not name.startswith("examples/")}
 
 
 def test_every_whole_rule_id_in_the_code_is_defined(defined, sources):

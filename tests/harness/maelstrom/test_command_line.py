@@ -11,7 +11,7 @@ import pytest
 from harness.backends.maelstrom.program import last_output
 from harness.cli import torture
 from harness.errors import UserError
-from harness.maelstrom.command_line import command_at, maelstrom_words, program_at
+from harness.maelstrom.command_line import command_at, maelstrom_words
 from harness.maelstrom.messages import explain_malformed
 
 OPTIONS = ("-w", "--bin", "--nemesis", "--node-count")
@@ -77,7 +77,7 @@ def test_program_that_cannot_start_is_explained(tmp_path: Path, text: bytes, mod
     program.write_bytes(text)
     program.chmod(mode)
     with pytest.raises(UserError, match=told):
-        program_at(str(program))
+        command_at(str(program))
 
 
 @pytest.mark.parametrize(
@@ -110,12 +110,12 @@ def test_script_without_shebang_runs_in_a_shell(tmp_path: Path) -> None:
 
 def test_error_explains_program_and_arguments_quoted_as_one_argument() -> None:
     with pytest.raises(UserError, match=r"--bin python3 … -- -u node\.py"):
-        program_at("python3 -u node.py")
+        command_at("python3 -u node.py")
 
 
 def test_missing_program_is_explained(tmp_path: Path) -> None:
     with pytest.raises(UserError, match="no such program"):
-        program_at(str(tmp_path / "node.py"))
+        command_at(str(tmp_path / "node.py"))
 
 
 def test_crash_reason_comes_before_the_stack_trace(tmp_path: Path) -> None:

@@ -52,7 +52,7 @@ def test_current_system_file_is_compared_with_its_baseline(
 
 
 SLOWER_ELECTIONS = """
-from harness.systems import raft_kv
+from harness.systems.bundled import raft_kv
 
 class Tuned(raft_kv.RaftKv):
     name = "tuned"

@@ -15,7 +15,7 @@ from tests.harness.runs.test_children import BOXES, VIRTUAL, needs_virtual_time
 
 SYSTEM = """
 import time
-from harness.systems import raft_kv
+from harness.systems.bundled import raft_kv
 from harness.systems.system import System
 
 class Store(raft_kv.RaftKv):

@@ -12,7 +12,7 @@ import pytest
 from nemesis.backend_interface import AgentView, LinkRule
 from nemesis.draws import stream
 from nemesis.faults import KINDS, Fault, Parameter, fault_params
-from nemesis.faults.active_links import LOST, UNTOUCHED, Links, link_rules
+from nemesis.faults.active_links import LOST, UNTOUCHED, Links, _on_messages
 from nemesis.faults.messages import CLIENTS, touched
 from nemesis.faults.partition import holes, partition
 from nemesis.plan import MILLISECOND, SECOND, Cluster, members
@@ -301,10 +301,8 @@ def test_link_fault_has_its_own_effect_on_its_target_until_it_ends(kind: str) ->
         return {fate_in_words(links.fate(source, target, 0)) for _ in range(100)}
 
     params = fault_params(Fault(kind))
-    rules, _ = link_rules(
-        0, kind, params, views(Cluster()), [0], leader=None, draw=stream("x"), clients=False, stream_key="k"
-    )
-    links.add(rules)
+    pairs, _ = _on_messages(kind).links(params, views(Cluster()), [0], leader=None, draw=stream("x"), clients=False)
+    links.add([LinkRule(0, kind, source, target, params, "k") for source, target in pairs])
     assert fates_of_a_burst(0, 1) == fates_of_a_burst(1, 0) == FATES[kind]
     assert fates_of_a_burst(1, 2) == {"untouched"}
     assert links.remove(0)["messages"] == 200

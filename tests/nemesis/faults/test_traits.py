@@ -34,7 +34,6 @@ CHOOSE_FAULTS = (
 )
 """These define or choose faults. They name them, because a new kind must not change the plan of a seed."""
 OTHER_LISTS = {
-    "harness/_compat/retired.py": "a released constant",
     "harness/backends/boxes/disk/server.py": "disk operations",
     "harness/backends/observers/links.py": "its own expectation of these kinds, whatever they declare",
     "harness/backends/virtual/device_faults.py": "disk operations",

@@ -186,6 +186,20 @@ def test_bug_that_overrides_nothing_does_not_affect_the_others_in_its_file(tmp_p
         load_file(file)
 
 
+@pytest.mark.parametrize(
+    "other_override", ["", "    def on_stepped_down(self): ...\n"], ids=["alone", "beside another"]
+)
+def test_method_of_a_part_on_the_role_is_refused_with_the_right_class(other_override: str, tmp_path: Path) -> None:
+    file = tmp_path / "mine.py"
+    file.write_text(
+        f"{HEAD}from paxos_impl.proposer import Proposer\n"
+        '@mutant("X1", "any vote counts", rule="quorum", breaks="A")\n'
+        f"class AnyVote(Proposer):\n    def counts_vote(self, *vote): return True\n{other_override}"
+    )
+    with pytest.raises(MutantError, match=r"Derive AnyVote from paxos_impl\.proposing\.quorums\.Quorums"):
+        find(f"{file}:X1")
+
+
 def test_bug_is_refused_if_only_its_second_class_overrides_nothing(tmp_path: Path) -> None:
     file = tmp_path / "two.py"
     second = FIRST.replace("Acceptor", "Proposer").replace("One", "Two")

@@ -3,8 +3,8 @@
 import pytest
 
 from paxos_impl.defaults import HEARTBEAT_NS, RETRANSMIT_NS
-from paxos_impl.learning.catch_up import DOUBLINGS_MAX
 from paxos_impl.messages import NO_NODE, NO_OP, CatchUp, Heartbeat, Learn
+from paxos_impl.timing.adaptive import CATCH_UP_DOUBLINGS_MAX
 from tests.paxos_impl.agreement.one_node import OLD, value
 from tests.paxos_impl.rules.learning_node import LearningNode
 
@@ -74,9 +74,9 @@ def test_peer_with_a_snapshot_is_asked_first_and_at_once(commit):
 @pytest.mark.parametrize("adaptive", [False, True])
 def test_adaptive_wait_doubles_with_each_silent_rotation(adaptive):
     node = lagging(adaptive=adaptive)
-    for requests in range(1, 3 * DOUBLINGS_MAX + 5):
+    for requests in range(1, 3 * CATCH_UP_DOUBLINGS_MAX + 5):
         node.fire("catch_up")
-        doublings = min(requests // 3, DOUBLINGS_MAX) if adaptive else 0
+        doublings = min(requests // 3, CATCH_UP_DOUBLINGS_MAX) if adaptive else 0
         assert node.delay_ns("catch_up") == (RETRANSMIT_NS << doublings) + (JITTER_NS if doublings else 0)
 
 

@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 
 from reports.loading import load
-from reports.pages.run_page import report_html, write_page
+from reports.pages.run_page import report_html
+from reports.pages.templating import write_page
 from tests.reports import failures
 
 pytestmark = pytest.mark.slow

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+from collections.abc import Iterator
 from fractions import Fraction
 from pathlib import Path
 from typing import Any
@@ -11,10 +12,12 @@ from typing import Any
 import pytest
 
 from harness.checkers.histories import edn, export, jepsen_edn, native
-from harness.checkers.histories.events import FormatError
+from harness.checkers.histories.events import Event, FormatError
 from harness.checkers.histories.files import check_file
 from harness.checkers.histories.interpretation import parse_init
-from harness.checkers.histories.reader import read_history, sniff
+from harness.checkers.histories.pairing import client_events_of
+from harness.checkers.histories.reader import detect_format, read_history
+from harness.checkers.histories.source import HistorySource
 from harness.checkers.linearizability.choice import ANY, guess_model, make_model
 from harness.checkers.linearizability.history import UNKNOWN, Op, show
 from harness.record.results import Verdict
@@ -56,6 +59,15 @@ NATIVE = """\
 """
 
 
+def edn_events(data: bytes) -> Iterator[Event]:
+    return client_events_of(jepsen_edn.read_blocks(io.BytesIO(data), "x", []))
+
+
+def format_of(path: Path) -> str:
+    with HistorySource(path) as source:
+        return detect_format(source.parts[0])
+
+
 def write(path: Path, text: str) -> Path:
     path.write_text(text)
     return path
@@ -85,21 +97,19 @@ def test_edn_in_a_vector_or_list_is_read(tmp_path: Path, opening: str, closing: 
 
 def test_edn_result_does_not_depend_on_chunk_size(monkeypatch: pytest.MonkeyPatch) -> None:
     text = EDN + '{:type :invoke, :f :write, :value "a}\\"\n;b", :process 9, :extra {:nested [{:a #{1 2}}]}}\n'
-    whole = list(jepsen_edn.client_events(io.BytesIO(text.encode()), "x", []))
+    whole = list(edn_events(text.encode()))
     for piece in (7, 40, 100):
         monkeypatch.setattr(edn, "CHUNK_BYTES", piece)
-        assert [event.value for event in jepsen_edn.client_events(io.BytesIO(text.encode()), "x", [])] == [
-            e.value for e in whole
-        ]
+        assert [event.value for event in edn_events(text.encode())] == [e.value for e in whole]
     assert whole[-1].value == 'a}"\n;b'
 
 
 def test_edn_tags_discards_numbers_and_characters_are_parsed() -> None:
     text = '#jepsen.history.Op{:process 1, :type :invoke, :f :write, :value [1.5 -2 12N 3M \\a #_ :gone #{7} #inst "2014"]}'
-    (event,) = jepsen_edn.client_events(io.BytesIO(text.encode()), "x", [])
+    (event,) = edn_events(text.encode())
     assert event.value == (1.5, -2, 12, 3.0, "a", frozenset({7}), "2014")
     text = r'{:process 1, :type :ok, :f :read, :value [1/2 ##Inf \u0041 "\u00e9\"" :a/b #uuid "x" \newline]}'
-    (event,) = jepsen_edn.client_events(io.BytesIO(text.encode()), "x", [])
+    (event,) = edn_events(text.encode())
     assert event.value == (Fraction(1, 2), float("inf"), "A", 'é"', ":a/b", "x", "\n")
 
 
@@ -116,7 +126,7 @@ def test_edn_tags_discards_numbers_and_characters_are_parsed() -> None:
 )
 def test_edn_tags_and_metadata_before_a_form_are_dropped(text: str) -> None:
     data = text % ":type :invoke, :f :write, :value ^String 5, :process 1"
-    (event,) = jepsen_edn.client_events(io.BytesIO(data.encode()), "x", [])
+    (event,) = edn_events(data.encode())
     assert (event.type, event.f, event.value, event.process) == ("invoke", "write", 5, 1)
 
 
@@ -140,16 +150,16 @@ def test_edn_fast_path_agrees_with_the_full_parser(monkeypatch: pytest.MonkeyPat
         "{:type :invoke, :f :read, :value 007, :process 2, :time 1, :index 6}]",
     ]
     data = "\n".join(lines).encode()
-    quick = list(jepsen_edn.client_events(io.BytesIO(data), "x", []))
+    quick = list(edn_events(data))
     monkeypatch.setattr(jepsen_edn.LineReader, "of", lambda *_: None)
-    assert quick == list(jepsen_edn.client_events(io.BytesIO(data), "x", []))
+    assert quick == list(edn_events(data))
     assert [event.line for event in quick[:4]] == [1, 2, 3, 4]
     assert [event.value for event in quick] == [None, (1, (2, None)), "a b", (1, (2, None)), frozenset({1}), -1.5, 7]
 
 
 def test_edn_fast_path_ignores_unused_fields() -> None:
     text = "{:type :fail, :process 1, :f :read, :error [:no :f 2], :value 3}\n" * 2
-    assert [event.f for event in jepsen_edn.client_events(io.BytesIO(text.encode()), "x", [])] == ["read", "read"]
+    assert [event.f for event in edn_events(text.encode())] == ["read", "read"]
 
 
 def test_torn_last_operation_is_skipped_with_a_note(tmp_path: Path) -> None:
@@ -190,7 +200,7 @@ def test_bad_line_is_reported_with_its_line_number(tmp_path: Path, name: str, te
 def test_jepsen_log_is_read(tmp_path: Path) -> None:
     """Its failed compare-and-set ran and differed; a failure by timeout may have happened."""
     path = write(tmp_path / "jepsen.log", LOG)
-    assert sniff(path) == "jepsen-log"
+    assert format_of(path) == "jepsen-log"
     history = read_history(path)
     assert shown(history.ops) == [
         "cas 1 to 2 (failed, found unknown) by client 3",
@@ -413,7 +423,7 @@ def test_logs_of_newer_jepsen_versions_are_read(tmp_path: Path) -> None:
         "2020-01-01 00:00:00,006{GMT}\tINFO\t[jepsen worker 1] jepsen.util: 1\t:ok\t:read\t[5 1]",
     ]
     path = write(tmp_path / "jepsen.log", "\n".join(lines))
-    assert sniff(path) == "jepsen-log"
+    assert format_of(path) == "jepsen-log"
     history = read_history(path)
     assert shown(history.ops) == ["write 5 1 by client 0", "read 5 -> 1 by client 1"]
     assert [op.f for op in history.failed] == ["cas"]
@@ -585,7 +595,7 @@ ARRAY = """\
 @pytest.mark.parametrize("around", ["{}", '{{"name": "t", "history": {}, "nodes": ["n1"]}}'])
 def test_json_history_in_an_array_or_a_map_is_read(tmp_path: Path, around: str) -> None:
     path = write(tmp_path / "h.json", around.format(ARRAY))
-    assert sniff(path) == "native"
+    assert format_of(path) == "native"
     history = read_history(path)
     assert [(op.f, op.process, op.result) for op in history.ops] == [
         ("txn", 0, (("append", "x", 1),)),

@@ -17,15 +17,16 @@ from harness.devtools.kill_matrix.confirmation import (
     confirm_all,
     killing_plan,
     not_free,
-    plan_for_free,
+    plans_for_real_time,
     read_confirmations,
     table,
 )
-from harness.failures.reproducing.replay import Try, lockstep, simulated
+from harness.failures.reproducing.replay import Try, lockstep
 from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.failures.reproducing.shrinking.shrinker import shrink
 from harness.paxos.backends.simulated.simulation import Simulation
 from harness.paxos.mutation.trial import Task, Trial, run_trial
+from harness.paxos.runners import simulated
 from nemesis.plan import SECOND, Plan, decode_plan, encode_plan
 from paxos_impl.mutants.registry import all_mutants, find, hash_of
 
@@ -184,7 +185,7 @@ def test_simulator_only_violation_is_confirmed_with_another_plan() -> None:
     assert kill.rule.endswith("/not-durable")
     killed = shrink(killing_plan(kill))
     assert killed.rule == kill.rule and not killed.plan.faults
-    shrunk, whole, rule = plan_for_free(kill, killed)
+    shrunk, whole, rule = plans_for_real_time(kill, killed)
     assert rule in ("promise/forgotten", "promise/no-quorum")
     assert 0 < len(shrunk.faults) <= 3 < len(whole.faults)
     for plan in (shrunk, whole):

@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from harness.devtools.kill_matrix.document import document
 from harness.devtools.kill_matrix.record import Recorded, read_recorded, write_recorded
-from harness.documents.planted_bugs import origin
 from harness.paxos.mutation.summary import summarise
 from harness.paxos.mutation.trial import Task, run_trial, short_code
 from tests.harness.trials import row, trial
@@ -62,8 +61,3 @@ def test_trials_record_their_code_hash(tmp_path: Path) -> None:
     assert done.code == short_code() and len(done.code) == 12
     write_recorded(summarise([done, replace(done, base=1)]), path)
     assert read_recorded(path).codes == (done.code,)
-
-
-def test_source_of_a_bug_omits_issue_numbers() -> None:
-    assert origin("etcd #741; tikv PR 6340") == "etcd; tikv"
-    assert origin("Raft 5.3") == "Raft 5.3"

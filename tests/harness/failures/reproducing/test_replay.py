@@ -14,12 +14,12 @@ from harness.failures.reproducing.replay import (
     ReplayResult,
     Try,
     as_recorded,
-    in_real_time,
     recorded,
     replay,
     replay_plan,
 )
 from harness.paxos.backends.simulated.simulation import simulate
+from harness.paxos.runners import in_real_time
 from harness.paxos.simulated_run import write_simulated_run
 from harness.record.results import Verdict
 from harness.record.store import write_environment, write_plan

@@ -12,7 +12,7 @@ from nemesis.strategies import STRATEGIES
 from paxos_impl.mutants.registry import find
 from paxos_impl.parts import CORRECT
 
-OWN_FILE = Path(__file__).parents[3] / "blind_bugs" / "set_l.py"
+OWN_FILE = Path(__file__).with_name("own_bugs.py")
 
 
 @pytest.mark.parametrize(

@@ -234,7 +234,7 @@ def test_interrupt_keeps_finished_worker_results(own: Own, monkeypatch: pytest.M
 
 # A search that deepens.
 
-UNSEEN = Path(__file__).parents[3] / "blind_bugs" / "set_g.py"
+UNSEEN = Path(__file__).with_name("own_bugs.py")
 
 
 def test_each_round_runs_ten_times_as_many_schedules_as_the_one_before() -> None:

@@ -8,7 +8,7 @@ from tests.harness.checkers.blackbox.recordings import Run
 
 @pytest.fixture
 def run(tmp_path):
-    above = "from harness.systems.paxos_package import lagging_learners, lost_requests"
+    above = "from harness.systems.bundled.paxos_package import lagging_learners, lost_requests"
     run = Run(tmp_path, "checkers = (lost_requests, lagging_learners)", above)
     for agent in ("0-Proposer", "6-Learner", "7-Learner"):
         run.log(0, "n1", f"{agent} started")

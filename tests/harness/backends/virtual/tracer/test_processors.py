@@ -197,7 +197,9 @@ def test_generated_plans_vary_cpu_count_and_old_plans_default_to_one_cpu():
 def test_system_class_can_set_its_cpu_count(tmp_path):
     def plan_with(value):
         file = tmp_path / "chosen.py"
-        file.write_text(f"from harness.systems import raft_kv\nclass Chosen(raft_kv.RaftKv): processors = {value}")
+        file.write_text(
+            f"from harness.systems.bundled import raft_kv\nclass Chosen(raft_kv.RaftKv): processors = {value}"
+        )
         return plan_for(PlanOptions(f"{file}:Chosen", seed=1, virtual=True))
 
     assert plan_with("(8,)").virtual.processors == plan_with("8").virtual.processors == 8
