@@ -41,7 +41,7 @@ SHORT := --duration 350ms --settle 1300ms --clients 3 --rate 60 --keys 2
 NIGHTLY_TESTS = $(BIN)/pytest -v --durations 40 -n $$(($(JOBS) + 1)) --dist worksteal -m nightly
 SIMULATE = $(BIN)/torture simulate --jobs $(JOBS) --seed "$$(date +%s)"
 # The special searches of the built-in Paxos take turns by day, and last for SOAK. Every night has new seeds.
-SPECIAL ?= $(word $(shell echo $$(($$(date +%s) / 86400 % 4 + 1))),sizes together heavy short)
+SPECIAL ?= $(word $(shell echo $$(($$(date +%s) / 86400 % 4 + 1))),sizes combined-features large-values short)
 SOAK ?= 5m
 OWN_PAXOS = $(BIN)/python -m benchmarks.own_paxos --jobs $(JOBS) --seed "$$(date +%s)"
 MUTATION = $(BIN)/python -m benchmarks.mutation run

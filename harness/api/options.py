@@ -9,7 +9,6 @@ from harness.systems.system import System
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import Plan
 from nemesis.plan.durations import positive_duration
-from nemesis.strategies.names import released
 from nemesis.suggest import did_you_mean
 
 PathLike = str | os.PathLike[str]
@@ -78,8 +77,6 @@ def normalized(options: Mapping[str, Any]) -> dict[str, Any]:
     check_positive(**{name: given.get(name) for name in ("nodes", "clients", "keys", "value_bytes")})
     if not isinstance(given.get("seed", 0), int):
         raise UserError(f"seed: {given['seed']!r} is not an integer")
-    if "strategy" in given:
-        given["strategy"] = released(given["strategy"])
     faults = given.get("faults")
     if faults is not None and all(isinstance(fault, str) for fault in faults):
         given["kinds"] = fault_kinds(given.pop("faults"))

@@ -20,7 +20,6 @@ from harness.commands.run_output import (
 from harness.commands.wrapping import terminal_columns, wrapped, wrapped_step
 from harness.findings.finding import NEW, NOT_CONFIRMED, STEP_IS_GONE, Finding
 from harness.record.results import Verdict
-from nemesis.strategies.names import descriptive
 from reports.formats.findings import current_explanation, current_steps, description, headline, missing_explanation
 from reports.text.caveats import caveats_of, situations_as_json
 from reports.text.explanation import abridged
@@ -124,9 +123,7 @@ def _print_undecided(result: CampaignResult) -> None:
     for group in result.undecided:
         click.echo(f"  {group.count:5} × {group.rule}")
         sentence = printed(group.first.sentence, MAX_SENTENCE)
-        click.echo(
-            wrapped(" " * 10, f"first: seed {group.first.seed}, {descriptive(group.first.strategy)}: {sentence}")
-        )
+        click.echo(wrapped(" " * 10, f"first: seed {group.first.seed}, {group.first.strategy}: {sentence}"))
         click.echo(f"          torture report {shlex.quote(group.directory)}")
     if result.trouble:
         click.echo(wrapped("  ended early: ", result.trouble))

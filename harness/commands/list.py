@@ -91,19 +91,19 @@ def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
 
 
 def _print_strategies(rows: list[dict[str, Any]]) -> None:
-    """Group them by use. Only JSON has their older names, in "strategy"."""
-    from nemesis.strategies.names import FOR_ANY_SYSTEM
+    """Group them by use."""
+    from nemesis.strategies import FOR_ANY_SYSTEM
 
     generic = []
     standalone = []
     weighted = []
     for row in sorted(rows, key=lambda row: row["strategy"] not in DEFAULT_STRATEGIES):
         if row["strategy"] in FOR_ANY_SYSTEM:
-            generic.append({"strategy": row["name"], "about": row["about"]})
+            generic.append({"strategy": row["strategy"], "about": row["about"]})
         elif row["weight"]:
-            weighted.append({"strategy": row["name"], "weight": row["weight"], "about": row["about"]})
+            weighted.append(row)
         else:
-            standalone.append({"strategy": row["name"], "about": row["about"]})
+            standalone.append({"strategy": row["strategy"], "about": row["about"]})
     groups = {
         "For any system": generic,
         "For the built-in Paxos": standalone,
@@ -186,23 +186,14 @@ def _plan_of(system: str) -> Plan:
 
 def _strategies(system: str | None) -> list[dict[str, Any]]:
     from harness.plugins.registry import plugin_for
-    from nemesis.strategies import STRATEGIES
-    from nemesis.strategies.names import FOR_ANY_SYSTEM, descriptive, released
+    from nemesis.strategies import FOR_ANY_SYSTEM, STRATEGIES
 
     names = list(STRATEGIES)
     if system is not None:
         plan = _plan_of(system)
         generic = [name for name in FOR_ANY_SYSTEM if name != "lost_disks" or plan.cluster.nodes > 1]
-        names = [released(name) for name in plugin_for(plan).strategies] or generic
-    return [
-        {
-            "strategy": name,
-            "name": descriptive(name),
-            "weight": STRATEGIES[name].weight,
-            "about": STRATEGIES[name].about,
-        }
-        for name in names
-    ]
+        names = list(plugin_for(plan).strategies) or generic
+    return [{"strategy": name, "weight": STRATEGIES[name].weight, "about": STRATEGIES[name].about} for name in names]
 
 
 def _backends(system: str | None) -> list[dict[str, Any]]:

@@ -23,11 +23,11 @@ from harness.commands.options import (
     FILE,
     Duration,
     Name,
-    StrategyName,
     given_flags,
     jobs_option,
     json_option,
     only_with,
+    strategy_names,
 )
 from harness.commands.output import emit, emit_result
 from harness.record import state_file
@@ -95,7 +95,7 @@ EXAMPLES = {
 @click.option(
     "--strategy",
     "strategies",
-    type=StrategyName(),
+    type=Name("strategy", strategy_names),
     multiple=True,
     help="The strategy that generates the plans. May be repeated.  [default: portfolio]",
 )

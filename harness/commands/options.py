@@ -83,24 +83,6 @@ class Name(click.ParamType[str]):
         return str(value)
 
 
-class StrategyName(Name):
-    """Accepts a strategy's descriptive name or its older alias, and returns the older one.
-
-    Plans and records store the older name.
-    """
-
-    def __init__(self) -> None:
-        super().__init__("strategy", strategy_names)
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        from nemesis.strategies.names import descriptive, released
-
-        known = self.names()
-        if released(value) in known:
-            return released(value)
-        return Name(self.what, lambda: [descriptive(name) for name in known]).convert(value, param, ctx)
-
-
 def backend_names() -> list[str]:
     """The names of the backends, and the values of the older option --world."""
     from harness.backends.registry import BACKENDS

@@ -14,8 +14,8 @@ from harness.commands.options import (
     FILE,
     Choice,
     Duration,
+    Name,
     Rate,
-    StrategyName,
     api_options,
     backend_option,
     deployment_option,
@@ -26,6 +26,7 @@ from harness.commands.options import (
     reads_option,
     settings_option,
     store_option,
+    strategy_names,
     system_option,
 )
 from harness.commands.output import emit
@@ -81,7 +82,7 @@ plan_options = option_group(
     ),
     click.option(
         "--strategy",
-        type=StrategyName(),
+        type=Name("strategy", strategy_names),
         help="The strategy that generates the faults; see `torture list strategies`.  [default: depends on the system]",
     ),
     click.option(

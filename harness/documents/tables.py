@@ -29,7 +29,6 @@ from nemesis.plan import Costs, Plan
 from nemesis.plan.client_script import Call
 from nemesis.plan.clockless_steps import Step
 from nemesis.strategies import STRATEGIES
-from nemesis.strategies.names import descriptive
 from nemesis.triggers import BLACK_BOX_EVENTS, WATCHABLE
 from nemesis.triggers.printed_steps import EVENTS as STEP_EVENTS
 from nemesis.triggers.printed_steps import STEP
@@ -199,7 +198,7 @@ def portfolio() -> str:
     weights = {name: strategy.weight for name, strategy in STRATEGIES.items() if strategy.weight}
     total = sum(weights.values())
     rows = (
-        (f"`{descriptive(name)}`", f"{100 * weights[name] / total:.0f} %", STRATEGIES[name].about)
+        (f"`{name}`", f"{100 * weights[name] / total:.0f} %", STRATEGIES[name].about)
         for name in sorted(weights, key=lambda name: -weights[name])
     )
     return markdown_table(("strategy", "weight", "faults"), rows)

@@ -27,8 +27,6 @@ class PluginStrategy(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     about: str
     weight: float = 0.0
     """Its weight in the portfolio. With 0 it runs only when requested by name."""
-    former_weight: float = 0.0
-    """Its weight before it left the portfolio (see ``nemesis.strategies.choose_by_weight``)."""
 
 
 class PluginBackend(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -42,7 +42,7 @@ BASELINE = FOLDER / "metrics.json"
 SALTS = 3
 SALT_SEED_STEP = 1_000_000
 """The distance between the seeds of two salts. Plan seeds are smaller."""
-FAMILIES = (("takeover", 140), ("jepsen", 60), ("portfolio", 40))
+FAMILIES = (("leader-failover", 140), ("jepsen", 60), ("portfolio", 40))
 """(strategy, number of stored plans that it generates). Most of these plans leave time to recover from each fault."""
 FIRST_SEED = 500_000
 """The stored plans use seeds from here on, which no campaign in CI uses."""

@@ -15,7 +15,6 @@ from harness.plugins.registry import PLUGINS
 from nemesis.draws import Draw, stream, weighted
 from nemesis.plan import Plan, Timing, validate
 from nemesis.strategies.frame import Frame, servable_load, sufficient_limits
-from nemesis.strategies.names import descriptive, released
 from nemesis.strategies.read_modes import with_reads
 from nemesis.suggest import did_you_mean
 
@@ -28,21 +27,17 @@ class Strategy(msgspec.Struct, frozen=True):
     module: str
     weight: float
     """Its weight in the portfolio. With 0 it runs only when requested by name."""
-    former_weight: float = 0.0
 
 
 def _module_of(name: str, package: str) -> str:
-    """A strategy's module.
-
-    The file is named after the strategy's descriptive name, in this package or in the plug-in's.
-    """
-    file = descriptive(name).replace("-", "_")
+    """A strategy's module. Its file has the strategy's name, and is in this package or in the plug-in's."""
+    file = name.replace("-", "_")
     if Path(__file__).with_name(f"{file}.py").exists():
         return f"{__name__}.{file}"
     return f"{package}.{file}"
 
 
-_FOR_ANY_SYSTEM = {
+FOR_ANY_SYSTEM = {
     "storm": "the default with --system: overlapping and chained faults, sized by the measured failover time. For "
     "the built-in Paxos, the same as fixed-scenarios",
     "fixed-scenarios": "for a system file: a fixed sequence of crashes, pauses, lossy links, partitions and power cuts",
@@ -52,19 +47,20 @@ _FOR_ANY_SYSTEM = {
     "built-in Paxos has one version, and gets only the faults",
     "lost_disks": "for a system file: one node after the other loses its disk, and a new one takes its place",
 }
+"""The strategies that need no knowledge of a protocol or its timing, with their descriptions."""
 
 
 def _all_strategies() -> Iterator[Strategy]:
     for plugin in PLUGINS:
         for name, entry in plugin.strategies.items():
             module = _module_of(name, plugin.strategy_package)
-            yield Strategy(released(name), entry.about, module, entry.weight, entry.former_weight)
-    for name, about in _FOR_ANY_SYSTEM.items():
-        yield Strategy(released(name), about, _module_of(name, __name__), weight=0.0)
+            yield Strategy(name, entry.about, module, entry.weight)
+    for name, about in FOR_ANY_SYSTEM.items():
+        yield Strategy(name, about, _module_of(name, __name__), weight=0.0)
 
 
 STRATEGIES: dict[str, Strategy] = {strategy.name: strategy for strategy in _all_strategies()}
-WITH_OWN_LOAD = frozenset({"sizes", "heavy", "malformed", "epochs", "multi_ops"})
+WITH_OWN_LOAD = frozenset({"sizes", "large-values", "malformed", "epochs", "multi_ops"})
 """Strategies that test a specific workload, which a default workload must not replace."""
 
 
@@ -73,20 +69,14 @@ class UnknownStrategy(ValueError):
 
 
 def choose_by_weight(draw: Draw, left_out: Collection[str] = ()) -> str:
-    """Choose a strategy of the portfolio.
-
-    One that has left the portfolio is drawn as before and then replaced, so that all other seeds keep their plans.
-    """
+    """Choose a strategy of the portfolio."""
     offered = [strategy for strategy in STRATEGIES.values() if strategy.name not in left_out]
-    name = weighted(draw, {strategy.name: strategy.weight or strategy.former_weight for strategy in offered})
-    if STRATEGIES[name].weight:
-        return name
     return weighted(draw, {strategy.name: strategy.weight for strategy in offered})
 
 
 def generate(name: str, seed: int, frame: Frame | None = None) -> Plan:
     """Generate a plan from the seed, keeping the settings that ``frame`` fixes. Raises UnknownStrategy."""
-    strategy = STRATEGIES.get(released(name))
+    strategy = STRATEGIES.get(name)
     if strategy is None:
         hint = did_you_mean(name, STRATEGIES)
         raise UnknownStrategy(f"unknown strategy {name!r}{hint}; the strategies are: {', '.join(STRATEGIES)}")
@@ -107,7 +97,7 @@ def generate(name: str, seed: int, frame: Frame | None = None) -> Plan:
 def _is_adaptive(plan: Plan, frame: Frame) -> bool:
     """Whether the built-in Paxos runs with adaptive elections, as its users get it. Other systems have their own timing.
 
-    Some simulated plans keep the fixed timeouts. Stored plans still use those, and their slower reactions leave more time
+    Some simulated plans keep the fixed timeouts. Users may choose those, and their slower reactions leave more time
     for the situations that scripted strategies aim at.
     """
     return frame.real_time or stream(f"{plan.seed}/adaptive")() < ADAPTIVE_SHARE

@@ -17,7 +17,6 @@ from nemesis.draws import Draw, between, choice, sample, stream
 from nemesis.faults import Fault, Parameter
 from nemesis.plan import MILLISECOND, SECOND, Plan, members
 from nemesis.strategies.frame import Frame, stepped
-from nemesis.strategies.names import released
 from nemesis.strategies.torture import real_time_plan
 from nemesis.targets.aliases import LEADER
 from nemesis.triggers import ordinal
@@ -47,12 +46,12 @@ Scenario = Callable[[Plan, Draw, int], list[Fault]]
 
 def without_faults(seed: int, strategy: str, frame: Frame) -> Plan:
     """The base of all plans for a user's system."""
-    return real_time_plan(seed, released(strategy), frame, DURATION_NS, SETTLE_NS)
+    return real_time_plan(seed, strategy, frame, DURATION_NS, SETTLE_NS)
 
 
 def generate(seed: int, frame: Frame) -> Plan:
     plan = without_faults(seed, "fixed-scenarios", frame)
-    timeline = _Timeline(plan, stream(f"{seed}/outside"))  # the stream keeps the strategy's earlier name
+    timeline = _Timeline(plan, stream(f"{seed}/fixed-scenarios"))
     while not timeline.is_full:
         timeline.add_round()
     return replace(plan, faults=tuple(timeline.faults))

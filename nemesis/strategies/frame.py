@@ -15,7 +15,6 @@ from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, Cluster, Disk, Limits, Network, Plan, Timing, Workload
 from nemesis.plan.data import Deployment, Heal, Reads
 from nemesis.plan.validation import MAX_MESSAGE_BYTES
-from nemesis.strategies.names import released
 
 STEP_NS = 100_000
 """Generated times are multiples of this."""
@@ -99,7 +98,7 @@ class Frame(msgspec.Struct, frozen=True):
 
 def begin(seed: int, strategy: str, frame: Frame) -> tuple[Plan, Draw]:
     """A plan without faults, and the strategy's own random stream."""
-    return framed(seed, strategy, frame), stream(f"{seed}/{released(strategy)}")
+    return framed(seed, strategy, frame), stream(f"{seed}/{strategy}")
 
 
 def framed(seed: int, strategy: str, frame: Frame) -> Plan:
@@ -120,7 +119,7 @@ def framed(seed: int, strategy: str, frame: Frame) -> Plan:
     return replace(
         base,
         seed=seed,
-        strategy=released(strategy),
+        strategy=strategy,
         cluster=cluster,
         duration_ns=frame.duration_ns or stepped(between(stream_for("duration"), *_DURATIONS_MS) * MILLISECOND),
         settle_ns=frame.settle_ns or choice(stream_for("settle"), _SETTLES_MS) * MILLISECOND,

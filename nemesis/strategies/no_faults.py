@@ -17,7 +17,7 @@ They soon reach every limit, and a longer one would cost as much as twenty other
 def generate(seed: int, frame: Frame) -> Plan:
     """In some plans all clients use one key, with no think time."""
     plan = framed(seed, "no-faults", frame)
-    if frame.workload is not None or stream(f"{seed}/calm")() < 0.7:
+    if frame.workload is not None or stream(f"{seed}/no-faults/load")() < 0.7:
         return plan
     plan = frame.with_load(plan, clients=8, rate=0.0, keys=1)
     return replace(

@@ -18,7 +18,6 @@ from harness.record.strategy_totals import StrategyTotals as Strategy
 from nemesis.faults import KINDS, TARGET_CLASSES
 from nemesis.faults.verify import VERIFY
 from nemesis.plan.clockless_steps import TIMED_RUNS
-from nemesis.strategies.names import descriptive
 from reports.formats.findings import current_explanation, description, missing_explanation, write_summaries
 from reports.pages.sections import line_coverage
 from reports.pages.sections.fault_table import table_view
@@ -178,7 +177,6 @@ def write_campaign_page(directory: Path) -> Path:
         "reached": reached(directory),
         "line_coverage": line_coverage.section(directory),
         "possible": possible,
-        "descriptive": descriptive,
         "warnings": warnings,
     }
     write_summaries(directory, campaign)

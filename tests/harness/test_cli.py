@@ -195,7 +195,7 @@ def test_every_option_has_a_help_text() -> None:
         (["matrix", "--gate", "--power"], "only one of"),
         (["matrix", "--gate", "--budget", "5000"], "--budget cannot be combined"),
         (["matrix", "--gate", "--trials", "2", "--write"], "--trials, --write cannot be combined"),
-        (["matrix", "--gate", "--strategy", "calm", "--state", "s"], "--strategy, --state cannot be combined"),
+        (["matrix", "--gate", "--strategy", "no-faults", "--state", "s"], "--strategy, --state cannot be combined"),
         (["matrix", "--gate", "--mutants", "bugs.py"], "--mutants cannot be combined"),
         (["matrix", "--mutants", "bugs.py", "--write"], "--mutants"),
         (["matrix", "--systems", "--power"], "--power cannot"),
@@ -317,7 +317,9 @@ def test_campaign_prints_its_findings_even_if_the_disk_is_full(call: Call, monke
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     monkeypatch.setattr("harness.paxos.simulated_run.write_simulated_run", refuse)
-    ended = call("simulate", *SHORT, "--runs", 2, "--fail-fast", "--jobs", 1, "--strategy", "calm", "--mutant", "P01")
+    ended = call(
+        "simulate", *SHORT, "--runs", 2, "--fail-fast", "--jobs", 1, "--strategy", "no-faults", "--mutant", "P01"
+    )
     assert ended.code == 1
     assert "✘ FAIL" in ended.out
     assert "No space left on device; free" in ended.err and "Traceback" not in ended.err
@@ -340,7 +342,7 @@ def test_harness_error_exits_with_70(call: Call, good: Path, monkeypatch: pytest
 @pytest.mark.slow
 @pytest.mark.sampled
 def test_simulate_prints_a_campaign_summary(call: Call) -> None:
-    ended = call("simulate", *SHORT, "--runs", 3, "--jobs", 1, "--strategy", "calm", "--nodes", 3, "--json")
+    ended = call("simulate", *SHORT, "--runs", 3, "--jobs", 1, "--strategy", "no-faults", "--nodes", 3, "--json")
     told = ended.json
     assert (ended.code, told["exit_code"], told["verdict"], told["runs"], told["failures"]) == (0, 0, "PASS", 3, 0)
     assert Path(told["run_directory"], "rows.jsonl").exists()
@@ -555,8 +557,7 @@ def test_list_prints_each_category(call: Call, what: str) -> None:
     assert what != "checks" or rows[-1]["check"] == "evidence"
     if what == "strategies":
         first_words = [line.partition(" ")[0] for line in text.out.splitlines()]
-        assert all(first_words.count(row["name"]) == 1 for row in rows)
-        assert "palimpsest" not in text.out
+        assert all(first_words.count(row["strategy"]) == 1 for row in rows)
     else:
         assert text.out.count("\n") == len(rows) + 1
 
@@ -590,7 +591,7 @@ def test_list_command_says_that_an_empty_store_has_no_runs(call: Call) -> None:
 @pytest.mark.slow
 @pytest.mark.sampled
 def test_interrupted_campaign_keeps_its_results_and_exits_with_130(tmp_path: Path) -> None:
-    command = [*TORTURE, "simulate", *SHORT, "--runs", "100000", "--jobs", "2", "--strategy", "calm", "--json"]
+    command = [*TORTURE, "simulate", *SHORT, "--runs", "100000", "--jobs", "2", "--strategy", "no-faults", "--json"]
     campaign = _started(command, tmp_path)
     rows_file = tmp_path / "store/campaign/latest/rows.jsonl"
     try:
@@ -623,7 +624,7 @@ def test_interrupted_gate_does_not_wait_for_running_plans(tmp_path: Path) -> Non
 @pytest.mark.sampled
 def test_sigterm_ends_a_campaign_like_ctrl_c(tmp_path: Path) -> None:
     with _started(
-        [*TORTURE, "simulate", *SHORT, "--runs", "100000", "--jobs", "2", "--strategy", "calm", "--json"], tmp_path
+        [*TORTURE, "simulate", *SHORT, "--runs", "100000", "--jobs", "2", "--strategy", "no-faults", "--json"], tmp_path
     ) as campaign:
         campaign.terminate()
         assert _end_of(campaign) == 130
@@ -636,7 +637,7 @@ def test_sigterm_ends_a_campaign_like_ctrl_c(tmp_path: Path) -> None:
 def test_repeated_ctrl_c_ends_a_campaign_immediately(tmp_path: Path) -> None:
     """Whoever presses Ctrl-C twice is not left with a program that waits for its workers."""
     with _started(
-        [*TORTURE, "simulate", *SHORT, "--runs", "100000", "--jobs", "2", "--strategy", "calm"], tmp_path
+        [*TORTURE, "simulate", *SHORT, "--runs", "100000", "--jobs", "2", "--strategy", "no-faults"], tmp_path
     ) as campaign:
         workers = psutil.Process(campaign.pid).children(recursive=True)
         campaign.send_signal(signal.SIGINT)
@@ -649,7 +650,7 @@ def test_repeated_ctrl_c_ends_a_campaign_immediately(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_matrix_warns_if_its_state_file_is_from_another_version(call: Call, tmp_path: Path) -> None:
-    given = ["matrix", "--ids", "P01", "--strategy", "calm", "--budget", 1, "--trials", 1, "--jobs", 1]
+    given = ["matrix", "--ids", "P01", "--strategy", "no-faults", "--budget", 1, "--trials", 1, "--jobs", 1]
     given += ["--state", "state.jsonl", "--json"]
     first = call(*given)
     assert (first.code, first.json["exit_code"]) == (0, 0)
@@ -773,19 +774,23 @@ class Later(Proposer):
 @pytest.mark.sampled
 def test_matrix_warns_about_a_typo_in_a_planted_bug(call: Call, tmp_path: Path) -> None:
     (tmp_path / "bugs.py").write_text(TWO + LATER)
-    ended = call("matrix", "--mutants", "bugs.py", "--strategy", "calm", "--budget", 20, "--ids", "SLIPS, SLIPS+LATER")
+    ended = call(
+        "matrix", "--mutants", "bugs.py", "--strategy", "no-faults", "--budget", 20, "--ids", "SLIPS, SLIPS+LATER"
+    )
     assert "bugs.py:" not in ended.out.replace("--mutant bugs.py:", "").replace("+bugs.py:LATER", "")
     slips = [line for line in ended.out.splitlines() if "own code: SLIPS" in line]
     assert len(slips) == 2 and all("Slips' object has no attribute 'not_there'" in line for line in slips)
     assert ended.out.count("measure again") == 1
-    assert "own code" not in call("matrix", "--ids", "P28", "--strategy", "calm", "--budget", 50, "--trials", 1).out
+    assert (
+        "own code" not in call("matrix", "--ids", "P28", "--strategy", "no-faults", "--budget", 50, "--trials", 1).out
+    )
 
 
 @pytest.mark.parametrize(
     ("given", "options_"),
     [
         (["--ids", "T21"], "--deployment collapsed --mutant T21"),
-        (["--ids", "P28", "--strategy", "scatter"], "--strategy scatter --mutant P28"),
+        (["--ids", "P28", "--strategy", "lossy-leaders"], "--strategy lossy-leaders --mutant P28"),
     ],
 )
 @pytest.mark.slow
@@ -812,12 +817,12 @@ def test_matrix_prints_each_round_and_the_bugs_found_in_it(
         .replace("return True", "return super().is_quorum(*args)")
     )
     (tmp_path / "bugs.py").write_text(BUGS + harmless)
-    ended = call("matrix", "--mutants", "bugs.py", "--strategy", "calm", "--budget", 6, "--jobs", 1)
+    ended = call("matrix", "--mutants", "bugs.py", "--strategy", "no-faults", "--budget", 6, "--jobs", 1)
     told = ended.err.splitlines()
     assert told[0] == "round 1 of 2, up to 2 schedules: 2 trials"
-    assert told[1].startswith("  1/2 trials ended; MINE, calm: killed after ")
+    assert told[1].startswith("  1/2 trials ended; MINE, no-faults: killed after ")
     assert told[2].startswith("round 2 of 2, up to 6 schedules: 1 trial, at most ")
-    assert told[3:] == ["  2/2 trials ended; LONG, calm: survived 6 schedules"]
+    assert told[3:] == ["  2/2 trials ended; LONG, no-faults: survived 6 schedules"]
     assert ended.code == 1
     assert "✘ FAIL  1 of 2 bugs killed, 1 trial survived" in ended.out
     assert "2 of 2 trials ended; a larger --budget" in ended.out
@@ -907,7 +912,7 @@ def test_output_of_tested_code_does_not_mix_with_json(tmp_path: Path) -> None:
         "simulate",
         *SHORT,
         "--strategy",
-        "calm",
+        "no-faults",
         "--nodes",
         "3",
         "--runs",
@@ -1020,9 +1025,9 @@ def test_history_can_be_read_from_a_pipe(call: Call, answer: int) -> None:
 @pytest.mark.slow
 def test_matrix_reports_undetected_bugs(call: Call, tmp_path: Path) -> None:
     (tmp_path / "bugs.py").write_text(BUGS.replace("return True", "return super().is_quorum(*args, **options)"))
-    ended = call("matrix", "--mutants", "bugs.py", "--strategy", "calm", "--budget", 1, "--trials", 1)
+    ended = call("matrix", "--mutants", "bugs.py", "--strategy", "no-faults", "--budget", 1, "--trials", 1)
     assert ended.code == 1
-    assert "survived: MINE/calm base 0: 1 schedules; is_quorum was called in 1 of them" in ended.out
+    assert "survived: MINE/no-faults base 0: 1 schedules; is_quorum was called in 1 of them" in ended.out
     page = (tmp_path / "store" / "kill-matrix-bugs.html").read_text()
     assert "reproduce a kill" not in ended.out
     assert "a minority is enough" in page and "survived 1 schedules; is_quorum was called in 1 of them" in page
@@ -1032,9 +1037,9 @@ def test_matrix_reports_undetected_bugs(call: Call, tmp_path: Path) -> None:
 def test_matrix_reports_a_nondeterministic_bug(call: Call, tmp_path: Path) -> None:
     text = "import itertools\nSTEPS = itertools.count()\n" + BUGS
     (tmp_path / "bugs.py").write_text(text.replace("return True", "assert next(STEPS) < 40; return len(args[0]) > 1"))
-    ended = call("matrix", "--mutants", "bugs.py", "--strategy", "calm", "--budget", 1)
+    ended = call("matrix", "--mutants", "bugs.py", "--strategy", "no-faults", "--budget", 1)
     assert ended.code == 3
-    assert "is not deterministic: MINE/calm base 0: seed 0 broke crash/AssertionError in " in ended.out
+    assert "is not deterministic: MINE/no-faults base 0: seed 0 broke crash/AssertionError in " in ended.out
     assert "? INCONCLUSIVE  0 of 1 bugs killed, 1 trial gave no repeatable result" in ended.out
 
 

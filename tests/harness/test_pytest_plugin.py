@@ -149,7 +149,7 @@ def test_a_simulated_failure_is_reported_and_replayed_first_next_time(pytester: 
     pytester.makepyfile("""
         def test_it(torture):
             short = {"duration": "300ms", "settle": "700ms", "clients": 2, "rate": 50}
-            torture.simulate(runs=2, jobs=1, mutant="P01", strategy="calm", shrink_for=0, explain=False, **short)
+            torture.simulate(runs=2, jobs=1, mutant="P01", strategy="no-faults", shrink_for=0, explain=False, **short)
     """)
     run(pytester).stdout.fnmatch_lines(["1 new finding; 2 of 2 runs broke a rule; see *report.html", "rule     *"])
     run(pytester).stdout.fnmatch_lines(["the plan that failed last time * fails again"])
@@ -189,7 +189,7 @@ def test_fixture_works_beside_a_projects_own_reports_package(pytester: pytest.Py
         import reports
 
         def test_fixture(torture):
-            assert torture.simulate(runs=1, seed=1, jobs=1, strategy="calm", duration="300ms").report.is_file()
+            assert torture.simulate(runs=1, seed=1, jobs=1, strategy="no-faults", duration="300ms").report.is_file()
             from reports import gate
             assert gate.OWNER == "project"
     """)

@@ -439,15 +439,15 @@ def write_campaign(directory: Path, *, failures: bool = True, cells: dict[str, i
     """Three schedules of two strategies; with ``failures`` the second one breaks a rule."""
     directory.mkdir(parents=True)
     rows: list[dict[str, Any]] = [
-        CAMPAIGN_ROW | {"strategy": "aimed", "seed": 1, "rule": "", "sentence": ""},
+        CAMPAIGN_ROW | {"strategy": "critical-steps", "seed": 1, "rule": "", "sentence": ""},
         CAMPAIGN_ROW
         | {
-            "strategy": "aimed",
+            "strategy": "critical-steps",
             "seed": 2,
             "rule": "vote/lost" if failures else "",
             "sentence": HOSTILE[0] + HOSTILE[3],
         },
-        CAMPAIGN_ROW | {"strategy": "calm", "seed": 3, "rule": "", "sentence": ""},
+        CAMPAIGN_ROW | {"strategy": "no-faults", "seed": 3, "rule": "", "sentence": ""},
     ]
     (directory / "rows.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
     kept = directory / "failure-vote-lost-2"
@@ -464,7 +464,7 @@ def write_campaign(directory: Path, *, failures: bool = True, cells: dict[str, i
         "wall_s": 2.0,
         "interrupted": False,
         "clusters": clusters if failures else [],
-        "strategies": {"aimed": 2, "calm": 1},
+        "strategies": {"critical-steps": 2, "no-faults": 1},
         "directory": str(directory),
         "cells": {"kill leader": 3, "kill one": 1, "drop leader": 2} if cells is None else cells,
         "situations": {"late leader": 0, "catch-up": 3, "same round": 1},

@@ -27,7 +27,7 @@ class Trial(msgspec.Struct, frozen=True, tag="trial", omit_defaults=True):
     """Seconds from the start of the load until a client first saw the failure; None if it was not found."""
     rule: str = ""
     sentence: str = ""
-    strategy: str = "outside"
+    strategy: str = "fixed-scenarios"
     runs: int = 1
     cpu_s: float | None = None
     """The processor time of all ``runs``, including their checks."""

@@ -17,11 +17,9 @@ PORTFOLIO = "portfolio"
 PORTFOLIO_EVERY = 4
 """One plan in this many still comes from the portfolio, because the method may matter elsewhere too."""
 
-# These tables use the strategies' stored names (``nemesis/strategies/names.py``): "forgetful" is damaged-disk, "heavy"
-# is large-values, and "second_try" is resumed-election.
 MODULES = {
     "members": ("members", "changes", "quorums"),
-    "forgetful": ("marker",),
+    "damaged-disk": ("marker",),
     "reads": ("reads", "leases", "leader_leases"),
     "checksums": ("checksums",),
     "epochs": ("epochs",),
@@ -33,7 +31,7 @@ METHODS = {
         "check_next_members", "resign", "fill_to_new_members", "knows_as_removed", "ask_for_missing_values",
         "has_pre_votes", "log_change",
     ),
-    "forgetful": (
+    "damaged-disk": (
         "may_answer", "may_campaign_after_data_loss", "may_vote_in", "may_confirm", "floor_to_report",
         "knows_all_before", "rejoin", "on_join", "on_join_due", "admit", "first_slot_of", "is_member",
         "note_incarnation", "begin_as_new_member",
@@ -44,9 +42,9 @@ METHODS = {
     ),
     "reads": ("confirm_reads", "note_vote", "is_quorum_of"),
     "epochs": ("begin_epoch", "epoch_has_begun", "bind"),
-    "second_try": ("holds_since", "still_holds", "add_promise_page", "prepare_for"),
+    "resumed-election": ("holds_since", "still_holds", "add_promise_page", "prepare_for"),
     "long_promise": ("is_same_promise", "add_promise_page", "prepare_for", "ask_for_more"),
-    "heavy": (
+    "large-values": (
         "is_large", "is_large_snapshot_due", "on_piece_due", "_write_piece", "has_room", "report_position",
         "applied_by_a_learner", "needs_skipped_slot", "stable_slot_of_reachable", "forget_long_results", "freeze",
         "thaw", "reads_frozen_entries", "on_snapshot_taken", "fetch_pages", "send_page",
@@ -56,12 +54,12 @@ METHODS = {
 }  # fmt: skip
 """For each strategy, the methods (in any module) whose bugs need that strategy."""
 IDENTIFIERS = {
-    "heavy": ("FORGOTTEN", "forget_long_results", "size_bytes", "batch_bytes", "is_large", "freeze", "thaw"),
-    "second_try": ("voted", "earlier_pages", "told_before"),
+    "large-values": ("FORGOTTEN", "forget_long_results", "size_bytes", "batch_bytes", "is_large", "freeze", "thaw"),
+    "resumed-election": ("voted", "earlier_pages", "told_before"),
     "long_promise": ("floors",),
     "reads": ("leased_until_ns", "leased_from_ns", "answer_read"),
     "epochs": ("is_outdated", "epoch"),
-    "forgetful": ("forgot", "votes_from"),
+    "damaged-disk": ("forgot", "votes_from"),
 }
 """For each strategy, identifiers whose use in a bug's code suggests that strategy. This hint is consulted last."""
 FAMILIES = {

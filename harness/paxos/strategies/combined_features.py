@@ -18,16 +18,12 @@ from harness.paxos.strategies.reads import with_old_leaders
 from nemesis.draws import choice, stream
 from nemesis.plan import Plan, Reads
 from nemesis.strategies.frame import Frame
-from nemesis.strategies.names import released
 from nemesis.strategies.read_modes import with_reads
 
 SHARE = 0.1
 """Among the portfolio's plans with co-located roles, the share that combine features."""
 _FEATURE_PROBABILITY = 0.5
 _READ_MODES: tuple[Reads, ...] = ("log", "index", "lease")
-# The labels of two random streams. A new label would change the plan that a seed generates.
-_WHETHER_STREAM = "several"
-_WHICH_STREAM = "together"
 
 
 def generate(seed: int, frame: Frame) -> Plan:
@@ -35,16 +31,16 @@ def generate(seed: int, frame: Frame) -> Plan:
     # The portfolio imports this module, so it is looked up only now.
     plain = resolve_name("harness.paxos.strategies.portfolio:plain")
     frame = replace(frame, deployment=frame.deployment or "collapsed")
-    return replace(with_combined_features(plain(seed, frame), frame), strategy=released("combined-features"))
+    return replace(with_combined_features(plain(seed, frame), frame), strategy="combined-features")
 
 
 def combines_features(plan: Plan) -> bool:
     """Whether the portfolio's plan of this seed combines features."""
-    return plan.cluster.deployment == "collapsed" and stream(f"{plan.seed}/{_WHETHER_STREAM}")() < SHARE
+    return plan.cluster.deployment == "collapsed" and stream(f"{plan.seed}/combines features")() < SHARE
 
 
 def with_combined_features(plan: Plan, frame: Frame) -> Plan:
-    draw = stream(f"{plan.seed}/{_WHICH_STREAM}")
+    draw = stream(f"{plan.seed}/combined-features")
     old_leaders, lost_disk, member_changes, epochs, checksums = (draw() < _FEATURE_PROBABILITY for _ in range(5))
     random_mode: Reads = choice(draw, _READ_MODES)
     mode = frame.reads or random_mode

@@ -1,4 +1,4 @@
-"""Conflicting values: two leaders leave different values in one slot, each at few voters.
+"""An opening of the portfolio: two leaders leave different values in one slot, each at few voters.
 
 A third leader then finds both.
 
@@ -13,31 +13,17 @@ a value like any other.
 
 from collections.abc import Sequence
 
-from msgspec.structs import replace
-
 from harness.paxos.strategies.elections import bare_quorum, campaign_first, force_election
-from harness.paxos.strategies.script import Faults, drop_all, if_power, inject, pick_nodes, with_faults
+from harness.paxos.strategies.script import Faults, drop_all, if_power, inject, pick_nodes
 from nemesis.draws import Draw, between, choice, sample
 from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
-from nemesis.strategies.frame import Frame, begin
-from nemesis.strategies.moves import BACK_NS, DOWN_NS, hop, hops, timeout_ns, with_few_open_slots, with_random_duration
+from nemesis.strategies.moves import BACK_NS, DOWN_NS, hop, hops, timeout_ns
 
-_RUN = (3.0, 6.0)
-"""Length of a run in election timeouts. The scenario takes one or two timeouts; its effects may come later."""
 _OVER_A_GAP = 0.4
 """The share of plans in which the second leader finds a gap."""
 _WITHOUT_FIRST = 0.2
 """The share of plans in which the third leader is elected without the first leader's voters."""
-
-
-def generate(seed: int, frame: Frame) -> Plan:
-    plan, draw = begin(seed, "conflicting-values", frame)
-    plan = with_few_open_slots(plan, draw, frame, snapshots=(0, 0, 1, 3))
-    if frame.nodes is None and plan.cluster.proposers < 2:
-        plan = replace(plan, cluster=replace(plan.cluster, proposers=2))
-    plan = with_random_duration(plan, draw, frame, *_RUN)
-    return with_faults(plan, draw, scenario(plan, draw))
 
 
 def scenario(plan: Plan, draw: Draw) -> list[Fault]:

@@ -13,7 +13,6 @@ from nemesis.faults import Fault
 from nemesis.plan import Plan, playing
 from nemesis.strategies.frame import Frame, spread
 from nemesis.strategies.moves import DOWN_NS, agents, timeout_ns, timeouts
-from nemesis.strategies.names import released
 from nemesis.triggers import ordinal
 
 SHARE = 0.08
@@ -32,7 +31,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan = base_plan(seed, frame)
     if not may_forget(plan) and can_forget(plan):
         plan = with_lost_memory(plan)
-    return replace(plan, strategy=released("damaged-disk"))
+    return replace(plan, strategy="damaged-disk")
 
 
 def draws_lost_memory(plan: Plan) -> bool:
@@ -47,7 +46,7 @@ def can_forget(plan: Plan) -> bool:
 
 def with_lost_memory(plan: Plan) -> Plan:
     """Add the loss of a disk, perhaps a second loss, and faults while the node rejoins."""
-    draw = stream(f"{plan.seed}/forgetful")
+    draw = stream(f"{plan.seed}/damaged-disk")
     kind = choice(draw, ("wipe", "corrupt"))
     if any(fault.kind == "power" and fault.trigger != WOULD_FORGET for fault in plan.faults):
         kind = "wipe"  # a power cut and damage in the newest record together go unnoticed (``paxos_impl/storage/marker.py``)

@@ -35,18 +35,6 @@ def force_election(
     return faults
 
 
-def clock_jumps(
-    plan: Plan, voters: Sequence[str], candidates: Sequence[str], at_ns: int, length_ns: int
-) -> list[Fault]:
-    """Advance the voters' clocks until they would grant a pre-vote, and the candidates' clocks until they campaign."""
-    faults = []
-    if voters:
-        faults.append(inject("clock_jump", agents(voters), at_ns, length_ns, offset_ns=timeout_ns(plan)))
-    if candidates:
-        faults.append(inject("clock_jump", agents(candidates), at_ns, length_ns, offset_ns=2 * timeout_ns(plan)))
-    return faults
-
-
 def campaign_first(plan: Plan, name: str) -> Fault:
     """Advance the node's clock at the start of the run, so that it is the first candidate."""
     return inject("clock_jump", f"agent:{name}", 0, timeout_ns(plan), offset_ns=2 * timeout_ns(plan))

@@ -13,7 +13,6 @@ from nemesis.plan import DEFAULT_MIX, MILLISECOND, SECOND, Disk, Limits, Network
 from nemesis.strategies import choose_by_weight
 from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
-from nemesis.strategies.names import released
 
 _NODES = (None, None, None, None, 4, 4, 4, 4, 4, 6)
 """None keeps the other strategy's size. Two nodes are left out, because such a cluster tolerates no failure."""
@@ -31,8 +30,8 @@ _FULL_LIST = 0.05
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    draw = stream(f"{seed}/margins")
-    left_out = (released("extreme-sizes"), released("no-faults"))
+    draw = stream(f"{seed}/extreme-sizes")
+    left_out = ("extreme-sizes", "no-faults")
     name = choose_by_weight(draw, left_out)
     nodes = choice(draw, _NODES)
     timing = _timing(draw)
@@ -43,7 +42,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan = generate_by_name(name, seed, replace(frame, base=base, nodes=frame.nodes or nodes))
     limits = _limits(plan.limits, draw)
     workload = _workload(plan.workload, draw)
-    crowd = stream(f"{seed}/margins/crowd")
+    crowd = stream(f"{seed}/extreme-sizes/crowd")
     if crowd() < _CROWDED:
         limits, workload = _crowded(limits, workload, crowd)
         plan = replace(plan, network=_fast_enough(plan.network))
@@ -51,9 +50,7 @@ def generate(seed: int, frame: Frame) -> Plan:
         limits = replace(limits, max_sessions=workload.clients)
     if workload.value_bytes > _SMALL_VALUE_BYTES:
         limits = replace(limits, page_bytes=max(limits.page_bytes, 4096))
-    plan = replace(
-        plan, strategy=released("extreme-sizes"), limits=frame.limits or limits, workload=frame.workload or workload
-    )
+    plan = replace(plan, strategy="extreme-sizes", limits=frame.limits or limits, workload=frame.workload or workload)
     if full_list:
         return _with_full_list(plan)
     if plan.limits.queue_commands < _SHORT_QUEUE:

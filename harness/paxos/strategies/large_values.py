@@ -35,12 +35,12 @@ def draws_heavy(seed: int, frame: Frame) -> bool:
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    draw = stream(f"{seed}/heavy")
+    draw = stream(f"{seed}/large-values")
     plan = framed(seed, "large-values", frame)
     rate = choice(draw, (60.0, 120.0))
     keys, value_bytes = choice(draw, ((8, 65_536), (20, 30_000), (40, 30_000)))
     settle_rate = choice(draw, (settle_share(rate), settle_share(rate), 1.0))
-    mix = choice(stream(f"{seed}/heavy mix"), _MIXES)
+    mix = choice(stream(f"{seed}/large-values mix"), _MIXES)
     workload = Workload(clients=8, rate=rate, settle_rate=settle_rate, keys=keys, mix=mix, value_bytes=value_bytes)
     limits = Limits(
         window=choice(draw, (1, 2, 16)),

@@ -29,7 +29,7 @@ _MIXES: tuple[dict[str, float], ...] = (
 def generate(seed: int, frame: Frame) -> Plan:
     links = True if frame.client_links_faulty is None else frame.client_links_faulty
     plan = framed(seed, "lost-replies", replace(frame, client_links_faulty=links))
-    draw = stream(f"{seed}/doubt")
+    draw = stream(f"{seed}/lost-replies")
     plan = _short_client_timeouts(plan, draw, frame)
     if draw() < 0.4 and links:
         return _evicted_sessions(plan, draw, frame)

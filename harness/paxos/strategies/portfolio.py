@@ -34,7 +34,6 @@ from nemesis.strategies import choose_by_weight
 from nemesis.strategies import generate as generate_by_name
 from nemesis.strategies.frame import Frame
 from nemesis.strategies.moves import random_ordinal, timeout_ns, timeouts
-from nemesis.strategies.names import descriptive
 
 OPENED = 0.7
 """Share of the plans that get an opening."""
@@ -81,7 +80,7 @@ def plain(seed: int, frame: Frame) -> Plan:
         plan = generate_by_name("long_promise", seed, frame)
     plan = with_cut_if_unsynced(plan)
     draw = stream(f"{seed}/opening")
-    if descriptive(plan.strategy) in _PLAIN or draw() >= OPENED:
+    if plan.strategy in _PLAIN or draw() >= OPENED:
         return plan
     return replace(plan, faults=(*opening(plan, draw), *plan.faults))
 

@@ -44,7 +44,7 @@ _BEHIND_COMPACTION = 0.25
 def generate(seed: int, frame: Frame) -> Plan:
     way = frame.reads or _MODES[seed % len(_MODES)]
     frame = replace(frame, deployment=frame.deployment or "collapsed", reads=way)
-    draw = stream(f"{seed}/heir reads")
+    draw = stream(f"{seed}/reads behind compaction")
     if way == "index" and draw() < _BEHIND_COMPACTION:
         plan = _read_heavy(generate_by_name("leader-behind-compaction", seed, frame), draw, frame)
     else:

@@ -31,7 +31,7 @@ def draws_second_try(plan: Plan) -> bool:
 
 
 def generate(seed: int, frame: Frame) -> Plan:
-    draw = stream(f"{seed}/second try")
+    draw = stream(f"{seed}/resumed-election")
     plan = framed(seed, "resumed-election", replace(frame, deployment=frame.deployment or "classic"))
     plan = with_few_open_slots(plan, draw, frame, snapshots=(0,))
     duration_ns = frame.duration_ns or _TIMEOUTS * timeout_ns(plan)

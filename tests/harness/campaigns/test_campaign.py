@@ -153,7 +153,7 @@ def test_campaign_counts_the_runs_that_reach_each_coverage_point(tmp_path: Path)
     assert list(result.situations) == list(SITUATIONS)
     assert max(result.situations.values()) <= 6
     assert result.situations["value inherited"] > 0
-    calm = run_campaign(seeds("calm", 0, 1, LIGHT), store=tmp_path, jobs=1)
+    calm = run_campaign(seeds("no-faults", 0, 1, LIGHT), store=tmp_path, jobs=1)
     assert calm.situations == dict.fromkeys(SITUATIONS, 0)
     assert all(not row.situations for row in rows_of(result.directory))
 
@@ -161,7 +161,7 @@ def test_campaign_counts_the_runs_that_reach_each_coverage_point(tmp_path: Path)
 @pytest.mark.slow
 @pytest.mark.sampled
 def test_rows_and_digest_do_not_depend_on_the_number_of_jobs(tmp_path: Path) -> None:
-    alone, together = (run_campaign(seeds("calm", 0, 4, LIGHT), store=tmp_path, jobs=jobs) for jobs in (1, 2))
+    alone, together = (run_campaign(seeds("no-faults", 0, 4, LIGHT), store=tmp_path, jobs=jobs) for jobs in (1, 2))
     assert alone.processor_s >= sum(row.processor_s for row in rows_of(alone.directory)) - 0.001 > 0
     rows = [
         {row.seed: msgspec.structs.replace(row, processor_s=0) for row in rows_of(one.directory)}
@@ -169,7 +169,7 @@ def test_rows_and_digest_do_not_depend_on_the_number_of_jobs(tmp_path: Path) -> 
     ]
     assert rows[0] == rows[1]
     assert alone.digest == together.digest
-    other = run_campaign(seeds("calm", 1, 4, LIGHT), store=tmp_path, jobs=1)
+    other = run_campaign(seeds("no-faults", 1, 4, LIGHT), store=tmp_path, jobs=1)
     assert other.digest != alone.digest
 
 

@@ -17,7 +17,7 @@ from nemesis.plan.reproducer import Symptom
 from tests.harness.failures.explaining.test_explain import KILL, SLOW_DISK, run
 
 pytestmark = pytest.mark.slow
-PAXOS = {"mutant": "P01", "strategy": "calm", "nodes": 3, "duration": "300ms", "jobs": 1}
+PAXOS = {"mutant": "P01", "strategy": "no-faults", "nodes": 3, "duration": "300ms", "jobs": 1}
 PAXOS |= {"settle": "700ms", "clients": 2, "rate": 50}
 
 

@@ -65,7 +65,7 @@ def test_terminal_json_and_report_qualify_a_pass(tmp_path, capsys):
 
 
 def test_campaign_has_not_tried_what_none_of_its_runs_tried():
-    task = Task("calm", 1, plan=Plan())
+    task = Task("no-faults", 1, plan=Plan())
     without_record = undecided_row(task, Verdict.ERROR, "")
     state = CampaignState()
     for not_tried in (None, ("kill", "power", "power/torn"), ("pause", "power/torn"), None):

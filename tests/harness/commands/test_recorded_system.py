@@ -20,7 +20,7 @@ from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import Cluster, Plan, SystemUsed
 
 NODE = SystemUsed("maelstrom", Setting("echo", (sys.executable,)).words(), workload="echo")
-FILE = plan_for(PlanOptions(my_store.__file__, strategy="outside", seed=1))
+FILE = plan_for(PlanOptions(my_store.__file__, strategy="fixed-scenarios", seed=1))
 RUNS: dict[str, tuple[Plan, dict[str, str]]] = {
     "paxos simulated": (Plan(), {"world": "simulated"}),
     "paxos processes": (Plan(), {}),

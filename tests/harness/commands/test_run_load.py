@@ -16,7 +16,7 @@ def workload_of(*arguments):
     return plan_of(*arguments).workload
 
 
-@pytest.mark.parametrize("strategy", ["heavy", "sizes"])
+@pytest.mark.parametrize("strategy", ["large-values", "sizes"])
 def test_large_values_strategy_sets_its_own_value_size(strategy):
     assert workload_of("--strategy", strategy).value_bytes > workload_of().value_bytes
 
@@ -26,9 +26,12 @@ def test_malformed_strategy_sends_malformed_requests():
 
 
 def test_explicit_load_options_override_the_strategy():
-    assert workload_of("--strategy", "heavy", "--value-bytes", "33").value_bytes == 33
+    assert workload_of("--strategy", "large-values", "--value-bytes", "33").value_bytes == 33
 
 
 def test_snapshot_page_size_is_raised_for_workloads_with_much_data():
-    assert plan_of("--strategy", "laggard").limits.page_bytes <= 4096
-    assert plan_of("--strategy", "laggard", "--keys", "100000", "--value-bytes", "100").limits.page_bytes == 65_536
+    assert plan_of("--strategy", "snapshot-catch-up").limits.page_bytes <= 4096
+    assert (
+        plan_of("--strategy", "snapshot-catch-up", "--keys", "100000", "--value-bytes", "100").limits.page_bytes
+        == 65_536
+    )

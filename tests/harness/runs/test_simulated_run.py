@@ -20,7 +20,7 @@ SMALL = Frame(nodes=3, duration_ns=400_000_000, settle_ns=1_500_000_000, workloa
 
 
 def planted(bug: str) -> Plan:
-    return msgspec.structs.replace(generate("calm", 1, SMALL), mutant=Plant(bug, ""))
+    return msgspec.structs.replace(generate("no-faults", 1, SMALL), mutant=Plant(bug, ""))
 
 
 @pytest.mark.slow
@@ -37,6 +37,6 @@ def test_violation_seen_only_by_the_simulator_is_added_to_the_stored_results(tmp
 
 
 def test_passing_simulated_run_records_no_violation(tmp_path: Path) -> None:
-    plan = msgspec.structs.replace(generate("calm", 1, SMALL), mutant=None)
+    plan = msgspec.structs.replace(generate("no-faults", 1, SMALL), mutant=None)
     assert write_simulated_run(plan, tmp_path).verdict is Verdict.PASS
     assert [row for row in RecordedRun(tmp_path).faults() if row.kind == "violation"] == []

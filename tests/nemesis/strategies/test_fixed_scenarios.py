@@ -14,7 +14,7 @@ BASE = Plan(cluster=Cluster("system", 3), system=SystemUsed("etcd"))
 
 
 def faults(seed: int, **frame: int) -> tuple[Fault, ...]:
-    return generate("outside", seed, Frame(base=BASE, deployment="system", **frame)).faults
+    return generate("fixed-scenarios", seed, Frame(base=BASE, deployment="system", **frame)).faults
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -61,7 +61,7 @@ def test_single_node_gets_no_link_faults() -> None:
 def test_power_is_cut_once_at_each_write_and_sync() -> None:
     for seed in (0, 1):
         frame = Frame(base=BASE, deployment="system", duration_ns=40 * SECOND)
-        cuts = generate("boundaries", seed, frame).faults
+        cuts = generate("crash-at-each-write", seed, frame).faults
         triggers = [parse_trigger(fault.trigger or "") for fault in cuts]
         assert sorted((one.kind, one.nth) for one in triggers) == [
             (kind, nth) for kind in ("appended", "synced") for nth in range(1, 9)

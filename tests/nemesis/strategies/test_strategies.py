@@ -14,15 +14,21 @@ import pytest
 
 from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
+from harness.paxos.strategies.conflicting_values import scenario
 from harness.paxos.strategies.power_sweep import sweep
 from harness.paxos.system import may_forget
+from nemesis.draws import stream
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import (
     MILLISECOND,
     SECOND,
     Cluster,
+    Disk,
+    Limits,
+    Network,
     Plan,
     SystemUsed,
+    Timing,
     Workload,
     changes_members,
     encode_plan,
@@ -32,11 +38,16 @@ from nemesis.plan import (
 )
 from nemesis.plan.validation import MAX_MESSAGE_BYTES
 from nemesis.strategies import STRATEGIES, UnknownStrategy, generate
-from nemesis.strategies.frame import Frame
+from nemesis.strategies.frame import Frame, framed, servable_load
 from nemesis.strategies.moves import KINDS_AND_WEIGHTS, timeout_ns
 from nemesis.triggers import parse_trigger
 
-SHORT = ("coup", "legacy", "gaps", "schism", "hangover", "heir", "twins")
+SHORT = (
+    "only-witness-lost",
+    "log-gaps",
+    "bad-clocks",
+    "leader-behind-compaction",
+)
 """Strategies with runs of their own length."""
 SEEDS = range(60)
 
@@ -100,16 +111,18 @@ def test_settings_fixed_by_the_caller_are_kept() -> None:
 def test_random_plans_are_short_and_have_three_or_five_nodes() -> None:
     plans = [generated("portfolio", seed) for seed in range(200)]
     ordinary = [
-        plan for plan in plans if plan.strategy not in ("molasses", "lasting-faults", "margins", "calm", *SHORT)
+        plan
+        for plan in plans
+        if plan.strategy not in ("slow-everything", "lasting-faults", "extreme-sizes", "no-faults", *SHORT)
     ]
-    assert all(plan.duration_ns <= 3.2 * SECOND for plan in plans if plan.strategy in ("calm", *SHORT))
+    assert all(plan.duration_ns <= 3.2 * SECOND for plan in plans if plan.strategy in ("no-faults", *SHORT))
     assert all(800 * MILLISECOND <= plan.duration_ns <= 2400 * MILLISECOND for plan in ordinary)
     assert {plan.cluster.deployment for plan in ordinary} == {"collapsed", "classic"}
     assert {plan.cluster.nodes for plan in ordinary if plan.cluster.deployment == "collapsed"} == {3, 5}
 
 
 def test_extreme_sizes_strategy_reaches_sizes_that_others_do_not() -> None:
-    plans = plans_of("margins")
+    plans = plans_of("extreme-sizes")
     voting = {p.cluster.nodes if p.cluster.deployment == "collapsed" else p.cluster.acceptors for p in plans}
     assert {3, 4, 5} <= voting
     assert any(plan.limits.queue_commands == 1 for plan in plans)
@@ -123,9 +136,9 @@ def test_extreme_sizes_strategy_reaches_sizes_that_others_do_not() -> None:
 def test_portfolio_includes_every_weighted_strategy() -> None:
     names = {generated("portfolio", seed).strategy for seed in range(400)}
     assert names == {name for name, strategy in STRATEGIES.items() if strategy.weight > 0} | {
-        "second_try",
+        "resumed-election",
         "long_promise",
-        "heavy",
+        "large-values",
         "lasting-faults",
     }
 
@@ -144,7 +157,7 @@ def test_only_some_portfolio_plans_have_processing_costs() -> None:
 
 
 def test_plans_with_many_clients_have_a_long_settle_time() -> None:
-    plans = [generated("sizes", seed) for seed in range(40)] + [generate("portfolio", 6100219)]
+    plans = [generated("sizes", seed) for seed in range(200)]
     busy = [plan for plan in plans if plan.workload.clients > 8]
     assert busy
     for plan in busy:
@@ -152,13 +165,16 @@ def test_plans_with_many_clients_have_a_long_settle_time() -> None:
 
 
 def test_client_timeouts_grow_on_a_slow_machine() -> None:
-    small, slow = generate("portfolio", 7001529), generate("sizes", 7001529)
-    assert slow.timing.operation_timeout_ns == slow.costs.slower * small.timing.operation_timeout_ns == 400_000_000
+    plans = plans_of("sizes", range(200))
+    hasty = [plan for plan in plans if plan.timing.operation_timeout_ns < Timing().operation_timeout_ns]
+    assert any(plan.costs.slower == 4 for plan in hasty)
+    for plan in hasty:
+        assert plan.timing.operation_timeout_ns >= plan.costs.slower * plan.timing.election_timeout_ns
 
 
 @pytest.mark.slow
 def test_optional_features_are_combined_in_one_plan() -> None:
-    plans = [generated("together", seed) for seed in range(200)]
+    plans = [generated("combined-features", seed) for seed in range(200)]
     leased = [(plan, {fault.kind for fault in plan.faults}) for plan in plans if plan.cluster.reads == "lease"]
     assert any(
         {"wipe", "members"} <= kinds and plan.limits.checksum_every and plan.workload.bound for plan, kinds in leased
@@ -167,7 +183,7 @@ def test_optional_features_are_combined_in_one_plan() -> None:
 
 
 def test_no_faults_strategy_has_no_faults() -> None:
-    assert not any(generated("calm", seed).faults for seed in SEEDS)
+    assert not any(generated("no-faults", seed).faults for seed in SEEDS)
 
 
 def test_fast_uniform_injects_every_kind_about_once_per_timeout() -> None:
@@ -188,7 +204,7 @@ def test_swarm_omits_some_fault_kinds() -> None:
 
 
 def test_critical_steps_strategy_uses_triggers_and_targets_the_leader() -> None:
-    plans = plans_of("aimed")
+    plans = plans_of("critical-steps")
     triggers = {parse_trigger(f.trigger).kind for plan in plans for f in plan.faults if f.trigger is not None}
     assert {"appended", "synced", "promised", "accepted", "sent_accept", "leader", "prepare"} <= triggers
     assert any(fault.target == "leader" for plan in plans for fault in plan.faults)
@@ -196,7 +212,7 @@ def test_critical_steps_strategy_uses_triggers_and_targets_the_leader() -> None:
 
 def test_late_messages_strategy_affects_single_messages() -> None:
     for seed in SEEDS:
-        faults = generated("untimely", seed).faults
+        faults = generated("late-messages", seed).faults
         jumps = {fault.trigger for fault in faults if fault.kind == "clock_jump"}
         single = [fault for fault in faults if fault.trigger is not None and fault.trigger not in jumps]
         assert single
@@ -299,16 +315,16 @@ def test_an_unknown_strategy_is_refused_with_a_suggestion() -> None:
 
 def test_replace_live_leader_strategy_forces_elections_with_clock_jumps() -> None:
     for seed in SEEDS:
-        plan = generated("usurp", seed)
+        plan = generated("replace-live-leader", seed)
         assert plan.faults[0].kind == "reorder" and plan.faults[0].duration_ns == -1
         jumps = [fault for fault in plan.faults if fault.kind == "clock_jump"]
         assert all(fault.params["offset_ns"] >= timeout_ns(plan) or fault.target != "others" for fault in jumps)
-    assert any(fault.target == "others" for seed in SEEDS for fault in generated("usurp", seed).faults)
+    assert any(fault.target == "others" for seed in SEEDS for fault in generated("replace-live-leader", seed).faults)
 
 
 def test_random_link_cuts_change_throughout_the_run() -> None:
     for seed in SEEDS:
-        plan = generated("islands", seed)
+        plan = generated("random-link-cuts", seed)
         holes = [fault for fault in plan.faults if fault.params.get("shape") == "holes"]
         assert len(holes) > 2
         assert holes[0].at_ns < plan.duration_ns / 4
@@ -320,7 +336,7 @@ def test_random_link_cuts_change_throughout_the_run() -> None:
 def test_crash_in_recovery_strategy_crashes_a_node_twice() -> None:
     twice = 0
     for seed in SEEDS:
-        crashes = [fault for fault in generated("brink", seed).faults if fault.kind in ("kill", "power")]
+        crashes = [fault for fault in generated("crash-in-recovery", seed).faults if fault.kind in ("kill", "power")]
         twice += any(one.trigger and one.trigger == other.trigger for one, other in pairwise(crashes))
     assert twice > len(SEEDS) / 2
 
@@ -328,46 +344,11 @@ def test_crash_in_recovery_strategy_crashes_a_node_twice() -> None:
 def test_repeated_crash_strategy_hits_a_node_that_just_caught_up() -> None:
     again = 0
     for seed in SEEDS:
-        falls = [fault for fault in generated("relapse", seed).faults if (fault.trigger or "").endswith("installed")]
+        falls = [
+            fault for fault in generated("repeated-crash", seed).faults if (fault.trigger or "").endswith("installed")
+        ]
         again += any(one.trigger == other.trigger and one.after_ns < other.after_ns for one, other in pairwise(falls))
     assert again > len(SEEDS) / 2
-
-
-@pytest.mark.slow
-def test_random_quorums_strategy_picks_the_candidate_and_its_voters() -> None:
-    plans = [generated("coup", seed) for seed in SEEDS]
-    fully_healed = [plan for plan in plans if plan.heal != "majority"]  # other endings may be a jump of clocks too
-    assert fully_healed
-    for plan in fully_healed:
-        jumps = [fault for fault in plan.faults if fault.kind == "clock_jump"]
-        assert all(fault.target.startswith("agent:") for fault in jumps)
-        further = {fault.at_ns for fault in jumps if fault.params["offset_ns"] == 2 * timeout_ns(plan)}
-        assert len(further) > 3 and further == {fault.at_ns for fault in jumps}
-        assert any(fault.params.get("peer") for fault in plan.faults)
-
-
-def test_replies_to_an_old_ballot_arrive_when_the_node_campaigns_again() -> None:
-    late = [
-        (plan, fault)
-        for plan in (generated("coup", seed) for seed in SEEDS)
-        for fault in plan.faults
-        if fault.kind == "delay" and "peer" in fault.params and fault.at_ns is not None
-    ]
-    assert len(late) > 5
-    for plan, fault in late:
-        stands = {one.at_ns for one in plan.faults if one.kind == "clock_jump" and fault.params["peer"] in one.target}
-        assert (fault.at_ns or 0) + fault.duration_ns in stands
-
-
-def test_same_round_candidates_campaign_together_and_one_is_delayed() -> None:
-    for seed in SEEDS[:10]:
-        plan = generated("twins", seed)
-        both = [
-            one for one in plan.faults if one.kind == "clock_jump" and one.params["offset_ns"] == 2 * timeout_ns(plan)
-        ]
-        pairs = [one.target.removeprefix("agent:").split(",") for one in both if "," in one.target]
-        late = {one.target for one in plan.faults if one.kind == "delay"}
-        assert late and late <= {f"agent:{names[-1]}" for names in pairs}
 
 
 @pytest.mark.sampled
@@ -387,7 +368,7 @@ def test_single_scenario_strategies_fit_a_short_duration() -> None:
 
 
 def test_only_witness_lost_strategy_ends_with_a_permanent_fault() -> None:
-    plans = plans_of("legacy")
+    plans = plans_of("only-witness-lost")
     assert all(plan.heal == "majority" and plan.faults[-1].duration_ns == -1 for plan in plans)
     assert any((plan.faults[-1].trigger or "").endswith("leader") for plan in plans)
     silent = [fault for plan in plans for fault in plan.faults if fault.params.get("direction") == "mute"]
@@ -395,7 +376,7 @@ def test_only_witness_lost_strategy_ends_with_a_permanent_fault() -> None:
 
 
 def test_lost_replies_strategy_duplicates_requests_after_the_client_timeout() -> None:
-    plans = plans_of("doubt")
+    plans = plans_of("lost-replies")
     lasting = [(plan, fault) for plan in plans for fault in plan.faults if fault.at_ns == 0 and fault.duration_ns == -1]
     again = [(p, f) for p, f in lasting if f.kind == "duplicate" and f.params.get("peer") == "clients"]
     assert 10 < len(again) < 40
@@ -407,7 +388,7 @@ def test_lost_replies_strategy_duplicates_requests_after_the_client_timeout() ->
 def test_short_client_timeouts_leave_time_for_two_commands() -> None:
     """A client that gives up sooner can neither open a session nor have an operation executed, and comes back as a
     new client for ever."""
-    plans = [generated(name, seed) for seed in range(300) for name in ("doubt", "margins")]
+    plans = [generated(name, seed) for seed in range(300) for name in ("lost-replies", "extreme-sizes")]
     for plan in plans:
         network, disk = plan.network, plan.disk
         two_commands_ns = 8 * (network.latency_ns + network.jitter_ns) + 4 * (disk.sync_ns + disk.jitter_ns)
@@ -417,7 +398,7 @@ def test_short_client_timeouts_leave_time_for_two_commands() -> None:
 
 
 def test_isolated_leader_loses_power_after_installing_a_snapshot() -> None:
-    plans = plans_of("castaway")
+    plans = plans_of("isolated-leader")
     assert all(plan.limits.batch_commands == 1 and 1 <= plan.limits.snapshot_every <= 10 for plan in plans)
     deaf = 0
     for plan in plans:
@@ -435,7 +416,7 @@ def test_isolated_leader_loses_power_after_installing_a_snapshot() -> None:
 
 
 def test_isolated_leader_strategy_can_take_down_a_majority() -> None:
-    plans = plans_of("castaway")
+    plans = plans_of("isolated-leader")
     gone = [(plan, fault) for plan in plans for fault in plan.faults if fault.target == "majority"]
     assert {fault.kind for _, fault in gone} >= {"kill", "pause", "partition"}
     assert all(fault.duration_ns > 2 * timeout_ns(plan) for plan, fault in gone)
@@ -443,17 +424,22 @@ def test_isolated_leader_strategy_can_take_down_a_majority() -> None:
 
 def test_log_gaps_strategy_drops_one_proposal_and_most_of_the_next() -> None:
     for seed in SEEDS:
-        plan = generated("gaps", seed)
+        plan = generated("log-gaps", seed)
         assert 2 <= plan.limits.window <= 4 and plan.limits.batch_commands == 1
-    faults = [fault for seed in SEEDS for fault in generated("gaps", seed).faults if fault.kind == "drop"]
+    faults = [fault for seed in SEEDS for fault in generated("log-gaps", seed).faults if fault.kind == "drop"]
     assert all(fault.params["way"] == "out" and fault.params["probability"] == 1.0 for fault in faults)
     assert any(fault.params.get("limit") for fault in faults) and any(fault.params.get("peer") for fault in faults)
+
+
+def conflicting_values(seed: int, frame: Frame) -> Plan:
+    plan = framed(seed, "portfolio", frame)
+    return msgspec.structs.replace(plan, faults=tuple(scenario(plan, stream(f"{seed}/opening"))))
 
 
 @pytest.mark.parametrize("nodes", [3, 5])
 def test_plan_lets_two_competing_leaders_each_reach_only_a_minority(nodes: int) -> None:
     for seed in SEEDS:
-        plan = generate("schism", seed, Frame(nodes=nodes, deployment="collapsed"))
+        plan = conflicting_values(seed, Frame(nodes=nodes, deployment="collapsed"))
         jumps = [
             fault
             for fault in plan.faults
@@ -469,14 +455,14 @@ def test_plan_lets_two_competing_leaders_each_reach_only_a_minority(nodes: int) 
         assert first in away and second not in away and len(away) <= nodes // 2
 
 
-def test_conflicting_values_strategy_sometimes_leaves_a_gap() -> None:
-    plans = plans_of("schism")
+def test_conflicting_values_opening_sometimes_leaves_a_gap() -> None:
+    plans = [conflicting_values(seed, Frame()) for seed in SEEDS]
     gaps = [plan for plan in plans if any(fault.params.get("limit") == 1 for fault in plan.faults)]
     assert 10 < len(gaps) < 40
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["usurp", "portfolio"])
+@pytest.mark.parametrize("name", ["replace-live-leader", "portfolio"])
 def test_some_plans_make_the_current_leader_run_for_election_again(name: str) -> None:
     plans = [generated(name, seed) for seed in range(200)]
     again = [
@@ -498,7 +484,7 @@ def test_some_plans_make_the_current_leader_run_for_election_again(name: str) ->
 
 
 def test_some_plans_set_a_clock_back_at_the_moment_an_accept_is_dropped() -> None:
-    plans = plans_of("untimely")
+    plans = plans_of("late-messages")
     back = [(plan, fault) for plan in plans for fault in plan.faults if fault.kind == "clock_jump"]
     assert 10 < len(back) < 40
     for plan, fault in back:
@@ -507,7 +493,7 @@ def test_some_plans_set_a_clock_back_at_the_moment_an_accept_is_dropped() -> Non
 
 
 def test_bad_clocks_strategy_has_light_load_and_faults_until_the_heal() -> None:
-    plans = plans_of("hangover")
+    plans = plans_of("bad-clocks")
     assert all(plan.workload.rate <= 30 for plan in plans)
     jumps = [(plan, fault) for plan in plans for fault in plan.faults if fault.kind == "clock_jump"]
     assert 10 < len(jumps) < 40
@@ -521,7 +507,7 @@ def test_bad_clocks_strategy_has_light_load_and_faults_until_the_heal() -> None:
 
 def test_leader_behind_compaction_strategy_compacts_early_and_changes_the_leader() -> None:
     for seed in SEEDS:
-        plan = generate("heir", seed, Frame(deployment="collapsed"))
+        plan = generate("leader-behind-compaction", seed, Frame(deployment="collapsed"))
         jumps = [fault for fault in plan.faults if fault.kind == "clock_jump"]
         assert jumps[0].at_ns == 0 and jumps[-1].params["offset_ns"] > jumps[1].params["offset_ns"]
         assert jumps[0].target != jumps[-1].target
@@ -529,14 +515,14 @@ def test_leader_behind_compaction_strategy_compacts_early_and_changes_the_leader
 
 
 def test_snapshot_catch_up_strategy_compacts_logs_early() -> None:
-    plans = plans_of("laggard")
+    plans = plans_of("snapshot-catch-up")
     assert all(0 < plan.limits.snapshot_every <= 20 and plan.limits.keep_slots <= 10 for plan in plans)
     assert any("installed" in (fault.trigger or "") for plan in plans for fault in plan.faults)
 
 
 @pytest.mark.slow
 def test_some_majority_heal_plans_end_with_a_permanently_cut_link() -> None:
-    plans = [plan for seed in range(1000) if (plan := generated("scatter", seed)).heal == "majority"]
+    plans = [plan for seed in range(1000) if (plan := generated("lossy-leaders", seed)).heal == "majority"]
     last = [plan.faults[-1] for plan in plans]
     links = [fault for fault in last if fault.kind == "drop"]
     assert 0.04 < len(links) / len(last) < 0.25
@@ -546,7 +532,7 @@ def test_some_majority_heal_plans_end_with_a_permanently_cut_link() -> None:
 
 
 def test_slow_everything_faults_last_until_the_heal() -> None:
-    plans = plans_of("molasses")
+    plans = plans_of("slow-everything")
     lasting = [
         any(f.duration_ns == -1 or (f.at_ns or 0) + f.duration_ns > p.duration_ns for f in p.faults) for p in plans
     ]
@@ -581,7 +567,7 @@ def test_most_portfolio_plans_start_with_a_fault_at_the_first_leader() -> None:
     opened = [plan for plan in plans if len(plan.faults) > len(generate(plan.strategy, plan.seed).faults) + 1]
     assert 0.5 < len(opened) / len(plans) < 0.8
     assert all(plan.faults[0].trigger or plan.faults[1].trigger for plan in opened)
-    assert not any(plan.strategy in ("calm", "power_sweep") for plan in opened)
+    assert not any(plan.strategy in ("no-faults", "power_sweep") for plan in opened)
 
 
 def test_portfolio_plans_cut_power_when_a_node_has_announced_unsynced_state() -> None:
@@ -614,12 +600,19 @@ def test_some_plans_kill_a_candidate_permanently_after_its_prepare() -> None:
 @pytest.mark.slow
 def test_client_count_is_reduced_so_that_requests_finish_before_their_timeout() -> None:
     """Eight clients that give up after 300 ms, with 20 ms a slot and one slot in flight: each gives up just before
-    its turn, comes back as a new client, and nobody makes progress (seed 160011504)."""
-    fewer = generate("portfolio", 160011504)
-    assert fewer.strategy == "castaway" and fewer.workload.clients == 4
-    assert simulate(fewer).violations == []
-    eight = msgspec.structs.replace(fewer, workload=msgspec.structs.replace(fewer.workload, clients=8))
+    its turn, comes back as a new client, and nobody makes progress."""
+    eight = Plan(
+        duration_ns=2 * SECOND,
+        limits=Limits(window=1, batch_commands=1),
+        timing=Timing(client_retry_ns=200 * MILLISECOND, operation_timeout_ns=300 * MILLISECOND),
+        network=Network(latency_ns=4 * MILLISECOND, jitter_ns=8 * MILLISECOND),
+        disk=Disk(sync_ns=5 * MILLISECOND, jitter_ns=5 * MILLISECOND),
+        workload=Workload(clients=8, rate=200.0, settle_rate=0.25, keys=1),
+    )
     assert "liveness/no-progress" in {one.rule for one in simulate(eight).violations}
+    fewer = msgspec.structs.replace(eight, workload=servable_load(eight))
+    assert fewer.workload.clients == 4
+    assert simulate(fewer).violations == []
 
 
 @pytest.mark.sampled

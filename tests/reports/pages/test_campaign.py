@@ -49,7 +49,7 @@ def test_campaign_counts_strategies_and_warns_of_damaged_rows(make_campaign: Mak
         rows.write('{"strategy": "ai')
     warnings: list[str] = []
     aimed, calm = strategies(directory, warnings)
-    assert (aimed.name, aimed.runs, aimed.failures, aimed.first_failure) == ("aimed", 2, 1, 2)
+    assert (aimed.name, aimed.runs, aimed.failures, aimed.first_failure) == ("critical-steps", 2, 1, 2)
     assert (calm.runs, calm.failures, calm.first_failure) == (1, 0, None)
     assert warnings == ["rows.jsonl: 1 damaged rows are left out"]
 

@@ -87,7 +87,7 @@ def test_deferred_writes_of_a_client_arrive_in_order_and_do_not_depend_on_its_al
 
 @pytest.mark.slow
 @pytest.mark.sampled
-@pytest.mark.parametrize("strategy", ["storm", "outside"])
+@pytest.mark.parametrize("strategy", ["storm", "fixed-scenarios"])
 def test_the_stored_plan_of_a_generated_run_replays_exactly_anywhere(strategy, tmp_path, monkeypatch):
     first = run(plan(seconds=2, strategy=strategy), tmp_path, adaptive=True)
     monkeypatch.setenv("SOME_OTHER_SHELL", "x" * 999)

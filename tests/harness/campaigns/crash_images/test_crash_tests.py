@@ -44,7 +44,7 @@ def system(tmp_path_factory):
 @pytest.fixture(scope="module")
 def plan(system, tmp_path_factory):
     store = tmp_path_factory.mktemp("store")
-    run = harness.run(system, backend="virtual", strategy="calm", duration="1s", rate=40, seed=1, store=store)
+    run = harness.run(system, backend="virtual", strategy="no-faults", duration="1s", rate=40, seed=1, store=store)
     compaction = replace(COMPACTION, from_ns=COMPACTION.at_ns, scenario="1: compact")
     return replace(
         load_plan(run.directory / "plan.json"), faults=(compaction,), duration_ns=SECOND, final_power_cut=True

@@ -59,7 +59,7 @@ class Store(System):
 def test_later_writes_of_large_values_get_a_kill(tmp_path: Path):
     system = tmp_path / "store.py"
     system.write_text(SYSTEM)
-    run = harness.run(system, backend="virtual", strategy="calm", duration="1s", rate=10, seed=1, store=tmp_path)
+    run = harness.run(system, backend="virtual", strategy="no-faults", duration="1s", rate=10, seed=1, store=tmp_path)
     load = {"clients": 1, "per_second": 100, "value_bytes": 6000}
     start_ns = 100 * MILLISECOND
     surge = Fault("surge", "all", at_ns=start_ns, from_ns=start_ns, duration_ns=7 * start_ns, params=load)

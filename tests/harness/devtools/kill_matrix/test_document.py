@@ -57,7 +57,7 @@ def test_old_rows_keep_their_version_when_others_are_measured(tmp_path: Path) ->
 @pytest.mark.slow
 def test_trials_record_their_code_hash(tmp_path: Path) -> None:
     path = tmp_path / "matrix.json"
-    done = run_trial(Task("P01", "calm", 0, 1, with_client_view=False))
+    done = run_trial(Task("P01", "no-faults", 0, 1, with_client_view=False))
     assert done.code == short_code() and len(done.code) == 12
     write_recorded(summarise([done, replace(done, base=1)]), path)
     assert read_recorded(path).codes == (done.code,)

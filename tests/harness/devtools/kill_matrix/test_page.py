@@ -18,14 +18,17 @@ ROW = MatrixRow("A02", "portfolio", 4, 4, 2.0, 2.0, 3.0, 900.0, 1200.0, {"vote/f
 def test_page_shows_portfolio_rows_ordered_by_difficulty() -> None:
     hard = replace(ROW, mutant="A01", killed=1, schedules_mean=50.0, schedules_median=None)
     never = replace(ROW, mutant="A03", killed=0, schedules_mean=99.0, schedules_median=None, rules={})
-    single = replace(ROW, strategy="aimed", killed=2)
+    single = replace(ROW, strategy="critical-steps", killed=2)
     found = kill_matrix([never, hard, single, ROW, replace(ROW, mutant="")])
     assert [(row.id, row.found, row.killed) for row in found.bugs] == [
         ("A02", "always", 4),
         ("A01", "sometimes", 1),
         ("A03", "never", 0),
     ]
-    assert [(row.name, row.bugs, row.killed) for row in found.strategies] == [("aimed", 1, 1), ("portfolio", 3, 2)]
+    assert [(row.name, row.bugs, row.killed) for row in found.strategies] == [
+        ("critical-steps", 1, 1),
+        ("portfolio", 3, 2),
+    ]
     assert found.bugs[0].bar < found.bugs[1].bar == 1.0
 
 

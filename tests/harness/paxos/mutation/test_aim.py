@@ -17,7 +17,7 @@ OWN_FILE = Path(__file__).with_name("own_bugs.py")
 
 @pytest.mark.parametrize(
     ("bug", "strategy"),
-    [("Z01", "members"), ("Z15", "forgetful"), ("Z21", "reads"), ("Z29", "multi_ops"), ("Z38", "portfolio")],
+    [("Z01", "members"), ("Z15", "damaged-disk"), ("Z21", "reads"), ("Z29", "multi_ops"), ("Z38", "portfolio")],
 )
 def test_strategy_is_selected_by_the_method_that_the_planted_bug_overrides(bug: str, strategy: str) -> None:
     mutants = find(f"{OWN_FILE}:{bug}")
@@ -34,4 +34,4 @@ def test_strategy_selection_tables_name_only_existing_strategies_and_methods() -
 def test_call_counting_does_not_affect_strategy_selection() -> None:
     mutants = find(f"{OWN_FILE}:Z37")
     with counting(mutants):
-        assert strategy_for("portfolio", mutants) == "second_try"
+        assert strategy_for("portfolio", mutants) == "resumed-election"

@@ -58,7 +58,7 @@ def test_equivalent_mutants_survive(name: str) -> None:
 
 
 def test_mutant_specific_to_one_deployment_runs_only_in_that_deployment() -> None:
-    plans = [plan_of("calm", seed, ("classic",)) for seed in range(10)]
+    plans = [plan_of("no-faults", seed, ("classic",)) for seed in range(10)]
     assert {plan.cluster.deployment for plan in plans} == {"classic"}
 
 
@@ -67,7 +67,7 @@ def test_failure_of_unmodified_code_does_not_count_as_killing_the_mutant(monkeyp
         return Violation("vote/two-values", "always"), 7
 
     monkeypatch.setattr("harness.paxos.mutation.trial.first_violation", always)
-    done = run_trial(Task("A02", "calm", 0, 3))
+    done = run_trial(Task("A02", "no-faults", 0, 3))
     assert not done.killed
     assert done.clean_violations == ((0, "vote/two-values"), (1, "vote/two-values"), (2, "vote/two-values"))
     result = summarise([done])
@@ -255,7 +255,11 @@ def late() -> Trial:
 def test_splitting_a_trial_into_rounds_does_not_change_its_result(jobs: int, late: Trial) -> None:
     """P28 dies in the first round, G03 in the last; of EQ3, which survives, all calls are counted."""
     last, before = late.schedules, late.schedules - 1
-    tasks = [Task(late.mutant, "portfolio", late.base, last), Task("EQ3", "calm", 0, 2), Task("P28", "calm", 0, last)]
+    tasks = [
+        Task(late.mutant, "portfolio", late.base, last),
+        Task("EQ3", "no-faults", 0, 2),
+        Task("P28", "no-faults", 0, last),
+    ]
     rounds: list[Round] = []
     deepened = run_tasks(tasks, (1, before, last), jobs=jobs, on_round=rounds.append)
     assert deepened.trials == tuple(map(run_trial, tasks))
@@ -296,7 +300,7 @@ class Schedules:
 )
 def test_likely_seed_changes_only_the_order(monkeypatch, likely_seed, broken, ran, killed) -> None:
     schedules = Schedules(monkeypatch, broken)
-    assert run_trial(Task("A02", "calm", 0, 5, likely_seed=likely_seed)).killed == killed
+    assert run_trial(Task("A02", "no-faults", 0, 5, likely_seed=likely_seed)).killed == killed
     assert schedules.ran == ran + ran[-1:] * killed  # a kill is run twice
 
 
@@ -305,7 +309,7 @@ def test_likely_seed_changes_only_the_order(monkeypatch, likely_seed, broken, ra
 def test_rounds_run_every_seed_once(
     monkeypatch: pytest.MonkeyPatch, broken: tuple[int, ...], levels: tuple[int, ...]
 ) -> None:
-    task = Task("A02", "calm", 0, 30)
+    task = Task("A02", "no-faults", 0, 30)
     schedules = Schedules(monkeypatch, broken, unclean=(3, 17))
     whole, seeds = run_trial(task), schedules.ran
     schedules.ran = []
@@ -385,7 +389,7 @@ def test_interrupted_trial_reports_its_violations_but_not_a_surviving_mutant(mon
 
 
 def test_mutant_is_not_a_survivor_if_only_a_non_default_strategy_missed_it() -> None:
-    other = matrix.msgspec.structs.replace(trial("A02", killed=False), strategy="calm")
+    other = matrix.msgspec.structs.replace(trial("A02", killed=False), strategy="no-faults")
     assert summarise([other]).survivors
     assert not summarise([other], True, [trial("A02", killed=False)]).survivors
 
@@ -514,7 +518,7 @@ def test_mutant_that_breaks_everything_does_not_break_the_matrix(tmp_path: Path)
     file = tmp_path / "broken.py"
     file.write_text(BROKEN)
     names = [f"{file}:{one}" for one in ("DIES", "NOBODY", "OBJECT", "INIT", "EXIT", "CLIENT", "CLOSES", "DIGEST")]
-    result = run_matrix(names, ("calm",), 2, bases=1, jobs=2, make_executor=local_executor)
+    result = run_matrix(names, ("no-faults",), 2, bases=1, jobs=2, make_executor=local_executor)
     rules = {one.mutant.rpartition(":")[2]: one.rule for one in result.trials}
     assert rules == {
         "DIES": "harness/worker",
@@ -566,14 +570,14 @@ def test_nondeterministic_failure_does_not_count_as_killing_the_mutant(
     state = tmp_path / "state.jsonl"
     monkeypatch.setattr("harness.paxos.mutation.trial.first_violation", always_after(70, 70, 80, 81))
     monkeypatch.setattr("harness.paxos.mutation.trial.client_view", lambda plan, parts: "")
-    result = run_matrix(["A02", "P28"], ("calm",), 60, bases=1, state=state)
+    result = run_matrix(["A02", "P28"], ("no-faults",), 60, bases=1, state=state)
     steady, unsteady = result.trials
     assert steady.killed and not steady.unsteady
     assert not unsteady.killed and unsteady.schedules == 1
     told = "seed 0 broke vote/two-values in 80 events, and when it was run again vote/two-values in 81"
-    assert result.unsteady == (f"P28/calm base 0: {told}",) and result.exit_code == 3
+    assert result.unsteady == (f"P28/no-faults base 0: {told}",) and result.exit_code == 3
     assert [one.mutant for one in result.rows] == ["A02"] and not result.survivors
-    assert run_matrix(["P28"], ("calm",), 9000, bases=1, state=state).known == 1
+    assert run_matrix(["P28"], ("no-faults",), 9000, bases=1, state=state).known == 1
     monkeypatch.setattr("harness.paxos.mutation.trial.first_violation", always_after(80, 81))
     judged = gate(Recorded(1, (row("P28"),)), ids=["P28"], clean_schedules=0)
     assert judged.exit_code == 3 and "not deterministic: P28/portfolio" in judged.unknown[0]
@@ -587,4 +591,4 @@ def test_hanging_run_is_not_repeated_to_check_its_history(monkeypatch: pytest.Mo
     monkeypatch.setattr(
         "harness.paxos.mutation.trial.client_view", lambda plan, parts: pytest.fail("it would hang once more")
     )
-    assert run_trial(Task("A02", "calm", 0, 3)).rule == "harness/hang"
+    assert run_trial(Task("A02", "no-faults", 0, 3)).rule == "harness/hang"

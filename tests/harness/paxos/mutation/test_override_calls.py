@@ -125,7 +125,7 @@ def test_wrapped_methods_are_restored_after_a_crash(tmp_path: Path) -> None:
     )
     (one,) = find(planted(tmp_path, text, "X"))
     before = dict(vars(one.classes[0][1]))
-    done = run_trial(Task(planted(tmp_path, text, "X"), "calm", 0, 1))
+    done = run_trial(Task(planted(tmp_path, text, "X"), "no-faults", 0, 1))
     assert done.killed and done.calls[0].calls >= 1
     assert dict(vars(one.classes[0][1])) == before
 
@@ -139,11 +139,11 @@ def test_method_that_is_never_called_is_reported(tmp_path: Path) -> None:
         "    def __init__(self, *args): super().__init__(*args)\n"
     )
     names = [planted(tmp_path, text, "NEVER"), planted(tmp_path, text, "INIT")]
-    result = run_matrix(names, ("calm",), 1, bases=2)
+    result = run_matrix(names, ("no-faults",), 1, bases=2)
     never, init = sorted((row.calls for row in result.rows), key=lambda calls: calls[0].calls)
     assert never == (MethodCalls("on_checkpoint_durable", 0, 0, 2),)
     assert (init[0].method, init[0].schedules, init[0].of) == ("__init__", 2, 2)
-    assert "NEVER/calm base 0: 1 schedules; on_checkpoint_durable was never called" in result.survivors[0]
+    assert "NEVER/no-faults base 0: 1 schedules; on_checkpoint_durable was never called" in result.survivors[0]
 
 
 @pytest.mark.slow

@@ -709,7 +709,7 @@ def test_fault_with_until_failover_ends_after_a_new_leader_is_elected() -> None:
 
 
 def test_fixed_scenarios_strategy_crashes_the_same_node_that_it_isolated() -> None:
-    plan = generate("outside", 1, Frame(plan_of(), "system", 3, 60 * SECOND))
+    plan = generate("fixed-scenarios", 1, Frame(plan_of(), "system", 3, 60 * SECOND))
     model = Model()
     faults = tuple(fault for fault in plan.faults if fault.from_ns)[:2]
     model.run(ChainedScheduler(plan_of(seconds=60, faults=faults), model, model.record))

@@ -273,7 +273,7 @@ def test_trigger_never_nests_two_steps_of_one_agent(kind: str) -> None:
 
 @pytest.mark.slow
 def test_enabling_oracles_does_not_change_the_digest_of_a_correct_run() -> None:
-    plan = generate("aimed", 3)
+    plan = generate("critical-steps", 3)
     whole, recorded, unjudged = (
         Simulation(plan, **options).run() for options in (Options(), Options(as_recorded=True), Options(oracles=False))
     )
