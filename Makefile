@@ -114,11 +114,11 @@ format: set-up ## format the code
 	@$(BIN)/ruff check --fix .
 
 docs: set-up ## regenerate the reference pages and tables in docs/
-	@$(BIN)/python -m harness.documents
+	@$(BIN)/python -m tools.documents
 	@$(BIN)/python -m benchmarks --no-run
 
 pictures: set-up ## regenerate the sample report and the pictures in docs/ (needs tmux and Chromium)
-	@$(BIN)/python -m harness.documents.sample_report
+	@$(BIN)/python -m tools.documents.sample_report
 	@$(BIN)/python -m tools.screen_picture docs/make-torture.svg
 	@cp store/latest/timeline.png docs/timeline.png
 	@PATH="$$(.ci/debian-unstable):$$PATH" $(BIN)/python -m benchmarks.report_pictures
@@ -195,7 +195,7 @@ nightly-paxos-special:
 
 nightly-planted-bugs:
 	@$(BIN)/torture matrix --gate --jobs $(JOBS)
-	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS) --ids "$$($(BIN)/python -m harness.devtools.kill_matrix.turns)"
+	@$(BIN)/torture matrix --gate --deep --jobs $(JOBS) --ids "$$($(BIN)/python -m tools.kill_matrix_turns)"
 
 nightly-mutation:
 	@$(MUTATION) --area paxos --area nemesis --area observers --area figures --area schedules
@@ -242,7 +242,7 @@ nightly-etcd: servers
 	@$(BIN)/pytest -q -m slow $(SLOW_WITH_ETCD)
 
 nightly-real-bugs: servers
-	@$(BIN)/python -m harness.devtools.known_bugs.releases.written_plans
+	@$(BIN)/python -m tools.written_plans
 
 nightly-tables:
 	@$(BIN)/python -m benchmarks.stores --floor 80 sqlite_wal sqlite_no_journal

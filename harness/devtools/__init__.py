@@ -1,8 +1,7 @@
-"""Tools for the project's maintainers, which measure the harness itself and generate its documents.
+"""Tools for the project's maintainers, which measure the harness itself.
 
 No test run needs them.
 
-* ``documents``: the reference pages (``make docs``).
 * ``kill_matrix``: the recorded results for the planted bugs of the built-in Paxos (``torture matrix``).
 * ``known_bugs``: the same for the bugs of real systems (``torture matrix --systems``).
 * ``compare`` and ``revisions``: the performance of two git revisions (``torture compare``).

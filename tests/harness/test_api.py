@@ -16,10 +16,10 @@ from harness.api.listener import Listener
 from harness.api.options import normalized
 from harness.api.planning import task_maker
 from harness.backends.registry import BACKENDS
-from harness.documents.pages import DOCS
 from harness.examples import my_store
 from harness.systems.loading.from_plan import system_of
 from nemesis.plan import SECOND, decode_plan, encode_plan
+from tools.documents.pages import DOCS
 
 EXAMPLES = re.findall(r"```python\n(.*?)```", (DOCS / "reference/api.md").read_text("utf-8"), re.DOTALL)
 

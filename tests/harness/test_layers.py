@@ -20,7 +20,7 @@ from harness.backends.probe.abilities import why_no_boxes
 ROOT = Path(harness.__file__).parents[1]
 LAYERS = (
     {"harness.__main__", "harness.pytest_fixture"},
-    {"harness.make_torture", "harness.documents"},
+    {"harness.make_torture"},
     {"harness.cli"},
     {"harness.commands"},
     {"harness.devtools"},
@@ -289,7 +289,7 @@ def test_the_cycle_of_kernel_types_does_not_grow() -> None:
 
 
 def test_generic_code_does_not_import_the_built_in_paxos() -> None:
-    allowed = (*PAXOS, "harness.commands", "harness.devtools", "harness.documents")
+    allowed = (*PAXOS, "harness.commands", "harness.devtools")
     found = [edge for edge in edges() if is_paxos(edge[1]) and package_of(edge[0]) not in allowed]
     about_state_machines = ("harness.workloads.specified.machines", "harness.examples.job_queue")
     found = [edge for edge in found if edge[0] not in about_state_machines]
@@ -304,9 +304,7 @@ def is_consensus(module: str) -> bool:
 
 def test_generic_code_does_not_import_the_code_of_consensus() -> None:
     """Without those imports, it can name neither the class nor its notes."""
-    allowed = ("harness.documents",)
     found = [edge for edge in edges() if is_consensus(edge[1]) and not is_consensus(edge[0])]
-    found = [edge for edge in found if package_of(edge[0]) not in allowed]
     assert found == [], "add a capability or an entry point to harness/plugins/contract.py"
 
 
@@ -342,7 +340,7 @@ def test_special_case_for_consensus_is_found_in_code_but_not_in_comments(code: s
 
 @pytest.mark.slow
 def test_generic_code_does_not_name_the_plugin_of_consensus() -> None:
-    exempt = ("harness.plugins.registry", "nemesis.plan.data", "harness.documents")
+    exempt = ("harness.plugins.registry", "nemesis.plan.data")
     generic = [module for module in sources() if not module.startswith(exempt) and not is_consensus(module)]
     generic.remove("harness")  # it exports the class
     found = [(module, line) for module in generic for line in special_cases_for_consensus(text_of(sources()[module]))]
@@ -364,7 +362,6 @@ def test_generic_code_never_branches_on_the_system_under_test() -> None:
         "nemesis.plan.data",
         "harness.systems.loading.from_plan",
         "harness.devtools",
-        "harness.documents",
     )
     found = [
         f"{module}: {line.strip()}"

@@ -20,10 +20,7 @@ PINNED_VERSIONS = "constraints.txt"
 UNUSED = ("paxos_impl/mutants/",)
 ABOVE_RUNS = (
     "reports/",
-    *(
-        f"harness/{layer}/"
-        for layer in ("commands", "devtools", "documents", "make_torture", "profiling", "regression")
-    ),
+    *(f"harness/{layer}/" for layer in ("commands", "devtools", "make_torture", "profiling", "regression")),
 )
 """What neither configures, hosts nor checks the system. A change there gets only its tests."""
 OWN_PAXOS_ONLY = (

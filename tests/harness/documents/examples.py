@@ -20,7 +20,7 @@ from pathlib import Path
 import pytest
 
 from harness.cli import main
-from harness.documents.pages import DOCS
+from tools.documents.pages import DOCS
 
 BLOCK = re.compile(
     r"<!-- (?P<what>tested|file: (?P<file>\S+)|edit: (?P<edit>\S+)) -->\n```\w*\n(?P<text>.*?)^```$",

@@ -7,7 +7,7 @@ import re
 import click
 
 from harness.cli import COMMANDS, torture
-from harness.documents.commands import reference
+from tools.documents.commands import reference
 
 
 def test_reference_names_every_option_under_its_command() -> None:

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.documents.pages import DOCS
 from tests.harness.documents.examples import check_examples, pattern
+from tools.documents.pages import DOCS
 
 ELSEWHERE = {"extending.md"}
 MARKS = {

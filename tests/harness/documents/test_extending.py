@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from harness.backends.registry import BACKENDS
-from harness.documents.pages import DOCS
 from tests.harness.documents.examples import BLOCK, check_examples, run_python
+from tools.documents.pages import DOCS
 
 ROOT = DOCS.parent
 PAGE = (DOCS / "internals/extending.md").read_text(encoding="utf-8")

@@ -15,9 +15,9 @@ import pytest
 from harness.cli import COMMANDS, torture
 from harness.commands import matrix
 from harness.devtools.markdown import markdown_table
-from harness.documents.pages import DOCS, PAGES
-from harness.documents.tables import fill
 from tools import site
+from tools.documents.pages import DOCS, PAGES
+from tools.documents.tables import fill
 
 FINDINGS = sorted(DOCS.parent.glob("benchmarks/hunt/**/*.md"))
 EVERY_PAGE = [*sorted(DOCS.parent.glob("*.md")), *sorted(DOCS.rglob("*.md")), *FINDINGS]
@@ -30,7 +30,7 @@ COMMAND = re.compile(r"^(?:\$ )?(?:\.venv/bin/)?torture ([a-z]+)\b(.*)$", re.MUL
 
 def test_the_page_of_commands_is_not_stale() -> None:
     """In a new process, because click remembers the help options with which another test has invoked a command."""
-    script = f"from harness.documents.pages import PAGES; print(end=PAGES[{COMMANDS_PAGE!r}](''))"
+    script = f"from tools.documents.pages import PAGES; print(end=PAGES[{COMMANDS_PAGE!r}](''))"
     page = subprocess.run([sys.executable, "-X", "utf8", "-c", script], capture_output=True, check=True).stdout
     assert page == (DOCS / COMMANDS_PAGE).read_bytes(), "run: make docs"
 

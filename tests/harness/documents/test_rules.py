@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.documents.rules import Rule, document, rules_of
 from harness.record import excuses
 from tests.harness.documents.rule_ids import rule_ids
+from tools.documents.rules import Rule, document, rules_of
 
 ROOT = Path(__file__).parents[3]
 HARNESS = ROOT / "harness"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.documents.sample_report import KEPT, TARGET, write_sample
+from tools.documents.sample_report import KEPT, TARGET, write_sample
 
 
 @pytest.mark.nightly
@@ -21,7 +21,7 @@ def test_sample_report_is_deterministic_and_machine_independent(tmp_path: Path) 
     _tells_of_no_machine(tmp_path / "one")
     for name in ("plan.json", "results.json"):  # pictures may differ with the versions of libraries
         made = (tmp_path / "one" / name).read_bytes()
-        assert made == (TARGET / name).read_bytes(), f"{name} is stale: python -m harness.documents.sample_report"
+        assert made == (TARGET / name).read_bytes(), f"{name} is stale: python -m tools.documents.sample_report"
 
 
 def test_committed_sample_is_complete_and_small() -> None:

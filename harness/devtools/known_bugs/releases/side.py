@@ -134,7 +134,7 @@ def code_hash(tree: Path) -> str:
     sources = [*tree.glob("harness/**/*.py"), *tree.glob("nemesis/**/*.py")]
     digest = hashlib.sha256()
     for source in sorted(sources):
-        if not source.relative_to(tree).as_posix().startswith(("harness/devtools/", "harness/documents/")):
+        if not source.relative_to(tree).as_posix().startswith("harness/devtools/"):
             digest.update(source.read_bytes())
     return digest.hexdigest()[:12]
 

@@ -1,6 +1,6 @@
 """Runs the written plan of each bug on both of its releases.
 
-    python -m harness.devtools.known_bugs.releases.written_plans [BUG …]
+    python -m tools.written_plans [BUG …]
 
 On the buggy release, the run must meet the conditions of its bug and of no other. On the fixed release it must not.
 That tests the plan, and also the conditions by which campaigns are scored.

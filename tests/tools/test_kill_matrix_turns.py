@@ -1,8 +1,9 @@
 """The planted bugs that CI skips take turns at night."""
 
-from harness.devtools.kill_matrix import gate, turns
+from harness.devtools.kill_matrix import gate
 from harness.devtools.kill_matrix.record import read_recorded
-from harness.documents.pages import DOCS
+from tools import kill_matrix_turns as turns
+from tools.documents.pages import DOCS
 
 
 def test_each_bug_that_ci_skips_has_one_turn(monkeypatch):

@@ -16,9 +16,6 @@ from harness.checkers.recorded import evidence
 from harness.checkers.registry import BLACK_BOX_CHECKS
 from harness.commands.list import parameters
 from harness.devtools.markdown import markdown_table
-from harness.documents import api, gate_costs
-from harness.documents.commands import EXIT_CODES
-from harness.documents.docstrings import field_descriptions
 from harness.paxos.checkers.registry import CHECKERS
 from harness.record.excuses import RULES, Rule
 from harness.systems.bundled import maelstrom
@@ -33,6 +30,9 @@ from nemesis.triggers import BLACK_BOX_EVENTS, WATCHABLE
 from nemesis.triggers.printed_steps import EVENTS as STEP_EVENTS
 from nemesis.triggers.printed_steps import STEP
 from nemesis.triggers.printed_steps import TARGETS as STEP_TARGETS
+from tools.documents import api, gate_costs
+from tools.documents.commands import EXIT_CODES
+from tools.documents.docstrings import field_descriptions
 
 _MARKERS = re.compile(r"(?P<begin><!-- table: (?P<name>[a-z ]+) -->\n).*?(?P<end><!-- end of table -->)", re.DOTALL)
 Row = Sequence[str]

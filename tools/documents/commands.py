@@ -1,4 +1,4 @@
-"""``python -m harness.documents.commands`` writes docs/reference/commands.md from the commands' help texts."""
+"""``python -m tools.documents.commands`` writes docs/reference/commands.md from the commands' help texts."""
 
 import re
 from pathlib import Path

@@ -5,11 +5,11 @@ from typing import Any
 
 import msgspec
 
-from harness.documents.docstrings import field_descriptions
 from nemesis.faults import KINDS, TARGETS, Fault, ParameterSpec
 from nemesis.plan import Plan
 from nemesis.plan.durations import OFFSET_PATTERN, PATTERN
 from nemesis.plan.shorthand import FOREVER
+from tools.documents.docstrings import field_descriptions
 
 Schema = dict[str, Any]
 DURATION: Schema = {"type": "string", "pattern": f"^{PATTERN}$", "examples": ["3s", "500ms"]}

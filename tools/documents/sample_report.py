@@ -1,6 +1,6 @@
 """Writes docs/sample/, a sample report of a small simulated run.
 
-Run it as ``python -m harness.documents.sample_report``.
+Run it as ``python -m tools.documents.sample_report``.
 
 A bug is planted (votes are not written to the log), a few faults are planned, and the power fails. The report does not
 depend on the machine, because the run is simulated and details of the host are omitted.

@@ -2,7 +2,7 @@
 
 import sys
 
-from harness.documents.pages import DOCS, PAGES
+from tools.documents.pages import DOCS, PAGES
 
 
 def main() -> None:

@@ -6,9 +6,9 @@ from pathlib import Path
 from harness.devtools.known_bugs.page import document as real_bugs
 from harness.devtools.known_bugs.rows import read_rows
 from harness.devtools.known_bugs.state import State, read_lines
-from harness.documents import plan_schema, rules
-from harness.documents.commands import reference
-from harness.documents.tables import fill
+from tools.documents import plan_schema, rules
+from tools.documents.commands import reference
+from tools.documents.tables import fill
 
 _CHECKOUT = Path(__file__).parents[2]
 DOCS = (_CHECKOUT if (_CHECKOUT / "pyproject.toml").is_file() else Path.cwd()) / "docs"

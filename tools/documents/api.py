@@ -11,7 +11,6 @@ from harness.campaigns.tally import CampaignResult
 from harness.checkers.recording import InjectedFault, Op, Recording
 from harness.consensus.system import Consensus
 from harness.devtools.markdown import markdown_table
-from harness.documents.docstrings import field_descriptions
 from harness.failures.bundles.writing import Bundle
 from harness.failures.reproducing.replay import ReplayResult
 from harness.failures.reproducing.retest import PlanRetest, RetestResult
@@ -24,6 +23,7 @@ from harness.systems.containers.compose.variables import Variables
 from harness.systems.image import Image
 from harness.systems.service import Service
 from harness.systems.system import Node, System
+from tools.documents.docstrings import field_descriptions
 
 CLASSES = {
     "System": "How your nodes start and how clients talk to them. See [your system](your-system.md).",

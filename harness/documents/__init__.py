@@ -1,1 +1,0 @@
-"""Generate the reference pages and tables in docs/. ``python -m harness.documents`` updates all of them."""

@@ -1,0 +1,1 @@
+"""Generate the reference pages and tables in docs/. ``python -m tools.documents`` updates all of them."""
