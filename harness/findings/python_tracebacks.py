@@ -33,10 +33,13 @@ ANNOUNCEMENTS = (
     "Unhandled exception in client_connected_cb",
     "Fatal error: protocol.",
     "Exception occurred during processing of request",  # socketserver
-    "Process Process-",  # multiprocessing
     "failed _onTick in ",  # the event loop of PySyncObj, which goes on like that of asyncio
 )
 """Python prints one of these before the traceback that ends a thread or task, while its process keeps running."""
+PROCESS_ANNOUNCEMENT = re.compile(r"Process .*:$")
+"""``multiprocessing`` prints this, with the name that the program has chosen. So may any logger."""
+PROCESS_ENTRY = "in _bootstrap"
+"""Only the traceback that ends a process of ``multiprocessing`` begins with this frame."""
 PROGRAMMING_ERROR = r"(Attribute|Type|Key|Index|Name|UnboundLocal|ZeroDivision|Recursion)Error\b"
 """Other exceptions, such as connection errors, are normal under faults."""
 REPORT_LINES = 300
@@ -137,9 +140,14 @@ def culprit_around(lines: Sequence[str], position: int) -> int:
     return outermost.culprit.position if outermost else position
 
 
-def uncaught_programming_error(lines: Sequence[str], announcement: int) -> int | None:
-    """The index of the exception that has ended a thread or task, if it is a programming error."""
-    nearby = range(announcement, len(lines))[:_ANNOUNCEMENT_LINES]
+def uncaught_programming_error(lines: Sequence[str], position: int) -> int | None:
+    """If this line shows that a programming error has ended a thread, task or child process: the exception's index."""
+    if any(announcement in lines[position] for announcement in ANNOUNCEMENTS):
+        nearby = range(position, len(lines))[:_ANNOUNCEMENT_LINES]
+    elif _is_process_entry(lines[position]):
+        nearby = range(position - 1, -1, -1)[: _FOREIGN_LINES + 1]
+    else:
+        return None
     header = next((index for index in nearby if is_header(lines[index])), None)
     if header is None:
         return None
@@ -151,6 +159,11 @@ def uncaught_programming_error(lines: Sequence[str], announcement: int) -> int |
             break
         uncaught = raised.culprit
     return uncaught.position if uncaught and re.match(PROGRAMMING_ERROR, uncaught.text) else None
+
+
+def _is_process_entry(line: str) -> bool:
+    frame = frame_in(line)
+    return frame is not None and frame.function == "_bootstrap" and frame.file.endswith("/process.py")
 
 
 def _around(lines: Sequence[str], position: int) -> list[Raised]:

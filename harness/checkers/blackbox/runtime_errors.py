@@ -14,6 +14,7 @@ from harness.record.log_warnings import JAVA_BUGS
 PANIC = "panic"
 ASSERTION = "assertion"
 SANITIZER = "sanitizer"
+REPORT_LINES = python_tracebacks.REPORT_LINES
 
 
 class Signature(NamedTuple):
@@ -90,6 +91,7 @@ _PROGRAMMING_ERROR = re.compile(
 )
 _CAUGHT_ACCIDENT = re.compile(r"(\[signal |#  )?SIG(SEGV|FPE)(: | \(0x)")
 """How Go and the JVM name the signal of which they die. A long dump follows."""
+_PYTHON_MARKS = (*python_tracebacks.ANNOUNCEMENTS, python_tracebacks.PROCESS_ENTRY)
 _WITHOUT_REPORTS: WeakSet[LogFile] = WeakSet()
 """The checks between a run's episodes ask about the same files again and again."""
 
@@ -120,6 +122,14 @@ def names_fatal_signal(lines: Sequence[str]) -> bool:
     return any(map(_CAUGHT_ACCIDENT.match, lines))
 
 
+def starts_report(line: str) -> bool:
+    """Whether a crash report may begin at this line. ``reports`` reads up to ``REPORT_LINES`` lines from there."""
+    text = python_tracebacks.without_margin(line)
+    if _has_signature(text) or python_tracebacks.PROCESS_ANNOUNCEMENT.search(text):
+        return True
+    return any(announcement in text for announcement in python_tracebacks.ANNOUNCEMENTS)
+
+
 def reports(file: LogFile) -> Iterator[Report]:
     """The reports of bugs in one log file, in order."""
     if file in _WITHOUT_REPORTS:
@@ -134,7 +144,7 @@ def reports(file: LogFile) -> Iterator[Report]:
 
 def _find_reports(file: LogFile) -> Iterator[Report]:
     patterns = [(kind, re.compile(pattern)) for kind, substring, pattern in SIGNATURES if substring in file.text]
-    announcements = [text for text in python_tracebacks.ANNOUNCEMENTS if text in file.text]
+    announcements = [text for text in _PYTHON_MARKS if text in file.text]
     if not patterns and not announcements:
         return
     printed = [line.text for line in file.lines]
