@@ -32,22 +32,19 @@ from typing import NamedTuple
 
 import psutil
 
+from harness.ipc import procfs
+from harness.ipc.procfs import GONE, STOPS
 from nemesis.backend_interface import Evidence, NotSupported
 
 CONFIRM_S = 2.0
 """Longest wait for an effect, for all processes of one call together."""
 _POLL_S = 0.0005
 _LISTS_CHILDREN = Path("/proc/thread-self/children").exists()
-_STOPPED = (psutil.STATUS_STOPPED, psutil.STATUS_TRACING_STOP)  # a traced process stops as the latter
-_DEAD = (psutil.STATUS_ZOMBIE, psutil.STATUS_DEAD)
-GONE = "gone"
 _STUTTERER_START_S = 10.0
 _MAX_SPARE_STUTTERERS = 7
 _STUTTERER = str(Path(__file__).with_name("stutterer.py"))
 _HOG = "import os, sys\nwhile os.getppid() == int(sys.argv[1]):\n    for _ in range(100000): pass\n"
 
-_START_TIME_FIELD = 19
-"""The index of the start time among the fields of /proc/PID/stat that follow the name."""
 
 Identity = tuple[int, float]
 """A process's pid and start time."""
@@ -63,7 +60,7 @@ class Victim:
         self.identity: Identity = (pid, self.process.create_time())
 
     def state(self) -> str:
-        """The psutil status (running, sleeping, stopped, …), or ``gone`` for a dead process, whether reaped or not."""
+        """See ``procfs.state``."""
         return _state(self.process)
 
     def members(self) -> list[psutil.Process]:
@@ -109,16 +106,9 @@ class Tree(Victim):
         return [process for process in self.members() if process not in top and _state(process) != GONE]
 
     def state(self) -> str:
-        """The combined status: ``gone`` or stopped if all processes are.
-
-        Otherwise the status of one that is not stopped.
-        """
         if _state(self.process) == GONE:
             return GONE
-        alive = [state for state in map(_state, self.members()) if state != GONE]
-        if not alive:
-            return psutil.STATUS_IDLE
-        return next((state for state in alive if state not in _STOPPED), alive[0])
+        return procfs.tree_state([_state(process) for process in self.members()])
 
     def kill(self) -> None:
         """The kernel kills the others only once init has run.
@@ -153,20 +143,14 @@ def _children(process: psutil.Process) -> list[psutil.Process]:
             return process.children()
         if not process.is_running():
             return []
-        for listing in Path(f"/proc/{process.pid}/task").glob("*/children"):
-            with suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
-                for pid in listing.read_text().split():
-                    with suppress(psutil.NoSuchProcess):
-                        children.append(psutil.Process(int(pid)))
-    return list(dict.fromkeys(children))
+        for pid in procfs.children(process.pid):
+            with suppress(psutil.NoSuchProcess):
+                children.append(psutil.Process(pid))
+    return children
 
 
 def _state(process: psutil.Process) -> str:
-    try:
-        status = process.status() if process.is_running() else GONE
-    except psutil.NoSuchProcess:
-        return GONE
-    return GONE if status in _DEAD else status
+    return procfs.state(process.pid) if process.is_running() else GONE  # its pid may have been reused
 
 
 class ProcessFaults:
@@ -197,13 +181,13 @@ class ProcessFaults:
             if victim.state() != GONE:
                 self._paused[victim.identity] = victim
             victim.signal(psutil.Process.suspend)
-        return _confirm(victims, lambda state: state in (*_STOPPED, GONE))
+        return _confirm(victims, lambda state: state in (*STOPS, GONE))
 
     def resume(self, victims: Sequence[Victim]) -> Evidence:
         """Send SIGCONT. The evidence is as for ``kill``."""
         for victim in victims:
             victim.signal(psutil.Process.resume)
-        evidence = _confirm(victims, lambda state: state not in _STOPPED)
+        evidence = _confirm(victims, lambda state: state not in STOPS)
         for victim in victims:
             self._paused.pop(victim.identity, None)
             for stutter in self._stutters_of(victim):
@@ -335,9 +319,9 @@ def _confirm(victims: Iterable[Victim], shows: Callable[[str], bool]) -> Evidenc
 
 
 def _start_stutterer() -> subprocess.Popen[bytes]:
-    # The helper skips `site` to start sooner, so it has to be told where psutil is.
+    # The helper skips `site` to start sooner, so it has to be told where the harness is.
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
-    environment["PYTHONPATH"] = str(Path(psutil.__file__).parents[1])
+    environment["PYTHONPATH"] = str(Path(procfs.__file__).parents[2])
     command = [sys.executable, "-P", "-S", _STUTTERER]
     return subprocess.Popen(command, stdin=PIPE, stdout=PIPE, bufsize=0, process_group=0, env=environment)
 
@@ -352,13 +336,9 @@ class _Stutter:
         self.victim = victim
         pid = victim.process.pid
         try:
-            stat = Path(f"/proc/{pid}/stat").read_text("utf-8", "replace")
+            start = procfs.stat(pid).start_ticks
         except FileNotFoundError:
-            if Path("/proc/self/stat").exists():
-                raise ProcessLookupError(pid) from None
-            raise NotSupported("the fault stutter needs /proc; use Linux") from None
-        _, _, after_name = stat.rpartition(")")  # "PID (NAME) STATE …", where the name may contain anything
-        start = after_name.split()[_START_TIME_FIELD]
+            raise ProcessLookupError(pid) from None
         arguments = f"{pid} {start} {running} {period_ns} {os.getpid()}"
         if isinstance(victim, Tree):
             arguments += " tree root" if victim.process in victim.members() else " tree"

@@ -2,7 +2,7 @@
 
 A thread in the harness would be late whenever the harness is busy, and would die with it, leaving the target stopped.
 This process notices that the harness has died, because its standard input closes or its parent changes, and resumes the
-target. It imports only psutil and the standard library, so that it starts quickly.
+target. It imports only ``procfs`` and the standard library, so that it starts quickly.
 
 Arguments: pid, start time (field 22 of /proc/PID/stat), share of time running, period in ns, pid of the harness;
 optionally ``tree``, to target all descendants of that process instead, and then ``root`` to include the process.
@@ -21,7 +21,8 @@ import signal
 import sys
 import time
 
-import psutil
+from harness.ipc import procfs
+from harness.ipc.procfs import GONE, IDLE, STOPS
 
 POLL_S = 0.2
 """How often to check whether the harness is still running."""
@@ -29,15 +30,6 @@ POLL_S = 0.2
 MAX_STOP_S = 1.0
 """The longest wait for the stop in ``stop_once`` to take effect."""
 STOP_POLL_S = 0.001
-
-# Indexes into the result of ``_stat``
-STATE = 0
-START_TIME = 19
-
-# The state letters of proc_pid_stat(5)
-DEAD = "ZX"
-STOPPED = "Tt"
-IDLE = "I"
 
 
 class Finished(Exception):
@@ -49,7 +41,7 @@ class Finished(Exception):
 
 class Stutterer:
     def __init__(
-        self, pid: int, start: str, running: float, period_ns: int, parent: int, tree: bool = False, root: bool = False
+        self, pid: int, start: int, running: float, period_ns: int, parent: int, tree: bool = False, root: bool = False
     ) -> None:
         self.parent = parent
         self.tree = tree
@@ -68,24 +60,21 @@ class Stutterer:
     def targets(self) -> list[int]:
         pids = [self.pid] if self.root else []
         if self.tree:
-            pids += _descendants(self.pid)
+            pids += procfs.descendants(self.pid)
         return pids
 
     def state(self) -> str:
-        """The victim's state letter in /proc; for a tree, that of any running process.
-
-        Raises Finished if it is gone.
-        """
-        fields = _stat(self.pid)
-        if fields[STATE] in DEAD or fields[START_TIME] != self.start:
+        """Raises Finished if the victim is gone."""
+        state = procfs.state(self.pid)
+        if state == GONE or not self.is_same_process():
             raise Finished("gone")
-        if not self.tree:
-            return fields[STATE]
-        states = (_stat(pid)[STATE] for pid in self.targets())
-        alive = [state for state in states if state not in DEAD]
-        if not alive:
-            return IDLE
-        return next((state for state in alive if state not in STOPPED), alive[0])
+        return procfs.tree_state([procfs.state(pid) for pid in self.targets()]) if self.tree else state
+
+    def is_same_process(self) -> bool:
+        try:
+            return procfs.stat(self.pid).start_ticks == self.start
+        except OSError:
+            return False
 
     def signal(self, number: int) -> None:
         self.state()  # raises if the pid now belongs to another process
@@ -96,8 +85,8 @@ class Stutterer:
                 return
             for pid in fresh:
                 try:
-                    psutil.Process(pid).send_signal(number)
-                except psutil.NoSuchProcess:
+                    os.kill(pid, number)
+                except ProcessLookupError:
                     if not self.tree:
                         raise Finished("gone") from None
             reached.update(fresh)
@@ -138,7 +127,7 @@ class Stutterer:
             self.wait(self.stop_s)
         finally:
             self.stopped_s += time.monotonic() - began - (self.held_s - held_s)
-            if not self.held and self.state() in STOPPED:
+            if not self.held and self.state() in STOPS:
                 self.seen_stopped += 1
         self.signal(signal.SIGCONT)
         self.wait(self.run_s)
@@ -162,33 +151,13 @@ class Stutterer:
         """Begin the first stop, and wait until it shows."""
         self.signal(signal.SIGSTOP)
         until = time.monotonic() + MAX_STOP_S
-        while self.state() not in STOPPED + IDLE and time.monotonic() < until:
+        while self.state() not in (*STOPS, IDLE) and time.monotonic() < until:
             time.sleep(STOP_POLL_S)
 
     def report(self, why: str) -> str:
         total = time.monotonic() - self.since - self.held_s
         counts = {"ended": why, "stops": self.stops, "seen_stopped": self.seen_stopped}
         return json.dumps(counts | {"stopped_ms": round(self.stopped_s * 1000, 1), "total_ms": round(total * 1000, 1)})
-
-
-def _stat(pid: int) -> list[str]:
-    """The fields of /proc/PID/stat after the name, or only the state "X" if the process is gone."""
-    try:
-        with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as stat:  # noqa: PTH123
-            return stat.read().rpartition(")")[2].split()
-    except OSError:
-        return ["X"]
-
-
-def _descendants(pid: int) -> list[int]:
-    pids: list[int] = []
-    try:
-        for thread in os.listdir(f"/proc/{pid}/task"):  # noqa: PTH208
-            with open(f"/proc/{pid}/task/{thread}/children") as children:  # noqa: PTH123
-                pids += [int(word) for word in children.read().split()]
-    except OSError:
-        return []
-    return pids + [descendant for child in pids for descendant in _descendants(child)]
 
 
 if __name__ == "__main__":
@@ -198,7 +167,13 @@ if __name__ == "__main__":
         sys.exit(0)
     victim, start, running, period_ns, parent, *options = arguments
     stutterer = Stutterer(
-        int(victim), start, float(running), int(period_ns), int(parent), tree="tree" in options, root="root" in options
+        int(victim),
+        int(start),
+        float(running),
+        int(period_ns),
+        int(parent),
+        tree="tree" in options,
+        root="root" in options,
     )
     stutterer.held = True
     line = "\n" + stutterer.report(stutterer.run()) + "\n"

@@ -22,6 +22,7 @@ from harness.backends.observers.processes import process_check
 from harness.backends.observers.watch import Check, Counted, Watch
 from harness.backends.open_files import with_redirected_output
 from harness.errors import HarnessFault
+from harness.ipc import procfs
 from nemesis.backend_interface import AgentView, Evidence, LinkRule, MemberChange, NotSupported
 from nemesis.faults import KINDS, Parameter, steps_as
 from nemesis.faults.disks import AFFECTED_CALLS, DiskCondition
@@ -233,7 +234,7 @@ class RealTimeBackend(Generic[AnyMember]):
             spared = {process for victim in victims if victim for process in victim.members()}
             root = Tree("", pid)
             for process in {root.process, *root.members()} - spared:
-                if process.status() == psutil.STATUS_STOPPED:
+                if procfs.state(process.pid) == procfs.STOPPED:
                     stopped.add(f"process {process.pid} ({process.name()})")
         return stopped
 

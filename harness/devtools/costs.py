@@ -22,6 +22,7 @@ import numpy as np
 
 from harness.backends.probe.abilities import require_linux
 from harness.errors import HarnessFault
+from harness.ipc import procfs
 from harness.ipc.children import die_with_parent
 from harness.paxos.backends.processes.agent_process import make_agent_process
 from harness.paxos.backends.processes.panel import PANEL_BYTES
@@ -127,7 +128,8 @@ class _Node:
         ]
 
     def cpu_ns(self) -> int:
-        return int(Path(f"/proc/{self.pid}/schedstat").read_text().split()[0])
+        ran_ns, _ = procfs.scheduled_ns(self.pid)
+        return ran_ns
 
     def snapshots(self) -> int:
         rows, _ = read_rows(self.trace, AgentEvent)

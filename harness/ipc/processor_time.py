@@ -4,26 +4,23 @@ import os
 import time
 from contextlib import suppress
 from contextvars import ContextVar
-from pathlib import Path
 
-_TICKS = slice(11, 15)
-"""In /proc/PID/stat, after the name: the user and system time of the process, and of its children that have ended."""
+from harness.ipc import procfs
+
 _elsewhere_s = ContextVar("elsewhere_s", default=0.0)
 
 
 def charge(pid: int) -> None:
     """Count a process that is no child of this one, such as a tracer, with its descendants. Call it before they end."""
-    _elsewhere_s.set(_elsewhere_s.get() + _ticks(pid) / os.sysconf("SC_CLK_TCK"))
+    _elsewhere_s.set(_elsewhere_s.get() + sum(map(spent_s, [pid, *procfs.descendants(pid)])))
 
 
-def _ticks(pid: int) -> int:
-    ticks = 0
+def spent_s(pid: int) -> float:
+    """The processor time of a process and of its children that have ended; 0 if it is gone."""
     with suppress(OSError):
-        _, _, after_name = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")
-        ticks += sum(map(int, after_name.split()[_TICKS]))
-        for children in Path(f"/proc/{pid}/task").glob("*/children"):
-            ticks += sum(_ticks(int(child)) for child in children.read_text().split())
-    return ticks
+        stat = procfs.stat(pid)
+        return stat.processor_s + stat.ended_children_s
+    return 0.0
 
 
 def used_s() -> float:

@@ -4,13 +4,13 @@ A thread sleeps for a short tick, again and again. If it wakes much too late, th
 asks the kernel how long the backend's processes have waited for a processor.
 """
 
-import os
 import threading
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Self
 
+from harness.ipc import procfs
 from harness.record.outage_causes import MIN_STALL_NS
 
 TICK_NS = 20_000_000
@@ -59,17 +59,8 @@ class StallDetector:
         self._waited_ns = {}
         for pid, node in self._processes().items():
             with suppress(OSError):  # it has ended, or the kernel keeps no such statistics
-                self._waited_ns[pid] = total_ns = _waited_ns(pid)
+                _, total_ns = procfs.scheduled_ns(pid)
+                self._waited_ns[pid] = total_ns
                 wait_ns = total_ns - before_ns.get(pid, total_ns)
                 if wait_ns >= MIN_STALL_NS:
                     self.stalls.append((now_ns - wait_ns, now_ns, node))
-
-
-def _waited_ns(pid: int) -> int:
-    """For how long the process's main thread has been runnable without running."""
-    fd = os.open(f"/proc/{pid}/schedstat", os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        _ran_ns, waited_ns, _turns = os.read(fd, 128).split()
-    finally:
-        os.close(fd)
-    return int(waited_ns)

@@ -6,10 +6,10 @@ import signal
 import threading
 import time
 from collections.abc import Iterator
-from pathlib import Path
 from types import FrameType
 
 from harness.errors import UserError
+from harness.ipc import procfs
 
 LONGEST_TICK_S = 1.0
 LOAD_S = 10.0
@@ -40,8 +40,8 @@ class _Allowance:
     def _queued_s(self) -> float:
         """How long the thread has waited for a processor; 0 if the kernel does not say."""
         with contextlib.suppress(OSError):
-            _running_ns, queued_ns, *_ = Path(f"/proc/self/task/{self._thread_id}/schedstat").read_bytes().split()
-            return int(queued_ns) / 1e9
+            _, queued_ns = procfs.scheduled_ns("self", self._thread_id)
+            return queued_ns / 1e9
         return 0.0
 
 

@@ -12,6 +12,7 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol, runtime_checkable
 
+from harness.ipc import procfs
 from nemesis.backend_interface import Evidence, Parameter
 
 CHILD = "child:"
@@ -21,8 +22,6 @@ HIT = "children"
 _SHOWN_CHARACTERS = 80
 _HELPER_SCRIPT = re.compile(rb"\0-c\0[^\0]*from multiprocessing\.(resource_tracker|forkserver) import main;")
 """The code that Python gives to a helper's interpreter, as it appears in /proc/PID/cmdline."""
-_FLAGS_FIELD = 6
-"""In /proc/PID/stat, counted from the field after the name."""
 _PF_FORKNOEXEC = 0x40
 
 
@@ -50,8 +49,7 @@ class Child(NamedTuple):
 
 def _has_called_exec(stat: bytes) -> bool:
     """The fork server's children have its command line. The kernel marks them as having only been forked."""
-    _, _, after_name = stat.rpartition(b")")
-    return not int(after_name.split()[_FLAGS_FIELD]) & _PF_FORKNOEXEC
+    return not procfs.Stat.parse(stat).flags & _PF_FORKNOEXEC
 
 
 @runtime_checkable

@@ -11,9 +11,10 @@ from types import SimpleNamespace
 import psutil
 import pytest
 
+from harness.ipc.procfs import GONE
 from nemesis import processes
 from nemesis.backend_interface import NotSupported
-from nemesis.processes import GONE, ProcessFaults, Tree, Victim
+from nemesis.processes import ProcessFaults, Tree, Victim
 from tests.processes import descendants, is_alive, wait_for_end, wait_until
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")

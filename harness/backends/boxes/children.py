@@ -2,16 +2,17 @@
 
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager, suppress
-from pathlib import Path
 
 import psutil
 
 from harness.backends.boxes.members import BoxedNode
 from harness.backends.contract import Note
 from harness.backends.exits import KILL_NOTE
+from harness.ipc import procfs
+from harness.ipc.procfs import GONE
 from nemesis.backend_interface import Evidence, Parameter
 from nemesis.faults.stutter import Stutter
-from nemesis.processes import GONE, ProcessFaults, Tree, Victim
+from nemesis.processes import ProcessFaults, Tree, Victim
 from nemesis.targets.child_processes import Child
 
 
@@ -41,8 +42,7 @@ class ChildFaults:
         by_age = []
         for process in forked:
             with suppress(psutil.NoSuchProcess, FileNotFoundError, ProcessLookupError):  # it has exited meanwhile
-                folder = Path(f"/proc/{process.pid}")
-                contents = ((folder / name).read_bytes() for name in ("comm", "cmdline", "stat"))
+                contents = (procfs.read(process.pid, name) for name in ("comm", "cmdline", "stat"))
                 child = Child.from_proc(process.pid, *contents)
                 by_age.append((process.create_time(), child))
         return [child for _, child in sorted(by_age)]

@@ -28,6 +28,7 @@ from harness.backends.isolation.image_root import ASSERTIONS, UnusablePath, ente
 from harness.backends.isolation.namespaces import Mount, Space
 from harness.backends.isolation.private_files import make_private
 from harness.backends.launcher_protocol import receive_request
+from harness.ipc import procfs
 from harness.ipc.children import Children
 from harness.record import assertions
 from harness.systems.containers.images.layers import resolve_in
@@ -263,5 +264,6 @@ def _count_children() -> int:
         os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
     except ChildProcessError:
         return 0
-    listed = Path("/proc/thread-self/children")
-    return max(1, len(listed.read_text().split())) if listed.exists() else 1
+    with suppress(FileNotFoundError):
+        return max(1, len(procfs.read("thread-self", "children").split()))
+    return 1

@@ -6,7 +6,6 @@
 """
 
 import os
-import re
 import socket
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -17,6 +16,7 @@ import msgspec
 from harness.backends.boxes.intercepted_calls import Call, Rule, intercept
 from harness.backends.unix_relay.places import ADDRESS_BYTES, Place, name_in
 from harness.backends.unix_relay.redirection import redirect
+from harness.ipc import procfs
 from harness.ipc.syscalls import pidfd_getfd, pidfd_open
 from nemesis.faults.messages import CLIENTS
 
@@ -117,7 +117,7 @@ def _read_name(call: Call, address: int, size: int) -> bytes:
 
 @contextmanager
 def _borrowed(call: Call, fd: int) -> Iterator[int]:
-    [pid] = re.findall(rb"^Tgid:\s*(\d+)", Path(f"/proc/{call.tid}/status").read_bytes(), re.MULTILINE)
+    [pid] = procfs.status_field(call.tid, "Tgid")
     process = pidfd_open(int(pid))
     try:
         own_fd = pidfd_getfd(process, fd & 0xFFFFFFFF)

@@ -7,7 +7,8 @@ import os
 import time
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from pathlib import Path
+
+from harness.ipc import procfs
 
 SAMPLE_NS = 500_000_000
 ThreadTimes = Mapping[str, tuple[int, int]]
@@ -55,9 +56,7 @@ def thread_times(pids: Iterable[int]) -> ThreadTimes:
     """Read the threads of these processes. The result is empty if the kernel keeps no scheduler statistics."""
     times = {}
     for pid in pids:
-        with suppress(OSError):  # the process has exited
-            for thread in Path(f"/proc/{pid}/task").iterdir():
-                with suppress(OSError):
-                    ran, waited, _ = (thread / "schedstat").read_text().split()
-                    times[thread.name] = (int(ran), int(waited))
+        for tid in procfs.threads(pid):
+            with suppress(OSError):  # it has ended
+                times[str(tid)] = procfs.scheduled_ns(pid, tid)
     return times

@@ -12,11 +12,11 @@ import subprocess
 import time
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from pathlib import Path
 
 import psutil
 
 from harness.backends.maelstrom.program import environment
+from harness.ipc import procfs
 
 IDLE_S = 1.0
 """How long a program must be idle before a second copy is started for diagnosis."""
@@ -45,7 +45,7 @@ class IdleDetector:
             with suppress(psutil.Error):
                 times = process.cpu_times()
                 used_s += times.user + times.system
-                busy |= is_busy(process.pid)
+                busy |= procfs.is_busy(process.pid)
         now_s = time.monotonic()
         allowance_s = BUSY_SHARE * max(now_s - self._idle_since_s, IDLE_S)
         if busy or used_s - self._used_before_idle_s > allowance_s:
@@ -55,24 +55,6 @@ class IdleDetector:
         self.used_s = used_s
         self.idle_s = now_s - self._idle_since_s
         return self.idle_s > IDLE_S
-
-
-def is_busy(pid: int) -> bool:
-    """Whether any thread runs or waits for a CPU or a disk.
-
-    Check them all, since a JVM's first thread always sleeps.
-    """
-    try:
-        threads = list(Path(f"/proc/{pid}/task").iterdir())
-    except (FileNotFoundError, ProcessLookupError):  # the process has exited
-        return False
-    for thread in threads:
-        with suppress(OSError):  # the thread has ended
-            _, _, after_name = (thread / "stat").read_text(errors="replace").rpartition(")")  # 4711 (java) S 1 …
-            state, *_ = after_name.split()
-            if state in ("R", "D"):
-                return True
-    return False
 
 
 def _before_end_of_input(copy: subprocess.Popen[bytes], init: bytes, limit_s: float) -> bytes:

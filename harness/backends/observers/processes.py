@@ -4,11 +4,12 @@ import os
 import signal
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from pathlib import Path
 
 import psutil
 
 from harness.backends.observers.watch import Check, Watch
+from harness.ipc import procfs
+from harness.ipc.procfs import GONE
 from nemesis.backend_interface import Evidence
 from nemesis.faults import KINDS, Trait, has_trait
 from nemesis.faults.evidence import CONTRADICTED, NOT_OBSERVED, OVERSHADOWED_BY
@@ -17,7 +18,7 @@ from nemesis.faults.pause import Pause
 from nemesis.faults.steps import Active
 from nemesis.faults.stutter import Stutter
 from nemesis.plan import SECOND
-from nemesis.processes import GONE, Tree, Victim
+from nemesis.processes import Tree, Victim
 
 EXIT_S = 3.0
 """How long a process that ignores a signal may take to show that it was exiting anyway."""
@@ -28,37 +29,22 @@ Wait = Callable[[Callable[[], bool], float], bool]
 """Polls a condition for at most so many seconds, and returns whether it holds."""
 
 
-def _status(folder: Path) -> dict[str, str]:
-    """The fields of a process or thread in /proc; empty if it is gone."""
-    try:
-        lines = (folder / "status").read_text("utf-8", "replace").splitlines()
-    except (FileNotFoundError, ProcessLookupError):
-        return {}
-    return {name: value.strip() for name, _, value in (line.partition(":") for line in lines)}
-
-
 def _is_pending(process: psutil.Process, number: int) -> bool:
     """A process that waits for a processor or a disk obeys a signal later, but runs none of its code before that."""
-    mask = _status(Path(f"/proc/{process.pid}")).get("ShdPnd", "0")
+    try:
+        [mask] = procfs.status_field(process.pid, "ShdPnd")
+    except (FileNotFoundError, ProcessLookupError):
+        return False
     return bool(int(mask, 16) & (1 << (number - 1)))
 
 
-def _thread_states(process: psutil.Process) -> set[str]:
-    """The state letters of proc_pid_stat(5)."""
-    try:
-        threads = list(Path(f"/proc/{process.pid}/task").iterdir())
-    except (FileNotFoundError, ProcessLookupError):
-        return set()
-    return {_status(thread).get("State", "X")[0] for thread in threads}
-
-
 def _is_dead(process: psutil.Process) -> bool:
-    return _is_pending(process, signal.SIGKILL) or _thread_states(process) <= {"Z", "X"} or not process.is_running()
+    return _is_pending(process, signal.SIGKILL) or procfs.state(process.pid) == GONE or not process.is_running()
 
 
 def _is_stopped(process: psutil.Process) -> bool:
     """The signal is read first, so that it cannot be obeyed unseen between the two readings."""
-    return _is_pending(process, signal.SIGSTOP) or bool(_thread_states(process) & {"T", "t"})
+    return _is_pending(process, signal.SIGSTOP) or procfs.state(process.pid) in procfs.STOPS
 
 
 def _cpus(process: psutil.Process) -> set[int]:
@@ -208,7 +194,7 @@ class Hogged(_ProcessCheck):
         return self._require(lambda _: self._has_busy_rival(), HELPER_START_S, "had no busy loop to compete with")
 
     def _has_busy_rival(self) -> bool:
-        return any("R" in _thread_states(rival) for rival in self._rivals)
+        return any(procfs.state(rival.pid) == procfs.RUNNING for rival in self._rivals)
 
 
 def process_check(kind: str) -> type[_ProcessCheck] | None:

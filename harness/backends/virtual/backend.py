@@ -45,6 +45,7 @@ from harness.backends.virtual.traced_clients import TracedClients
 from harness.backends.virtual.tracer_handle import Tracer, remote_simulation
 from harness.checkers.blackbox.crashes import LOOP_NOTE
 from harness.errors import UserError
+from harness.ipc import procfs
 from harness.own_files import file_of
 from harness.plugins.registry import plugin_for
 from harness.record import assertions
@@ -345,9 +346,9 @@ class VirtualBackend:
             return set()
         with suppress(OSError, ValueError, psutil.Error):  # it has not started yet, or has ended
             tracer = Tree("tracer", self._tracer.pid)
-            if tracer.process.status() == psutil.STATUS_STOPPED:
+            if procfs.state(tracer.process.pid) == procfs.STOPPED:
                 return {"the tracer"}
-            if any(process.status() == psutil.STATUS_STOPPED for process in tracer.members()):
+            if any(procfs.state(process.pid) == procfs.STOPPED for process in tracer.members()):
                 return {"a helper of the tracer"}
         return set()
 

@@ -14,7 +14,7 @@ import pytest
 from harness.backends.maelstrom import silence
 from harness.backends.maelstrom.backend import MaelstromBackend
 from harness.backends.maelstrom.host import Host
-from harness.backends.maelstrom.silence import is_busy
+from harness.ipc.procfs import is_busy
 from harness.systems.bundled.maelstrom import Maelstrom
 from nemesis.plan import Cluster, Plan, SystemUsed
 from tests.processes import wait_until

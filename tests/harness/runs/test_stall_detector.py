@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from harness.runs import stall_detector
+from harness.ipc import procfs
 from harness.runs.stall_detector import StallDetector
 from tests.processes import wait_until
 
@@ -41,7 +41,7 @@ def test_suspension_is_a_stall_of_the_whole_cluster():
 
 def test_only_a_long_wait_for_a_processor_is_a_stall_of_the_node(monkeypatch):
     totals_ns = [90_000_000, 91_000_000, 391_000_000, 392_000_000]
-    monkeypatch.setattr(stall_detector, "_waited_ns", lambda pid: totals_ns.pop(0) if totals_ns else 392_000_000)
+    monkeypatch.setattr(procfs, "scheduled_ns", lambda pid: (0, totals_ns.pop(0) if totals_ns else 392_000_000))
     with StallDetector(lambda: {1234: "r1"}) as detector:
         wait_until(lambda: not totals_ns, "four samples")
     assert [end_ns - begin_ns for begin_ns, end_ns, node in detector.stalls if node == "r1"] == [300_000_000]

@@ -95,14 +95,8 @@ def notify_parent_and_children(process: Process) -> None:
     wake_waiting_parents(machine)
     for child in [other for other in machine.processes if other.parent is process]:
         if child.threads:
-            adopter = _parent_pid(child)  # a subreaper, or init
+            adopter = child.threads[0].stat().parent_pid  # a subreaper, or init
             child.parent = next((other for other in machine.processes if other.pid == adopter), None)
             child.signal_files += process.signal_files  # a daemon may open a signalfd before it forks
         if child.parent_death_signal:
             send_signal(child, child.parent_death_signal)
-
-
-def _parent_pid(process: Process) -> int:
-    _, _, after_name = process.threads[0].proc_file("stat").rpartition(b")")
-    _state, parent_pid, *_ = after_name.split()
-    return int(parent_pid)

@@ -5,20 +5,19 @@ makes the run depend on real time, so the run is void.
 """
 
 import ctypes
-import re
 import signal
 import struct
 from collections.abc import Iterable
 
 from harness.backends.virtual.kernel.tracee import Process, Thread, bit, ptrace
 from harness.errors import Disturbed
+from harness.ipc import procfs
 
 _GETSIGINFO = 0x4202
 _INFO = struct.Struct("8xi4xi108x")
 """siginfo_t: the code, and the sender's process id. That is 0 if the sender is outside the receiver's namespace."""
 _SENT_BY_A_PROCESS = (0, -6)  # SI_USER and SI_TKILL
 _STOP_REQUESTS = (signal.SIGINT, signal.SIGTERM)
-_IS_DEAD = re.compile(rb"^State:\s+[ZX]", re.MULTILINE)
 
 
 def killed(process: Process) -> Disturbed:
@@ -40,7 +39,7 @@ def check_alive(processes: Iterable[Process]) -> None:
 def _is_killed(thread: Thread) -> bool:
     try:
         is_dying = thread.signal_state().pending & bit(signal.SIGKILL)
-        return bool(is_dying or _IS_DEAD.search(thread.proc_file("status")))
+        return bool(is_dying) or thread.stat().thread_state == procfs.GONE
     except (FileNotFoundError, ProcessLookupError):
         return True
 

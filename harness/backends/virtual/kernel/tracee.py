@@ -23,6 +23,7 @@ from harness.backends.virtual.kernel.identity import Identity
 from harness.backends.virtual.kernel.injected_code import NO_SHORTCUTS, SHORTCUTS
 from harness.backends.virtual.kernel.seccomp import CONTINUE, RESPONSE, SEND, libc
 from harness.backends.virtual.kernel.x86_64 import ARGUMENTS, CALL_NUMBER, INSTRUCTION, RESULT
+from harness.ipc import procfs
 from harness.ipc.syscalls import pidfd_open
 
 if TYPE_CHECKING:
@@ -348,7 +349,7 @@ class Thread:
 
         A signal wakes it briefly, and kernels before 6.17 drop an answer sent then.
         """
-        while DROPS_EARLY_ANSWERS and self.state() == "R":
+        while DROPS_EARLY_ANSWERS and self.stat().thread_state == procfs.RUNNING:
             os.sched_yield()
 
     def execute_call(self) -> int:
@@ -420,16 +421,10 @@ class Thread:
     # -- what the kernel knows
 
     def proc_file(self, name: str) -> bytes:
-        fd = os.open(f"/proc/{self.process.pid}/task/{self.tid}/{name}", os.O_RDONLY)
-        try:
-            return os.read(fd, 8192)
-        finally:
-            os.close(fd)
+        return procfs.read(self.process.pid, name, self.tid)
 
-    def state(self) -> str:
-        """The kernel's letter for the thread's state, such as R for running."""
-        _, _, after_name = self.proc_file("stat").rpartition(b") ")
-        return chr(after_name[0])
+    def stat(self) -> procfs.Stat:
+        return procfs.stat(self.process.pid, self.tid)
 
     def signal_state(self) -> SignalState:
         """Read ``SigPnd: 0000 ShdPnd: 0000 SigBlk: 0000 SigIgn: 1000 SigCgt: 0002`` from the status file."""

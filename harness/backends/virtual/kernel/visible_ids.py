@@ -12,6 +12,7 @@ from typing import Literal
 
 from harness.backends.virtual.kernel.identity import Identity
 from harness.backends.virtual.kernel.tracee import Process, Thread
+from harness.ipc import procfs
 
 Kind = Literal["uid", "gid"]
 _STATUS_IDS = re.compile(r"^(?P<label>Uid|Gid|Groups):\t.*", re.MULTILINE)
@@ -41,8 +42,8 @@ def visible_user(viewer: Thread, process: Process) -> int:
     """The real user id of a running process."""
     if process.identity is not None:
         return process.identity.users.real
-    _, _, after_label = process.threads[0].proc_file("status").partition(b"\nUid:")
-    return visible_id(viewer, "uid", int(after_label.split()[0]))
+    real, *_ = procfs.status_field(process.pid, "Uid", process.threads[0].tid)
+    return visible_id(viewer, "uid", int(real))
 
 
 def simulated_identity(viewer: Thread, pid: int) -> Identity | None:

@@ -7,10 +7,9 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
-import psutil
-
 from harness.backends.virtual.questions import ThreadState
 from harness.backends.virtual.runtimes.record import executable
+from harness.ipc import procfs
 from harness.systems.containers.images.layers import resolve_in
 
 
@@ -79,14 +78,8 @@ class StoppedProcess:
 def host_pids(tracer: int) -> dict[int, int]:
     """For each process below the tracer: its id in the tracer's namespace -> its id here."""
     pids = {}
-    for process in psutil.Process(tracer).children(recursive=True):
+    for pid in procfs.descendants(tracer):
         with suppress(OSError):  # it has just exited
-            pids[_innermost_pid(process.pid)] = process.pid
+            *_, innermost = procfs.status_field(pid, "NSpid")
+            pids[int(innermost)] = pid
     return pids
-
-
-def _innermost_pid(pid: int) -> int:
-    """The last number of a status line such as ``NSpid: 4711 3``. Raises OSError."""
-    _, _, after_label = Path(f"/proc/{pid}/status").read_bytes().partition(b"NSpid:")
-    ids, _, _ = after_label.partition(b"\n")
-    return int(ids.split()[-1])

@@ -38,6 +38,7 @@ from harness.backends.virtual.runtimes.cpython import socket_module_patches
 from harness.backends.virtual.tracer.client_starter import ClientStarter
 from harness.backends.virtual.tracer.simulation import Simulation
 from harness.errors import Disturbed
+from harness.ipc import procfs
 from harness.ipc.syscalls import pidfd_open
 from harness.plugins.registry import PLUGINS
 
@@ -49,8 +50,6 @@ PRELOADED = (
     "encodings.idna",
 )
 MAX_SHARERS = 64
-PROCESSOR_FIELD = 36
-"""In /proc/self/stat, counted from the field after the name."""
 STACK_BYTES = 8 << 20
 _EXHAUSTED = {
     errno.EMFILE: "open files; raise the hard limit (ulimit -Hn)",
@@ -146,9 +145,7 @@ def _pin_to_core(claim: socket.socket, starter: int) -> None:
     Binding ``claim`` to a name tells other runs that the core is in use.
     """
     cores = sorted(os.sched_getaffinity(0))
-    with open("/proc/self/stat", "rb") as status:  # noqa: PTH123
-        _, _, after_name = status.read().rpartition(b")")
-    current = int(after_name.split()[PROCESSOR_FIELD])
+    current = procfs.stat("self").core
     cores.sort(key=lambda core: core != current)
     for sharers, core in product(range(MAX_SHARERS), cores):
         with suppress(OSError):

@@ -5,19 +5,17 @@ calls, so it ends each replay at the same moment. With ``virtual.limits_bursts``
 ``virtual.processor_s`` replaces all three.
 """
 
-import os
 import resource
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import suppress
-from pathlib import Path
 
 from harness.backends.virtual.kernel.machine import Machine
-from harness.backends.virtual.kernel.tracee import Process, Thread
+from harness.backends.virtual.kernel.tracee import Thread
 from harness.backends.virtual.kernel.x86_64 import NAMES
 from harness.backends.virtual.messages import BOOT_NS, LimitExceeded, Setup
 from harness.backends.virtual.tracer.supervisor import processor_s
 from harness.backends.virtual.tracer.thread_runner import CALLS_BEFORE_YIELD
+from harness.ipc.processor_time import spent_s
 
 PER_NODE_S = 100
 PER_VIRTUAL_SECOND_S = 10
@@ -31,8 +29,6 @@ BUSY_CALLS_PER_VIRTUAL_SECOND = 20_000
 INSPECTED_FACTOR = 10
 """A run that is observed or traced may cost this many times as much."""
 _ADVICE = "If the system needs more, set `processor_s` in its class, or `virtual.processor_s` in a stored plan."
-_TICKS = slice(11, 15)
-"""In /proc/PID/stat, after the program's name: the user and system time of the process and of its ended children."""
 
 
 class BurstLimit:
@@ -132,11 +128,4 @@ class ProcessorLimit:
 
 
 def _living_s(machine: Machine) -> float:
-    return sum(map(_used_s, machine.processes))
-
-
-def _used_s(process: Process) -> float:
-    with suppress(OSError):
-        _, _, after_name = Path(f"/proc/{process.pid}/stat").read_bytes().rpartition(b")")
-        return sum(map(int, after_name.split()[_TICKS])) / os.sysconf("SC_CLK_TCK")
-    return 0.0
+    return sum(spent_s(process.pid) for process in machine.processes)

@@ -44,6 +44,7 @@ from harness.backends.virtual.tracer.fatal_signals import FatalSignals
 from harness.backends.virtual.tracer.instructions import Instructions
 from harness.backends.virtual.tracer.thread_runner import ThreadRunner
 from harness.backends.virtual.tracer.watchdog import Watchdog
+from harness.ipc import procfs
 from harness.ipc.syscalls import pidfd_open
 
 STOPPING = (signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
@@ -205,7 +206,7 @@ class Supervisor:
         process = thread.process
         thread.respond(None)
         if thread.tid == process.pid:  # the kernel reports the main thread's end only with the last thread's
-            while thread.state() != "Z":
+            while thread.stat().thread_state != procfs.GONE:
                 os.sched_yield()
         else:
             os.waitpid(thread.tid, ALL_CHILDREN)

@@ -12,7 +12,7 @@ import signal
 from collections import defaultdict, deque
 from collections.abc import Callable
 from contextlib import suppress
-from typing import NamedTuple, NoReturn
+from typing import NoReturn
 
 from harness.backends.virtual.kernel import outside_signals
 from harness.backends.virtual.kernel.limits import check_limits
@@ -21,6 +21,7 @@ from harness.backends.virtual.kernel.x86_64 import NAMES, NUMBERS
 from harness.backends.virtual.messages import Unsupported
 from harness.backends.virtual.runtimes.java_agent import is_java_launcher
 from harness.backends.virtual.runtimes.record import Runtimes
+from harness.ipc import procfs
 
 TICK_S = 0.02
 MAX_COMPUTE_S = 5.0
@@ -40,16 +41,6 @@ STUCK_S = 3.0
 _SCHEDULING_CALLS = {NUMBERS[name] for name in ("futex", "sched_yield", "rt_sigreturn", "rt_sigprocmask", "nanosleep")}
 """The calls with which a runtime takes the processor from a loop, and gives it back."""
 
-# Indexes into the fields of /proc/PID/stat that follow the program's name
-_STATE = 0
-_USER_TICKS = 11
-_SYSTEM_TICKS = 12
-_RESIDENT_PAGES = 21
-# Values of the state
-_RUNNING = b"R"
-_SLEEPING = b"S"
-_DEAD = (b"Z", b"X")
-
 
 class Looping(Exception):
     """A node's thread is in an endless loop. ``what`` completes the sentence "the thread …"."""
@@ -60,25 +51,10 @@ class Looping(Exception):
         self.what = what
 
 
-class _Usage(NamedTuple):
-    """A thread's state and resource use, from /proc."""
-
-    state: bytes
-    processor_s: float
-    resident_pages: int
-
-
-def _usage_of(thread: Thread) -> _Usage:
-    _, _, after_name = thread.proc_file("stat").rpartition(b")")
-    fields = after_name.split()
-    processor_s = (int(fields[_USER_TICKS]) + int(fields[_SYSTEM_TICKS])) / os.sysconf("SC_CLK_TCK")
-    return _Usage(fields[_STATE], processor_s, int(fields[_RESIDENT_PAGES]))
-
-
 class _Stretch:
     """One thread's run from a system call to the next, measured from the first tick that finds it running."""
 
-    def __init__(self, thread: Thread, usage: _Usage) -> None:
+    def __init__(self, thread: Thread, usage: procfs.Stat) -> None:
         self._thread = thread
         self._calls = thread.calls
         self.at_start = usage
@@ -89,8 +65,8 @@ class _Stretch:
     def is_current(self, thread: Thread) -> bool:
         return thread is self._thread and thread.calls == self._calls
 
-    def record_tick(self, usage: _Usage) -> None:
-        self.asleep_ticks = self.asleep_ticks + 1 if usage.state == _SLEEPING else 0
+    def record_tick(self, usage: procfs.Stat) -> None:
+        self.asleep_ticks = self.asleep_ticks + 1 if usage.thread_state == procfs.SLEEPING else 0
         if usage.resident_pages > self.at_last_growth.resident_pages + GROWTH_PAGES:
             self.at_last_growth = usage  # it is filling memory, which has its own limit
 
@@ -155,8 +131,8 @@ class Watchdog:
         check_limits(thread.machine)
         self.check_each_second()
 
-        usage = _usage_of(thread)
-        if usage.state in _DEAD:
+        usage = thread.stat()
+        if usage.thread_state == procfs.GONE:
             raise outside_signals.killed(thread.process)
         if self._stretch is None or not self._stretch.is_current(thread):
             self._stretch = _Stretch(thread, usage)
@@ -165,7 +141,7 @@ class Watchdog:
         self._abort_if_stuck(thread, stretch, usage)
 
         computing_s = usage.processor_s - stretch.at_start.processor_s
-        if usage.state != _RUNNING or computing_s < stretch.examine_after_s:
+        if usage.thread_state != procfs.RUNNING or computing_s < stretch.examine_after_s:
             return 0
         stretch.examine_after_s *= 2
         return computing_s
@@ -177,7 +153,7 @@ class Watchdog:
             self._checked_second = second
             self.each_second()
 
-    def _abort_if_stuck(self, thread: Thread, stretch: _Stretch, usage: _Usage) -> None:
+    def _abort_if_stuck(self, thread: Thread, stretch: _Stretch, usage: procfs.Stat) -> None:
         if usage.processor_s - stretch.at_last_growth.processor_s > self._max_compute_s:
             what = f"computed for {self._max_compute_s:g} s without a system call"
             if thread.machine.virtual.busy_waits and is_java_launcher(thread.process):

@@ -41,7 +41,7 @@ class Edit(NamedTuple):
 EDITS = [
     Edit("kill", "nemesis/processes.py", "self._send(self.process, psutil.Process.kill)"),
     Edit("pause", "nemesis/processes.py", "victim.signal(psutil.Process.suspend)"),
-    Edit("stutter", "nemesis/stutterer.py", "psutil.Process(pid).send_signal(number)", "pass"),
+    Edit("stutter", "nemesis/stutterer.py", "os.kill(pid, number)", "pass"),
     Edit("hog", "nemesis/processes.py", "_set_affinity(thread, {cpu})"),
     Edit("power", "harness/backends/disk_model/unsynced.py", "  undo(fd, changes)\n        return Loss(", "  return Loss("),
     Edit("partition", "nemesis/faults/partition.py", "()\n        return []", "()\n        return copies"),

@@ -11,6 +11,7 @@ import pytest
 
 from harness.backends.observers import processes
 from harness.backends.observers.watch import Counted, Watch
+from harness.ipc import procfs
 from harness.paxos.backends.processes import device_checks
 from nemesis.faults import Fault, fault_params
 from nemesis.faults.evidence import CONTRADICTED, NOT_OBSERVED, OVERSHADOWED_BY
@@ -110,8 +111,8 @@ def test_fault_on_a_forked_process_is_checked_on_that_process(start, state):
 def test_pending_signal_counts_as_obeyed(start, kind, number, monkeypatch):
     check = check_of(watch_of(kind, []), [start()])
     for pending in (number - 1, number, number + 1):
-        status = {"ShdPnd": f"{1 << (pending - 1):x}", "State": "D"}
-        monkeypatch.setattr(processes, "_status", lambda folder, status=status: status)
+        mask = b"%x" % (1 << (pending - 1))
+        monkeypatch.setattr(procfs, "status_field", lambda pid, label, mask=mask: [mask])
         assert bool(check.after_inject()) == (pending != number)
 
 
@@ -209,13 +210,13 @@ def test_one_process_of_the_target_and_one_busy_rival_are_enough_for_a_hog(start
     check = check_of(watch_of("hog", []), [victim])
     busy, _ = start(), start()
     monkeypatch.setattr(os, "sched_getaffinity", lambda pid: {0, 1} if pid == sibling.process.pid else {0})
-    monkeypatch.setattr(processes, "_thread_states", lambda process: {"R" if process == busy.process else "S"})
+    monkeypatch.setattr(procfs, "state", lambda pid: procfs.RUNNING if pid == busy.process.pid else procfs.SLEEPING)
     assert check.after_inject() == check.before_heal() == {}
 
 
 def test_process_is_dead_while_its_last_threads_are_being_removed(start, monkeypatch):
     check = check_of(watch_of("kill", []), [start()])
-    monkeypatch.setattr(processes, "_thread_states", lambda process: {"Z", "X"})
+    monkeypatch.setattr(procfs, "state", lambda pid: procfs.GONE)
     assert check.after_inject() == {}
 
 
