@@ -176,10 +176,10 @@ def layer_costs(plans: list[Plan]) -> dict[str, Cost]:
     for plan in plans:
         times: dict[str, list[float]] = {name: [] for name in LAYERS}
         for name in [*LAYERS, *reversed(LAYERS)]:
-            world = LAYERS[name](plan)
+            simulation = LAYERS[name](plan)
             gc.collect()
             began = time.process_time()
-            run = world.run()
+            run = simulation.run()
             times[name].append(time.process_time() - began)
             if len(times[name]) == 2:
                 cost = costs[name]
@@ -197,13 +197,13 @@ def schedule_costs(count: int) -> dict[str, float]:
         times = [time.process_time()]
         plan = generate("portfolio", seed, Frame())
         times.append(time.process_time())
-        world = TimedEnd(plan)
+        simulation = TimedEnd(plan)
         times.append(time.process_time())
-        _expect_clean(world.run())
-        times.append(time.process_time() - world.end_s)
+        _expect_clean(simulation.run())
+        times.append(time.process_time() - simulation.end_s)
         for part, began, ended in zip(parts, times, times[1:], strict=False):
             parts[part] += (ended - began) / count
-        parts["final checks"] += world.end_s / count
+        parts["final checks"] += simulation.end_s / count
     return parts
 
 

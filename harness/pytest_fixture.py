@@ -206,7 +206,7 @@ class Torture:
             return
         facts = read_environment(Path(plan).parent)
         same = {name: given.get(name) for name in ("system", "settings", "mutant", "store")}
-        result = _call_or_fail(run, plan=plan, backend=facts.get("backend") or facts.get("world"), **same)
+        result = _call_or_fail(run, plan=plan, backend=facts.get("backend"), **same)
         if result.verdict != "INCONCLUSIVE":  # a fixed system may never reach the plan's triggers
             self._assert_passed(key, result, f"the plan that failed last time ({plan}) fails again\n", explain=explain)
         passes += 1

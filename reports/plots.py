@@ -52,7 +52,7 @@ from reports.figures.palette import (
 from reports.figures.picture_header import HEADER_ROWS
 from reports.model import OUTCOME_WORDS, OUTCOMES, SERIES_WORDS, RunModel
 from reports.statistics import Floats, nearest_rank, windowed_counts, windowed_quantiles
-from reports.wording import ascii_shown, backend_name, count, share, span
+from reports.wording import ascii_shown, count, share, span
 
 DPI = 110
 COLOURS = 256
@@ -171,7 +171,7 @@ def figure_with_header(
                 color=VERDICT_COLOURS[verdict], va="center")  # fmt: skip
     about = f"{ascii_shown(model.name, 40)}  |  seed {model.seed if model.seed is not None else 'unknown'}"
     if model.results:
-        backend = backend_name(model.results.world)
+        backend = model.results.backend
         about += f"  |  {ascii_shown(backend, 20)}, {ascii_shown(model.results.deployment, 20)}"
         if model.results.mutant:
             about += f"  |  bug planted: {ascii_shown(model.results.mutant, 30)}"

@@ -117,11 +117,6 @@ def joined(names: Sequence[str], last: str = "and") -> str:
     return f"{', '.join(names[:-1])} {last} {names[-1]}"
 
 
-def backend_name(world: str) -> str:
-    """Translate the ``world`` field of results.json to the backend name that users see."""
-    return {"boxed": "boxes", "free": "processes", "simulated": "simulator"}.get(world, world)
-
-
 def ballot_name(ballot: Sequence[int] | None) -> str:
     """``3.1``: round 3 of node 1."""
     return "unknown" if ballot is None else f"{ballot[0]}.{ballot[1]}"

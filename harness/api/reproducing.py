@@ -99,7 +99,7 @@ def replay(
     name = plan.name if isinstance(target, Plan) else os.fspath(target)
     listener.busy(f"replaying on backend {backend}")
     with _inspected(plan, backend, trace, stop_at, listener, trace_all=trace_all):
-        result = replay_plan(plan, name=name, run=run, world=backend, tries=tries)
+        result = replay_plan(plan, name=name, run=run, backend=backend, tries=tries)
     if stop_at is not None:
         listener.note("the run ended before the time of --stop-at")
     return result

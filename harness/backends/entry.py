@@ -36,21 +36,14 @@ class BackendEntry(msgspec.Struct, frozen=True):
     """Runs a plan in the backend's own event loop instead of in a ``Run``, and records it in the directory."""
     wraps: str = ""
     """``module:function`` that runs the whole backend in virtual time, as ``runs.nested.run_nested`` does."""
-    old_name: str = ""
+    short_name: str | None = None
+    """The name of the backend whose place it takes for its deployments. That name selects it too."""
     first_difference: str = ""
     """``module:function`` that takes two run directories and reports where the runs diverge."""
     why_not_here: Callable[[], str] = lambda: ""
     """Asks the machine probe why the backend cannot run here; "" if the probe knows no reason."""
     plays_steps: bool = False
     """Whether it runs plans with ``steps``, which have no clock."""
-
-    @property
-    def world(self) -> str:
-        """The backend's name in the ``world`` field of env.json and results.json.
-
-        That field keeps the old name if there is one.
-        """
-        return self.old_name or self.name
 
     def load(self) -> type[Backend]:
         """Raises CannotRun on any system but Linux, where the backends' modules cannot even be imported."""

@@ -12,7 +12,6 @@ from harness.plugins.registry import PLUGINS
 from nemesis.plan import Plan
 from nemesis.suggest import did_you_mean
 
-BOXED = "boxed"
 MAELSTROM = "harness.backends.maelstrom.backend:MaelstromBackend"
 
 
@@ -24,7 +23,6 @@ BACKENDS = {
             "your program in namespaces, in real time",
             "harness.backends.boxes.backend:BoxesBackend",
             ("system",),
-            old_name=BOXED,
             why_not_here=why_no_boxes,
         ),
         BackendEntry(
@@ -41,7 +39,6 @@ BACKENDS = {
             "a program that speaks the Maelstrom protocol, in real time",
             MAELSTROM,
             ("maelstrom",),
-            old_name=BOXED,
         ),
         BackendEntry(
             "virtual-maelstrom",
@@ -50,7 +47,7 @@ BACKENDS = {
             ("maelstrom",),
             deterministic=True,
             wraps="harness.runs.nested:run_nested",
-            old_name="virtual",
+            short_name="virtual",
             why_not_here=why_no_virtual_time,
         ),
         *(
@@ -69,21 +66,20 @@ def backends_for(plan: Plan) -> list[BackendEntry]:
 
 
 def find_backend(plan: Plan, name: str | None = None) -> BackendEntry:
-    """Return the backend with this name or old name (None: the default). Raises UserError if it cannot run the plan."""
+    """Return the backend with this name (None: the default). Raises UserError if it cannot run the plan."""
     fitting = backends_for(plan)
     for entry in fitting:
-        if name in (None, entry.name, entry.world):
+        if name in (None, entry.name, entry.short_name):
             return entry
     choices = " or ".join(entry.name for entry in fitting)
-    for entry in BACKENDS.values():
-        if name in (entry.name, entry.world) and plan.steps:
-            raise UserError(f"backend {name} cannot run a plan with steps, which has no clock; use {choices}")
-        if name in (entry.name, entry.world):
-            raise UserError(f"backend {name} runs {entry.about}, and cannot run this system; use {choices}")
+    if name in BACKENDS and plan.steps:
+        raise UserError(f"backend {name} cannot run a plan with steps, which has no clock; use {choices}")
+    if name in BACKENDS:
+        raise UserError(f"backend {name} runs {BACKENDS[name].about}, and cannot run this system; use {choices}")
     raise UserError(f"unknown backend {name!r}{did_you_mean(str(name), BACKENDS)}; this system runs on {choices}")
 
 
 def recorded_backend(plan: Plan, environment: Mapping[str, Any]) -> BackendEntry:
-    name = environment.get("backend") or environment.get("world")
+    name = environment.get("backend")
     fitting = backends_for(plan)
-    return next((entry for entry in fitting if name in (entry.name, entry.world)), fitting[0])
+    return next((entry for entry in fitting if entry.name == name), fitting[0])

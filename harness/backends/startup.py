@@ -72,7 +72,7 @@ class SetUp:
     def __init__(
         self,
         system: System,
-        world: BlackBoxBackend,
+        backend: BlackBoxBackend,
         directory: Path,
         shared_localhost: bool = False,
         is_strict: bool = False,
@@ -80,7 +80,7 @@ class SetUp:
         """``is_strict`` applies to the search for data outside the disk; see ``stray_data.py``."""
         self._shared_localhost = shared_localhost
         self.system = system
-        self.backend = world
+        self.backend = backend
         self.logs = directory / "logs"
         self.name = system.name or type(system).__name__
         self._next_report_s = time.monotonic() + REPORT_S

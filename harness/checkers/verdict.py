@@ -64,11 +64,11 @@ FILES = {
 
 
 def assemble(
-    directory: Path, plan: Plan, *, world: str, interrupted: bool, reproduce: str, environment: Mapping[str, Any]
+    directory: Path, plan: Plan, *, backend: str, interrupted: bool, reproduce: str, environment: Mapping[str, Any]
 ) -> Results:
     """Check the run in ``directory``.
 
-    ``world`` is the backend's name in results.json; ``reproduce`` is the replay command.
+    ``reproduce`` is the replay command.
     """
     case = Case(RecordedRun(directory), plan)
     refused = refused_calls.refused_in(case, environment)
@@ -100,7 +100,7 @@ def assemble(
         not_tested=missing,
         interrupted=interrupted,
         seed=plan.seed,
-        world=world,
+        backend=backend,
         deployment=system_title(plan),
         mutant=None if plan.mutant is None else plan.mutant.id,
         started_ns=started,

@@ -84,10 +84,9 @@ class Name(click.ParamType[str]):
 
 
 def backend_names() -> list[str]:
-    """The names of the backends, and the values of the older option --world."""
     from harness.backends.registry import BACKENDS
 
-    return list(dict.fromkeys([*BACKENDS, *(entry.world for entry in BACKENDS.values())]))
+    return list(BACKENDS)
 
 
 def strategy_names() -> list[str]:
@@ -147,11 +146,8 @@ def option_group(*options: Callable[[Any], Any]) -> Callable[[Function], Functio
 
 
 def backend_option(default_text: str) -> Callable[[Function], Function]:
-    """The ``--backend`` option. ``--world`` is an alias from earlier releases."""
     return click.option(
         "--backend",
-        "--world",
-        "backend",
         type=Name("backend", backend_names),
         help=f"The backend that runs the plan; see `torture list backends`.  [default: {default_text}]",
     )

@@ -87,7 +87,7 @@ def command(path: Path, as_json: bool, **options: Any) -> int:
         if result.reproduced and result.recorded_rule != "" and not (options["system"] or options["mutant"]):
             print_next(command_after_replay(path))
         return result.exit_code
-    copied = ("world", "backend", "reproduced", "recorded_rule", "recorded_digest", "deterministic", "changed_programs")
+    copied = ("backend", "reproduced", "recorded_rule", "recorded_digest", "deterministic", "changed_programs")
     return emit_result(
         result.exit_code,
         run_directory=run,

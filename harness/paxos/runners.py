@@ -65,7 +65,7 @@ class SimulatorRunner:
         directory.mkdir()
         write_plan(directory, plan)
         if attempt.rule.startswith("harness/"):
-            facts = {"world": "simulated", "rule": attempt.rule, "sentence": attempt.sentence}
+            facts = {"backend": "simulator", "rule": attempt.rule, "sentence": attempt.sentence}
             write_environment(directory, environment() | facts)
         else:
             write_simulated_run(plan, directory)

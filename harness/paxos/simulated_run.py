@@ -20,14 +20,14 @@ def write_simulated_run(plan: Plan, directory: Path) -> Results:
     The simulator's ``rule`` and ``digest`` go into env.json for replays, and violations that the checkers cannot find
     in the recorded rows are added as notes.
     """
-    return _write(plan, simulate(plan, record=True), directory, world="simulated", backend="simulator")
+    return _write(plan, simulate(plan, record=True), directory, backend="simulator")
 
 
 def write_lockstep_run(plan: Plan, directory: Path) -> Results:
     """Like ``write_simulated_run``, but on real processes under the simulator's control."""
     from harness.paxos.backends.lockstep.simulation import run_in_lockstep
 
-    return _write(plan, run_in_lockstep(plan, record=True), directory, world="lockstep", backend="lockstep")
+    return _write(plan, run_in_lockstep(plan, record=True), directory, backend="lockstep")
 
 
 def _write(plan: Plan, run: SimulatedRun, directory: Path, **facts: str) -> Results:

@@ -36,7 +36,6 @@ class PluginBackend(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     code: str = ""
     deterministic: bool = False
     own_loop: EntryPoint | None = None
-    old_name: str = ""
     plays_steps: bool = False
 
 

@@ -20,8 +20,9 @@ from harness.record.outage_causes import METRICS_SCHEMA
 from harness.record.safety import is_safety_rule, safety_first
 from harness.record.scope import Scope
 from harness.record.situations import paxos_situations
+from harness.stored.backend_names import migrated_results
 
-SCHEMA_VERSION = 1
+SCHEMA_VERSION = 2
 
 
 class Verdict(StrEnum):
@@ -186,11 +187,8 @@ class Results(msgspec.Struct, frozen=True):
     sentence: str
     interrupted: bool
     seed: int
-    world: str
-    """The backend's legacy name.
-
-    It is simulated, lockstep, free (built-in Paxos in real time) or boxed (a black-box system).
-    """
+    backend: str
+    """The backend that ran it, as ``--backend`` names it."""
     deployment: str
     mutant: str | None
     started_ns: int
@@ -300,7 +298,7 @@ def read_results(directory: Path) -> Results:
     """Raises UserError if the file is not what ``write_results`` writes."""
     path = directory / "results.json"
     try:
-        return msgspec.json.decode(path.read_bytes(), type=Results)
+        return msgspec.json.decode(migrated_results(path.read_bytes()), type=Results)
     except msgspec.DecodeError as error:
         raise UserError(
             f"{path} is damaged or from another version ({error}); recreate it with `torture check {directory}`"

@@ -20,6 +20,7 @@ from harness.record.own_commit import own_commit
 from harness.record.profile import is_profile
 from harness.record.rows import DECIDED_KINDS, AgentEvent, FaultEvent, Operation, RowWriter
 from harness.redaction.masking import concealed_arguments
+from harness.stored.backend_names import migrated_environment
 from nemesis.plan import Plan, encode_plan, load_plan
 
 LATEST = "latest"
@@ -82,7 +83,7 @@ def read_environment(directory: Path) -> dict[str, Any]:
     if not path.is_file():
         return {}
     try:
-        return msgspec.json.decode(path.read_bytes(), type=dict[str, Any])
+        return migrated_environment(msgspec.json.decode(path.read_bytes(), type=dict[str, Any]))
     except msgspec.DecodeError as error:
         raise UserError(f"{path} is damaged: {error}") from error
 

@@ -50,7 +50,7 @@ def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
     results = assemble(
         directory,
         plan,
-        world=backend.world,
+        backend=backend.name,
         interrupted=any(row.kind == "interrupted" for row in rows),
         reproduce=reproduce,
         environment=environment,

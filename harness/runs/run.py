@@ -161,8 +161,7 @@ def record_run(
     if directory is None:
         directory = new_run_directory(store, plan.name, plan.seed)
         link_latest(store, directory)
-    # "world" is the older key for the backend, which stored runs and their readers still use.
-    facts = environment() | {"world": entry.world, "backend": entry.name}
+    facts = environment() | {"backend": entry.name}
     mask = Mask(secrets_of(plan))
     with writing_to(directory):
         directory.mkdir(parents=True, exist_ok=True)

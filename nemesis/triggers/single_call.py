@@ -1,6 +1,6 @@
 """Aims a fault at one call.
 
-A *step* is something that a node does to the world, written as a site: ``file:write wal/#.log``. A *way* is one thing
+A *step* is something that a node does outside its memory, written as a site: ``file:write wal/#.log``. A *way* is one thing
 that can go wrong there. A step and a way make a *cell*, which is an ordinary fault with a trigger.
 
 The backend reports which ways fit each call, so a caller need not know what kind of step it has.

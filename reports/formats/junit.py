@@ -27,7 +27,7 @@ FIGURES = (
 def junit_xml(model: RunModel) -> str:
     """The run as JUnit XML. A run without results becomes a single test case with an error."""
     results = model.results
-    name = shown(model.name, 80) + (f".{results.world}" if results else "")
+    name = shown(model.name, 80) + (f".{results.backend}" if results else "")
     cases = [Case(name, shown(check.name, 120), _outcome(check)) for check in checks_by_severity(model.checks)]
     tested = [check.verdict for check in model.checks if not check.not_tested]
     if not cases or model.verdict is not worst(tested):
@@ -42,7 +42,7 @@ def _properties(results: Results | None) -> dict[str, object]:
         "verdict": str(results.verdict),
         "exit_code": results.exit_code,
         "seed": results.seed,
-        "world": results.world,
+        "backend": results.backend,
         "deployment": results.deployment,
         "reproduce": results.reproduce,
     }

@@ -10,6 +10,7 @@ from harness.errors import UserError
 from harness.record.campaign_database import is_campaign
 from harness.record.profile import is_profile, read_profiles, verdict_of
 from harness.record.results import RANK, Verdict
+from harness.stored.backend_names import migrated_results
 from reports.figures.palette import VERDICT_WORDS
 from reports.pages.campaign import read_campaign
 from reports.pages.templating import render, write_page
@@ -27,7 +28,7 @@ class RunSummary(msgspec.Struct, frozen=True):
     verdict: Verdict
     sentence: str
     seed: int
-    world: str
+    backend: str
     deployment: str
     duration_ns: int
     interrupted: bool = False
@@ -102,7 +103,7 @@ def _entry(test: str, run: Path) -> Entry:
         elif is_profile(run):
             brief = profile_summary(run)
         else:
-            brief = msgspec.json.decode((run / "results.json").read_bytes(), type=RunSummary)
+            brief = msgspec.json.decode(migrated_results((run / "results.json").read_bytes()), type=RunSummary)
     except (OSError, UserError, msgspec.MsgspecError):
         brief = None
     page = "report.html" if (run / "report.html").is_file() else ""
@@ -118,7 +119,7 @@ def profile_summary(directory: Path) -> RunSummary:
         verdict=verdict_of(profiles),
         sentence=f"Profile of {joined([profile.name for profile in profiles])}. {profile_text.sentence(profiles)}",
         seed=min((run.seed for run in runs), default=0),
-        world=profiles[0].setup.backend,
+        backend=profiles[0].setup.backend,
         deployment=f"{len(runs):,} runs",
         duration_ns=profiles[0].setup.hold_ns,
     )
@@ -135,7 +136,7 @@ def _campaign(test: str, run: Path) -> RunSummary:
         verdict=Verdict(campaign.verdict),
         sentence=sentence,
         seed=int(seed) if seed.isdecimal() else 0,
-        world="simulated",
+        backend="simulator",
         deployment=f"{campaign.runs:,} runs",
         duration_ns=int(campaign.wall_s * 1e9),
         interrupted=campaign.interrupted,

@@ -85,7 +85,6 @@ def _environment() -> Environment:
         share=wording.share,
         joined=wording.joined,
         href=quote,
-        backend=wording.backend_name,
         with_code=with_code,
         printed=wording.printed,
         statement=failure.statement,

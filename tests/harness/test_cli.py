@@ -177,7 +177,7 @@ def test_every_option_has_a_help_text() -> None:
         (["list", "mutant"], "did you mean 'mutants'?"),
         (["simulate", "--strategy", "fast"], "did you mean 'fast_uniform'?"),
         (["simulate", "--deployment", "clasic"], "did you mean 'classic'?"),
-        (["replay", "--world", "lockstp", "plan.json"], "did you mean 'lockstep'?"),
+        (["replay", "--backend", "lockstp", "plan.json"], "did you mean 'lockstep'?"),
         (["check", "--format", "eden"], "did you mean 'edn'?"),
         (["run", "--disk", "ram"], "is not one of 'disk', 'memory'"),
         (["run", "--rate", "nan"], "'nan' is not a finite number"),
@@ -470,7 +470,7 @@ def test_replay_runs_a_plan_file(call: Call, good: Path, bad: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.sampled
 def test_replay_in_lockstep_gives_the_same_digest(call: Call, bad: Path) -> None:
-    here, there = (call("replay", bad, "--world", world, "--json").json for world in ("simulated", "lockstep"))
+    here, there = (call("replay", bad, "--backend", backend, "--json").json for backend in ("simulator", "lockstep"))
     assert here["digest"] == there["digest"]
     assert here["results"] == there["results"]
 
@@ -503,7 +503,7 @@ def test_shrinking_a_passing_plan_exits_with_3(call: Call, good: Path) -> None:
 @pytest.mark.slow
 def test_check_and_report_work_on_a_stored_run(call: Call, failed_run: Path) -> None:
     ended = call("check", failed_run, "--json")
-    assert (ended.code, ended.json["verdict"], ended.json["world"]) == (1, "FAIL", "simulated")
+    assert (ended.code, ended.json["verdict"], ended.json["backend"]) == (1, "FAIL", "simulator")
     assert "torture replay" in ended.json["reproduce"]
     ended = call("report", failed_run, "--json")
     assert (ended.code, ended.json["verdict"]) == (0, "FAIL")
@@ -536,7 +536,7 @@ def test_check_refuses_options_that_do_not_apply(call: Call, failed_run: Path, t
 def test_run_command_works_on_real_processes(call: Call, good: Path) -> None:
     ended = call("run", "--plan", good, "--json")
     told = ended.json
-    assert told["world"] == "free"
+    assert told["backend"] == "processes"
     assert told["exit_code"] == ended.code
     assert (told["verdict"], ended.code) in (
         ("PASS", 0),

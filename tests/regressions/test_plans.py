@@ -126,8 +126,8 @@ class _GivesUp(Proposer):
 
 def test_stored_plan_still_catches_leaders_that_step_down_over_slots_the_learners_know() -> None:
     plan = plan_of("leaders-give-up-for-what-learners-know")
-    world = Simulation(plan, parts=replace(CORRECT, proposer=_GivesUp))
-    assert [violation.rule for violation in world.run().violations] == ["liveness/unsettled"]
+    simulation = Simulation(plan, parts=replace(CORRECT, proposer=_GivesUp))
+    assert [violation.rule for violation in simulation.run().violations] == ["liveness/unsettled"]
 
 
 class _SleepsLong(Election):
@@ -139,8 +139,8 @@ class _SleepsLong(Election):
 
 def test_stored_plan_still_catches_an_excessive_election_backoff() -> None:
     plan = plan_of("backoff-outlasts-the-time-to-settle")
-    world = Simulation(plan, parts=replace(CORRECT, election=_SleepsLong))
-    assert {violation.rule for violation in world.run().violations} == {"election/idle", "liveness/unsettled"}
+    simulation = Simulation(plan, parts=replace(CORRECT, election=_SleepsLong))
+    assert {violation.rule for violation in simulation.run().violations} == {"election/idle", "liveness/unsettled"}
     assert 2 * MAX_BACKOFF < SETTLED_TIMEOUTS
 
 
@@ -154,8 +154,8 @@ class _TakesCopies(Requests):
 @pytest.mark.slow
 def test_stored_plan_still_catches_duplicate_commands_filling_the_queue() -> None:
     plan = plan_of("late-copies-of-commands-fill-the-queue")
-    world = Simulation(plan, parts=replace(CORRECT, requests=_TakesCopies))
-    assert "liveness/no-progress" in [violation.rule for violation in world.run().violations]
+    simulation = Simulation(plan, parts=replace(CORRECT, requests=_TakesCopies))
+    assert "liveness/no-progress" in [violation.rule for violation in simulation.run().violations]
 
 
 def test_leader_does_not_step_down_while_a_slow_snapshot_transfer_makes_progress() -> None:

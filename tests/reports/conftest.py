@@ -306,7 +306,7 @@ class _Story:
             sentence=sentence,
             interrupted=interrupted,
             seed=self.seed,
-            world="free",
+            backend="processes",
             deployment="classic",
             mutant="A01" if self.story == "agreement" else None,
             started_ns=STARTED_NS,

@@ -49,7 +49,7 @@ def write_sample(target: Path) -> list[str]:
         run = Path("docs/sample")  # the page shows a replay command with this relative path
         run.mkdir(parents=True)
         write_simulated_run(sample_plan(), run)
-        write_environment(run, {"world": "simulated"})
+        write_environment(run, {"backend": "simulator"})
         check_run(run)
         warnings = render_run(run).warnings
         target.mkdir(parents=True, exist_ok=True)

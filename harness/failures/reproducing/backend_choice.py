@@ -8,16 +8,13 @@ from harness.record.results import SHRUNK_RUN
 from harness.record.store import read_environment
 from nemesis.plan import Plan
 
-REAL_TIME = "free"
-"""The legacy name for "whichever backend runs this system in real time"."""
-
 
 def named_backend(plan: Plan, name: str | None) -> str:
-    """Resolve a backend's name or alias; None selects the real-time backend.
+    """Resolve a backend's name; None selects the real-time backend.
 
     Raises UserError if it cannot run the plan.
     """
-    return find_backend(plan, None if name == REAL_TIME else name).name
+    return find_backend(plan, name).name
 
 
 def search_backend(plan: Plan, record: Path | None = None, asked: str | None = None) -> str:

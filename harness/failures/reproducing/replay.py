@@ -12,7 +12,6 @@ from pathlib import Path
 
 import msgspec
 
-from harness.backends.registry import find_backend
 from harness.errors import HarnessFault, UserError
 from harness.failures.reproducing.backend_choice import search_backend
 from harness.failures.reproducing.recorded_runner import RecordedRunner
@@ -39,8 +38,8 @@ class Try(msgspec.Struct, frozen=True):
 
 class ReplayResult(msgspec.Struct, frozen=True):
     plan: str
-    world: str
-    """The older name of ``backend``."""
+    backend: str
+    """The backend that ran it."""
     tries: tuple[Try, ...]
     """Each has the ``rule`` that it broke (or ""), a ``sentence`` and a ``digest``."""
     recorded_rule: str | None
@@ -50,8 +49,6 @@ class ReplayResult(msgspec.Struct, frozen=True):
     """How many tries had the recorded outcome. For a plan without a record: how many broke a rule."""
     deterministic: bool
     """False if two tries on a deterministic backend had different digests."""
-    backend: str = ""
-    """The backend that ran it."""
     changed_programs: tuple[str, ...] = ()
     """Programs whose content differs from the recorded run's."""
     mismatch: str = ""
@@ -93,51 +90,50 @@ class ReplayResult(msgspec.Struct, frozen=True):
 Runner = Callable[[Plan], Try]
 
 
-def replay(path: Path, *, world: str | None = None, tries: int = 1) -> ReplayResult:
+def replay(path: Path, *, backend: str | None = None, tries: int = 1) -> ReplayResult:
     """Run the plan, or the plan of a run directory, ``tries`` times."""
     plan, run = load_plan_or_run(path)
-    return replay_plan(plan, name=str(path), run=run, world=world, tries=tries)
+    return replay_plan(plan, name=str(path), run=run, backend=backend, tries=tries)
 
 
 def replay_plan(
-    plan: Plan, *, name: str, run: Path | None = None, world: str | None = None, tries: int = 1
+    plan: Plan, *, name: str, run: Path | None = None, backend: str | None = None, tries: int = 1
 ) -> ReplayResult:
     """``run``: the record to compare with.
 
-    ``world``: a backend. In real time it stops at the first reproduced failure.
+    In real time it stops at the first reproduced failure.
     """
     if tries < 1:
         raise UserError(f"--tries {tries}: at least one try is needed")
     rule, digest = (None, None) if run is None else recorded(run)
-    backend = runner_for(search_backend(plan, run, world))
+    plan_runner = runner_for(search_backend(plan, run, backend))
     changed: tuple[str, ...] = ()
     kept = ""
     mismatch = ""
-    keep_record = run is not None and not backend.in_memory and os.access(run, os.W_OK)
+    keep_record = run is not None and not plan_runner.in_memory and os.access(run, os.W_OK)
     with tempfile.TemporaryDirectory(prefix=".replay-", dir=run if keep_record else None) as scratch:
-        attempts = list(_attempts(backend, plan, Path(scratch), rule, tries))
+        attempts = list(_attempts(plan_runner, plan, Path(scratch), rule, tries))
         last = attempts[-1]
         if run is not None and last.directory:
             changed = changed_programs(run, Path(last.directory))
-            if digest and last.digest not in ("", digest) and isinstance(backend, RecordedRunner):
-                mismatch = backend.difference(run, Path(last.directory))
+            if digest and last.digest not in ("", digest) and isinstance(plan_runner, RecordedRunner):
+                mismatch = plan_runner.difference(run, Path(last.directory))
         if run is not None and keep_record:
             shutil.rmtree(run / REPLAY, ignore_errors=True)
-            backend.keep(plan, last, run / REPLAY)
+            plan_runner.keep(plan, last, run / REPLAY)
             kept = str(run / REPLAY)
     results = tuple(map(_try, attempts))
     repeatable = len({one.digest for one in results}) == 1
     return ReplayResult(
         plan=name,
-        world=find_backend(plan, backend.backend).world,
+        backend=plan_runner.backend,
         tries=results,
         recorded_rule=rule,
-        recorded_digest=digest if backend.deterministic else None,
-        reproduced=sum(as_recorded(one, rule, backend.same_failure) for one in results),
+        recorded_digest=digest if plan_runner.deterministic else None,
+        reproduced=sum(as_recorded(one, rule, plan_runner.same_failure) for one in results),
         deterministic=repeatable,
-        backend=backend.backend,
         changed_programs=changed,
-        mismatch=mismatch if repeatable else backend.explain_mismatch(plan),
+        mismatch=mismatch if repeatable else plan_runner.explain_mismatch(plan),
         directory=kept,
         recorded_by="" if run is None else _other_harness(run),
     )
@@ -188,9 +184,9 @@ def as_recorded(one: Try, rule: str | None, same: Callable[[str, str], bool] = s
     return any(same(rule, other) for other in one.rules) if rule else not one.rules
 
 
-def runner(world: str) -> Runner:
+def runner(backend: str) -> Runner:
     """A function that runs a plan once on that backend."""
-    return lambda plan: _try(_attempt(runner_for(search_backend(plan, None, world)), plan, None, ""))
+    return lambda plan: _try(_attempt(runner_for(search_backend(plan, None, backend)), plan, None, ""))
 
 
 def recorded(run: Path) -> tuple[str | None, str | None]:

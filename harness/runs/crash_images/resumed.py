@@ -153,5 +153,5 @@ def _complete_record(run: Run, plan: Plan) -> None:
     facts = with_opened_files(run.backend.facts(), plan, run.directory, is_complete=True)
     facts.pop("digest", None)
     write_plan(run.directory, plan)
-    write_environment(run.directory, environment() | facts | {"world": backend.world, "backend": backend.name})
+    write_environment(run.directory, environment() | facts | {"backend": backend.name})
     scrub(plan, run.directory, Mask({}))

@@ -33,7 +33,7 @@ def directory(tmp_path: Path) -> Path:
 
 
 def assemble(directory: Path, plan: Plan, **changes: Any) -> Any:
-    given = {"world": "simulated", "interrupted": False, "reproduce": "torture replay x", "environment": {"cpus": 2}}
+    given = {"backend": "simulator", "interrupted": False, "reproduce": "torture replay x", "environment": {"cpus": 2}}
     return verdict.assemble(directory, plan, **(given | changes))
 
 

@@ -25,16 +25,16 @@ RUNS: dict[str, tuple[Plan, dict[str, str]]] = {
     "paxos simulated": (Plan(), {"world": "simulated"}),
     "paxos processes": (Plan(), {}),
     "boxes": (FILE, {"world": "boxed"}),
-    "virtual": (FILE, {"world": "virtual", "backend": "virtual"}),
+    "virtual": (FILE, {"backend": "virtual"}),
     "maelstrom": (Plan(cluster=Cluster("maelstrom", 1), system=NODE), {"world": "boxed"}),
 }
 REFUSED = None
 TABLE = {
     "replay RUN": ("simulator", "simulator", "boxes", "virtual", "maelstrom"),
     "replay RUN/plan.json": ("simulator", "simulator", "boxes", "virtual", "maelstrom"),
-    "replay RUN --world simulated": ("simulator", "simulator", REFUSED, REFUSED, REFUSED),
-    "replay RUN --world lockstep": ("lockstep", "lockstep", REFUSED, REFUSED, REFUSED),
-    "replay RUN --world free": ("processes", "processes", "boxes", "boxes", "maelstrom"),
+    "replay RUN --backend simulator": ("simulator", "simulator", REFUSED, REFUSED, REFUSED),
+    "replay RUN --backend lockstep": ("lockstep", "lockstep", REFUSED, REFUSED, REFUSED),
+    "replay RUN --backend processes": ("processes", "processes", REFUSED, REFUSED, REFUSED),
     "replay RUN --backend boxes": (REFUSED, REFUSED, "boxes", "boxes", REFUSED),
     "replay RUN --mutant P01": ("simulator", "simulator", REFUSED, REFUSED, REFUSED),
     "replay OUT/shrunk.json": ("simulator", "simulator", "boxes", "virtual", "maelstrom"),

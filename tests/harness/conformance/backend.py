@@ -180,4 +180,4 @@ def run(row, store_class, directory, monkeypatch, *, power_cut, seed=1, rate=60,
         execution = Run(plan, entry, BlackBoxProcedure, directory, directory, faults, None, False)
         execution.execute()
     assert not execution.errors, execution.errors
-    return assemble(directory, plan, world="boxed", interrupted=False, reproduce="", environment={})
+    return assemble(directory, plan, backend="boxes", interrupted=False, reproduce="", environment={})

@@ -149,7 +149,7 @@ def written_run(directory: Path, started: int, latency: int = 700_000, rule: str
     write_results(
         directory,
         Results(
-            SCHEMA_VERSION, "t", check.verdict, 0, "s", False, 1, "free", "collapsed", None, started, 1, 1, "r",
+            SCHEMA_VERSION, "t", check.verdict, 0, "s", False, 1, "processes", "collapsed", None, started, 1, 1, "r",
             (check,), (), {}, metrics, {}, {},
         ),
     )  # fmt: skip

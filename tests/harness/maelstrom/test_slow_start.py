@@ -94,14 +94,14 @@ def test_fault_ends_when_the_node_is_ready_again(tmp_path: Path) -> None:
     program.write_text(SLOW_NODE)
     arguments = ("echo", sys.executable, str(program))
     plan = Plan(cluster=Cluster("maelstrom", 2), system=SystemUsed("maelstrom", arguments))
-    world = MaelstromBackend(plan, Maelstrom(arguments), tmp_path, tmp_path, lambda *_: None)
+    backend = MaelstromBackend(plan, Maelstrom(arguments), tmp_path, tmp_path, lambda *_: None)
     try:
-        world.start()
-        world.kill([0])
-        world.heal_everything()
-        assert set(world.clients.nodes.values()) == {"ready"}
+        backend.start()
+        backend.kill([0])
+        backend.heal_everything()
+        assert set(backend.clients.nodes.values()) == {"ready"}
     finally:
-        world.close()
+        backend.close()
 
 
 def test_program_that_flushes_gets_no_advice_to_flush(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -50,15 +50,15 @@ def test_planted_bugs_are_found(bug: str) -> None:
 
 @pytest.mark.slow
 def test_run_without_faults_yields_a_plan_without_faults() -> None:
-    world = SteppedSimulation(SMALL)
-    world.begin()
-    world.advance(500 * MILLISECOND)
-    world.read_back()
-    world.advance(100 * MILLISECOND)
-    run = world.finish()
+    simulation = SteppedSimulation(SMALL)
+    simulation.begin()
+    simulation.advance(500 * MILLISECOND)
+    simulation.read_back()
+    simulation.advance(100 * MILLISECOND)
+    run = simulation.finish()
     assert run.violations == []
     assert run.commands > 80
-    assert [process.incarnation for process in world.processes] == [2, 2, 2]
+    assert [process.incarnation for process in simulation.processes] == [2, 2, 2]
 
 
 @pytest.mark.slow
@@ -70,7 +70,7 @@ def test_all_faults_are_healed_at_the_end() -> None:
     for sender in range(3):
         machine.cut_link(sender, sender + 1)
     machine.advance(250)
-    assert machine.world.network.links.by_link
+    assert machine.simulation.network.links.by_link
     machine.teardown()
-    assert not machine.world.network.links.by_link
-    assert all(process.up and not process.paused for process in machine.world.processes)
+    assert not machine.simulation.network.links.by_link
+    assert all(process.up and not process.paused for process in machine.simulation.processes)

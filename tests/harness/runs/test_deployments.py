@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from harness.backends.boxes import backend as world
+from harness.backends.boxes import backend as boxes_backend
 from harness.backends.probe.abilities import Abilities, why_no_boxes, why_no_virtual_time
 from harness.errors import UserError
 from harness.record.results import Verdict
@@ -98,7 +98,7 @@ def test_a_failed_start_shows_its_error_without_waiting_for_the_timeout(
 @pytest.mark.slow
 @pytest.mark.sampled
 def test_all_reports_mention_when_power_loss_was_not_tested(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(world, "abilities", lambda: Abilities(disks="no FUSE for you"))
+    monkeypatch.setattr(boxes_backend, "abilities", lambda: Abilities(disks="no FUSE for you"))
     done = execute(replace(plan_with(duration_ns=SECOND // 2), final_power_cut=True), tmp_path)
     results = done.results
     assert (results.verdict, results.exit_code) == (Verdict.PASS, 0)

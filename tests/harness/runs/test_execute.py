@@ -191,7 +191,7 @@ def test_deadline_that_expires_in_a_finalizer_still_ends_the_work() -> None:
         threading.Event().wait(30)
 
 
-@pytest.mark.parametrize("name", ["simulator", "free", "bxes"])
+@pytest.mark.parametrize("name", ["simulator", "processes", "bxes"])
 def test_wrong_backend_is_refused_with_a_suggestion(run: Run, tmp_path: Path, name: str) -> None:
     with pytest.raises(UserError, match="boxes"):
         run(backend=name)

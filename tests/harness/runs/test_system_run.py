@@ -148,7 +148,7 @@ def test_example_store_survives_a_crash_and_a_power_cut(tmp_path: Path) -> None:
     results = check_run(outcome.directory, errors=outcome.errors)
     assert results.verdict is Verdict.PASS, results.sentence
     assert all(fault.landed for fault in results.faults)
-    assert results.world == "boxed"
+    assert results.backend == "boxes"
     assert results.counts["by_type"]["ok"] > 20
 
 

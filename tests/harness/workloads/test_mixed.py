@@ -102,9 +102,9 @@ def test_transactions_and_transfers_are_checked_by_their_own_models(bug: str | N
     if bug is None:
         mix |= {"counter": 0.2, "unique-ids": 0.2, "queue": 0.2, "fifo-queue": 0.2}
         models |= {"counter", "unique-ids", "unordered-queue", "fifo-queue"}
-    world = Simulation(Plan(duration_ns=10**9, workload=Workload(rate=200, clients=6, mix=mix)), parts=parts)
-    world.run()
-    calls, _ = pair(world.observer.history)
+    simulation = Simulation(Plan(duration_ns=10**9, workload=Workload(rate=200, clients=6, mix=mix)), parts=parts)
+    simulation.run()
+    calls, _ = pair(simulation.observer.history)
     found = {model.name: check(history, model).legal for history, model in histories_of(calls.values())}
     assert found.keys() == models
     assert {name for name, legal in found.items() if not legal} == broken

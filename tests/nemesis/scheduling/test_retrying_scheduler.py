@@ -15,13 +15,13 @@ from nemesis.hypothesis_plans import plans
 from nemesis.plan import SECOND, Cluster, Plan, validate
 from nemesis.scheduling.retrying_scheduler import EXTENSION_FACTOR, TRIES, RetryingScheduler, more_effective
 from nemesis.scheduling.scheduler import Scheduler
-from tests.nemesis.scheduling.test_scheduler import MS, ToyWorld
+from tests.nemesis.scheduling.test_scheduler import MS, ToyBackend
 
 STEP_NS = 10 * MS
 
 
-class ClockedWorld(ToyWorld):
-    """A toy world with a clock, in which ``talk`` (source, target) pairs send a message at every step."""
+class ClockedBackend(ToyBackend):
+    """A toy backend with a clock, in which ``talk`` (source, target) pairs send a message at every step."""
 
     def __init__(self, cluster: Cluster, talk: Callable[[int], list[tuple[int, int]]]) -> None:
         super().__init__(cluster)
@@ -57,18 +57,20 @@ class Run:
     ) -> None:
         self.rows: list[tuple[int, str, int, str, tuple[str, ...], Evidence]] = []
         plan = plan or Plan(duration_ns=SECOND, faults=faults)
-        self.world = ClockedWorld(plan.cluster, talk)
+        self.backend = ClockedBackend(plan.cluster, talk)
         if unsupported:
-            self.world.broken[unsupported] = NotSupported("not on this machine")
-        self.conductor = RetryingScheduler(plan, self.world, self._record, served)
-        while self.world.now < plan.duration_ns or (self.conductor.needs_more_time() and self.world.now < 60 * SECOND):
-            self.conductor.advance(self.world.now)
-            self.world.step()
-        self.took_ns = self.world.now
+            self.backend.broken[unsupported] = NotSupported("not on this machine")
+        self.conductor = RetryingScheduler(plan, self.backend, self._record, served)
+        while self.backend.now < plan.duration_ns or (
+            self.conductor.needs_more_time() and self.backend.now < 60 * SECOND
+        ):
+            self.conductor.advance(self.backend.now)
+            self.backend.step()
+        self.took_ns = self.backend.now
         self.conductor.heal_all()
 
     def _record(self, *row: Any) -> None:
-        self.rows.append((self.world.now, *row))
+        self.rows.append((self.backend.now, *row))
 
     def edges(self, index: int) -> list[tuple[int, str]]:
         return [(row[0] // MS, row[1]) for row in self.rows if row[2] == index]
@@ -188,7 +190,7 @@ def test_last_fault_is_extended_until_an_operation_succeeds() -> None:
 def test_every_generated_plan_terminates_and_the_adapted_plan_is_valid(plan: Plan) -> None:
     run = Run(plan=plan)
     assert not run.conductor.errors
-    assert run.world.untouched() and not run.conductor.active()
+    assert run.backend.untouched() and not run.conductor.active()
     last_ns = max((fault.at_ns or 0 for fault in run.faults), default=0)
     validate(Plan(duration_ns=max(run.took_ns, last_ns + 1), cluster=plan.cluster, faults=run.faults))
 
@@ -204,4 +206,4 @@ def test_retried_faults_keep_their_kind_and_duration_and_are_valid() -> None:
 
 def test_user_plan_is_never_extended() -> None:
     plan = Plan(faults=(Fault("kill", "it", trigger="9th leader"),))
-    assert not Scheduler(plan, ToyWorld(plan.cluster), lambda *row: None).needs_more_time()
+    assert not Scheduler(plan, ToyBackend(plan.cluster), lambda *row: None).needs_more_time()

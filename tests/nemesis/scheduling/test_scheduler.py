@@ -1,4 +1,4 @@
-"""The conductor against a world that only remembers what it was told."""
+"""The conductor against a backend that only remembers what it was told."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from nemesis.triggers import WATCHABLE
 MS = MILLISECOND
 
 
-class ToyWorld:
+class ToyBackend:
     """Agents are flags; every call is written down; ``broken`` methods raise."""
 
     def __init__(self, cluster: Cluster) -> None:
@@ -148,14 +148,14 @@ class ToyWorld:
 
 
 class Stage:
-    """A plan, a toy world and the rows that were recorded."""
+    """A plan, a toy backend and the rows that were recorded."""
 
     def __init__(self, *faults: Fault, cluster: Cluster | None = None, seed: int = 1) -> None:
         self.rows: list[tuple[str, int, str, tuple[str, ...], Evidence]] = []
         cluster = cluster or Cluster()
-        self.world = ToyWorld(cluster)
+        self.backend = ToyBackend(cluster)
         self.conductor = Scheduler(
-            Plan(seed=seed, faults=faults, cluster=cluster), self.world, lambda *row: self.rows.append(row)
+            Plan(seed=seed, faults=faults, cluster=cluster), self.backend, lambda *row: self.rows.append(row)
         )
 
     def until(self, now_ns: int) -> None:
@@ -163,7 +163,7 @@ class Stage:
             self.conductor.advance(due)
 
     def calls(self, *names: str) -> list[tuple[Any, ...]]:
-        return [call for call in self.world.calls if call[0] in names]
+        return [call for call in self.backend.calls if call[0] in names]
 
     def evidence(self, edge: str, index: int) -> Evidence:
         (found,) = [row[4] for row in self.rows if row[:2] == (edge, index)]
@@ -177,7 +177,7 @@ def test_faults_run_in_time_order() -> None:
     )
     assert stage.conductor.next_time_ns() == 10 * MS
     stage.until(1000 * MS)
-    assert stage.world.calls == [("pause", [2]), ("resume", [2]), ("kill", [1]), ("restart", [1])]
+    assert stage.backend.calls == [("pause", [2]), ("resume", [2]), ("kill", [1]), ("restart", [1])]
     assert [row[:4] for row in stage.rows] == [
         ("begin", 1, "pause", ("r2",)),
         ("end", 1, "pause", ("r2",)),
@@ -191,7 +191,7 @@ def test_faults_run_in_time_order() -> None:
 def test_no_fault_begins_early() -> None:
     stage = Stage(Fault("kill", "agent:r1", at_ns=30 * MS, duration_ns=MS))
     stage.conductor.advance(30 * MS - 1)
-    assert stage.world.calls == []
+    assert stage.backend.calls == []
 
 
 def test_overlapping_pauses_resume_once_when_the_last_one_ends() -> None:
@@ -200,7 +200,7 @@ def test_overlapping_pauses_resume_once_when_the_last_one_ends() -> None:
         Fault("pause", "agent:r1,r2", at_ns=10 * MS, duration_ns=20 * MS),
     )
     stage.until(25 * MS)
-    assert stage.world.stopped == {1, 2}
+    assert stage.backend.stopped == {1, 2}
     assert stage.evidence("begin", 1)["already_paused"] == ["r1"]
     assert stage.evidence("end", 0)["still_paused"] == ["r1"]
     stage.until(30 * MS)
@@ -214,7 +214,7 @@ def test_overlapping_kills_and_power_cuts_restart_when_the_last_one_ends() -> No
         Fault("kill", "agent:r1", at_ns=15 * MS, duration_ns=2 * MS),
     )
     stage.until(29 * MS)
-    assert not stage.world.up[1]
+    assert not stage.backend.up[1]
     assert stage.evidence("begin", 1)["already_down"] == ["r1"]
     assert stage.evidence("begin", 2) == {"already_down": ["r1"]}
     assert stage.evidence("end", 0) == {"still_down": ["r1"]}
@@ -231,15 +231,15 @@ def test_a_kill_ends_the_pause_of_the_process_it_kills() -> None:
     )
     stage.until(60 * MS)
     assert stage.evidence("end", 0)["gone"] == ["r1"]
-    assert stage.world.stopped == {1}, "the second pause holds the new process"
+    assert stage.backend.stopped == {1}, "the second pause holds the new process"
     stage.until(80 * MS)
-    assert not stage.world.stopped
+    assert not stage.backend.stopped
 
 
 def test_kill_with_zero_duration_restarts_at_once() -> None:
     stage = Stage(Fault("kill", "agent:r1", at_ns=5 * MS))
     stage.until(5 * MS)
-    assert stage.world.calls == [("kill", [1]), ("restart", [1])]
+    assert stage.backend.calls == [("kill", [1]), ("restart", [1])]
 
 
 def test_random_targets_are_chosen_among_running_nodes() -> None:
@@ -267,7 +267,7 @@ def test_triggered_fault_hits_the_node_that_fired_the_trigger() -> None:
     stage = Stage(Fault("kill", "it", trigger="2nd acceptor promised", duration_ns=10 * MS))
     assert stage.conductor.watched_kinds == {"promised"}
     stage.conductor.observe(0, "replica", "promised", 0, 3 * MS)
-    assert stage.world.calls == []
+    assert stage.backend.calls == []
     stage.conductor.observe(2, "replica", "promised", 0, 4 * MS)
     assert stage.calls("kill") == [("kill", [2])]
     assert stage.evidence("begin", 0)["triggered_by"] == "r2"
@@ -308,7 +308,7 @@ def test_trigger_that_never_fired_is_recorded_once() -> None:
 
 def test_unsupported_fault_is_recorded_in_the_evidence() -> None:
     stage = Stage(Fault("disk_full", "agent:r1", at_ns=0, duration_ns=MS))
-    stage.world.broken["disk_fault"] = NotSupported("no such disk here")
+    stage.backend.broken["disk_fault"] = NotSupported("no such disk here")
     stage.until(MS)
     assert stage.evidence("begin", 0) == {"unsupported": "no such disk here"}
     assert stage.conductor.errors == []
@@ -316,10 +316,10 @@ def test_unsupported_fault_is_recorded_in_the_evidence() -> None:
 
 def test_unsupported_corruption_still_restarts_the_killed_node() -> None:
     stage = Stage(Fault("corrupt", "agent:r1", at_ns=0, duration_ns=MS))
-    stage.world.broken["disk_fault"] = NotSupported("cannot")
+    stage.backend.broken["disk_fault"] = NotSupported("cannot")
     stage.until(0)
     assert [call[:2] for call in stage.calls("kill", "restart")] == [("kill", [1]), ("restart", [1])]
-    assert stage.world.up[1]
+    assert stage.backend.up[1]
 
 
 def test_node_stopped_by_a_disk_error_restarts_when_the_fault_ends() -> None:
@@ -328,9 +328,9 @@ def test_node_stopped_by_a_disk_error_restarts_when_the_fault_ends() -> None:
         Fault("kill", "agent:r2", at_ns=10 * MS, duration_ns=-1),
     )
     stage.until(10 * MS)
-    stage.world.up[1] = False
+    stage.backend.up[1] = False
     stage.until(20 * MS)
-    assert stage.world.up == {0: True, 1: True, 2: False}
+    assert stage.backend.up == {0: True, 1: True, 2: False}
 
 
 def test_heal_all_heals_the_other_faults_if_one_fails() -> None:
@@ -339,9 +339,9 @@ def test_heal_all_heals_the_other_faults_if_one_fails() -> None:
     assert len(stage.conductor.active()) == sum(
         kind.device not in ("clients", "lifecycle", "simulation") for kind in KINDS.values()
     )
-    stage.world.broken["heal_disk"] = OSError("disk on fire")
+    stage.backend.broken["heal_disk"] = OSError("disk on fire")
     stage.conductor.heal_all()
-    assert stage.world.untouched()
+    assert stage.backend.untouched()
     assert "disk on fire" in stage.evidence("end", list(KINDS).index("slow_sync"))["error"]
     assert any("disk on fire" in error for error in stage.conductor.errors)
     rows = list(stage.rows)
@@ -356,17 +356,17 @@ def test_heal_all_resumes_after_an_interrupt() -> None:
         Fault("kill", "agent:r0", at_ns=0, duration_ns=-1), Fault("pause", "agent:r1", at_ns=0, duration_ns=-1)
     )
     stage.until(0)
-    stage.world.broken["resume"] = KeyboardInterrupt()
+    stage.backend.broken["resume"] = KeyboardInterrupt()
     with pytest.raises(KeyboardInterrupt):
         stage.conductor.heal_all()
-    del stage.world.broken["resume"]
+    del stage.backend.broken["resume"]
     stage.conductor.heal_all()
-    assert stage.world.untouched()
+    assert stage.backend.untouched()
 
 
 def test_fault_that_failed_to_begin_is_still_healed() -> None:
     stage = Stage(Fault("pause", "all", at_ns=0, duration_ns=MS))
-    stage.world.broken["pause"] = OSError("no such process")
+    stage.backend.broken["pause"] = OSError("no such process")
     stage.until(MS)
     assert "no such process" in stage.evidence("begin", 0)["error"]
     assert stage.calls("resume") == [("resume", [0, 1, 2])]
@@ -379,7 +379,7 @@ def test_a_partition_records_its_groups_and_what_it_dropped() -> None:
     groups = stage.evidence("begin", 0)["groups"]
     assert sorted(name for group in groups for name in group) == ["r0", "r1", "r2", "r3", "r4"]
     near, far = (int(group[0][1:]) for group in groups)
-    assert stage.world.links.fate(near, far, 0) == ()
+    assert stage.backend.links.fate(near, far, 0) == ()
     stage.until(MS)
     assert stage.evidence("end", 0) == {"links": 12, "messages": 1, "dropped": 1}
 
@@ -388,10 +388,10 @@ def test_client_links_are_faulted_only_if_the_plan_says_so() -> None:
     fault = Fault("drop", "agent:r0", at_ns=0, duration_ns=MS)
     quiet = Stage(fault)
     quiet.until(0)
-    assert (0, -1) not in quiet.world.links.by_link
-    loud_world = ToyWorld(Cluster())
-    Scheduler(Plan(faults=(fault,), client_links_faulty=True), loud_world, lambda *row: None).advance(0)
-    assert (0, -1) in loud_world.links.by_link
+    assert (0, -1) not in quiet.backend.links.by_link
+    loud_backend = ToyBackend(Cluster())
+    Scheduler(Plan(faults=(fault,), client_links_faulty=True), loud_backend, lambda *row: None).advance(0)
+    assert (0, -1) in loud_backend.links.by_link
 
 
 @pytest.mark.parametrize(
@@ -407,14 +407,14 @@ def test_client_links_are_faulted_only_if_the_plan_says_so() -> None:
 def test_membership_change_adds_a_non_member_and_removes_a_member(
     change: str, target: str, asked: list[MemberChange]
 ) -> None:
-    world = ToyWorld(Cluster(nodes=3, spares=2))
+    backend = ToyBackend(Cluster(nodes=3, spares=2))
     by = {"by": "r4"} if change == "replace" else {}
     fault = Fault("members", target, at_ns=0, duration_ns=5 * MS, params={"change": change, **by})
-    conductor = Scheduler(Plan(cluster=Cluster(nodes=3, spares=2), faults=(fault,)), world, lambda *row: None)
+    conductor = Scheduler(Plan(cluster=Cluster(nodes=3, spares=2), faults=(fault,)), backend, lambda *row: None)
     conductor.advance(0)
-    assert world.calls == [("change_members", 0, asked)]
+    assert backend.calls == [("change_members", 0, asked)]
     conductor.advance(5 * MS)
-    assert world.calls[1:] == [("end_change", 0)]
+    assert backend.calls[1:] == [("end_change", 0)]
 
 
 EVENTS = st.lists(st.tuples(st.integers(0, 2), st.sampled_from(list(WATCHABLE)), st.integers(0, 5)), max_size=60)
@@ -424,21 +424,21 @@ EVENTS = st.lists(st.tuples(st.integers(0, 2), st.sampled_from(list(WATCHABLE)),
 @settings(max_examples=150, deadline=None)
 @given(plans(kinds=tuple(KINDS)), EVENTS)
 def test_any_plan_ends_with_all_faults_healed(plan: Plan, events: list[tuple[int, str, int]]) -> None:
-    world = ToyWorld(plan.cluster)
+    backend = ToyBackend(plan.cluster)
     rows: list[tuple[str, int]] = []
-    conductor = Scheduler(plan, world, lambda edge, fault, *row: rows.append((edge, fault)))
+    conductor = Scheduler(plan, backend, lambda edge, fault, *row: rows.append((edge, fault)))
     for number, (agent, kind, slot) in enumerate(events):
         now_ns = plan.duration_ns * number // len(events)
         conductor.advance(now_ns)
-        conductor.observe(agent, world.members[agent][1], kind, slot, now_ns)
+        conductor.observe(agent, backend.members[agent][1], kind, slot, now_ns)
     conductor.advance(plan.duration_ns)
     assert not conductor.errors
     holding = {plan.faults[index].kind for index in conductor.active()}
-    assert all(world.up.values()) or holding & {"kill", "power", "corrupt", "wipe"}
-    assert not world.stopped or "pause" in holding
-    assert not world.links.by_link or holding & {kind.name for kind in KINDS.values() if kind.device == "link"}
+    assert all(backend.up.values()) or holding & {"kill", "power", "corrupt", "wipe"}
+    assert not backend.stopped or "pause" in holding
+    assert not backend.links.by_link or holding & {kind.name for kind in KINDS.values() if kind.device == "link"}
     conductor.heal_all()
-    assert world.untouched()
+    assert backend.untouched()
     assert not conductor.active()
     begun = [fault for edge, fault in rows if edge == "begin"]
     ended = [fault for edge, fault in rows if edge == "end"]
@@ -455,15 +455,15 @@ def test_partial_heal_leaves_faults_on_a_minority_active_until_the_full_heal() -
         Fault("partition", "one", at_ns=0, duration_ns=-1, params={"shape": "halves"}),
     )
     plan = Plan(cluster=Cluster(nodes=3), faults=faults)
-    world = ToyWorld(plan.cluster)
-    conductor = Scheduler(plan, world, lambda *row: None)
+    backend = ToyBackend(plan.cluster)
+    conductor = Scheduler(plan, backend, lambda *row: None)
     conductor.advance(0)
     assert conductor.broken() == [1, 0]
     assert conductor.minority() == {1}
     conductor.heal_all(frozenset({0}))
-    assert conductor.active() == [0] and not world.up[0] and not world.stopped
+    assert conductor.active() == [0] and not backend.up[0] and not backend.stopped
     conductor.heal_all()
-    assert conductor.active() == [] and world.up[0]
+    assert conductor.active() == [] and backend.up[0]
 
 
 @pytest.mark.parametrize(
@@ -478,7 +478,7 @@ def test_partial_heal_leaves_faults_on_a_minority_active_until_the_full_heal() -
 def test_nodes_left_broken_never_exceed_the_fault_tolerance(kinds: dict[str, str], left: set[int]) -> None:
     faults = tuple(Fault(kind, target, at_ns=at, duration_ns=-1) for at, (kind, target) in enumerate(kinds.items()))
     plan = Plan(cluster=Cluster(nodes=5), faults=faults)
-    conductor = Scheduler(plan, ToyWorld(plan.cluster), lambda *row: None)
+    conductor = Scheduler(plan, ToyBackend(plan.cluster), lambda *row: None)
     conductor.advance(len(faults))
     assert conductor.minority() == left
 
@@ -504,7 +504,7 @@ def test_majority_heal_leaves_a_link_cut_if_a_quorum_exists_without_one_endpoint
     target: str, params: dict[str, Any], left: set[int]
 ) -> None:
     plan = Plan(cluster=Cluster(nodes=3), faults=(Fault("drop", target, at_ns=0, duration_ns=-1, params=params),))
-    conductor = Scheduler(plan, ToyWorld(plan.cluster), lambda *row: None)
+    conductor = Scheduler(plan, ToyBackend(plan.cluster), lambda *row: None)
     conductor.advance(0)
     assert conductor.minority() == left
     conductor.heal_all(conductor.minority())
@@ -533,10 +533,10 @@ def test_majority_heal_never_picks_a_possible_leader_as_the_faulty_end_of_a_cut_
     """A leader that no learner hears leads for ever, and no learner that lacks a vote ever asks for the value."""
     faults = (Fault("drop", target, at_ns=0, duration_ns=-1, params={**CUT, "peer": peer}),)
     plan = Plan(cluster=Cluster(deployment="classic"), faults=faults)
-    world = ToyWorld(plan.cluster)
-    conductor = Scheduler(plan, world, lambda *row: None)
+    backend = ToyBackend(plan.cluster)
+    conductor = Scheduler(plan, backend, lambda *row: None)
     conductor.advance(0)
-    assert [view.name for view in world.agents() if view.id in conductor.minority()] == left
+    assert [view.name for view in backend.agents() if view.id in conductor.minority()] == left
 
 
 def test_links_left_cut_never_exceed_the_fault_tolerance() -> None:
@@ -544,7 +544,7 @@ def test_links_left_cut_never_exceed_the_fault_tolerance() -> None:
         Fault("drop", "agent:r0", at_ns=at, duration_ns=-1, params={**CUT, "peer": f"r{at}"}) for at in (1, 2, 3)
     )
     plan = Plan(cluster=Cluster(nodes=5), faults=faults)
-    conductor = Scheduler(plan, ToyWorld(plan.cluster), lambda *row: None)
+    conductor = Scheduler(plan, ToyBackend(plan.cluster), lambda *row: None)
     conductor.advance(3)
     assert conductor.minority() == {2, 3}, "those hit last"
     conductor.heal_all(conductor.minority())
@@ -554,8 +554,8 @@ def test_links_left_cut_never_exceed_the_fault_tolerance() -> None:
 def test_majority_heal_leaves_up_to_half_of_the_proposers_and_learners_faulty() -> None:
     cluster = Cluster(deployment="classic", proposers=2, acceptors=3, learners=3)
     plan = Plan(cluster=cluster, faults=(Fault("pause", "all", at_ns=0, duration_ns=-1),))
-    world = ToyWorld(plan.cluster)
-    conductor = Scheduler(plan, world, lambda *row: None)
+    backend = ToyBackend(plan.cluster)
+    conductor = Scheduler(plan, backend, lambda *row: None)
     conductor.advance(0)
-    roles = [view.role for view in world.agents() if view.id in conductor.minority()]
+    roles = [view.role for view in backend.agents() if view.id in conductor.minority()]
     assert sorted(roles) == ["acceptor", "learner", "proposer"]

@@ -44,9 +44,9 @@ def test_invalid_trigger_error_names_the_word_and_the_allowed_values(text: str, 
 
 def test_every_trace_event_can_be_a_trigger() -> None:
     # No agent does these: the network writes down what it carried and what was told with it, the disk what it did.
-    of_the_world = {"message", "told_promise", "told_vote", "told_snapshot", "sync_begun", "sync_ended", "power_lost"}
-    of_the_world |= {"disk_damaged", "state_rotted", "state_rotten", "trial_recovery", "pre_vote", "disk_stall"}
-    assert set(EVENT_KINDS) - of_the_world <= set(WATCHABLE)
+    of_the_backend = {"message", "told_promise", "told_vote", "told_snapshot", "sync_begun", "sync_ended", "power_lost"}
+    of_the_backend |= {"disk_damaged", "state_rotted", "state_rotten", "trial_recovery", "pre_vote", "disk_stall"}
+    assert set(EVENT_KINDS) - of_the_backend <= set(WATCHABLE)
 
 
 def test_each_trigger_fires_once_at_its_nth_event() -> None:

@@ -40,7 +40,7 @@ def test_the_same_failure_has_the_same_name_with_another_seed(make_run: MakeRun)
         write_results(run, msgspec.structs.replace(read_results(run), seed=seed))
         cases = ET.fromstring(junit_xml(load(run))).findall(".//testcase")
         names.append([(case.get("classname"), case.get("name")) for case in cases])
-    assert names[0] == names[1] and names[0][0][0] == f"torture.{read_results(run).world}"
+    assert names[0] == names[1] and names[0][0][0] == f"torture.{read_results(run).backend}"
 
 
 def test_junit_reports_an_unchecked_run_as_an_error(tmp_path: Path) -> None:

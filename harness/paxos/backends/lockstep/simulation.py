@@ -149,12 +149,12 @@ class LockstepProcess(SimulatedProcess):
         seed: int,
         make_trace: MakeTrace,
         directory: Path,
-        world: LockstepSimulation,
+        lockstep: LockstepSimulation,
     ) -> None:
         super().__init__(spec, config, parts, seed, make_trace)
         self.lockstep_disk = LockstepDisk(directory / spec.name)
         self.disk = self.lockstep_disk  # one disk; the base class knows it only as a ``SimulatedDisk``
-        self.lockstep = world
+        self.lockstep = lockstep
         self.link: SeqQueue | None = None
         self.pid = 0
 

@@ -64,22 +64,22 @@ class Running:
             )
         )
         self.notes: list[Any] = []
-        self.world = BoxesBackend(plan, system, directory, data, lambda *note: self.notes.append(note))
-        self.unused_nodes = list(self.world.cluster.nodes[1:])
+        self.backend = BoxesBackend(plan, system, directory, data, lambda *note: self.notes.append(note))
+        self.unused_nodes = list(self.backend.cluster.nodes[1:])
         self._system = system
         self._helper: Helper | None = None
 
     def replace_program(self, node: Node, *command: str) -> None:
-        self.world.kill([node.number])
+        self.backend.kill([node.number])
         self._system.other_commands[node.name] = list(command)
-        self.world.restart([node.number])
+        self.backend.restart([node.number])
 
     def ask(
         self, name: str, text: str, timeout_s: float = 60.0, patience_s: float = 60.0, connect_s: float = 60.0
     ) -> str:
         """``timeout_s`` is only for the answer, so the program gets the question however short it is."""
         if self._helper is None:
-            self._helper = self.world.run_in_clients_box(echo.answer_questions)
+            self._helper = self.backend.run_in_clients_box(echo.answer_questions)
         self._helper.queue.put(msgspec.msgpack.encode((name, text, timeout_s, patience_s, connect_s)))
         return self._helper.queue.get(timeout=180).decode()
 
@@ -91,12 +91,12 @@ def start(tmp_path: Path) -> Iterator[Callable[..., Running]]:
 
     def start(nodes: int = 1, system: Echo | None = None, data: Path | None = None) -> Running:
         runs.append(Running(system or Echo(), nodes, tmp_path, data or tmp_path / "data"))
-        runs[-1].world.start()
+        runs[-1].backend.start()
         return runs[-1]
 
     yield start
     for run in runs:
-        run.world.close()
+        run.backend.close()
 
 
 @pytest.fixture(scope="module")
@@ -112,10 +112,10 @@ def run(
     directory = tmp_path_factory.mktemp("boxes")
     run = Running(shared_system, 1 + len(tests), directory, directory / "data")
     try:
-        run.world.start()
+        run.backend.start()
         yield run
     finally:
-        run.world.close()
+        run.backend.close()
 
 
 @pytest.fixture
@@ -123,8 +123,8 @@ def node(run: Running) -> Iterator[Node]:
     """A node that no other test has used. It is killed afterwards, so that later tests get no notes or events from it."""
     node = run.unused_nodes.pop(0)
     yield node
-    run.world.watch([])
-    run.world.kill([node.number])
-    run.world.listen()
-    run.world.events.clear()
+    run.backend.watch([])
+    run.backend.kill([node.number])
+    run.backend.listen()
+    run.backend.events.clear()
     run.notes.clear()

@@ -24,26 +24,26 @@ class Echo(System):
 
 def torture(folder: Path) -> None:
     plan = Plan(cluster=PlannedCluster(deployment="system", nodes=2))
-    world = BoxesBackend(plan, Echo(), folder, folder / "data", lambda *_: None)
-    world.start()
-    helper = world.run_in_clients_box(echo.answer_questions)
+    backend = BoxesBackend(plan, Echo(), folder, folder / "data", lambda *_: None)
+    backend.start()
+    helper = backend.run_in_clients_box(echo.answer_questions)
     print("started", flush=True)
     kinds = random.Random(1)
     for number in range(10**9):
         kind = kinds.choice(["pause", "stutter", "hog", "kill", "power", "slow_sync"])
         params: Any = fault_params(Fault(kind, at_ns=0))
         if kind == "pause":
-            world.pause([0])
+            backend.pause([0])
         elif kind in ("stutter", "hog"):
-            world.slow(number, kind, [0], params)
+            backend.slow(number, kind, [0], params)
         elif kind == "slow_sync":
-            world.disk_fault(number, kind, [0], params, number)
+            backend.disk_fault(number, kind, [0], params, number)
         elif kind == "kill":
-            world.kill([0])
+            backend.kill([0])
         else:
-            world.power_cut([0], "torn", number)
+            backend.power_cut([0], "torn", number)
         assert helper.alive()
-        world.heal_everything()
+        backend.heal_everything()
 
 
 if __name__ == "__main__":

@@ -16,7 +16,7 @@ from tests.processes import is_alive
 
 @pytest.mark.slow
 def test_each_node_has_a_machine_of_its_own(run: Running, node: Node) -> None:
-    views = run.world.agents()
+    views = run.backend.agents()
     assert [(view.name, view.up) for view in (views[0], views[node.number])] == [("n1", True), (node.name, True)]
     assert run.ask("10.77.0.1", "who").split()[::2] == ["n1", "10.77.0.2"]
     assert run.ask(node.name, "who").split()[::3] == [node.name, "127.0.0.1"]
@@ -26,19 +26,19 @@ def test_each_node_has_a_machine_of_its_own(run: Running, node: Node) -> None:
 def test_writes_to_temporary_directories_are_private_to_each_node(run: Running, node: Node) -> None:
     assert run.ask(node.name, "scratch one") == "one"
     assert run.ask(BYSTANDER, "scratch two") == "two"
-    run.world.kill([node.number])
-    run.world.restart([node.number])
+    run.backend.kill([node.number])
+    run.backend.restart([node.number])
     assert run.ask(node.name, "scratch more") == "onemore"
     assert not Path(echo.SCRATCH).exists()
 
 
 def test_killed_program_refuses_connections_and_restarts_with_its_disk(run: Running, node: Node) -> None:
     assert run.ask(node.name, "jot this") == "done"
-    assert run.world.kill([node.number])[node.name]["state"] == "gone"
-    assert not run.world.agents()[node.number].up
+    assert run.backend.kill([node.number])[node.name]["state"] == "gone"
+    assert not run.backend.agents()[node.number].up
     assert run.ask(node.name, "who", patience_s=0) == "ConnectionRefusedError"
-    assert run.world.restart([node.number])[node.name]["incarnation"] == 2
-    assert run.world.restart([node.number]) == {}
+    assert run.backend.restart([node.number])[node.name]["incarnation"] == 2
+    assert run.backend.restart([node.number]) == {}
     assert run.ask(node.name, "kept") == "this"
     assert run.notes == []
 
@@ -46,19 +46,19 @@ def test_killed_program_refuses_connections_and_restarts_with_its_disk(run: Runn
 def test_kill_ends_a_daemonized_program_and_its_descendants(run: Running, node: Node) -> None:
     run.replace_program(node, *echo_command(node), "fork")
     assert run.ask(node.name, "who")
-    assert run.world._wait(lambda: bool(run.notes), 60)
+    assert run.backend._wait(lambda: bool(run.notes), 60)
     assert [(kind, names) for kind, names, _ in run.notes] == [("background", (node.name,))]
-    tree = run.world._nodes[node.number].victim
+    tree = run.backend._nodes[node.number].victim
     assert tree is not None
     members = tree.members()
     assert len(members) >= 2
-    run.world.kill([node.number])
+    run.backend.kill([node.number])
     assert not any(map(is_alive, members))
 
 
 def test_unexpected_exit_is_recorded_with_the_last_output(run: Running, node: Node) -> None:
     run.replace_program(node, "sh", "-c", "echo no such option >&2; exit 3")
-    run.world._wait(lambda: bool(run.notes), 60)
+    run.backend._wait(lambda: bool(run.notes), 60)
     [(kind, nodes, evidence)] = run.notes
     assert evidence.pop("disk_errors", 0) == 0  # only simulated disks count them
     assert (kind, nodes, evidence) == ("exit", (node.name,), {"code": 3, "said": "no such option"})
@@ -66,17 +66,17 @@ def test_unexpected_exit_is_recorded_with_the_last_output(run: Running, node: No
 
 def test_bug_line_is_found_above_a_stack_trace(run: Running, node: Node) -> None:
     run.replace_program(node, "sh", "-c", "echo BUG: not locked; seq 20; exit 1")
-    run.world._wait(lambda: bool(run.notes), 60)
+    run.backend._wait(lambda: bool(run.notes), 60)
     assert run.notes[0][2]["bug"] == "BUG: not locked"
 
 
 def test_helper_process_can_be_started_with_a_3_mb_argument(run: Running) -> None:
-    helper = run.world.run_in_clients_box(echo.tell_length, "x" * 3_000_000)
+    helper = run.backend.run_in_clients_box(echo.tell_length, "x" * 3_000_000)
     assert helper.queue.get(timeout=30) == b"3000000"
 
 
 @pytest.mark.slow
 def test_clock_faults_are_reported_as_unsupported(run: Running) -> None:
-    assert run.world.unsupported["clock_jump"] == NO_CLOCKS
+    assert run.backend.unsupported["clock_jump"] == NO_CLOCKS
     with pytest.raises(NotSupported, match="clock"):
-        run.world.clock_fault(0, "clock_jump", [0], {})
+        run.backend.clock_fault(0, "clock_jump", [0], {})

@@ -24,15 +24,15 @@ from tests.processes import wait_until
 
 def output_of(run, name, *arguments, program=(neighbours.__file__,)):
     """Run the program on a node until it prints "ok" or exits. Returns its output, which may be a traceback."""
-    node = next(node for node in run.world.cluster.nodes if node.name == name)
+    node = next(node for node in run.backend.cluster.nodes if node.name == name)
     run.replace_program(node, sys.executable, "-S", *program, *arguments)
 
     def has_finished():
-        run.world.listen(0.02)
-        return run.world.last_lines(name) == ["ok"] or not run.world.agents()[node.number].up
+        run.backend.listen(0.02)
+        return run.backend.last_lines(name) == ["ok"] or not run.backend.agents()[node.number].up
 
     wait_until(has_finished, f"{name} had finished {arguments}")
-    return "\n".join(run.world.last_lines(name))
+    return "\n".join(run.backend.last_lines(name))
 
 
 @pytest.fixture
@@ -40,8 +40,8 @@ def cluster(tmp_path, shared_localhost):
     if why := abilities().network or abilities().disks:
         pytest.skip(why)
     run = Running(Echo(), 3, tmp_path, tmp_path / "data", shared_localhost)
-    with closing(run.world):
-        run.world.start()
+    with closing(run.backend):
+        run.backend.start()
         assert output_of(run, "n1", "serve", "1") == "ok"
         assert output_of(run, "n2", "serve", "2") == "ok"
         yield run
@@ -51,26 +51,26 @@ def cluster(tmp_path, shared_localhost):
 @pytest.mark.parametrize("shared_localhost", [False])
 def test_multicast_between_separate_machines(cluster):
     assert output_of(cluster, "n3", "groups", "separate_machines", "node_addresses") == "ok"
-    assert "refused_calls" not in cluster.world.network()
+    assert "refused_calls" not in cluster.backend.network()
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("shared_localhost", [True])
 def test_shared_localhost_with_faults(cluster):
     assert output_of(cluster, "n3", "one_machine", "groups_of_one_machine", "groups", "node_addresses") == "ok"
-    cluster.world.add_links([LinkRule(0, "partition", 2, 0, {})])
+    cluster.backend.add_links([LinkRule(0, "partition", 2, 0, {})])
     assert output_of(cluster, "n3", "n1_is_cut_off") == "ok"
-    assert "contradicted" not in cluster.world.remove_links(0)
-    cluster.world.kill([0])
+    assert "contradicted" not in cluster.backend.remove_links(0)
+    cluster.backend.kill([0])
     assert output_of(cluster, "n3", "n1_is_dead") == "ok"
-    cluster.world.power_cut([0], "lost", 1)
+    cluster.backend.power_cut([0], "lost", 1)
     assert output_of(cluster, "n3", "n1_is_dead") == "ok"
     assert output_of(cluster, "n1", "serve", "1") == "ok"
     assert output_of(cluster, "n3", "n1_is_back") == "ok"
-    assert "refused_calls" not in cluster.world.network()
+    assert "refused_calls" not in cluster.backend.network()
     if Path("/proc/net/snmp6").exists():
         assert output_of(cluster, "n3", "sends_to_ipv6_loopback") == "ok"
-        assert cluster.world.network()["refused_calls"] == ["shared ::1"]
+        assert cluster.backend.network()["refused_calls"] == ["shared ::1"]
 
 
 @pytest.mark.slow
@@ -81,13 +81,13 @@ def test_unix_sockets_with_faults(cluster):
     assert unix_output_of("n1", "serve", "1") == "ok"
     assert unix_output_of("n2", "serve", "2") == "ok"
     assert unix_output_of("n3", "connections", "datagrams") == "ok"
-    client = cluster.world.run_in_clients_box(unix_neighbours.ask_as_client, directory)
+    client = cluster.backend.run_in_clients_box(unix_neighbours.ask_as_client, directory)
     assert client.queue.get(timeout=180) == b"2 1, 1 7"
     assert not Path(directory).exists()
-    cluster.world.add_links([LinkRule(0, "partition", 2, 0, {})])
+    cluster.backend.add_links([LinkRule(0, "partition", 2, 0, {})])
     assert unix_output_of("n3", "n1_is_cut_off") == "ok"
-    assert "contradicted" not in cluster.world.remove_links(0)
-    cluster.world.power_cut([0], "lost", 1)
+    assert "contradicted" not in cluster.backend.remove_links(0)
+    cluster.backend.power_cut([0], "lost", 1)
     assert unix_output_of("n3", "n1_is_dead") == "ok"
     assert unix_output_of("n1", "serve", "1") == "ok"
     assert unix_output_of("n3", "connections") == "ok"

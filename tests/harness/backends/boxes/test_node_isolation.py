@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.backends.boxes import backend as world
+from harness.backends.boxes import backend as boxes_backend
 from harness.backends.probe.abilities import Abilities
 from harness.errors import UserError
 from harness.systems.system import Node
@@ -30,11 +30,11 @@ def test_power_cut_resets_boot_id_and_tmpfs_but_kill_does_not(run: Running, node
     look = "sh cat /proc/sys/kernel/random/boot_id /run/torture-mark /dev/shm/torture-mark /tmp/torture-mark"
     run.ask(node.name, "sh for place in /run /dev/shm /tmp; do echo $place > $place/torture-mark; done")
     before = run.ask(node.name, look)
-    run.world.kill([node.number])
-    run.world.restart([node.number])
+    run.backend.kill([node.number])
+    run.backend.restart([node.number])
     assert run.ask(node.name, look) == before
-    run.world.power_cut([node.number], "lost", 1)
-    run.world.restart([node.number])
+    run.backend.power_cut([node.number], "lost", 1)
+    run.backend.restart([node.number])
     boot, *marks = run.ask(node.name, look).split()
     assert marks == ["/tmp"] and boot != before.split()[0]
 
@@ -43,22 +43,22 @@ def test_power_cut_resets_boot_id_and_tmpfs_but_kill_does_not(run: Running, node
 @pytest.mark.parametrize(("command", "kept"), [("sync", "data"), ("sync -f .", "data"), ("sync -f /dev/shm", "")])
 def test_sync_and_syncfs_reach_the_disk(run: Running, node: Node, command: str, kept: str) -> None:
     run.ask(node.name, f"sh printf data > kept; {command}")
-    run.world.power_cut([node.number], "lost", 1)
-    run.world.restart([node.number])
+    run.backend.power_cut([node.number], "lost", 1)
+    run.backend.restart([node.number])
     assert run.ask(node.name, "kept") == (kept or "nothing")
 
 
 @pytest.mark.slow
 def test_a_program_sees_no_error_before_a_power_cut(run: Running, node: Node) -> None:
     run.replace_program(node, "sh", "-c", "for n in 1 2 3; do (while echo x >> log; do :; done; echo EIO) & done; wait")
-    run.world.watch(["appended"])
+    run.backend.watch(["appended"])
     for _ in range(5):
-        assert run.world._wait(lambda: bool(run.world.events), 30)
-        run.world.power_cut([node.number], "lost", 1)
-        run.world.events.clear()
-        run.world.restart([node.number])
+        assert run.backend._wait(lambda: bool(run.backend.events), 30)
+        run.backend.power_cut([node.number], "lost", 1)
+        run.backend.events.clear()
+        run.backend.restart([node.number])
     for incarnation in range(2, 7):
-        assert "EIO" not in (run.world.directory / f"logs/{node.name}.{incarnation}.log").read_text()
+        assert "EIO" not in (run.backend.directory / f"logs/{node.name}.{incarnation}.log").read_text()
 
 
 @pytest.mark.slow
@@ -92,12 +92,12 @@ def test_isolated_run_is_refused_if_the_host_lacks_isolation_features(
 def test_data_folder_path_has_no_special_characters_wherever_the_run_is_stored(
     start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, disks: str
 ) -> None:
-    monkeypatch.setattr(world, "abilities", lambda: Abilities(disks=disks))
+    monkeypatch.setattr(boxes_backend, "abilities", lambda: Abilities(disks=disks))
     data = tmp_path / "my store, 'new'"
     run = start(system=Isolated(), data=data)
-    folder = run.world.cluster.nodes[0].folder
+    folder = run.backend.cluster.nodes[0].folder
     run.ask("n1", f"sh printf unquoted > {folder}/kept")
-    run.world.close()
+    run.backend.close()
     assert (data / "n1" / "kept").read_text() == "unquoted"
     assert not folder.parent.exists()
 
@@ -111,5 +111,5 @@ def test_a_program_that_is_missing_at_a_restart_is_the_users_mistake(run: Runnin
 @pytest.mark.slow
 def test_a_program_inherits_no_descriptor_of_the_harness(run: Running, node: Node) -> None:
     run.replace_program(node, "sh", "-c", "ls -1 /proc/$$/fd; true")
-    assert run.world._wait(lambda: not run.world.agents()[node.number].up, 30)
-    assert run.world.last_lines(node.name) == ["0", "1", "2"]
+    assert run.backend._wait(lambda: not run.backend.agents()[node.number].up, 30)
+    assert run.backend.last_lines(node.name) == ["0", "1", "2"]

@@ -105,7 +105,7 @@ class Run:
 
     def results(self) -> Results:
         plan = self.case().plan
-        results = assemble(self.directory, plan, world="boxed", interrupted=False, reproduce="", environment={})
+        results = assemble(self.directory, plan, backend="boxes", interrupted=False, reproduce="", environment={})
         write_results(self.directory, results)
         return results
 

@@ -172,7 +172,7 @@ def test_link_fault_that_matched_no_link_had_no_effect(builder: Any) -> None:
 
 @pytest.mark.slow
 def test_second_of_two_overlapping_partitions_of_one_node_has_no_effect(tmp_path: Path) -> None:
-    """So it is in every world: all ask the same ``Links``."""
+    """So it is in every backend: all ask the same ``Links``."""
     faults = tuple(
         Fault("partition", "agent:r2", at_ns=at_ms * MILLISECOND, duration_ns=long_ms * MILLISECOND)
         for at_ms, long_ms in ((200, 500), (300, 300))

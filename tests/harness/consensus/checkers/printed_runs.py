@@ -169,7 +169,7 @@ def checked_run(directory, prints, styles=None, value=r"\w+", shell=None, killed
     used = SystemUsed("replicas.py", text=SYSTEM.replace("VALUE", value), plugin="consensus", directory=str(directory))
     plan = Plan(cluster=Cluster("system"), system=used, settle_ns=5 * SECOND)
     write_plan(directory, plan)
-    write_environment(directory, {"world": "virtual", "backend": "virtual"})
+    write_environment(directory, {"backend": "virtual"})
     _write_notes(directory, used, killed or {})
     with patch.dict(os.environ, shell or {}, clear=True), keeping_unmasked_logs(directory):
         mask = Mask(secrets_of(plan))

@@ -75,7 +75,7 @@ def after_power_cut(record, stray_node):
     record.decide(HEALED_S + 1, 1, "y")
     note(record, 16, "disks", **{stray_node: {"writes": 0, "syncs": 0, "writes_elsewhere": ["/tmp/votes"]}})
     plan = record.case().plan
-    return assemble(record.directory, plan, world="virtual", interrupted=False, reproduce="", environment={})
+    return assemble(record.directory, plan, backend="virtual", interrupted=False, reproduce="", environment={})
 
 
 @pytest.mark.parametrize(("stray_node", "not_tried"), [("n1", ["power"]), ("n2", [])])

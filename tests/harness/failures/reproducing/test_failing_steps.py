@@ -51,7 +51,7 @@ def store_run(run, reached, *, plan=PLAN, verdict=Verdict.FAIL):
         faults.append(FaultResult(index, fault.kind, (), sentence, begin_ns, None, {}, index in reached, 0, 0, 0, 0))
     violations = (Violation(LOST.rule, "lost"),) if verdict is Verdict.FAIL else ()
     checks = (CheckResult("durability", verdict, "", violations),)
-    heading = (1, "run", verdict, 1, "", False, 0, "boxed", "system", None, 0, SECOND, None, "")
+    heading = (1, "run", verdict, 1, "", False, 0, "boxes", "system", None, 0, SECOND, None, "")
     write_results(run, Results(*heading, checks, tuple(faults), {}, {}, {}, {}))
     (run / "env.json").write_text("{}")
     (run / "plan.json").write_bytes(encode_plan(plan))

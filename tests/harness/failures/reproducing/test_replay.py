@@ -1,4 +1,4 @@
-"""Replay: as recorded or not, in every world; the exit codes say which."""
+"""Replay: as recorded or not, in every backend; the exit codes say which."""
 
 from __future__ import annotations
 
@@ -44,11 +44,11 @@ def plan_of(mutant: str = "", seed: int = 1) -> Plan:
 
 
 def result_of(
-    *tries: Try, world: str = "simulated", rule: str | None = None, digest: str | None = None
+    *tries: Try, backend: str = "simulator", rule: str | None = None, digest: str | None = None
 ) -> ReplayResult:
     return ReplayResult(
         "plan",
-        world,
+        backend,
         tries,
         rule,
         digest,
@@ -74,8 +74,8 @@ FINE = Try("", "", "d1")
         (result_of(BROKEN, rule="decision/order", digest="d1"), 3),
         (result_of(BROKEN, rule="vote/forgotten", digest="other"), 3),
         (result_of(BROKEN, msgspec.structs.replace(BROKEN, digest="d2")), 70),
-        (result_of(Try("vote/forgotten", "…", "", ("vote/forgotten",)), world="free", rule="vote/forgotten"), 0),
-        (result_of(Try("", "", ""), world="free", rule="vote/forgotten"), 3),
+        (result_of(Try("vote/forgotten", "…", "", ("vote/forgotten",)), backend="processes", rule="vote/forgotten"), 0),
+        (result_of(Try("", "", ""), backend="processes", rule="vote/forgotten"), 3),
     ],
 )
 def test_each_replay_outcome_has_the_right_exit_code(result: ReplayResult, exit_code: int) -> None:
@@ -96,8 +96,8 @@ def test_plan_without_a_record_is_run_and_its_digest_reported(tmp_path: Path) ->
 def test_a_failed_run_is_reproduced_in_the_simulator_and_in_lockstep(tmp_path: Path) -> None:
     results = write_simulated_run(plan_of("P01"), tmp_path)
     assert results.verdict is Verdict.FAIL
-    for world in ("simulated", "lockstep"):
-        result = replay(tmp_path, world=world)
+    for backend in ("simulator", "lockstep"):
+        result = replay(tmp_path, backend=backend)
         assert (result.exit_code, result.reproduced) == (0, 1)
         assert result.tries[0].rule == result.recorded_rule
         assert result.tries[0].digest == result.recorded_digest
@@ -128,7 +128,7 @@ def test_planted_bug_with_changed_source_is_rejected(tmp_path: Path) -> None:
 
 def test_unknown_backend_and_zero_tries_are_user_errors() -> None:
     with pytest.raises(UserError, match="unknown backend"):
-        replay_plan(plan_of(), name="plan", world="real")
+        replay_plan(plan_of(), name="plan", backend="real")
     with pytest.raises(UserError, match="at least one"):
         replay_plan(plan_of(), name="plan", tries=0)
 
@@ -149,8 +149,8 @@ def test_run_that_killed_a_worker_is_replayed_in_a_separate_process(tmp_path: Pa
     name = f"{bugs}:DIES"
     plan = msgspec.structs.replace(plan_of(), mutant=Plant(name, hash_of(find(name))))
     campaign = run_campaign(iter([Task("", 1, plan=plan)]), store=tmp_path, jobs=1)
-    for world in ("simulated", "lockstep"):
-        result = replay(Path(campaign.clusters[0].directory), world=world)
+    for backend in ("simulator", "lockstep"):
+        result = replay(Path(campaign.clusters[0].directory), backend=backend)
         assert result.recorded_rule == "harness/worker"
         assert (result.exit_code, result.reproduced) == (0, 1)
 
@@ -173,7 +173,7 @@ def test_real_time_replay_is_compared_by_violated_rule_instead_of_digest(tmp_pat
     rule, digest = recorded(directory)
     assert rule
     assert digest is None
-    result = replay(directory, world="free", tries=2)
+    result = replay(directory, backend="processes", tries=2)
     assert result.recorded_rule == rule
     assert (result.exit_code, len(result.tries)) == (0, 1)
 

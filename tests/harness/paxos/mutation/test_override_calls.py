@@ -162,10 +162,10 @@ def test_calls_during_trial_restarts_are_not_counted(tmp_path: Path, override: s
     told = []
     for with_rehearsals in (plan, msgspec.structs.replace(plan, faults=())):
         with counting(mutants) as counter:
-            world = Simulation(with_rehearsals, parts=plant(mutants))
-            world.run()
+            simulation = Simulation(with_rehearsals, parts=plant(mutants))
+            simulation.run()
             counter.end_schedule()
-        told.append((counter.result(), world.observer.trial_restarts.made > 0))
+        told.append((counter.result(), simulation.observer.trial_restarts.made > 0))
     (rehearsed, some), (plain, none) = told
     assert (some, none) == (True, False) and rehearsed == plain
 

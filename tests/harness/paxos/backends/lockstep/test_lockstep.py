@@ -188,31 +188,31 @@ def test_lockstep_agent_is_a_real_process_that_gets_killed(tmp_path: Path, monke
             killed.append((pid, size))
 
     monkeypatch.setattr(LockstepProcess, "kill", watched)
-    world = LockstepSimulation(plan, tmp_path)
-    world.run()
+    lockstep = LockstepSimulation(plan, tmp_path)
+    lockstep.run()
     pids = [pid for pid, _ in killed]
     assert len(set(pids)) == len(pids) >= 3  # killed by the fault, by the final power cut, at the end
     assert os.getpid() not in pids
     assert all(size > 0 for _, size in killed)
-    assert world.forks == 3 + 1 + 3
+    assert lockstep.forks == 3 + 1 + 3
 
 
 @pytest.mark.slow
 def test_the_new_incarnation_recovers_from_the_real_file(tmp_path: Path) -> None:
     """A log that was changed behind the model's back is noticed before the recovery from it."""
     plan = plan_of(Fault("kill", "agent:r1", at_ns=200 * MS, duration_ns=50 * MS))
-    world = LockstepSimulation(plan, tmp_path)
-    world.simulation.loop.at(220 * MS, lambda *_: (tmp_path / "r1" / "log-00000000").write_bytes(b"other"))
+    lockstep = LockstepSimulation(plan, tmp_path)
+    lockstep.simulation.loop.at(220 * MS, lambda *_: (tmp_path / "r1" / "log-00000000").write_bytes(b"other"))
     with pytest.raises(HarnessFault, match=r"r1: log-00000000 differ from the disk's model"):
-        world.run()
+        lockstep.run()
 
 
 @pytest.mark.slow
 def test_unexpected_process_exit_is_a_harness_error(tmp_path: Path) -> None:
-    world = LockstepSimulation(plan_of(), tmp_path)
-    world.simulation.loop.at(200 * MS, lambda *_: os.kill(world.lockstep_processes()[0].pid, signal.SIGKILL))
+    lockstep = LockstepSimulation(plan_of(), tmp_path)
+    lockstep.simulation.loop.at(200 * MS, lambda *_: os.kill(lockstep.lockstep_processes()[0].pid, signal.SIGKILL))
     with pytest.raises(HarnessFault, match="the process of r0 exited"):
-        world.run()
+        lockstep.run()
 
 
 @pytest.mark.sampled

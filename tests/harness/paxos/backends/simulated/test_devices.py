@@ -1,4 +1,4 @@
-"""The devices of the simulated world, one by one: loop, clock, disk, network."""
+"""The devices of the simulator, one by one: loop, clock, disk, network."""
 
 from __future__ import annotations
 

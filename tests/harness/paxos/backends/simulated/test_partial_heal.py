@@ -25,7 +25,9 @@ class LearnsFromNobody(Learner):
         pass
 
 
-def world(*faults: Fault, heal: str = "majority", deployment: str = "collapsed", parts: Parts = CORRECT) -> Simulation:
+def simulation(
+    *faults: Fault, heal: str = "majority", deployment: str = "collapsed", parts: Parts = CORRECT
+) -> Simulation:
     made = Plan(
         seed=3,
         duration_ns=SECOND,
@@ -60,7 +62,7 @@ def cut(target: str, peer: str, way: str = "both") -> Fault:
 )
 def test_majority_continues_when_one_link_stays_cut(deployment: str, target: str, peer: str, way: str) -> None:
     fault = cut(target, peer, way)
-    run = world(fault, deployment=deployment).run()
+    run = simulation(fault, deployment=deployment).run()
     assert run.violations == []
     (begun,) = [row for row in run.faults if row.fault == 0 and row.edge == "begin"]
     (end,) = [row for row in run.faults if row.fault == 0 and row.edge == "end"]
@@ -68,12 +70,12 @@ def test_majority_continues_when_one_link_stays_cut(deployment: str, target: str
         assert begun.evidence["links"] == 0 and end.time_ns == SECOND
     else:
         assert end.time_ns > run.healed_ns + SECOND
-    assert world(fault, deployment=deployment, heal="all").run().violations == []
+    assert simulation(fault, deployment=deployment, heal="all").run().violations == []
 
 
 @pytest.mark.slow
 def test_partition_between_the_leader_and_all_learners_is_always_healed() -> None:
-    run = world(cut("agent:l0,l1", "p0"), deployment="classic").run()
+    run = simulation(cut("agent:l0,l1", "p0"), deployment="classic").run()
     assert [row.time_ns for row in run.faults if row.fault == 0 and row.edge == "end"] == [SECOND]
 
 
@@ -81,7 +83,7 @@ def test_partition_between_the_leader_and_all_learners_is_always_healed() -> Non
 @pytest.mark.parametrize("deployment", ["collapsed", "classic"])
 @pytest.mark.parametrize("fault", [DEAF_LEADER, KILLED], ids=["deaf leader", "minority killed"])
 def test_majority_continues_when_a_minority_stays_broken(fault: Fault, deployment: str) -> None:
-    run = world(fault, deployment=deployment).run()
+    run = simulation(fault, deployment=deployment).run()
     assert run.violations == []
     ends = [row for row in run.faults if row.fault == 0 and row.edge == "end"]
     assert [row.time_ns > run.healed_ns + SECOND for row in ends] == [True]
@@ -89,30 +91,30 @@ def test_majority_continues_when_a_minority_stays_broken(fault: Fault, deploymen
 
 @pytest.mark.slow
 def test_healing_all_ends_every_fault_at_once() -> None:
-    run = world(DEAF_LEADER, heal="all").run()
+    run = simulation(DEAF_LEADER, heal="all").run()
     assert [row.time_ns for row in run.faults if row.fault == 0 and row.edge == "end"] == [run.healed_ns]
 
 
 @pytest.mark.slow
 def test_partial_heal_never_leaves_a_majority_faulty() -> None:
     everyone = Fault("pause", "all", at_ns=900 * MILLISECOND, duration_ns=-1)
-    run = world(everyone).run()
+    run = simulation(everyone).run()
     assert run.violations == []
     assert [row.time_ns for row in run.faults if row.fault == 0 and row.edge == "end"] == [SECOND]
 
 
 def test_heal_completes_when_delayed_messages_have_arrived() -> None:
     late = Fault("delay", "all", at_ns=900 * MILLISECOND, duration_ns=-1, params={"delay_ns": 300 * MILLISECOND})
-    run = world(late, heal="all").run()
+    run = simulation(late, heal="all").run()
     assert SECOND + 200 * MILLISECOND < run.healed_ns <= SECOND + 310 * MILLISECOND
 
 
 @pytest.mark.slow
 def test_leader_that_receives_nothing_but_keeps_leading_is_detected() -> None:
     mutant = plant(find("E20"))
-    rules = {one.rule for one in world(DEAF_LEADER, parts=mutant).run().violations}
+    rules = {one.rule for one in simulation(DEAF_LEADER, parts=mutant).run().violations}
     assert "liveness/no-progress" in rules
-    assert world(DEAF_LEADER, heal="all", parts=mutant).run().violations == []
+    assert simulation(DEAF_LEADER, heal="all", parts=mutant).run().violations == []
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
-"""The simulated world: what each fault does to the cluster, and that it happens where the plan says."""
+"""The simulator: what each fault does to the cluster, and that it happens where the plan says."""
 
 from __future__ import annotations
 
@@ -264,11 +264,11 @@ def test_trigger_never_nests_two_steps_of_one_agent(kind: str) -> None:
         )
         for number in range(1, 40)
     )
-    world = Simulation(msgspec.structs.replace(BASE, faults=jumps, final_power_cut=False))
-    nested = nested_steps(world.cluster)
-    assert world.run().violations == []
+    simulation = Simulation(msgspec.structs.replace(BASE, faults=jumps, final_power_cut=False))
+    nested = nested_steps(simulation.cluster)
+    assert simulation.run().violations == []
     assert nested == []
-    assert sum(row.edge == "begin" for row in world.nemesis.faults) > 3
+    assert sum(row.edge == "begin" for row in simulation.nemesis.faults) > 3
 
 
 @pytest.mark.slow

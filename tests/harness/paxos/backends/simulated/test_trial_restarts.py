@@ -39,15 +39,15 @@ def test_trial_restarts_do_not_affect_a_correct_run(seed: int) -> None:
         plan, faults=tuple(one for one in plan.faults if "would_forget" not in str(one.trigger))
     )
     assert len(bare.faults) == len(plan.faults) - 1
-    world, without = Simulation(plan, record=True), Simulation(bare, record=True)
-    one, other = world.run(), without.run()
+    simulation, without = Simulation(plan, record=True), Simulation(bare, record=True)
+    one, other = simulation.run(), without.run()
     assert one.recording is not None and other.recording is not None
     assert one.recording.events == other.recording.events
     assert one.recording.history == other.recording.history
     assert one.steps == other.steps
-    assert world.observer.trial_restarts.made > 0
+    assert simulation.observer.trial_restarts.made > 0
     assert without.observer.trial_restarts.made == 0
-    assert world.loop.now_ns == without.loop.now_ns
+    assert simulation.loop.now_ns == without.loop.now_ns
 
 
 @pytest.mark.slow
@@ -80,10 +80,10 @@ def test_failed_trial_restart_fires_the_would_forget_trigger() -> None:
 
 @pytest.mark.slow
 def test_no_trial_restart_late_in_a_run_or_on_a_damaged_disk() -> None:
-    world = Simulation(BASE)
-    world.run()
-    made, healed_ns = world.observer.trial_restarts.made, world.healed_ns
-    assert made > 0 and world.loop.now_ns > healed_ns
+    simulation = Simulation(BASE)
+    simulation.run()
+    made, healed_ns = simulation.observer.trial_restarts.made, simulation.healed_ns
+    assert made > 0 and simulation.loop.now_ns > healed_ns
     longer = Simulation(msgspec.structs.replace(BASE, settle_ns=3 * BASE.settle_ns))
     longer.run()
     assert longer.observer.trial_restarts.made == made
