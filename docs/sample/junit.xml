@@ -1,11 +1,11 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <testsuites tests="15" failures="8" errors="0" skipped="0" time="5.505">
-  <testsuite name="sample.simulated" tests="15" failures="8" errors="0" skipped="0" time="5.505">
+  <testsuite name="sample.simulator" tests="15" failures="8" errors="0" skipped="0" time="5.505">
     <properties>
       <property name="verdict" value="FAIL" />
       <property name="exit_code" value="1" />
       <property name="seed" value="7" />
-      <property name="world" value="simulated" />
+      <property name="backend" value="simulator" />
       <property name="deployment" value="collapsed" />
       <property name="reproduce" value="torture replay --backend simulator docs/sample/plan.json" />
       <property name="availability" value="0.5882985926071973" />
@@ -15,9 +15,9 @@
       <property name="longest_outage_ns" value="351591499" />
       <property name="host_outage_ns" value="0" />
     </properties>
-    <testcase name="record" classname="sample.simulated" time="0" />
-    <testcase name="crashes" classname="sample.simulated" time="0" />
-    <testcase name="agreement" classname="sample.simulated" time="0">
+    <testcase name="record" classname="sample.simulator" time="0" />
+    <testcase name="crashes" classname="sample.simulator" time="0" />
+    <testcase name="agreement" classname="sample.simulator" time="0">
       <failure type="agreement/two-values" message="slot 1 holds two values: r2 (incarnation 1) learned open (client 1, operation 0), the same learner after a restart (incarnation 2) learned cas key4 'v25.............' (client 2, operation 10)">slot 1 holds two values: r2 (incarnation 1) learned open (client 1, operation 0), the same learner after a restart (incarnation 2) learned cas key4 'v25.............' (client 2, operation 10)
 agreement/two-values: slot 1 holds two values: r2 (incarnation 1) learned open (client 1, operation 0), the same learner after a restart (incarnation 2) learned cas key4 'v25.............' (client 2, operation 10)
 agreement/two-values: slot 2 holds two values: r2 (incarnation 1) learned open (client 3, operation 0), the same learner after a restart (incarnation 2) learned open (client 4, operation 0)
@@ -40,10 +40,10 @@ agreement/two-values: slot 18 holds two values: r2 (incarnation 1) learned cas k
 agreement/two-values: slot 19 holds two values: r0 (incarnation 1) learned cas key4 'v15.............' (client 1, operation 7), r2 (incarnation 2) learned write key4 'v32.............' (client 4, operation 7)
 agreement/two-values: slot 20 holds two values: r0 (incarnation 1) learned read list2 (client 1, operation 8), r2 (incarnation 2) learned read list3 (client 5, operation 5)</failure>
     </testcase>
-    <testcase name="validity" classname="sample.simulated" time="0" />
-    <testcase name="exactly-once" classname="sample.simulated" time="0" />
-    <testcase name="sessions" classname="sample.simulated" time="0" />
-    <testcase name="applied-order" classname="sample.simulated" time="0">
+    <testcase name="validity" classname="sample.simulator" time="0" />
+    <testcase name="exactly-once" classname="sample.simulator" time="0" />
+    <testcase name="sessions" classname="sample.simulator" time="0" />
+    <testcase name="applied-order" classname="sample.simulator" time="0">
       <failure type="applied-order/not-chosen" message="r2 (incarnation 2) applied cas key4 'v25.............' (client 2, operation 10) in slot 1, where open (client 1, operation 0) is chosen">r2 (incarnation 2) applied cas key4 'v25.............' (client 2, operation 10) in slot 1, where open (client 1, operation 0) is chosen
 applied-order/not-chosen: r2 (incarnation 2) applied cas key4 'v25.............' (client 2, operation 10) in slot 1, where open (client 1, operation 0) is chosen
 applied-order/not-chosen: r1 (incarnation 2) applied cas key4 'v25.............' (client 2, operation 10) in slot 1, where open (client 1, operation 0) is chosen
@@ -66,7 +66,7 @@ applied-order/not-chosen: r2 (incarnation 2) applied open (client 5, operation 0
 applied-order/not-chosen: r1 (incarnation 2) applied read key0 (client 4, operation 2) in slot 5, where write key4 'v3..............' (client 3, operation 1) is chosen
 applied-order/not-chosen: r1 (incarnation 2) applied open (client 5, operation 0) in slot 6, where cas key1 'v2..............' (client 2, operation 1) is chosen</failure>
     </testcase>
-    <testcase name="durability" classname="sample.simulated" time="0">
+    <testcase name="durability" classname="sample.simulator" time="0">
       <failure type="durability/acknowledged-not-chosen" message="cas key4 (client 5, operation 2) was acknowledged, but no slot of the agreed log executed it">cas key4 (client 5, operation 2) was acknowledged, but no slot of the agreed log executed it
 durability/acknowledged-not-chosen: cas key4 (client 5, operation 2) was acknowledged, but no slot of the agreed log executed it
 durability/acknowledged-not-chosen: write key3 (client 4, operation 5) was acknowledged, but no slot of the agreed log executed it
@@ -89,7 +89,7 @@ durability/acknowledged-lost: write key0 (client 1, operation 2) was acknowledge
 durability/acknowledged-lost: write key0 (client 3, operation 2) was acknowledged (slot 8), but at the end fewer than 2 learners hold it: r0 up to slot 0, r1 up to slot 0, r2 up to slot 0
 durability/acknowledged-lost: write key4 (client 2, operation 2) was acknowledged (slot 9), but at the end fewer than 2 learners hold it: r0 up to slot 0, r1 up to slot 0, r2 up to slot 0</failure>
     </testcase>
-    <testcase name="witness" classname="sample.simulated" time="0">
+    <testcase name="witness" classname="sample.simulator" time="0">
       <failure type="witness/answer-without-slot" message="read key4 (client 4, operation 1) was answered, but no slot executed it">read key4 (client 4, operation 1) was answered, but no slot executed it
 witness/answer-without-slot: read key4 (client 4, operation 1) was answered, but no slot executed it
 witness/answer-without-slot: read key0 (client 4, operation 2) was answered, but no slot executed it
@@ -112,19 +112,19 @@ witness/answer-differs: read key0 (client 4, operation 14), slot 38: it returned
 witness/answer-differs: read key2 (client 6, operation 10), slot 40: it returned 'v42.............', but replaying the log gives {'tombstone': 'v20.............'}
 witness/answer-differs: read key2 (client 4, operation 15), slot 41: it returned 'v42.............', but replaying the log gives {'tombstone': 'v20.............'}</failure>
     </testcase>
-    <testcase name="local-reads" classname="sample.simulated" time="0">
+    <testcase name="local-reads" classname="sample.simulator" time="0">
       <failure type="local-reads/value-differs" message="local-read key2 (client 4, operation 10) returned None; after slot 26 the agreed log gives 'v16.............'">local-read key2 (client 4, operation 10) returned None; after slot 26 the agreed log gives 'v16.............'
 local-reads/value-differs: local-read key2 (client 4, operation 10) returned None; after slot 26 the agreed log gives 'v16.............'
 local-reads/value-differs: local-read key1 (client 4, operation 11) returned None; after slot 28 the agreed log gives 'v18.............'</failure>
     </testcase>
-    <testcase name="linearizability" classname="sample.simulated" time="0">
+    <testcase name="linearizability" classname="sample.simulator" time="0">
       <failure type="linearizability/chain-order" message="key key1: stale value: an operation saw a value after a compare-and-set had replaced it (cas key1 nothing to v2.............. by client 2; read key1 -&gt; nothing by client 6)">key key1: stale value: an operation saw a value after a compare-and-set had replaced it (cas key1 nothing to v2.............. by client 2; read key1 -&gt; nothing by client 6)
 linearizability/chain-order: key key1: stale value: an operation saw a value after a compare-and-set had replaced it (cas key1 nothing to v2.............. by client 2; read key1 -&gt; nothing by client 6)
   because cas key1 nothing to v2.............. by client 2 comes before read key1 -&gt; nothing by client 6: the first returned at 166.665 ms, the second was called at 1897.737 ms
   because read key1 -&gt; nothing by client 6 comes before cas key1 nothing to v2.............. by client 2: compare-and-sets lead from the first value to the second
   because but the chain of compare-and-sets leads from nothing back to before v2..............: impossible</failure>
     </testcase>
-    <testcase name="invariants" classname="sample.simulated" time="0">
+    <testcase name="invariants" classname="sample.simulator" time="0">
       <failure type="vote/not-durable" message="r0 sends a vote in slot 1 at ballot 1.2 before a sync has covered it">r0 sends a vote in slot 1 at ballot 1.2 before a sync has covered it
 vote/not-durable: r0 sends a vote in slot 1 at ballot 1.2 before a sync has covered it
 vote/not-durable: r1 sends a vote in slot 1 at ballot 1.2 before a sync has covered it
@@ -155,9 +155,9 @@ claim/other-value-chosen: r2 says in its Accept that the proposals of ballot 3.2
 answer/not-executed: r2 answers that command 0 of client 4294967296004 is done, but no node has applied it
 and 12 more, in results.json</failure>
     </testcase>
-    <testcase name="availability" classname="sample.simulated" time="0" />
-    <testcase name="evidence" classname="sample.simulated" time="0" />
-    <testcase name="liveness" classname="sample.simulated" time="0">
+    <testcase name="availability" classname="sample.simulator" time="0" />
+    <testcase name="evidence" classname="sample.simulator" time="0" />
+    <testcase name="liveness" classname="sample.simulator" time="0">
       <failure type="liveness/not-converged" message="learner r0 ended at slot 0, but slot 102 was chosen before the heal or acknowledged">learner r0 ended at slot 0, but slot 102 was chosen before the heal or acknowledged
 liveness/not-converged: learner r0 ended at slot 0, but slot 102 was chosen before the heal or acknowledged
 liveness/not-converged: learner r1 ended at slot 0, but slot 102 was chosen before the heal or acknowledged

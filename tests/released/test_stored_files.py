@@ -38,6 +38,7 @@ import msgspec
 import pytest
 
 from harness.backends.probe.abilities import why_no_virtual_time
+from harness.backends.registry import BACKENDS
 from harness.cli import main
 from harness.paxos.gate.sources import PACKAGES
 from harness.record.own_commit import PACKAGE_ROOT
@@ -128,7 +129,9 @@ def test_plans_and_results_keep_every_value(stored):
         assert lost(json.loads(path.read_bytes()), json.loads(encode_plan(load_plan(path)))) == [], path
     for path in results:
         reread = msgspec.json.encode(read_results(path.parent))
-        assert lost(json.loads(path.read_bytes()), json.loads(reread)) == [], path
+        migrated = {".schema_version", ".world", ".environment.world"}
+        assert set(lost(json.loads(path.read_bytes()), json.loads(reread))) <= migrated, path
+        assert read_results(path.parent).backend in BACKENDS
 
 
 def test_known_findings_keep_every_value(stored, capsys):
