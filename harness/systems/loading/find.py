@@ -31,7 +31,7 @@ from harness.systems.loading.pickling import unpickled
 from harness.systems.settings import Between, allows
 from harness.systems.system import System
 from harness.systems.validation.member_checks import invalid_class, invalid_members
-from harness.systems.validation.member_types import replace_none_by_zero, unusable_values
+from harness.systems.validation.member_types import unusable_values
 from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import SystemUsed
 from nemesis.suggest import did_you_mean
@@ -146,7 +146,6 @@ def _with_settings(system: System, used: SystemUsed) -> System:
     for name, value in used.settings.items():
         _must_be_setting(used.name, system.settings, name, value)
     system.chosen = dict(used.settings)
-    replace_none_by_zero(system)
     if mistake := next(chain(unusable_values(system), invalid_declarations(system), invalid_members(system)), ""):
         raise SystemMistake(f"{used.name}: {type(system).__name__}.{mistake}")
     return system

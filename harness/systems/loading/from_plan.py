@@ -11,7 +11,6 @@ from harness.systems.planned_load import PlannedLoad
 from harness.systems.system import System, set_planned_load
 from harness.systems.validation.ignored_members import ignored_members
 from harness.systems.validation.member_checks import misspelt_hooks
-from harness.systems.validation.member_types import tolerated_values
 from nemesis.plan import Plan, SystemUsed
 from nemesis.tolerance.excluded_faults import ruled_out
 
@@ -66,4 +65,3 @@ def likely_mistakes(plan: Plan) -> Iterable[str]:
     yield from misspelt_hooks(system)
     if not is_bundled(plan):
         yield from ignored_members(system)
-        yield from tolerated_values(system)

@@ -1,23 +1,19 @@
 """Reads the optional members of a user's ``System``: its *hooks* (methods that the harness calls) and its attributes.
 
-A system file may predate a member and use its name for something else, such as a helper ``setup(node)`` that ``ready``
-calls, or a list ``roles``. To keep such files working, a member counts only if it has the expected signature or type.
-``validation/member_checks.py`` reports those that look like mistakes instead, and ``validation/ignored_members.py``
-warns of the rest.
+A name that ``System`` defines has only that meaning. ``validation/member_checks.py`` refuses a member of another form.
 """
 
 import inspect
 import os
 import sys
 from collections.abc import Iterator, Mapping
-from pathlib import Path
 from types import CodeType
 from typing import Any
 
 from harness.errors import UserError
 from harness.plugins.registry import base_class_of, plugin_of
 from harness.systems.image import Image
-from harness.systems.loading.used_names import all_names, own_attributes
+from harness.systems.loading.used_names import all_names
 from harness.systems.service import Service
 from harness.systems.system import Cluster, Node, System
 from harness.workloads.catalogue import workload_name
@@ -25,8 +21,6 @@ from harness.workloads.specified.declarations import Specification
 from harness.workloads.specified.loading import WORKLOAD_BASES
 
 MAX_NODES = 15
-CALLED_ONCE = ("setup", "prepare")
-"""If the class calls one of these itself, the harness does not."""
 PARAMETERS = {
     "setup": ("cluster",),
     "prepare": ("node", "cluster"),
@@ -41,20 +35,12 @@ SETUP = "setup()"
 SETUP_IS_WRONG = f"{SETUP} cannot work"
 """The prefix of that status message if ``setup`` failed and a retry would not help."""
 CLIENT_IS_WRONG = "the client program cannot work"
-INSTEAD_OF = {"processes": "command", "client_command": "connect"}
-"""Hook -> the method that it replaces. A class with both may use the first as a helper of the second."""
 
 
 def has_hook(system: System | type[System], name: str) -> bool:
     """Whether the harness should call the method ``name``, which is one of ``PARAMETERS``."""
     class_ = system if isinstance(system, type) else type(system)
-    own = own_members(class_)
-    if name not in own:
-        return False
-    may_be_helper = name in CALLED_ONCE or INSTEAD_OF.get(name) in own
-    if may_be_helper and _calls_own_hook(class_, name):
-        return False
-    return has_hook_signature(class_, name)
+    return own_members(class_).get(name) is not None
 
 
 def roles_of(system: System) -> dict[str, int]:
@@ -79,7 +65,6 @@ def images_of(system: System) -> dict[str, Image]:
 
 
 def services_of(system: System) -> list[Service]:
-    """The system's services. An older system file may use the name ``services`` for something else."""
     listed: Any = system.services
     if isinstance(listed, list | tuple):
         return [item for item in listed if isinstance(item, Service)]
@@ -89,16 +74,13 @@ def services_of(system: System) -> list[Service]:
 def default_workload(system: System, directory: str = "") -> str:
     """The system's default workload, or "" if the workload should be chosen from the methods that its clients offer."""
     named: Any = system.workload
-    is_unused_class = isinstance(named, type) and "workload" not in referenced_names(type(system))
-    if is_unused_class or isinstance(named, WORKLOAD_BASES) or set(WORKLOAD_BASES) & set(getattr(named, "__mro__", ())):
+    if isinstance(named, (type, *WORKLOAD_BASES)):
         return workload_name(named, directory)
     if not named and (specification := _only_specification(system)):
         return workload_name(specification, directory)
     if has_hook(system, "client_command"):
         return str(named or "plain-register")
-    if isinstance(named, str) and "workload" not in referenced_names(type(system)):  # else it has another purpose
-        return named
-    return ""
+    return named or ""
 
 
 def specifications_of(system: System) -> list[type]:
@@ -126,9 +108,9 @@ def default_nodes(system: System) -> int:
 
 
 def cluster_sizes(system: System) -> tuple[int, ...]:
-    """The declared sizes; empty if they are malformed, or an older system file uses the name for something else."""
+    """The declared sizes; empty if they are malformed."""
     sizes: Any = system.cluster_sizes
-    if not isinstance(sizes, tuple | list) or "cluster_sizes" in referenced_names(type(system)):
+    if not isinstance(sizes, tuple | list):
         return ()
     return tuple(sizes) if all(type(size) is int and 0 < size <= MAX_NODES for size in sizes) else ()
 
@@ -163,33 +145,14 @@ def client_roles(system: System) -> tuple[str, ...]:
 
 
 def trusted_names(system: System) -> tuple[str, ...]:
-    """The declared names. If a method reads them and they name no part of the system, they have another purpose."""
+    """The declared names; empty if they are malformed."""
     declared: Any = system.trusted
     names = (declared,) if isinstance(declared, str) else declared
     if not declared or not isinstance(names, tuple | list | set | frozenset):
         return ()
     if not all(isinstance(name, str) for name in names):
         return ()
-    is_read = "trusted" in referenced_names(type(system))
-    if is_read and not (system._planned_load.is_patient and _are_some_parts(system, set(names))):
-        return ()
     return tuple(sorted(names))
-
-
-def _are_some_parts(system: System, names: set[str]) -> bool:
-    """Whether each name is that of a role, a service or a process, and some role is left to test."""
-    roles = roles_of(system)
-    if roles and names.issuperset(roles):
-        return False
-    others = names - {*roles, *(service.name for service in services_of(system))}
-    if not others or not has_hook(system, "processes"):
-        return not others
-    numbered = enumerate(node_roles(system, default_nodes(system)))
-    cluster = Cluster(tuple(Node(f"n{at + 1}", at, "127.0.0.1", Path(os.devnull), role=role) for at, role in numbered))
-    try:
-        return others <= {name for node in cluster.nodes for name in system.processes(node, cluster)}
-    except Exception:  # the hook needs the real nodes, with which ``trust_in`` checks the names
-        return True
 
 
 def log_files_of(system: System) -> tuple[str, ...]:
@@ -213,17 +176,11 @@ def _methods(class_: type[System]) -> Iterator[tuple[str, CodeType]]:
 
 
 def referenced_names(class_: type[System]) -> set[str]:
-    """Every name that the methods mention, on any object. A member that is not among them is certainly no helper.
+    """Every name that the methods mention, on any object. A member that is not among them is no helper, and may be misspelt.
 
     A method's own name (a ``super()`` call) does not count.
     """
     return {used for name, code in _methods(class_) for used in all_names(code) if used != name}
-
-
-def _calls_own_hook(class_: type[System], hook: str) -> bool:
-    """Whether another method uses the system's own ``hook``, and not just a namesake such as ``session.prepare``."""
-    names_of_system = {"system", *(base.__name__ for base in class_.__mro__)}
-    return any(hook in own_attributes(code, names_of_system) for name, code in _methods(class_) if name != hook)
 
 
 def has_hook_signature(class_: type[System], name: str) -> bool:

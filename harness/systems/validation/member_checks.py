@@ -1,7 +1,4 @@
-"""Finds the members of a user's ``System`` that are missing, misspelt or malformed, and would be silently ignored.
-
-A member is *unused* if none of the class's methods mentions it. It is then no helper, and so is meant for the harness.
-"""
+"""Finds the members of a user's ``System`` that are missing, misspelt or malformed, and would be silently ignored."""
 
 import difflib
 import inspect
@@ -29,6 +26,7 @@ from harness.systems.loading.hooks import (
 )
 from harness.systems.service import invalid_services, role_of
 from harness.systems.system import OPTIONAL_MEMBERS, REQUIRED_MEMBERS, System
+from harness.workloads.specified.loading import WORKLOAD_BASES
 
 SYNONYMS = {
     "setup": ("init", "initialize", "initialise", "initiate", "bootstrap", "setup_cluster", "on_start"),
@@ -68,34 +66,43 @@ def invalid_class(class_: type[System], file: Path, similarity: float) -> Iterat
 
 
 def invalid_members(system: System) -> Iterator[str]:
-    """Yield a message for each hook or attribute that the class evidently means to define but defines incorrectly."""
-    class_ = type(system)
-    unused = own_members(class_).keys() - referenced_names(class_)
-    for name, parameters in PARAMETERS.items():
-        if name in unused and callable(getattr(class_, name)) and not has_hook_signature(class_, name):
-            yield f"{name} must be a method {name}(self, {', '.join(parameters)})"
-    levels = (*LEVELS, *ISOLATION)
-    if "consistency" in unused and isinstance(system.consistency, str) and system.consistency not in levels:
-        yield f"consistency is {system.consistency!r}, but the levels are {', '.join(levels)}"
-    if "roles" in unused and system.roles and not roles_of(system):
-        yield 'roles must give a number of nodes for each role, such as {"store": 3, "proxy": 2}'
-    if "cluster_sizes" in unused and system.cluster_sizes and not cluster_sizes(system):
-        yield f"cluster_sizes must list numbers of nodes from 1 to {MAX_NODES}, such as (1, 3, 5)"
-    if "trusted" in unused and system.trusted and not trusted_names(system):
-        yield 'trusted must list roles, processes or services, such as ("redis",)'
+    """Yield a message for each hook or attribute that the class defines incorrectly."""
+    for mistake in _malformed_members(system):
+        yield f"{mistake}; if it has another purpose, rename it"
     for role in client_roles(system):
         if role not in roles_of(system):
             yield f"client_roles names {role!r}, but the roles are: {', '.join(roles_of(system)) or 'none'}"
-    if "model" in unused and hasattr(own_members(class_)["model"], "step"):
+    class_ = type(system)
+    if hasattr(own_members(class_).get("model"), "step") and "model" not in referenced_names(class_):
         yield "model has no effect on a system; set it in your Workload class, and set workload to that class"
-    yield from _invalid_images(system, unused)
+    yield from _invalid_images(system)
     if find_mistakes := plugin_of(system).mistakes:
         yield from find_mistakes(system)
 
 
-def _invalid_images(system: System, unused: set[str]) -> Iterator[str]:
-    if "image" in unused and system.image and not images_of(system):
+def _malformed_members(system: System) -> Iterator[str]:
+    for name, parameters in PARAMETERS.items():
+        if has_hook(system, name) and not has_hook_signature(type(system), name):
+            yield f"{name} must be a method {name}(self, {', '.join(parameters)})"
+    levels = (*LEVELS, *ISOLATION)
+    if system.consistency not in levels:
+        yield f"consistency is {system.consistency!r}, but the levels are {', '.join(levels)}"
+    if system.roles and not roles_of(system):
+        yield 'roles must give a number of nodes for each role, such as {"store": 3, "proxy": 2}'
+    if system.cluster_sizes and not cluster_sizes(system):
+        yield f"cluster_sizes must list numbers of nodes from 1 to {MAX_NODES}, such as (1, 3, 5)"
+    if system.trusted and not trusted_names(system):
+        yield 'trusted must list roles, processes or services, such as ("redis",)'
+    if system.workload and not isinstance(system.workload, (str, type, *WORKLOAD_BASES)):
+        yield "workload must be the name of a workload, a Workload or a Specification"
+    if system.image and not images_of(system):
         yield 'image must be a name such as "my-store.tar", an Image, or a dict from roles to these'
+    services = services_of(system)
+    if system.services and (not services or len(services) < len(system.services)):
+        yield "services must be a list of Service objects"
+
+
+def _invalid_images(system: System) -> Iterator[str]:
     yield from invalid_services(services_of(system), roles_of(system), images_of(system))
     known_roles = [*(roles_of(system) or [""]), *map(role_of, services_of(system))]
     for role, image in images_of(system).items():

@@ -1,13 +1,8 @@
-"""Compares each attribute of a user's ``System`` or ``Consensus`` with its annotation.
-
-A value of another type is an error if the harness cannot use it. Otherwise it gets a warning, because earlier releases
-have accepted it.
-"""
+"""Compares each attribute of a user's ``System`` or ``Consensus`` with its annotation."""
 
 import math
 import numbers
 import os
-import re
 import typing
 from collections.abc import Collection, Iterator, Mapping
 from functools import cache
@@ -19,18 +14,14 @@ from harness.systems.loading.hooks import roles_of
 from harness.systems.system import System
 
 _CHECKED_BY_HOOKS = ("cluster_sizes", "roles", "trusted", "image", "services", "workload", "consistency")
-"""An older file may use these names for something else; see ``loading/hooks.py``."""
+"""See ``member_checks.py``."""
 _CHECKED_WITH_CONTENT = (
     *("quorum_sizes", "agreement", "never_decreases", "never_decreases_until_restart", "log_events", "undoes"),
     *("checkers", "settings", "storage_promises", "corruptions", "start_date", "restarts", "max_down"),
 )
 """The checks of their contents give better advice."""
-_NOT_USED_AS_TYPE = ("name", "about", "missing")
-"""They are only printed."""
 _MAY_BE_ONE_STRING = ("client_roles", "shared_directories", "excluded_faults", "actions")
-_MAY_BE_NONE = ("bug_line", "shared_directories", "version_command", "minimum_versions")
-_NONE_MEANS_ZERO = ("failover_s", "quiet_s")
-"""Some runs never read them, so None has worked there."""
+_MAY_BE_NONE = ("bug_line", "version_command", "minimum_versions")
 _MUST_BE_POSITIVE = ("nodes", "max_rate", "operation_timeout_s")
 _MAX_SHOWN_CHARACTERS = 60
 _WORDS = {bool: "True or False", int: "a whole number", float: "a number", str: "a string", NoneType: "None"}
@@ -45,28 +36,13 @@ def annotations_of(base: type[System]) -> dict[str, Any]:
     }
 
 
-def replace_none_by_zero(system: System) -> None:
-    for name in _NONE_MEANS_ZERO:
-        if getattr(system, name) is None:
-            setattr(system, name, 0.0)
-
-
 def unusable_values(system: System) -> Iterator[str]:
     """Yield an error message for each attribute whose value the harness cannot use."""
     for name, value, hint in _attributes(system):
-        if not _fits(value, hint) and not _is_usable(name, value, hint):
+        if not _fits(value, hint) and not _is_short_form(name, value, hint):
             yield _mismatch(system, name, value, hint)
         elif hint in (int, float) and (wanted := _missed_range(name, value)):
             yield f"{name} must be {wanted}, not {value!r}"
-
-
-def tolerated_values(system: System) -> Iterator[str]:
-    """Yield a warning for each attribute that may not mean what its author thinks, such as ``terminal = "no"``."""
-    for name, value, hint in _attributes(system):
-        is_plain = (isinstance(value, str) and name in _MAY_BE_ONE_STRING) or (not value and hint is not bool)
-        is_plain |= name == "processors" and isinstance(value, int)
-        if not _fits(value, hint) and not is_plain:
-            yield f"{type(system).__name__}.{_mismatch(system, name, value, hint)}"
 
 
 def _attributes(system: System) -> Iterator[tuple[str, Any, Any]]:
@@ -94,23 +70,15 @@ def _is_list(value: object) -> typing.TypeGuard[Collection[object]]:
     return isinstance(value, Collection) and not isinstance(value, str | bytes)
 
 
-def _is_usable(name: str, value: Any, hint: Any) -> bool:
-    """Whether the harness can work with a value that does not fit."""
-    if hint is bool or name in _NOT_USED_AS_TYPE or (name in _MAY_BE_NONE and not value):
+def _is_short_form(name: str, value: object, hint: Any) -> bool:
+    """Whether it is one string for a tuple of them, a number of processors, or empty."""
+    if isinstance(value, str) and name in _MAY_BE_ONE_STRING:
         return True
-    if name == "processors":  # a plan checks them if it needs them
+    if name == "processors" and isinstance(value, int):
         return True
-    if hint in (int, float):
-        return isinstance(value, bool) and name not in _MUST_BE_POSITIVE
-    if hint is str:
-        return name == "bug_line" and isinstance(value, re.Pattern)
-    if isinstance(value, str | os.PathLike):
-        return not value or name in (*_MAY_BE_ONE_STRING, "version_command")
-    if isinstance(value, Mapping):
-        return name == "workload_settings" and all(isinstance(allowed, Collection) for allowed in value.values())
-    if not _is_list(value):
-        return False
-    return not value or (name == "excluded_faults" and all(isinstance(item, typing.Hashable) for item in value))
+    if value is None:
+        return name in _MAY_BE_NONE
+    return typing.get_origin(hint) in (tuple, dict) and _is_list(value) and not value
 
 
 def _missed_range(name: str, value: float) -> str:

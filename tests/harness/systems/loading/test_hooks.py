@@ -1,4 +1,4 @@
-"""The optional hooks of a system file, as every backend sees them. Files that are older than a hook keep their meaning."""
+"""The optional hooks of a system file, as every backend sees them."""
 
 from __future__ import annotations
 
@@ -91,19 +91,6 @@ def test_a_misspelt_hook_gets_a_suggestion(name: str, meant: str) -> None:
     assert f"did you mean {meant}?" in remark
 
 
-def test_helper_method_named_like_a_hook_is_not_called_as_one() -> None:
-    one = system(
-        COMMAND
-        + textwrap.dedent("""
-        roles = ["primary", "replica"]
-        def setup(self, node): ...
-        def role(self, node): return self.roles[node.number > 0]
-        def ready(self, node, cluster): return self.setup(node) or self.role(node)
-        """)
-    )
-    assert not has_hook(one, "setup") and default_nodes(one) == 3 and not list(misspelt_hooks(one))
-
-
 def test_programs_are_found_on_the_path_first_and_else_in_the_newest_folder(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -129,52 +116,9 @@ def test_system_file_takes_arguments_after_a_class_and_of_any_length(tmp_path, s
     assert (used.name, used.arguments) == (name, (argument,))
 
 
-def system_whose_ready_does(statement, hook):
-    hooks = "def setup(self, cluster): ...\ndef prepare(self, node, cluster): ...\n"
-    return system(f"{COMMAND}{hooks}def ready(self, node, cluster):\n    {statement.replace('HOOK', hook)}")
-
-
-@pytest.mark.parametrize("hook", ["setup", "prepare"])
-@pytest.mark.parametrize(
-    "statement",
-    [
-        "session = self.connect(node, cluster); session.HOOK('SELECT 1')",
-        "self.session.HOOK()",
-        "self.connect(node, cluster).HOOK()",
-        "Session(self).HOOK()",
-        "session = Session(self); session.HOOK()",
-        "super().connect(node, self).HOOK()",
-        "name = super().name; Session(self).HOOK()",
-        "session = 'system'; session = Session(session); session.HOOK()",
-        "library.HOOK()",
-        "HOOK(self)",
-        "from library import HOOK",
-        "class Client:\n        def read(self): self.HOOK()",
-    ],
-)
-def test_hook_runs_although_something_else_has_its_name(statement, hook):
-    assert has_hook(system_whose_ready_does(statement, hook), hook)
-
-
-@pytest.mark.parametrize("hook", ["setup", "prepare"])
-@pytest.mark.parametrize(
-    "statement",
-    [
-        "self.HOOK(cluster)",
-        "retry(node, self.HOOK)",
-        "retry(lambda: self.HOOK(cluster))",
-        "[self.HOOK(one) for one in cluster.nodes]",
-        "Mine.HOOK(self, cluster)",
-        "super().HOOK(cluster)",
-        "super(Mine, self).HOOK(cluster)",
-        "type(self).HOOK(self, cluster)",
-        "self.__class__.HOOK(self, cluster)",
-        "outer = self\n    class Client:\n        def read(self): outer.HOOK(cluster)",
-        "class Client:\n        def read(self): self.system.HOOK(cluster)",
-    ],
-)
-def test_hook_that_the_system_calls_itself_is_not_run_again(statement, hook):
-    assert not has_hook(system_whose_ready_does(statement, hook), hook)
+def test_hook_runs_whoever_else_calls_it() -> None:
+    one = system(COMMAND + "def setup(self, cluster): ...\ndef ready(self, node, cluster): return self.setup(cluster)")
+    assert has_hook(one, "setup")
 
 
 def test_declared_undo_overrules_the_guess_of_its_reverse():

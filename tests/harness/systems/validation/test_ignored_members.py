@@ -35,10 +35,10 @@ DECLARATIONS = [
 ]
 
 
-def plan_with(folder, name, value, reader, written=b"{}"):
+def plan_with(folder, name, value, reader):
     path = folder / "mine.py"
     path.write_text(SYSTEM.format(reader=reader.format(name), declaration=f"{name} = {value}"))
-    return complete_plan(written, "the plan", PlanOptions(str(path)))
+    return complete_plan(b"{}", "the plan", PlanOptions(str(path)))
 
 
 @pytest.mark.sampled
@@ -49,7 +49,6 @@ def test_no_declaration_is_ignored_silently(tmp_path, name, value, effect, reade
         plan = plan_with(tmp_path, name, value, reader)
     except UserError as error:
         assert name in str(error)
-        assert reader == "True", "a file that uses the name for something else must keep working"
     else:
         is_warned = any(name in warning for warning in likely_mistakes(plan))
         assert is_warned != bool(effect(system_of(plan)))
@@ -61,11 +60,8 @@ def test_trusted_counts_whoever_reads_it(tmp_path, name, reader):
     assert hooks.trusted_names(system_of(plan_with(tmp_path, "trusted", (name,), reader))) == (name,)
 
 
-@pytest.mark.parametrize("value", [("10.0.0.1",), ("web", "db")])
-def test_list_with_another_purpose_does_not_count(tmp_path, value):
-    assert not hooks.trusted_names(system_of(plan_with(tmp_path, "trusted", value, "self.trusted")))
-
-
-def test_older_plan_replays_without_the_trust_that_it_ignored(tmp_path):
-    plan = plan_with(tmp_path, "trusted", ("db",), "self.trusted", b'{"workload": {"patient": false}}')
-    assert not hooks.trusted_names(system_of(plan))
+@pytest.mark.parametrize("reader", READERS)
+@pytest.mark.parametrize(("name", "value"), [("services", '["web"]'), ("image", "7"), ("setup", "lambda self: None")])
+def test_member_with_another_purpose_must_be_renamed(tmp_path, name, value, reader):
+    with pytest.raises(UserError, match=f"Mine.{name} must .* rename it"):
+        plan_with(tmp_path, name, value, reader)
