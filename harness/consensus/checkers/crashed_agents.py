@@ -1,4 +1,4 @@
-"""When the agents of a ``Consensus`` system have crashed, and which of them are alive at the end."""
+"""When the agents of a ``Consensus`` system have crashed, and which of them have ended by themselves."""
 
 from collections.abc import Sequence
 
@@ -48,15 +48,20 @@ def _is_end(row: FaultEvent) -> bool:
     return row.kind in ("exit", FINISHED_NOTE) or "not_respawned" in row.evidence
 
 
-def is_alive(case: Case, node: str, lines: Sequence[LogLine], agents_on_node: int) -> bool:
-    """Whether the agent that printed these lines is known to run at the end."""
-    children = note(case, ALIVE_NOTE).get(node)
-    if children is None:
-        return False
-    if agents_on_node == 1:
-        has_ended = lines and any(lines[-1].source in row.targets for row in case.notes(FINISHED_NOTE))
-        return not has_ended and not killed_children(case, node)
-    if not lines[-1].pid:  # real time does not show who printed a line
-        return len(children) >= agents_on_node and not killed_children(case, node)
-    printers = {line.pid for line in case.logs.lines if line.node == node and line.pid}
-    return lines[-1].pid in children or (len(printers) == 1 and not killed_children(case, node))
+def finish_times(case: Case, node: str) -> list[int]:
+    """When a program of this node has exited with code 0, since the start of the load."""
+    return [row.time_ns - case.started_ns for row in _ends(case, node) if row.kind == FINISHED_NOTE]
+
+
+def finished_nodes(case: Case) -> set[str]:
+    """The nodes that are down at the end because they have exited with code 0."""
+    programs = {name for row in case.notes(FINISHED_NOTE) for name in row.targets}
+    down = set(map(node_of, programs)) - note(case, ALIVE_NOTE).keys()
+    return {node for node in down if node in programs or _ends(case, node)[-1].kind == FINISHED_NOTE}
+
+
+def may_be_killed_child(case: Case, node: str, lines: Sequence[LogLine]) -> bool:
+    """Whether a fault may have killed the forked process that printed these lines. Real time does not show who did."""
+    killed = set(killed_children(case, node))
+    printers = {line.pid for line in lines if line.pid}
+    return bool(killed & printers if printers else killed)

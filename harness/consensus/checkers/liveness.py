@@ -5,16 +5,19 @@ debt is paid or overdue.
 
 Rules
 -----
-* progress/stalled: a value that is submitted after the last fault is learned, if enough agents are alive.
+* progress/stalled: a value that is submitted after the last fault is learned, if enough agents are alive. Values are
+  also learned in each period without faults that is longer than `recovery_s`.
 * progress/lost-request: a value that an agent has `received` is learned, unless that agent dies.
-* catch-up/learner-behind: each living learner learns the instances that others had learned when the last fault ended.
+* catch-up/learner-behind: each learner that was not killed for good learns the instances that others had learned when
+  the last fault ended, and a value that was submitted after it. Exit code 0 is no excuse.
 * catch-up/gap: an instance is learned if a later one is, unless the program also leaves out numbers without a fault.
 """
 
 import json
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
+from itertools import islice
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -23,27 +26,35 @@ from harness.checkers.blackbox import recovery
 from harness.checkers.blackbox.facts import note
 from harness.checkers.blackbox.stalled_majority import stalls
 from harness.checkers.case import Case, conclude
-from harness.checkers.recording import Recording, listed, seconds
+from harness.checkers.recording import InjectedFault, Recording, listed, seconds
 from harness.consensus.checkers import missing_decisions
 from harness.consensus.checkers.agreement import no_match
-from harness.consensus.checkers.crashed_agents import ALIVE_NOTE, crash_times, is_alive, killed_children
+from harness.consensus.checkers.crashed_agents import (
+    ALIVE_NOTE,
+    crash_times,
+    finish_times,
+    finished_nodes,
+    killed_children,
+    may_be_killed_child,
+)
 from harness.consensus.checkers.instance_gaps import Gaps
-from harness.consensus.checkers.printed_record import ConsensusRecord, Step, record_of
+from harness.consensus.checkers.printed_record import ConsensusRecord, Step, quoted, record_of
+from harness.consensus.checkers.quiet_periods import (
+    BEHIND_RULE,
+    PROBES_FOR_EACH_NODE,
+    STALLED_RULE,
+    QuietPeriods,
+    earliest_verdict_ns,
+)
 from harness.consensus.system import CATCH_UP, GAPS, PROGRESS, probe_interval_s
 from harness.record.excuses import UNLEARNED_INSTANCE, Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
-from nemesis.faults import KINDS, Trait, fault_params, has_trait
-from nemesis.faults.partition import ARRIVE, IN_FLIGHT
+from nemesis.faults import Trait, has_trait
 from nemesis.plan import SECOND, Plan
 
 ABOUT_PROGRESS = "After the faults, and beside a dead minority, new values are learned."
-ABOUT_CATCH_UP = "After the faults, each living learner learns what the others have learned."
-TCP_NOTE = "listens_on_tcp"
+ABOUT_CATCH_UP = "After the faults, each learner learns what the others have learned, and a new value."
 TOO_COSTLY_NOTE = "recovery_too_costly"
-AFTER_LAST_MESSAGE_NS = 3 * SECOND
-"""The agents get at least this time after the last message that a fault may have held up."""
-PROBES_FOR_EACH_NODE = 2
-"""However low the rate, a stall needs this many values in vain for each node that takes them."""
 SKIPPED = ". It has learned later instances; if it may skip some, as after a snapshot, set skips_instances = True"
 GAP_RULE = "catch-up/gap"
 QUEUE_LOCK = "a process that is killed while it holds the lock of a Queue blocks the others"
@@ -53,6 +64,9 @@ class Debt(NamedTuple):
     violation: Violation
     since_ns: int
     """When it last shrank, or else the end of the faults."""
+    doubt: str = ""
+    """Why the lines do not prove the violation, and what to print."""
+    can_be_paid: bool = True
 
 
 def probing_ns(plan: Plan, takers: int) -> int:
@@ -71,12 +85,13 @@ class Liveness:
         self.record: ConsensusRecord = record_of(case)
         self._healed_ns = (case.healed_ns or case.ended_ns) - case.started_ns
         self._alive = note(case, ALIVE_NOTE)
+        self._finished = finished_nodes(case)
         self.late_requests = [request for request in self.record.requests if request.time_ns > self._healed_ns]
         self._probes_keep_rate = case.plan.workload.keeps_rate and self.record.declared.has_load
 
     def is_overdue(self, debt: Debt) -> bool:
         due_ns = max(debt.since_ns, self._first_probe_ns()) + self._case.plan.settle_ns
-        return self._seen_ns() >= max(due_ns, self._last_late_message_ns() + AFTER_LAST_MESSAGE_NS)
+        return self._seen_ns() >= max(due_ns, earliest_verdict_ns(self._case, self._run.faults))
 
     def _first_probe_ns(self) -> int:
         """The recovery time counts from here, because an agent may notice what it lacks only from a new value."""
@@ -87,28 +102,43 @@ class Liveness:
     def _seen_ns(self) -> int:
         return self._case.notes(ALIVE_NOTE)[-1].time_ns - self._case.started_ns
 
-    def _last_late_message_ns(self) -> int:
-        """Delays add up. TCP doubles its timeout at each loss, so it may stay silent for as long as the losses lasted."""
-        sent_ns = delays_ns = 0
-        for fault in self._run.faults:
-            if KINDS[fault.kind].device != "link":
-                continue
-            params = fault_params(self._case.plan.faults[fault.index])
-            delays_ns += int(params.get("delay_ns", 0)) + int(params.get("jitter_ns", 0))
-            if params.get(IN_FLIGHT, ARRIVE) != ARRIVE:  # its connections resume without TCP's back-off
-                sent_ns = max(sent_ns, fault.end_ns + int(params["spread_ns"]))
-                continue
-            backs_off = has_trait(fault.kind, Trait.LOSES_PACKETS) and self._case.notes(TCP_NOTE)
-            silence_ns = fault.end_ns - fault.start_ns if backs_off else 0
-            sent_ns = max(sent_ns, fault.end_ns + silence_ns)
-        return sent_ns + delays_ns
-
     def debts(self, check: str) -> list[Debt]:
         if self.why_not_demanded(check):
             return []
         if check == CATCH_UP:
             return [*self._lagging_learners(), *self._unlearned_instances()]
         return [*self._stall(), *self._lost_requests()]
+
+    def earlier_stalls(self, check: str) -> Iterator[Violation]:
+        """Those between the faults. The run does not wait for these, because their time is over."""
+        declared = self.record.declared
+        if check in declared.waived or declared.single_decree or not self.record.decisions:
+            return
+        if not self._case.notes(ALIVE_NOTE):
+            return
+        quiet = QuietPeriods(self._case, self._healed_ns)
+        for period in quiet.periods:
+            faults = quiet.faults_before(period)
+            down = self._killed_for_good(faults)
+            learners = [learner for learner, node in self.record.learners.items() if node not in down]
+            has_ended = any(at_ns < period[1] for node in self._finished for at_ns in finish_times(self._case, node))
+            if has_ended or not learners or self._lacking_agents(faults):
+                continue
+            if check == PROGRESS:
+                yield from quiet.stalls(period, down)
+            else:
+                for learner in learners:
+                    yield from quiet.stuck_learner(period, learner)
+
+    @property
+    def must_keep_running(self) -> bool:
+        """Whether the harness has more values for the program, however many it has decided."""
+        return self.record.declared.has_load and not self.record.declared.single_decree
+
+    def has_quit(self, check: str) -> bool:
+        """Whether the whole program has exited with code 0 under the load, so that this check could not be made."""
+        is_waived = check in self.record.declared.waived
+        return self.must_keep_running and not is_waived and not self._alive and bool(self._finished)
 
     def why_not_demanded(self, check: str) -> str:
         declared = self.record.declared
@@ -120,16 +150,28 @@ class Liveness:
             return "the program had ended before the faults did"
         if not self.record.decisions and not self._case.plan.faults:
             return "no line matched `learned`"
-        alive = Counter(declared.roles[node] for node in self._alive)
-        crashed = {node for fault in self._run.faults if has_trait(fault.kind, Trait.RESTARTS) for node in fault.nodes}
-        for node in sorted(crashed - self._alive.keys()):
+        if why := self._lacking_agents(self._run.faults):
+            return why
+        if not self.expected_learners and self.record.learners:
+            return "all learners were killed"
+        return ""
+
+    def _killed_for_good(self, faults: Sequence[InjectedFault]) -> set[str]:
+        crashed = {node for fault in faults if has_trait(fault.kind, Trait.RESTARTS) for node in fault.nodes}
+        return crashed - self._alive.keys() - self._finished
+
+    def _lacking_agents(self, faults: Sequence[InjectedFault]) -> str:
+        """Why these faults have left too few agents for progress."""
+        declared = self.record.declared
+        killed = self._killed_for_good(faults)
+        left = Counter(role for node, role in declared.roles.items() if node not in killed)
+        for node in sorted(killed):
             role = declared.roles[node]
-            if alive[role] < declared.needed[role]:
+            if left[role] < declared.needed[role]:
                 return f"too few agents are left without {node}"
-        if any(map(self._may_lack_essential_child, self._alive)):
+        hit = {node for fault in faults if has_trait(fault.kind, Trait.RESTARTS) for node in fault.nodes}
+        if any(map(self._may_lack_essential_child, hit - killed)):
             return f"a forked agent was killed, which the others may need; {QUEUE_LOCK}"
-        if not self.living_learners() and self.record.learners:
-            return "no learner is known to be alive"
         return ""
 
     def quorum_restarted(self) -> list[str]:
@@ -156,41 +198,109 @@ class Liveness:
         learners = {step.line.pid for step in self.record.decisions}
         return len(killed) > spare or len(voters) < declared.acceptors or not killed <= voters - learners
 
-    def _living(self, agents: dict[str, str], steps: list[Step]) -> dict[str, list[int]]:
-        """Each of the agents that is alive -> when it has crashed before."""
-        on_node = Counter(agents.values())
-        living = {}
+    def _not_killed(self, agents: dict[str, str], steps: list[Step]) -> dict[str, list[int]]:
+        """Each of the agents that should be alive -> when it has crashed before. One that has quit is among them."""
+        expected = {}
         for agent, node in agents.items():
             lines = [step.line for step in steps if step.agent == agent]
-            if is_alive(self._case, node, lines, on_node[node]):
-                living[agent] = crash_times(self._case, node, lines)
-        return living
+            if (node in self._alive or node in self._finished) and not may_be_killed_child(self._case, node, lines):
+                finishes_ns = finish_times(self._case, node)
+                expected[agent] = [at_ns for at_ns in crash_times(self._case, node, lines) if at_ns not in finishes_ns]
+        return expected
 
-    def living_learners(self) -> dict[str, list[int]]:
-        living = self._living(self.record.learners, self.record.decisions)
-        if self.record.has_numbered_instances:
-            return living
-        return {learner: crashes_ns for learner, crashes_ns in living.items() if not crashes_ns}
+    @cached_property
+    def expected_learners(self) -> dict[str, list[int]]:
+        return self._not_killed(self.record.learners, self.record.decisions)
+
+    @cached_property
+    def _knows_submissions(self) -> bool:
+        declared = self.record.declared
+        return bool(declared.has_load or declared.submitted) and not declared.single_decree
+
+    @cached_property
+    def _new_decisions(self) -> list[Step]:
+        """Of values submitted after the faults. If submissions are unknown, of instances first learned after them."""
+        record = self.record
+        late = [step for step in record.decisions if step.time_ns > self._healed_ns]
+        if self._knows_submissions:
+            values = {request.value for request in self.late_requests}
+            return [step for step in late if not values.isdisjoint(record.items_of(step.value))]
+        firsts = record.values.first
+        return [step for step in late if step.instance and firsts[step.instance].evidence.time_ns > self._healed_ns]
+
+    def proven_learners(self) -> list[str]:
+        """Those that have learned a value which was submitted after the faults, or else the single decree."""
+        if self.record.declared.single_decree:
+            proofs = self.record.decisions
+        else:
+            proofs = self._new_decisions if self._knows_submissions else []
+        agents = {step.agent for step in proofs}
+        return [learner for learner in self.expected_learners if learner in agents]
 
     def _lagging_learners(self) -> Iterator[Debt]:
+        for learner, crashes_ns in self.expected_learners.items():
+            debt = self._old_instances(learner, crashes_ns) or self._new_value(learner, crashes_ns)
+            node = self.record.learners[learner]
+            if node in self._finished and (debt or self.must_keep_running):
+                yield self._early_exit(node)
+            elif debt:
+                yield debt
+
+    def _early_exit(self, node: str) -> Debt:
+        """The others get the recovery time to end too, as they do in a program that runs for a fixed time."""
+        exit_ns = finish_times(self._case, node)[-1]
+        text = f"{node} exited with code 0 at {seconds(exit_ns)}, although it had more values to learn"
+        violation = self._run.violation(text, rule=BEHIND_RULE, anomaly="Learner left behind")
+        violation = replace(violation, time_ns=self._case.started_ns + exit_ns, agents=(node,))
+        return Debt(violation, max(exit_ns, self._healed_ns), can_be_paid=False)
+
+    def _old_instances(self, learner: str, crashes_ns: list[int]) -> Debt | None:
         """A restarted learner need not print old values again, and each crash may have cost it one line."""
         values = self.record.values
-        for learner, crashes_ns in self.living_learners().items():
-            missed = missing_decisions.missed_decisions(values, learner, self._healed_ns)
-            if self.record.declared.skips_instances and learner in values.known:
-                newest_ns = max(values.first[instance].evidence.time_ns for instance in values.known[learner])
-                missed = [step for step in missed if step.time_ns > newest_ns]
-            if crashes_ns:
-                missed = [step for step in missed if step.time_ns > crashes_ns[-1]]
-            if len(missed) <= len(crashes_ns):
-                continue
-            learned_ns = {step.instance: step.time_ns for step in self.record.decisions[::-1] if step.agent == learner}
-            old = (instance for instance, first in values.first.items() if first.evidence.time_ns <= self._healed_ns)
-            since_ns = max([self._healed_ns, *(learned_ns.get(instance, 0) for instance in old)])
-            violation = missing_decisions.lagging_learner(self._run, learner, missed, "catch-up/learner-behind")
-            if self._has_skipped(learner, missed):
-                violation = replace(violation, sentence=violation.sentence + SKIPPED)
-            yield Debt(replace(violation, details={"instance": missed[0].instance}), since_ns)
+        if crashes_ns and not self.record.has_numbered_instances:
+            return None
+        missed = missing_decisions.missed_decisions(values, learner, self._healed_ns)
+        if self.record.declared.skips_instances and learner in values.known:
+            newest_ns = max(values.first[instance].evidence.time_ns for instance in values.known[learner])
+            missed = [step for step in missed if step.time_ns > newest_ns]
+        if crashes_ns:
+            missed = [step for step in missed if step.time_ns > crashes_ns[-1]]
+        if len(missed) <= len(crashes_ns):
+            return None
+        violation = missing_decisions.lagging_learner(self._run, learner, missed, BEHIND_RULE)
+        if self._has_skipped(learner, missed):
+            violation = replace(violation, sentence=violation.sentence + SKIPPED)
+        violation = replace(violation, details={"instance": missed[0].instance})
+        return Debt(violation, self._last_payment_ns(learner, self._healed_ns))
+
+    def _new_value(self, learner: str, crashes_ns: list[int]) -> Debt | None:
+        news = self._new_decisions
+        if not news or any(step.agent == learner for step in news):
+            return None
+        may_have_lost_lines = len({step.instance for step in news}) <= len(crashes_ns)
+        is_unnumbered = crashes_ns and not self.record.has_numbered_instances
+        if not self._knows_submissions and (may_have_lost_lines or is_unnumbered):
+            return None
+        first = news[0]
+        text = (
+            f"{learner} learned no new value after the faults had ended at {seconds(self._healed_ns)}, "
+            f"although {first.agent} learned {quoted(first.value)} at {seconds(first.time_ns)}"
+        )
+        violation = self._run.violation(text, first.line, rule=BEHIND_RULE, anomaly="Learner left behind")
+        since_ns = self._last_payment_ns(learner, first.time_ns)
+        if self._probes_keep_rate:  # a follower may hear of a decision only with the next value
+            later_ns = (request.time_ns for request in self.late_requests if request.time_ns > first.time_ns)
+            since_ns = max(since_ns, next(later_ns, self._seen_ns()))
+        return Debt(replace(violation, details={"instance": first.instance}), since_ns)
+
+    def _last_payment_ns(self, learner: str, due_ns: int) -> int:
+        """When it last printed one of the decisions that were known at ``due_ns``, for the first time since its start."""
+        decisions = self.record.decisions
+        known = [step for step in decisions if step.time_ns <= due_ns]
+        old = {step.instance for step in known} | {step.value for step in known}
+        own = (step for step in reversed(decisions) if step.agent == learner)
+        firsts_ns = {(step.line.incarnation, step.instance or step.value): step.time_ns for step in own}
+        return max([due_ns, *(at_ns for (_, key), at_ns in firsts_ns.items() if key in old)])
 
     def _has_skipped(self, learner: str, missed: list[Step]) -> bool:
         """Whether it has learned something newer than all that it lacks."""
@@ -214,14 +324,31 @@ class Liveness:
         text += ". If the learners leave out no-ops or repeated values, let them print those"
         violation = self._run.violation(text, first.successor.line, rule=GAP_RULE, anomaly="Gap in the log")
         debt = Debt(replace(violation, details={"instance": str(first.before + 1)}), self._gaps.last_filled_ns)
-        if self._gaps.has_control or not self.is_overdue(debt):
-            yield debt
+        yield debt._replace(doubt=self._doubt_about_gap(first.in_words))
+
+    def _doubt_about_gap(self, gap: str) -> str:
+        waiver = f"If the program skips numbers, {self.how_to_waive(GAPS)}"
+        if not self.record.declared.no_op and not self.record.steps("accepted"):
+            return (
+                f"{gap}, but the gap may hold a no-op or a repeated value that the learners do not print. Let them "
+                f"print each instance and declare `no_op`, or let the acceptors print their votes and declare "
+                f"`accepted`. {waiver}"
+            )
+        if not self._gaps.has_control:
+            return (
+                f"{gap}, but too few instances were learned without a fault to show whether the program skips "
+                f"numbers. Let it decide more values. {waiver}"
+            )
+        return ""
 
     def gap_excuses(self) -> list[Excuse]:
         """For a run in which no gap is blamed."""
         if GAPS in self.record.declared.waived or not (gaps := self._gaps.unexplained):
             return []
-        text = f"{gaps[0].in_words}. If the program skips numbers, {self.how_to_waive(GAPS)}"
+        text = (
+            f"{gaps[0].in_words}. If the learners leave out no-ops or repeated values, let them print those. "
+            f"If the program skips numbers, {self.how_to_waive(GAPS)}"
+        )
         return [Excuse(UNLEARNED_INSTANCE, text, count=len(gaps))]
 
     @property
@@ -255,7 +382,7 @@ class Liveness:
         declared = self.record.declared
         down = [node for node in declared.roles if node not in self._alive]
         if declared.has_load:
-            is_expected = not set(declared.takers).issubset(down)
+            is_expected = not set(declared.takers).issubset(set(down) - self._finished)
         else:  # the program may have sent its values to a dead agent
             is_expected = bool(self.late_requests or declared.single_decree) and set(declared.takers).isdisjoint(down)
         if self.has_progressed() or not is_expected:
@@ -273,13 +400,13 @@ class Liveness:
             text += f"; only {listed(down)} stayed down"
         if any(killed_children(self._case, node) for node in self._alive):
             text += f"; an acceptor was killed, and {QUEUE_LOCK}"
-        violation = self._run.violation(text, rule="progress/stalled", anomaly="No progress")
+        violation = self._run.violation(text, rule=STALLED_RULE, anomaly="No progress")
         violation = replace(violation, time_ns=self._case.started_ns + since_ns)
         yield Debt(violation, max(since_ns, self._probed_since_ns()))
 
     def due_receipts(self) -> list[Step]:
         steps = self.record.steps("received")
-        living = self._living({step.agent: step.line.node for step in steps}, steps)
+        living = self._not_killed({step.agent: step.line.node for step in steps}, steps)
         due = (step for step in steps if step.agent in living and step.time_ns <= self._healed_ns)
         return [step for step in due if all(crash_ns < step.time_ns for crash_ns in living[step.agent])]
 
@@ -306,15 +433,25 @@ def check_progress(case: Case) -> CheckResult:
 
 def check_catch_up(case: Case) -> CheckResult:
     liveness = Liveness(case)
-    living = list(liveness.living_learners())
-    total = len(liveness.record.learners)
-    checked = len(living) if liveness.record.values.compared else 0
-    coverage = Coverage(checked, total, "learners", why="they had ended, or had nothing to learn", optional=True)
-    return _result(case, liveness, CATCH_UP, ABOUT_CATCH_UP, f"{listed(living)} caught up", coverage)
+    record = liveness.record
+    proven = liveness.proven_learners() if record.values.compared else []
+    why = "no value that was submitted after the faults was learned"
+    if not record.declared.has_load and not record.declared.submitted and not record.declared.single_decree:
+        why = "the program makes its own values; to see whether a learner learns a new one, set `submitted`"
+    coverage = Coverage(len(proven), len(record.learners), "learners", why=why, optional=True)
+    outcome = "learned the value" if record.declared.single_decree else "caught up"
+    return _result(case, liveness, CATCH_UP, ABOUT_CATCH_UP, f"{listed(proven)} {outcome}", coverage)
 
 
 def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str, coverage: Coverage) -> CheckResult:
-    if why := liveness.why_not_demanded(name):
+    earlier = list(islice(liveness.earlier_stalls(name), 1))
+    if not earlier and liveness.has_quit(name):
+        why = (
+            "the program exited with code 0 while values were still being submitted; let it run until it is stopped, "
+            f"or {liveness.how_to_waive(name)}"
+        )
+        return CheckResult(name, Verdict.INCONCLUSIVE, why, about=about)
+    if not earlier and (why := liveness.why_not_demanded(name)):
         return CheckResult(name, Verdict.PASS, why, about=about, coverage=Coverage(0, 0, coverage.unit, why=why))
     debts = liveness.debts(name)
     advice = f". If the program retries less often than every {case.plan.settle_ns / 1e9:g} s, raise recovery_s"
@@ -323,8 +460,13 @@ def _result(case: Case, liveness: Liveness, name: str, about: str, summary: str,
             f". {listed(restarted)} have all restarted; if they recover from their peers, set max_down to how many may "
             f"be down or recovering at once{advice}"
         )
-    overdue = (debt.violation for debt in debts if liveness.is_overdue(debt))
-    violations = _with_advice(liveness, name, overdue, advice)
+    overdue = [debt for debt in debts if liveness.is_overdue(debt)]
+    proven = [debt.violation for debt in overdue if not debt.doubt]
+    if overdue and not any(debt.can_be_paid for debt in overdue):
+        advice = ""
+    violations = _with_advice(liveness, name, proven or earlier, advice)
+    if overdue and not violations:
+        return CheckResult(name, Verdict.INCONCLUSIVE, overdue[0].doubt, about=about)
     if debts and not violations:
         why = "the agents were still working off a backlog when the run ended; lower max_rate, or raise recovery_s"
         if waited_ns := note(case, TOO_COSTLY_NOTE).get("waited_ns"):

@@ -43,6 +43,7 @@ else:
         recovery_s = 5
         settings: ClassVar = {"retry_s": ("3", "inf")}
         learned = r"learned (?P<instance>\d+) (?P<value>.*)"
+        no_op = "NOOP"
 
         def command(self, node, cluster):
             return [sys.executable, "-S", __file__, node.ordinal, self.setting("retry_s")]

@@ -174,13 +174,14 @@ def test_only_submitted_values_are_valid(record, declared, value, is_valid):
 def lag(record):
     record.decide(1, 0, "x")
     record.decide(2, 1, "y", ("n1", "n2"))
-    record.decide(3, 2, "z", ("n1", "n2"))
+    record.decide(6, 2, "z", ("n1", "n2"))
 
 
 def test_learner_must_catch_up_only_while_it_lives(record):
     lag(record)
     assert record.outcome("catch-up") == "catch-up/learner-behind"
     record.alive = ("n1", "n2")
+    record.decide(11, 3, "w", record.alive)
     assert record.outcome("catch-up") is Verdict.PASS
 
 

@@ -26,6 +26,7 @@ LATE = range(6, 26)
 def record(tmp_path):
     record = Record(tmp_path)
     record.waits_for_gaps = True
+    record.declared["no_op"] = "NOOP"
     record.ended_s = 18
     record.fault("partition", "n1", 0.5, 8)
     return record
@@ -80,9 +81,15 @@ def test_gap_without_any_fault_is_only_named(record):
 
 def test_gap_needs_instances_without_a_fault_to_compare_with(record):
     decide_all(record, late=LATE[:3])
-    assert outcome(record) == WARNED
-    record.ended_s = 15
-    assert outcome(record) is Verdict.INCONCLUSIVE  # such instances may still come
+    assert outcome(record) is Verdict.INCONCLUSIVE
+
+
+@pytest.mark.parametrize("declared", [{}, VOTES])
+def test_gap_is_not_proven_if_neither_no_ops_nor_votes_are_printed(record, declared):
+    record.declared |= declared | {"no_op": ""}
+    decide_all(record)
+    assert outcome(record) is Verdict.INCONCLUSIVE
+    assert "declare `no_op`" in record.check("catch-up").summary
 
 
 def test_program_that_has_left_out_its_first_entry_is_not_blamed(record):

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from harness.checkers.blackbox.facts import FINISHED_NOTE
 from harness.checkers.case import Case
-from harness.consensus.checkers import liveness
+from harness.consensus.checkers import liveness, quiet_periods
 from harness.record.excuses import UNLEARNED_INSTANCE, Excuse
 from harness.record.line_authors import note_author
 from harness.record.results import Verdict
@@ -50,7 +50,7 @@ def stuck(run):
     """n3 lacks two instances, and nothing is learned after the faults."""
     run.decide(1, 0, "a")
     run.decide(2, 1, "b", NODES[:2])
-    run.decide(3, 2, "c", NODES[:2])
+    run.decide(6, 2, "c", NODES[:2])
     run.log(11, "submitting d")
     return run
 
@@ -74,7 +74,7 @@ def test_debt_is_overdue_after_the_recovery_time_and_the_last_late_message(stuck
     for kind, begin_s, params in faults:
         stuck.fault(kind, "n3", begin_s, HEALED_S, **params)
     if has_tcp:
-        stuck.note(0, liveness.TCP_NOTE)
+        stuck.note(0, quiet_periods.TCP_NOTE)
     stuck.assert_overdue_from(due_s, check)
 
 
@@ -163,7 +163,8 @@ def test_run_without_any_decision_is_a_stall_only_after_faults(run, has_faults, 
 )
 def test_only_injected_crashes_excuse_the_lack_of_a_quorum(stuck, alive, kind, expected):
     stuck.alive = alive
-    stuck.fault(kind, "n3", 4, 5)
+    for node in set(NODES) - set(alive):
+        stuck.fault(kind, node, 4, 5)
     assert stuck.verdict(PROGRESS) == expected
 
 
@@ -326,17 +327,21 @@ def test_learner_that_may_skip_owes_only_what_is_newer_than_all_that_it_knows(ru
     assert bool(CATCH_UP(run.case()).violations) == is_behind
 
 
-def test_restarted_learner_without_numbers_is_not_checked(run):
+def test_restarted_learner_without_numbers_owes_no_old_instance(run):
     run.declared["learned"] = r"learned (?P<value>.*)"
     run.fault("kill", "n3", 0.5, 0.6)
     for at_s in (1, 2, 3):
         run.log(at_s, "learned a", NODES[:2])
+    run.log(11, "submitting b")
+    run.log(12, "learned b", NODES[:2])
+    run.log(12, "learned b", ("n3",), incarnation=2)
     result = CATCH_UP(run.case())
     assert result.verdict is Verdict.PASS
-    assert (result.coverage.checked, result.coverage.total, result.coverage.optional) == (2, 3, True)
+    assert (result.coverage.checked, result.coverage.total, result.coverage.optional) == (3, 3, True)
 
 
 def test_learners_without_a_common_instance_are_no_evidence(run):
+    run.alive = NODES[:1]
     run.decide(12, 0, "a", NODES[:1])
     assert CATCH_UP(run.case()).coverage.checked == 0
 
@@ -375,9 +380,92 @@ def test_run_that_was_too_costly_to_continue_says_how_long_it_has_waited(stuck):
     assert "max_rate" in usual
 
 
-def test_learner_whose_program_has_finished_owes_nothing(stuck):
-    stuck.rows.append(FaultEvent(ns(1.5), "note", -1, FINISHED_NOTE, ("n3",), {}))
-    assert "n3" not in liveness.Liveness(stuck.case()).living_learners()
+@pytest.mark.parametrize("has_load", [False, True])
+@pytest.mark.parametrize("quitters", [NODES[2:], NODES[1:]])
+@pytest.mark.parametrize("has_learned_all", [False, True])
+def test_learner_may_exit_only_when_it_has_learned_all_values_of_the_program(run, has_load, quitters, has_learned_all):
+    run.declared["has_load"] = has_load
+    run.alive = NODES[: -len(quitters)]
+    run.ended_s = 20
+    submit(run, [(0.5, "a", "ok", None), (11, "b", "ok", None)])
+    run.decide(1, 0, "a")
+    run.decide(12, 1, "b", NODES if has_learned_all else run.alive)
+    for node in quitters:
+        run.rows.append(FaultEvent(ns(13 if has_learned_all else 2), "note", -1, FINISHED_NOTE, (node,), {}))
+    blamed = [violation.agents[0] for violation in CATCH_UP(run.case()).violations]
+    assert blamed == ([] if has_learned_all and not has_load else list(quitters))
+
+
+@pytest.mark.parametrize("check", [PROGRESS, CATCH_UP])
+@pytest.mark.parametrize(("has_load", "expected"), [(True, Verdict.INCONCLUSIVE), (False, NOT_DEMANDED)])
+def test_program_that_exits_under_the_load_does_not_pass(run, check, has_load, expected):
+    run.declared["has_load"] = has_load
+    run.alive = ()
+    run.decide(1, 0, "a")
+    run.rows += [FaultEvent(ns(2), "note", -1, FINISHED_NOTE, (node,), {}) for node in NODES]
+    assert run.verdict(check) == expected
+
+
+@pytest.mark.parametrize("learned", [r"learned (?P<instance>\d+) (?P<value>.*)", r"learned \d+ (?P<value>.*)"])
+@pytest.mark.parametrize("crashes_s", [[], [9], [2, 9]])
+@pytest.mark.parametrize("skips_instances", [False, True])
+@pytest.mark.parametrize("is_stuck", [False, True])
+def test_learner_has_caught_up_only_if_it_learns_a_new_value(run, learned, crashes_s, skips_instances, is_stuck):
+    run.declared |= {"learned": learned, "skips_instances": skips_instances}
+    run.decide(1, 0, "a")
+    for crash_s in crashes_s:
+        run.fault("kill", "n3", crash_s, crash_s + 0.1)
+    run.log(9.9, "submitting old")
+    run.log(10.5, "learned 1 old", NODES)
+    run.decide(12, 2, "new", NODES[:2] if is_stuck else NODES)
+    if is_stuck:
+        run.assert_overdue_from(12 + RECOVERY_S, CATCH_UP)
+    else:
+        assert CATCH_UP(run.case()).summary == "n1, n2 and n3 caught up"
+
+
+def test_no_learner_has_caught_up_without_a_new_value(run):
+    run.decide(1, 0, "a")
+    assert run.outcome("catch-up") == "not tested"
+
+
+def test_learner_that_replays_its_log_gets_more_time_for_a_new_value(run):
+    run.decide(1, 0, "a")
+    run.fault("kill", "n3", 9, 9.1)
+    run.decide(12, 1, "new", NODES[:2])
+    run.log(15, "learned 0 a", ("n3",), incarnation=2)
+    run.log(16, "learned 0 a", ("n3",), incarnation=2)
+    run.assert_overdue_from(15 + RECOVERY_S, CATCH_UP)
+
+
+@pytest.mark.parametrize(("check", "silent"), [(PROGRESS, NODES), (CATCH_UP, NODES[2:])])
+@pytest.mark.parametrize(
+    ("faults", "is_stalled"),
+    [
+        pytest.param([("kill", 9, 9.1)], True, id="a late kill cures it"),
+        pytest.param([], True, id="it ends by itself"),
+        pytest.param([("pause", 1, 2), ("kill", 9, 9.1)], True, id="an early fault causes it"),
+        pytest.param([("pause", 1, 5), ("kill", 9, 9.1)], False, id="the quiet period is too short"),
+        pytest.param([("kill", 5, 5.1)], False, id="a fault divides it"),
+    ],
+)
+def test_stall_is_judged_before_a_later_fault_cures_it(run, check, silent, faults, is_stalled):
+    run.declared["restarts"] = True
+    for kind, begin_s, end_s in faults:
+        run.fault(kind, "n3", begin_s, end_s)
+    for instance, at_s in enumerate([*(half / 2 for half in range(2, 20)), 12]):
+        run.log(at_s - 0.1, f"submitting v{instance}")
+        for node in NODES:
+            is_late = node in silent and 1 < at_s < 9.5
+            run.log(9.5 if is_late else at_s, f"learned {instance} v{instance}", (node,))
+    assert run.verdict(check) is (Verdict.FAIL if is_stalled else Verdict.PASS)
+
+
+def test_idle_period_and_a_dropped_value_are_no_stall(run):
+    run.decide(1, 0, "a")
+    run.log(2, "submitting dropped")
+    run.decide(12, 1, "b")
+    assert (run.verdict(PROGRESS), run.verdict(CATCH_UP)) == (Verdict.PASS, Verdict.PASS)
 
 
 def test_only_the_check_of_catching_up_mentions_a_gap(run, monkeypatch):
@@ -393,12 +481,6 @@ def test_what_other_learners_pay_off_gives_a_lagging_one_no_time(run, lagging, o
     run.log(14, "learned 1 b", others[1:])
     run.assert_overdue_from(HEALED_S + RECOVERY_S, CATCH_UP)
     assert lagging in CATCH_UP(run.case()).violations[0].sentence
-
-
-def test_learner_lives_on_when_the_program_of_another_has_finished(run):
-    run.decide(1, 0, "a")
-    run.rows.append(FaultEvent(ns(1.5), "note", -1, FINISHED_NOTE, ("n3",), {}))
-    assert list(liveness.Liveness(run.case()).living_learners()) == ["n1", "n2"]
 
 
 @pytest.mark.parametrize("while_forming", [False, True])
