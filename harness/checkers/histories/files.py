@@ -30,13 +30,14 @@ from harness.checkers.histories.reader import Format, ReadOptions, Stream
 from harness.checkers.histories.source import HistorySource
 from harness.checkers.linearizability.check import Engine
 from harness.checkers.linearizability.choice import ANY, GivenModel, make_model
+from harness.checkers.linearizability.history import show_value
 from harness.checkers.linearizability.models import MODELS, Model, Register
 from harness.checkers.linearizability.own.adapter import is_own
 from harness.checkers.linearizability.own.mistakes import DECLARE_CONVENTION
-from harness.checkers.linearizability.own.readings import with_literal_results
+from harness.checkers.linearizability.own.values import with_recorded_results
 from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.linearizability.search import DEFAULT_CONFIGURATIONS, DEFAULT_STEPS
-from harness.checkers.linearizability.sequential import BUNDLED
+from harness.checkers.linearizability.sequential import BUNDLED, RECORDED
 from harness.errors import UserError
 from harness.own_files import is_own_file
 from harness.record.results import RANK, CheckResult, Verdict
@@ -108,7 +109,7 @@ def _try_export(stream: Stream, options: CheckOptions) -> CheckResult | None:
         raise ValueError(f"{name} has the operations of several models; leave out --model, --level and --init")
     if options.instance and is_own(options.instance) and export.rows:
         ((history, _),) = export.parts
-        history = with_literal_results(options.instance, history, history_of(export.rows, literal=True))
+        history = with_recorded_results(options.instance, history, history_of(export.rows, literal=True))
         return check_history(history, Origin.of(stream), options)
     results = [
         check_history(history, Origin.of(stream), options, known_model=None if options_decide_model else model)
@@ -190,39 +191,24 @@ def _read_and_check(stream: Stream, options: CheckOptions) -> CheckResult:
 
 
 def _check_with_own_model(stream: Stream, options: CheckOptions, model: Model) -> CheckResult:
-    """Raises ValueError if the verdict depends on whether two names, such as get and read, mean the same."""
-    reading = OwnReading(stream, model)
-    result = _check_reading(reading, stream, options)
-    if not reading.synonyms:
-        return result
-    try:
-        merged = _check_reading(OwnReading(stream, model, merges_synonyms=True), stream, options)
-    except UserError:  # the model cannot take one for the other
-        return result
-    if merged.verdict is result.verdict:
-        return result
-    written, standard = min(reading.synonyms.items())
-    what = f"the verdict depends on whether {written} is another name for {standard}"
-    raise ValueError(f"{stream.stored.name}: {what}. {DECLARE_CONVENTION}")
-
-
-def _check_reading(reading: OwnReading, stream: Stream, options: CheckOptions) -> CheckResult:
     """Raises ValueError if the verdict depends on whether a result such as "failed" is data or a status."""
+    reading = OwnReading(stream)
     history = reading.history()
-    if not reading.doubtful_words:
+    if model.convention == RECORDED or not reading.doubtful:
         return check_history(history, Origin.of(stream), options)
     try:
         as_status = check_history(reading.history(doubtful_as_data=False), Origin.of(stream), options)
-    except UserError:  # the model may be unable to take an operation without an answer
-        if not reading.model_knows_words:
-            raise
+    except UserError:  # the model cannot take an operation without an answer
         return check_history(history, Origin.of(stream), options)
-    with suppress(UserError):  # the model may be unable to take the word
+    with suppress(UserError):  # the model cannot take the result
         result = check_history(history, Origin.of(stream), options)
-        # A model that accepts the word, and makes use of it, has shown that it is data.
-        if result.verdict is as_status.verdict or (result.verdict is Verdict.PASS and reading.model_knows_words):
+        if result.verdict is as_status.verdict:
             return result
-    word = min(reading.doubtful_words).removeprefix(":")
+    doubtful = reading.doubtful[0].result
+    if not isinstance(doubtful, str):
+        what = f"the verdict depends on whether the result {show_value(doubtful)} is an answer"
+        raise ValueError(f"{stream.stored.name}: {what}. {DECLARE_CONVENTION}")
+    word = doubtful.removeprefix(":")
     option = f"--names {shlex.quote(word)}"
     raise ValueError(
         f"{stream.stored.name}: the verdict depends on what the result {word!r} means. Choose one:\n"

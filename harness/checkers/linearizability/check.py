@@ -7,7 +7,6 @@
 * *search* takes the rest key by key, smallest first, until a key has no legal order or the budget runs out.
 """
 
-from contextlib import suppress
 from typing import Any, Literal
 
 from msgspec.structs import replace
@@ -18,8 +17,7 @@ from harness.checkers.linearizability.containers import AppendList, SetModel
 from harness.checkers.linearizability.encode import Encoded, encode, observed_value
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key, key_prefix, show
 from harness.checkers.linearizability.levels import check_set
-from harness.checkers.linearizability.own.adapter import Adapter, adapters, is_own
-from harness.checkers.linearizability.own.mistakes import DECLARE_CONVENTION, place_of
+from harness.checkers.linearizability.own.adapter import Adapter, adapter_for, is_own
 from harness.checkers.linearizability.projection import lost_append, projections, without_unread
 from harness.checkers.linearizability.registers import CasRegister, KeyValue, MultiRegister, Register, Text
 from harness.checkers.linearizability.result import SPECIFICATION, Result
@@ -57,22 +55,10 @@ def check(
 
 
 def adapted(model: Model, history: History) -> Model:
-    """The model for the engines. Raises UserError, also if the verdict depends on the form of values that it gets."""
+    """The model for the engines. Raises UserError."""
     if not isinstance(model, Model):
         raise UserError(f"the model must be an instance of Model, such as Register(), not {model!r}")
-    if not is_own(model):
-        return model
-    candidates = adapters(model, history)
-    if len(candidates) == 1:
-        return candidates[0]
-    by_verdict: dict[bool | None, Model] = {}
-    for candidate in candidates:
-        with suppress(UserError):  # the model cannot take this form
-            by_verdict.setdefault(check(history, candidate).legal, candidate)
-    if len(by_verdict) > 1:
-        what = "the verdict depends on whether it gets a boolean as True or as Truth.TRUE"
-        raise UserError(f"{place_of(model)}: {what}. {DECLARE_CONVENTION}")
-    return next(iter(by_verdict.values()), candidates[0])
+    return adapter_for(model, history) if is_own(model) else model
 
 
 def _run_engines(

@@ -49,7 +49,10 @@ class Model:
     If not, the search treats equal operations of different clients as one.
     """
     convention: ClassVar[str] = ""
-    """How a user's model gets operations: as ``"recorded"``, or as the ``"bundled"`` models do. By default it is observed."""
+    """How a user's model gets operations: as ``"recorded"``, or as the ``"bundled"`` models do.
+
+    By default as recorded, but the harness asks if the verdict depends on a result that reads like a status.
+    """
     init: Any = None
     consistency: str = LINEARIZABLE
     """The level that a register or a set must satisfy."""

@@ -28,7 +28,7 @@ from harness.checkers.linearizability.models.bank import Bank
 from harness.checkers.linearizability.models.unique_ids import UniqueIds
 from harness.checkers.linearizability.outcome import ABOUT, NAME, to_check_result
 from harness.checkers.linearizability.own.adapter import is_bundled, is_own
-from harness.checkers.linearizability.own.readings import with_literal_results
+from harness.checkers.linearizability.own.values import with_recorded_results
 from harness.checkers.linearizability.queue_models import FifoQueue, UnorderedQueue
 from harness.checkers.linearizability.recorded import history_of
 from harness.checkers.linearizability.shrink import shrink_result
@@ -109,7 +109,7 @@ def check_history(case: Case, history: History, model: Model) -> CheckResult:
     Explanations count time from the start of the run. A history can be huge, so its times are changed in place.
     """
     if is_own(model):
-        history = with_literal_results(model, history, history_of(case.operations, literal=True))
+        history = with_recorded_results(model, history, history_of(case.operations, literal=True))
         model = adapted(model, history)
     elif is_bundled(model):
         _expect_fitting_model(case, history, model)

@@ -11,17 +11,15 @@ from harness.checkers.linearizability.own import mistakes
 from harness.checkers.linearizability.own.reachable_code import ReachableCode
 from harness.checkers.linearizability.own.states import COPY_FIRST, State
 from harness.checkers.linearizability.own.trial import overrides
-from harness.checkers.linearizability.own.value_forms import Form, possible_forms
-from harness.checkers.linearizability.own.values import Pairs, thaw_op
+from harness.checkers.linearizability.own.values import for_engines, for_model
 from harness.checkers.linearizability.result import Result
-from harness.checkers.linearizability.sequential import Illegal, Model
+from harness.checkers.linearizability.sequential import BUNDLED, Illegal, Model
 from harness.errors import UserError
 from harness.workloads.equality.states import fingerprint
 
 AUDITED_AT_FIRST = 100
 AUDIT_INTERVAL = 100
 """An audit costs several steps, so after the first steps of a function only one in so many gets one."""
-PAIRS_NOTE = "the model seems to iterate over a map as (key, value) pairs, so it got those; write .items() or .keys()"
 
 
 def is_bundled(model: Model) -> bool:
@@ -35,23 +33,20 @@ def is_own(model: Model) -> bool:
     return bundled_bases == [Model]
 
 
-def adapters(model: Model, history: History) -> list["Adapter"]:
-    """An adapter for each form of values that the user's model may be written for. Raises UserError."""
+def adapter_for(model: Model, history: History) -> "Adapter":
+    """Raises UserError."""
     mistakes.check_definition(model)
     adapter = _PruningAdapter if overrides(model, "hopeless") else Adapter
-    return [adapter(model, history, form) for form in possible_forms(model, history.ops)]
+    return adapter(model, history)
 
 
 class Adapter(Model):
-    def __init__(self, model: Model, history: History, form: Form) -> None:
+    def __init__(self, model: Model, history: History) -> None:
         for name in Model.__annotations__:
             setattr(self, name, getattr(model, name))
         self.model = model
         self._code = ReachableCode(model)
         self.init = _kept(model.init)
-        self._maps = form
-        if self._maps is Pairs and PAIRS_NOTE not in history.notes:
-            history.notes.append(PAIRS_NOTE)
         self._doubts = mistakes.doubts(model, self._code, history)
         self._occasions: Counter[Any] = Counter()
         self._first_steps: dict[str, tuple[State, Op, Any]] = {}
@@ -88,7 +83,7 @@ class Adapter(Model):
         return result
 
     def _plain(self, op: Op) -> Op:
-        return thaw_op(op, self._maps)
+        return for_model(self.model, op)
 
     def _is_due(self, occasion: Any) -> bool:
         self._occasions[occasion] += 1
@@ -133,7 +128,8 @@ class Adapter(Model):
         if not overrides(self.model, "prepare"):
             return ops
         self._first_steps.clear()  # the model may have stored something for these operations
-        return self.model.prepare(list(map(self._plain, ops)))
+        prepared = self.model.prepare(list(map(self._plain, ops)))
+        return prepared if self.convention == BUNDLED else list(map(for_engines, prepared))
 
     def unreadable(self, op: Op) -> str:
         return self.model.unreadable(self._plain(op))

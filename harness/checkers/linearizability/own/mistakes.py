@@ -1,7 +1,6 @@
 """Recognizes the usual mistakes in a user's model, and words them with their place and advice."""
 
 import ast
-import difflib
 import dis
 import inspect
 import linecache
@@ -16,7 +15,7 @@ from msgspec.structs import replace
 from harness.checkers.linearizability.history import UNKNOWN, History, Op, show
 from harness.checkers.linearizability.own.reachable_code import ReachableCode
 from harness.checkers.linearizability.own.states import State
-from harness.checkers.linearizability.own.trial import Refusal, Trial, overrides
+from harness.checkers.linearizability.own.trial import Refusal, overrides, try_step
 from harness.checkers.linearizability.sequential import BUNDLED, RECORDED, Illegal, Model
 from harness.errors import UserError
 
@@ -53,15 +52,8 @@ def check_definition(model: Model) -> None:
         raise UserError(f"{place_of(model, line)} creates an Illegal and discards it; put `return` before it")
     if inspect.ismethod(model.init) or any(model.init is type_ for type_ in (dict, list, set, frozenset, tuple)):
         raise UserError(f"{place}.init must be the initial state itself, such as init = {{}}, not a method or a class")
-    if guess := _misspelled_convention(model):
-        raise UserError(f'{place}.convention is {model.convention!r}; did you mean "{guess}"?')
-
-
-def _misspelled_convention(model: Model) -> str:
-    """The convention that is misspelled, or "". A model may also have an attribute of this name for its own ends."""
-    if not isinstance(model.convention, str) or model.convention in (RECORDED, BUNDLED):
-        return ""
-    return "".join(difflib.get_close_matches(model.convention.lower(), (RECORDED, BUNDLED), n=1))
+    if model.convention not in ("", RECORDED, BUNDLED):
+        raise UserError(f"{place}.convention is {model.convention!r}. {DECLARE_CONVENTION}")
 
 
 def _misnamed_init(model: Model) -> str:
@@ -152,7 +144,7 @@ def check_returned(model: Model, code: ReachableCode, state: State, op: Op, retu
 def _is_no_state(model: Model, op: Op, returned: Any, statement: _Return) -> bool:
     if statement.is_implicit or (statement.is_constant and returned is False and model.init is not None):
         return True
-    return Trial(model, maps=None).outcome(State(returned), op) is Refusal.RAISED
+    return try_step(model, State(returned), op) is Refusal.RAISED
 
 
 def _is_verdict(model: Model, state: State, op: Op, returned: Any, earlier_result: Any) -> bool:
@@ -160,8 +152,7 @@ def _is_verdict(model: Model, state: State, op: Op, returned: Any, earlier_resul
 
     A verdict is negative if the operation gets a nonsensical result, and changes if it gets a plausible one.
     """
-    trial = Trial(model, maps=None)
-    with_nonsense = trial.outcome(state, replace(op, result=object()))
+    with_nonsense = try_step(model, state, replace(op, result=object()))
     if isinstance(with_nonsense, Refusal) or verdict_form(with_nonsense.value) != verdict_form(returned):
         return False
     parts = with_nonsense.value if verdict_form(returned) == "pair" else [with_nonsense.value]
@@ -169,7 +160,7 @@ def _is_verdict(model: Model, state: State, op: Op, returned: Any, earlier_resul
         return False
     # Nonsense counts as true, so another outcome for a false result proves nothing.
     plausible = [result for result in (UNKNOWN, op.result, earlier_result, state.value) if result]
-    outcomes = (trial.outcome(state, replace(op, result=result)) for result in plausible)
+    outcomes = (try_step(model, state, replace(op, result=result)) for result in plausible)
     return any(isinstance(outcome, State) and outcome != with_nonsense for outcome in outcomes)
 
 

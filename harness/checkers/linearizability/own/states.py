@@ -6,7 +6,6 @@ from collections.abc import Hashable
 from types import ModuleType
 from typing import Any
 
-from harness.checkers.linearizability.own.values import Dict
 from harness.workloads.equality.states import Fingerprinter, is_immutable
 
 _SCALARS = frozenset({type(None), bool, int, float, str, bytes})
@@ -66,7 +65,7 @@ def _copy(value: Any, reverse_dicts: bool, copies: dict[int, Any]) -> Any:
         return copies[id(value)]
     if isinstance(value, dict):
         items = list(value.items())
-        if reverse_dicts and not isinstance(value, OrderedDict | Dict):
+        if reverse_dicts and not isinstance(value, OrderedDict):
             items.reverse()
         copied: Any = copy.copy(value)
         copied.clear()

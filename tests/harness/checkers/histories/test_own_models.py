@@ -1,4 +1,4 @@
-"""A user's model gets the user's data in every format, and models of earlier releases keep their verdicts."""
+"""A user's model gets the user's data in every format, or the standard form if it declares that."""
 
 import csv
 import json
@@ -10,7 +10,6 @@ from hypothesis import strategies as st
 
 import harness
 from harness.checkers.histories.export import edn_value, write_native
-from harness.checkers.linearizability.history import Truth
 from harness.checkers.linearizability.models import Illegal, Model
 from harness.checkers.linearizability.result import Result
 from harness.errors import UserError
@@ -29,6 +28,8 @@ class Mine(Model):
     {members}
     def step(self, state, op):
 """
+BUNDLED = "convention = 'bundled'"
+RECORDED = "convention = 'recorded'"
 FORMATS = ["operations", "table", "events", "log", "edn", "jepsen-log", "export"]
 
 
@@ -79,6 +80,7 @@ class Script(Model):
 
     init = 0
     queries = frozenset()
+    convention = "recorded"
 
     def __init__(self, ops):
         self.ops = ops
@@ -143,7 +145,7 @@ def test_nested_values_survive_reading(tmp_path_factory, ops, format):
 )
 def test_values_compare_as_in_python(check, condition, right, wrong):
     assert check(accept_if(condition), [("ask", None, right)]).verdict == "PASS"
-    assert check(accept_if(condition), [("ask", None, right), ("ask", None, wrong)]).verdict == "FAIL"
+    assert check(accept_if(condition), [("ask", None, right), ("ask", None, wrong)], RECORDED).verdict == "FAIL"
 
 
 @pytest.mark.sampled
@@ -170,25 +172,25 @@ def test_values_compare_as_in_python(check, condition, right, wrong):
         ("compare-and-set", "op.f == 'cas' and op.result[0]", True, False),
     ],
 )
-def test_older_model_keeps_its_verdicts(check, f, condition, right, wrong):
+def test_bundled_convention_gives_standard_names_and_frozen_values(check, f, condition, right, wrong):
     value = [1, 2] if f.startswith("compare") else None
-    assert check(accept_if(condition), [(f, value, right)]).verdict == "PASS"
-    assert check(accept_if(condition), [(f, value, right), (f, value, wrong)]).verdict == "FAIL"
+    assert check(accept_if(condition), [(f, value, right)], BUNDLED).verdict == "PASS"
+    assert check(accept_if(condition), [(f, value, right), (f, value, wrong)], BUNDLED).verdict == "FAIL"
 
 
-def test_older_lock_gets_the_standard_names_and_no_refused_acquire(check):
+def test_bundled_lock_gets_the_standard_names_and_no_refused_acquire(check):
     step = """
         if op.f == "acquire":
             return Illegal("held") if state else True
         return False
     """
-    assert check(step, [("lock", None, True), ("lock", None, False), ("unlock", None, True)]).verdict == "PASS"
-    assert check(step, [("lock", None, True), ("lock", None, True)]).verdict == "FAIL"
+    assert check(step, [("lock", None, True), ("lock", None, False), ("unlock", None, True)], BUNDLED).verdict == "PASS"
+    assert check(step, [("lock", None, True), ("lock", None, True)], BUNDLED).verdict == "FAIL"
 
 
 @pytest.mark.sampled
 @pytest.mark.parametrize("format", FORMATS)
-def test_older_register_may_hold_none_and_false(check, format):
+def test_bundled_register_may_hold_none_and_false(check, format):
     step = """
         if op.f == "write":
             return op.value if op.result in (None, UNKNOWN) else Illegal("a write has no result")
@@ -197,13 +199,17 @@ def test_older_register_may_hold_none_and_false(check, format):
         return state if op.result == state else Illegal("stale")
     """
     ops = [("write", False, False), ("read", None, False), ("write", 3, 3), ("clear", None, None)]
-    assert check(step, [*ops, ("read", None, None)], "init = 0", format).verdict == "PASS"
-    assert check(step, [*ops, ("read", None, 3)], "init = 0", format).verdict == "FAIL"
+    assert check(step, [*ops, ("read", None, None)], f"init = 0; {BUNDLED}", format).verdict == "PASS"
+    assert check(step, [*ops, ("read", None, 3)], f"init = 0; {BUNDLED}", format).verdict == "FAIL"
 
 
 @pytest.mark.parametrize("reply", ["timeout", {"error": "no leader"}, ["error", 7]])
-def test_older_model_gets_no_result_after_a_timeout(check, reply):
-    assert check(accept_if("op.pending or op.result == 5"), [("ask", None, 5), ("ask", None, reply)]).verdict == "PASS"
+def test_timeout_is_not_silently_taken_for_an_answer(check, reply):
+    step = accept_if("op.pending or op.result == 5")
+    ops = [("ask", None, 5), ("ask", None, reply)]
+    with pytest.raises(UserError, match="the verdict depends on"):
+        check(step, ops)
+    assert check(step, ops, BUNDLED).verdict == "PASS"
 
 
 @pytest.mark.parametrize("word", ["failed", "cancelled", "error"])
@@ -218,12 +224,7 @@ def test_user_decides_whether_a_word_is_data_if_the_verdict_depends_on_it(check,
         check(step, ops)
     assert check(step, ops, names={word: "data"}).verdict == "FAIL"
     assert check(step, ops, names={word: "fail"}).verdict == "PASS"
-    assert check(step, ops[1:]).coverage.checked == 1
-
-
-def test_status_that_nobody_reads_is_still_refused(check):
-    with pytest.raises(UserError, match="NACK"):
-        check(accept_if("op.value == 1"), [("put", 1, "NACK")])
+    assert check(step, ops[1:], names={word: "data"}).coverage.checked == 1
 
 
 @pytest.mark.parametrize(
@@ -278,7 +279,7 @@ GUARD = "if op.value == 9: return Illegal('nine')\n"
         ("init = 0", "yield Illegal('wrong')", "generator"),
         ("init = 0", "raise Illegal('wrong')", "line 12.*must not raise"),
         ("init = 0", "assert op.result == 1\nreturn state", "line 12: AssertionError"),
-        ("convention = 'Recorded'", GUARD + "return state", "did you mean"),
+        ("convention = 'Recorded'", GUARD + "return state", "Set one of these"),
         ("init = set", GUARD + "return state", "initial state itself"),
         ("init = Box", GUARD + "return state.items", r"did you mean Box\(\)"),
         ("initial_state = 0", GUARD + "return state + 1", "called init"),
@@ -305,7 +306,7 @@ def test_model_that_cannot_reject_does_not_pass(check):
 
 
 @pytest.mark.parametrize(("seen", "verdict"), [(2, "PASS"), (1, "FAIL")])
-def test_older_model_reads_jepsens_keys_and_compare_and_sets(seen, verdict, tmp_path):
+def test_bundled_model_reads_jepsens_keys_and_compare_and_sets(seen, verdict, tmp_path):
     step = """\
         if op.f == "write":
             return op.value
@@ -317,7 +318,7 @@ def test_older_model_reads_jepsens_keys_and_compare_and_sets(seen, verdict, tmp_
         return new if state == expected else state
     """
     model = tmp_path / "mine.py"
-    model.write_text(HEADER.format(members="keyed = True") + step)
+    model.write_text(HEADER.format(members=f"keyed = True; {BUNDLED}") + step)
     ops = [
         ("write", "[7 0]", "ok", "[7 1]"),
         ("write", "[8 5]", "ok", "[8 5]"),
@@ -336,20 +337,6 @@ def test_older_model_reads_jepsens_keys_and_compare_and_sets(seen, verdict, tmp_
 CLAIMS = [("claim", None, True), ("claim", None, True)]
 
 
-@pytest.mark.parametrize("true", ["True", "Truth.TRUE"])
-@pytest.mark.parametrize("message", ["'no'", "str(state) + 'false'", "str(freeze(op.result))"])
-@pytest.mark.sampled
-def test_model_gets_the_booleans_that_it_recognizes(check, true, message):
-    step = f"""
-        if op.result is {true}:
-            return Illegal({message}) if state else 1
-        return state
-    """
-    refused = [("claim", None, False)] * 120
-    assert check(step, refused + CLAIMS[:1], "init = 0").verdict == "PASS"
-    assert check(step, refused + CLAIMS, "init = 0").verdict == "FAIL"
-
-
 @pytest.mark.parametrize(
     ("step", "ops", "recorded", "bundled"),
     [
@@ -359,31 +346,27 @@ def test_model_gets_the_booleans_that_it_recognizes(check, true, message):
     ],
     ids=["booleans", "names", "numbers"],
 )
-def test_user_declares_the_convention_if_the_verdict_depends_on_it(check, step, ops, recorded, bundled):
+def test_declared_convention_decides(check, step, ops, recorded, bundled):
+    assert check(step, ops, RECORDED).verdict == recorded
+    assert check(step, ops, BUNDLED).verdict == bundled
+
+
+def test_user_is_asked_whether_a_number_equals_its_text(check):
     with pytest.raises(UserError, match='convention = "recorded"'):
-        check(step, ops)
-    assert check(step, ops, "convention = 'recorded'").verdict == recorded
-    assert check(step, ops, "convention = 'bundled'").verdict == bundled
+        check(accept_if("op.value or op.result == 8"), [("write", 8, None), ("read", None, "8")])
 
 
 def test_every_recorded_result_is_data_unless_the_user_says_otherwise(check):
     ops = [("ask", None, 5), ("ask", None, "timeout")]
     step = accept_if("op.pending or op.result == 5")
-    assert check(step, ops, "convention = 'recorded'").verdict == "FAIL"
-    assert check(step, ops, "convention = 'recorded'", names={"timeout": "info"}).verdict == "PASS"
+    assert check(step, ops, RECORDED).verdict == "FAIL"
+    assert check(step, ops, RECORDED, names={"timeout": "info"}).verdict == "PASS"
 
 
-def test_model_does_not_get_pairs_only_because_it_would_accept_them(check):
-    assert check(accept_if("'bad' not in list(op.result)"), [("ask", None, {"bad": 1})]).verdict == "FAIL"
-
-
-@pytest.mark.parametrize("true", ["True", "Truth.TRUE"])
-def test_model_that_checks_the_whole_history_is_observed_too(true, tmp_path):
-    granted = {"True": True, "Truth.TRUE": Truth.TRUE}[true]
-
+def test_model_that_checks_the_whole_history_gets_recorded_operations(tmp_path):
     class Once(Model):
         def check_history(self, history):
-            grants = [op for op in history.ops if op.f == "acquire" and op.result is granted]
+            grants = [op for op in history.ops if op.f == "lock" and op.result is True]
             return Result(len(grants) < 2, f"{len(grants)} grants", "own", ops=tuple(grants))
 
     for second, verdict in [(False, "PASS"), (True, "FAIL")]:

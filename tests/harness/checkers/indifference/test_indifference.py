@@ -1,12 +1,12 @@
 """Renaming operations, attributes or files, or rewording messages, changes no verdict."""
 
 import random
+import re
 
 import pytest
 
 import harness
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.checkers.histories.events import ALIASES
 from harness.errors import UserError
 from harness.own_files import load_class
 from tests.harness.checkers.histories.test_own_models import FORMATS, write_history
@@ -53,9 +53,8 @@ def test_model_of_a_history_file(seeds, tmp_path):
         format = rng.choice(FORMATS)
         history = write_history(folder / wording.file, format, ops)
         verdict = verdict_of(history, model=str(model))
-        if ALIASES.get(wording.second) == wording.first and "is another name for" in verdict:
-            model.write_text(f"{model.read_text()}    convention = 'recorded'\n")
-            verdict = verdict_of(history, model=str(model))
+        if question := re.search(r"--names (\w+)=data", verdict):  # a result reads like the status of a request
+            verdict = verdict_of(history, model=str(model), names={question[1]: "data"})
         if verdict != VERDICTS[is_correct]:
             wrong.append(f"seed {folder.name}, {format}: {verdict!s:.170} for {ops}")
     assert not wrong, "\n".join(wrong)
