@@ -27,6 +27,8 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 import pytest
 
+from harness.text.times import instant
+
 if TYPE_CHECKING:
     from harness.api.options import SystemLike
     from harness.campaigns.tally import CampaignResult
@@ -304,8 +306,9 @@ def _violation_lines(failed: FailureSummary, started_ns: int, *, with_proof: boo
 
 
 def _events(violation: Violation) -> Iterator[str]:
+    from harness.text.times import instant
     from reports.text.failure import event_text, fault_note
-    from reports.wording import instant, printed
+    from reports.wording import printed
 
     for number, event in enumerate(violation.events):
         label = "events" if number == 0 else ""
@@ -322,6 +325,6 @@ def _counterexample(violation: Violation, started_ns: int) -> Iterator[str]:
     for number, op in enumerate(violation.operations):
         has_read = op["f"] == "read" and op.get("result") is not None
         value = op["result"] if has_read else op.get("value")
-        times = ["no answer" if at_ns is None else f"{at_ns / 1e9:.3f} s" for at_ns in times_ns(op, started_ns)]
+        times = ["no answer" if at_ns is None else f"{instant(at_ns)}" for at_ns in times_ns(op, started_ns)]
         label = "proof" if number == 0 else ""
         yield f"{label:9}{operation_text(op['f'], op.get('key'), value)}   ({' – '.join(times)})"

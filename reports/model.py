@@ -42,12 +42,12 @@ from harness.record.rows import (
 from harness.record.service_level import ServiceLevel, service_level, side_loads_in, stored_causes
 from harness.record.unstarted import count_unstarted
 from harness.systems.loading.declared import NOTE, Declared
+from harness.text.lists import joined
 from nemesis.faults import KINDS
 from nemesis.plan import Plan
 from nemesis.plan.clockless_steps import STEP_NOTE
 from reports.figures.palette import DEVICE_COLOURS
 from reports.statistics import Floats, windowed_counts
-from reports.wording import joined
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import, and the report of a campaign does not need it

@@ -33,6 +33,7 @@ from harness.record.outage_causes import LABELS, Cause
 from harness.record.periods import Period
 from harness.record.results import FaultResult
 from harness.record.service_level import ServiceLevel
+from harness.text.times import span
 from reports.figures.lanes import Bar, Lane, labelled_extent_ns, node_lanes, shaded, timeline_lanes
 from reports.figures.palette import (
     CAUSE_COLOURS,
@@ -52,7 +53,7 @@ from reports.figures.palette import (
 from reports.figures.picture_header import HEADER_ROWS
 from reports.model import OUTCOME_WORDS, OUTCOMES, SERIES_WORDS, RunModel
 from reports.statistics import Floats, nearest_rank, windowed_counts, windowed_quantiles
-from reports.wording import ascii_shown, count, share, span
+from reports.wording import ascii_shown, count, share
 
 DPI = 110
 COLOURS = 256
@@ -501,7 +502,7 @@ def _lane_names(kinds: list[str]) -> list[str]:
 def _fault_name(fault: FaultResult) -> str:
     who = " ".join(fault.targets) if len(fault.targets) < 3 else f"{len(fault.targets)} nodes"
     name = textwrap.shorten(ascii_shown(f"{fault.kind} {who}", 40), 22, placeholder=" ..")
-    return f"{name} at {(fault.begin_ns or 0) / 1e9:.1f} s"
+    return f"{name} at {_ascii_span(fault.begin_ns or 0)}"
 
 
 def _shade(panel: Axes, lanes: list[Lane]) -> None:

@@ -34,6 +34,7 @@ from harness.runs.result import RunResult
 from harness.runs.run import with_time_to_settle
 from harness.systems.loading.find import parse_settings
 from harness.systems.loading.from_plan import named_system
+from harness.text.times import planned_span
 from harness.workers.dask_cluster import DaskExecutor, cluster_threads
 from harness.workers.interrupt import interruptible
 from nemesis.plan import Plan, scaled
@@ -395,7 +396,7 @@ def warn_of_limits(plan: Plan, backend: str, listener: Listener) -> None:
     given_ns = with_time_to_settle(plan).settle_ns
     if given_ns > asked_ns and not entry.own_loop:
         listener.note(
-            f"a recovery time of {asked_ns / 1e9:g} s is too short for real processes; using {given_ns / 1e9:g} s"
+            f"a recovery time of {planned_span(asked_ns)} is too short for real processes; using {planned_span(given_ns)}"
         )
 
 

@@ -19,10 +19,11 @@ from pathlib import Path
 
 from harness.backends.wide_lines import WideLines, may_be_wide
 from harness.record.line_authors import UNKNOWN, note_author
-from harness.record.log_lines import ABRIDGED, COLOUR, LOAD_BEGINS, LONGEST_LINE, LONGEST_WHOLE_LINE, NO_NEWLINE, STAMP
+from harness.record.log_lines import ABRIDGED, LOAD_BEGINS, LONGEST_LINE, LONGEST_WHOLE_LINE, NO_NEWLINE, STAMP
 from harness.record.log_lines import LEFT_OUT as LEFT_OUT_TEXT
 from harness.record.unmasked_logs import start_copy
 from harness.redaction.masking import Mask
+from harness.text.ansi import CONTROL_SEQUENCE
 
 FIRST_BYTES = 8 << 20
 """How much of the beginning of a log is kept."""
@@ -32,7 +33,7 @@ CHUNK_BYTES = 1 << 20
 LATE_NEWLINE_NS = 10_000_000
 """If a line's newline comes this much later than its text, the line has the time of its text."""
 LEFT_OUT = f"{LEFT_OUT_TEXT}\n".encode()
-_COLOUR = re.compile(COLOUR.pattern.encode())
+_CONTROL_SEQUENCE = re.compile(CONTROL_SEQUENCE.pattern.encode())
 
 
 def open_streams(terminal: bool) -> tuple[list[int], list[int]]:
@@ -242,7 +243,7 @@ class OutputLog:
 
 
 def _without_colours(lines: bytes) -> bytes:
-    return _COLOUR.sub(b"", lines) if b"\x1b" in lines else lines
+    return _CONTROL_SEQUENCE.sub(b"", lines) if b"\x1b" in lines else lines
 
 
 class NodeOutput(OutputLog):

@@ -21,6 +21,8 @@ from harness.commands.pass_screen import (
 from harness.findings.finding import Finding
 from harness.record.excuses import RULES
 from harness.record.results import Verdict
+from harness.text.lists import joined
+from harness.text.times import span
 from nemesis.faults import Trait, kinds_with
 from nemesis.plan.clockless_steps import TIMED_RUNS
 from nemesis.strategies.storm.table.summary import TableSummary
@@ -30,7 +32,7 @@ from reports.pages.sections.line_coverage import summary_line
 from reports.pages.sections.sites import reached
 from reports.text.caveats import caveats_of, faults_not_tried
 from reports.text.log_warnings import logged_errors
-from reports.wording import count, joined, span
+from reports.wording import count
 
 PASS_ROWS = 12
 """The PASS of a user's Paxos takes as many rows as it needs."""

@@ -20,6 +20,7 @@ from harness.paxos.mutation.aim import strategy_for
 from harness.paxos.mutation.matrix import Round
 from harness.paxos.mutation.summary import MatrixResult, MatrixRow
 from harness.paxos.mutation.trial import Trial, common_deployments, is_equivalent
+from harness.text.times import clock
 from paxos_impl.mutants.registry import find
 from reports.wording import count
 
@@ -53,7 +54,7 @@ class ProgressPrinter:
         text = f"round {round_.number} of {round_.of}, up to {round_.up_to:,} schedules: {trials}"
         if round_.before:
             most_s = round_.most * (time.monotonic() - self._start_s) / round_.before
-            text += f", at most {time_text(most_s)} at the current pace"
+            text += f", at most {clock(most_s)} at the current pace"
         click.echo(text, err=True)
 
     def show(self, trial: Trial, done: int, total: int) -> None:
@@ -75,12 +76,6 @@ class ProgressPrinter:
 
 def schedules(number: int) -> str:
     return count(number, "schedule")
-
-
-def time_text(seconds: float) -> str:
-    if seconds < 100:
-        return f"{seconds:.0f} s"
-    return f"{seconds / 60:.0f} min" if seconds < 6000 else f"{seconds / 3600:.1f} h"
 
 
 def short_name(name: str, own: Path | None) -> str:

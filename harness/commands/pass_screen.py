@@ -14,6 +14,8 @@ from harness.commands.output import MARKS, MAX_SENTENCE, print_styled
 from harness.commands.wrapping import wrapped_to
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CHECK_PREFIX, CheckResult, Results, Verdict
+from harness.text.lists import joined
+from harness.text.times import span
 from nemesis.faults import KINDS
 from nemesis.wording.injected_faults import noun, plain_noun
 from reports.pages.sections.line_coverage import summary_line
@@ -28,7 +30,7 @@ from reports.text.caveats import (
     faults_not_tried,
     situation_rows,
 )
-from reports.wording import count, joined, printed, share, span
+from reports.wording import count, printed, share
 
 BOOKKEEPING_CHECKS = ("record", "set-up", "evidence")
 MAIN_CHECKS = ("agreement", "durability", "linearizability", "crashes", "recovery", "liveness", "availability")

@@ -18,6 +18,7 @@ from harness.commands.progress_views import LONGEST_BAR, BusyView, CampaignView,
 from harness.commands.wrapping import wrapped
 from harness.failures.reproducing.plan_size import size_of, unit_of
 from harness.systems.loading.from_plan import named_system
+from harness.text.times import planned_span
 from reports.wording import count
 
 if TYPE_CHECKING:
@@ -90,7 +91,7 @@ class Terminal(Listener, AbstractContextManager["Terminal"]):
         what = " ".join((system.name, *system.arguments))
         faults = "faults are generated during the run" if plan.storm else count(size_of(plan), unit_of(plan))
         bug = f", planted bug {plan.mutant.id}" if plan.mutant else ""
-        self.step(f"torture: {what}, {faults}, {plan.duration_ns / 1e9:g} s, seed {plan.seed}{bug}")
+        self.step(f"torture: {what}, {faults}, {planned_span(plan.duration_ns)}, seed {plan.seed}{bug}")
         self.busy("running")
 
     def run_progress(self, status: Status) -> None:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from harness.commands.control_characters import one_line
 from harness.runs.progress import PHASES
+from harness.text.times import clock
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -215,12 +216,6 @@ def pace(runs: int, wall_s: float) -> str:
     if rate >= 10:
         return f"{rate:.0f}/s"
     return f"{rate:.1f}/s" if rate >= 1 else f"{rate * 60:.1f}/min"
-
-
-def clock(seconds: float) -> str:
-    minutes, second = divmod(round(seconds), 60)
-    hours, minute = divmod(minutes, 60)
-    return f"{hours}:{minute:02}:{second:02}" if hours else f"{minute}:{second:02}"
 
 
 def sparkline(values: Sequence[float]) -> str:

@@ -11,13 +11,14 @@ from harness.commands.wrapping import terminal_columns, wrapped
 from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, Results, Verdict, checks_by_severity, limited
+from harness.text.times import instant
 from reports.pages.sections.line_coverage import summary_line
 from reports.pages.sections.sites import reached
 from reports.text import failure
 from reports.text.caveats import Caveats, ExcuseRow, caveats_of, situation_rows, situations_as_json
 from reports.text.explanation import MORE, NOTE, explanation_lines
 from reports.text.log_warnings import terminal_lines
-from reports.wording import instant, printed, shown
+from reports.wording import printed, shown
 
 if TYPE_CHECKING:
     from harness.failures.reproducing.replay import Try

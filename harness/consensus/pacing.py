@@ -13,13 +13,13 @@ from harness.consensus.planning import with_patience
 from harness.failures.reproducing.variations import Paced
 from harness.failures.reproducing.waits import when_it_came
 from harness.systems.loading.from_plan import system_of
+from harness.text.times import planned_span
 from nemesis.faults import KINDS, Fault, Parameter, Trait, has_trait
 from nemesis.faults.fault import LONGEST_NS, UNTIL_THE_END
 from nemesis.faults.messages import WITHIN
 from nemesis.plan import Pace, Plan, scaled
 from nemesis.plan.reproducer import NEVER, Wait
 from nemesis.strategies.consensus.time_scale import TimeScale
-from nemesis.wording.planned_faults import human_ns
 
 NOTABLE = 1.5
 """Random timeouts make two measurements of one program differ by up to this factor."""
@@ -39,7 +39,7 @@ def at_pace(plan: Plan, pace: Pace, waits: Sequence[Wait]) -> Paced:
     additions = [f"its times × {factor:.2g}" for factor in factors[1:]]
     if late := _late_messages(plan, scale):
         plans.append(replace(plans[0], faults=(*plans[0].faults, late)))
-        additions.append(f"messages up to {human_ns(int(late.params['jitter_ns']))} late")
+        additions.append(f"messages up to {planned_span(int(late.params['jitter_ns']))} late")
     note = f"To fit this build's pace, the plan also ran with {', and with '.join(additions)}." if additions else ""
     return Paced(tuple(plans), note, _objection(plan.pace or Pace(), pace))
 
@@ -105,5 +105,5 @@ def _objection(before: Pace, now: Pace) -> str:
         return ""
     return (
         f"the plan's times cannot be fitted to this build: without one agent, the others decided nothing for "
-        f"{human_ns(now.waited_ns)}, and on the failing build they took {human_ns(before.takeover_ns)}"
+        f"{planned_span(now.waited_ns)}, and on the failing build they took {planned_span(before.takeover_ns)}"
     )

@@ -26,6 +26,7 @@ from harness.record.results import Results, read_results
 from harness.regression.decision import compare_virtual, compare_wall
 from harness.regression.gate import PLANS, SALTS, Baseline, read_baseline, read_plans
 from harness.regression.result import Broken, Comparison, GateResult
+from harness.text.times import span
 from nemesis.plan import SECOND, Disk, Plan, Workload, encode_plan
 from nemesis.strategies.torture import TIMING
 
@@ -262,7 +263,7 @@ def repeated_runs(
             runs.append(run)
             if kept is not None:
                 state_file.append(kept, run)
-            say(f"run {len(runs)} of {count}: {run.throughput_per_s:,.0f} op/s, p99 {run.p99_ns / 1e6:.2f} ms")
+            say(f"run {len(runs)} of {count}: {run.throughput_per_s:,.0f} op/s, p99 {span(run.p99_ns)}")
     return runs[:count]
 
 

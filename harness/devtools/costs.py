@@ -128,6 +128,7 @@ class _Node:
         ]
 
     def cpu_ns(self) -> int:
+        assert self.pid is not None
         ran_ns, _ = procfs.scheduled_ns(self.pid)
         return ran_ns
 

@@ -20,9 +20,9 @@ from typing import TYPE_CHECKING
 from harness.record.availability import without_weak_reads
 from harness.record.periods import Period
 from harness.record.unstarted import count_unstarted
+from harness.text.lists import joined
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.strategies.torture import LEADER_FAULTS_NEED_NS
-from reports.wording import joined
 
 if TYPE_CHECKING:
     from harness.record.results import FaultResult

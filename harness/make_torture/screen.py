@@ -18,8 +18,9 @@ from harness.make_torture.leader_costs import LEADER_FAULTS, Cost, Miss
 from harness.make_torture.outcome import ERROR, FAILED, INCONCLUSIVE, PASSED, Outcome, leading_outcome
 from harness.record.outage_causes import LABELS
 from harness.record.results import EXIT_INTERRUPTED, EXIT_USAGE
+from harness.text.times import span
 from reports.text.caveats import NEVER, situation_rows
-from reports.wording import count, printed, share, shown, span
+from reports.wording import count, printed, share, shown
 
 COLUMNS = 80
 ROWS = 21

@@ -23,11 +23,13 @@ from harness.record.profile import HEALTHY, Cell, CellRun, Profile, Service, Set
 from harness.redaction.masking import concealed_arguments
 from harness.runs.checking import move_run, render
 from harness.systems.loading.from_plan import named_system
+from harness.text.lists import joined
+from harness.text.times import span
 from harness.workers.interrupt import deferred_interrupts
 from harness.workers.pool import Pool, WorkerDied, local_executor
 from nemesis.plan import DEFAULT_MIX, SECOND, Plan, encode_plan
 from reports.text.profile_text import cell_name, strength_text
-from reports.wording import joined, share, span
+from reports.wording import share
 
 RATES = (40.0, 20.0, 10.0, 5.0)
 """Unless the user gives a rate, the first of these that every healthy system serves is used."""

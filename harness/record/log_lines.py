@@ -18,8 +18,9 @@ import msgspec
 
 from harness.record.line_authors import UNKNOWN, read_authors
 from harness.record.line_matches import allowing_padding, count_matches, matches_from
-from harness.record.printed_text import CONTROL_SEQUENCE, decoded, searchable, shown, without_unfinished_end
+from harness.record.printed_text import decoded, searchable, shown, without_unfinished_end
 from harness.record.unmasked_logs import unmasked
+from harness.text.ansi import without_ansi
 
 LOAD_BEGINS = "-- here the load begins --"
 LEFT_OUT = "... lines left out here: the program printed more than can be kept ..."
@@ -34,7 +35,6 @@ _INVISIBLE = "\r\0\ufeff"
 """At the ends of a line, these are no part of its text."""
 _LINE = re.compile(STAMP.pattern + r"(.*\n?)", re.MULTILINE)
 _FILE_NAME = re.compile(r"(?P<source>.+)\.(?P<incarnation>\d+)\.log")
-COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 
 
 class LogLine(msgspec.Struct, frozen=True, gc=False):
@@ -75,7 +75,7 @@ class LogFile:
         self._hits: dict[re.Pattern[str], list[tuple[LogLine, re.Match[str]]]] = {}
         self._near_misses: dict[re.Pattern[str], LogLine | None] = {}
         text = decoded(path.read_bytes()).replace("\r\n", "\n")
-        self._decoded = CONTROL_SEQUENCE.sub("", text) if "\x1b" in text else text
+        self._decoded = without_ansi(text)
         self.text = shown(self._decoded)
 
     @cached_property
@@ -154,7 +154,7 @@ class LogFile:
 
 def searchable_lines(printed: bytes) -> list[str]:
     """Complete lines that a program has just printed, in the form in which ``LogFile.search`` will see them."""
-    text = CONTROL_SEQUENCE.sub("", decoded(printed)).removesuffix("\n")
+    text = without_ansi(decoded(printed)).removesuffix("\n")
     return [searchable(_trimmed(f"{line}\n")) for line in text.split("\n")]
 
 

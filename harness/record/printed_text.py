@@ -8,8 +8,6 @@ import re
 from typing import Self
 
 PADDING = " \t\r\n\0"
-CONTROL_SEQUENCE = re.compile(r"\x1b\[[0-9;:?]*[A-Za-z]|\x1b\(B")
-"""Colours, and other commands to a terminal."""
 _STRAY_BYTES = range(0x80, 0x100)
 _SURROGATE_OFFSET = 0xDC00
 _STRAY_BYTE = re.compile("[\udc80-\udcff]")

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from harness.record.scope import Scope
+from harness.text.lists import joined
 
 ADOPTED = "instances where a rival proposer had to adopt a value"
 DIFFERENT_REPORTS = "instances where the promises reported different values"
@@ -132,14 +133,9 @@ def _gaps(counts: Counts, scope: Scope) -> Iterator[str]:
     elif counts.get(SECOND_BALLOT) == 0:
         yield "No ballot ever had a rival in its instance, so phase 1 was not tested."
     elif mistakes:
-        yield f"Some situations never happened, so a program could pass that {_alternatives(mistakes)}."
+        yield f"Some situations never happened, so a program could pass that {joined(mistakes, 'or')}."
     elif counts.get(AFTER_CHOICE) == 0:
         yield "No ballot followed a chosen value."
-
-
-def _alternatives(phrases: Sequence[str]) -> str:
-    *others, last = phrases
-    return f"{', '.join(others)}, or {last}" if others else last
 
 
 def _obstacles(counts: Counts, not_tried: Sequence[str], scope: Scope) -> Iterator[str]:

@@ -14,7 +14,8 @@ from harness.regression.decision import compare_virtual
 from harness.regression.driver import confirm_costs, cost_comparisons
 from harness.regression.result import Comparison, GateResult
 from harness.regression.samples import FIRST_SEED, Sample, Scenario
-from reports.wording import count, joined
+from harness.text.lists import joined
+from reports.wording import count
 
 # When each part must end, as a share of the time.
 SAMPLES_UNTIL = 0.5

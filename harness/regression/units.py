@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from reports.wording import span
+from harness.text.times import span
 
 Unit = Literal["", "ns", "bytes", "share"]
 """The empty unit is that of counts."""

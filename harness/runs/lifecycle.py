@@ -26,6 +26,7 @@ from harness.systems.loading import declared
 from harness.systems.loading.from_plan import system_of, system_used
 from harness.systems.loading.hooks import roles_of, trusted_names
 from harness.systems.validation.ineffective_settings import check_server_version
+from harness.text.times import planned_span
 from nemesis.backend_interface import Evidence
 from nemesis.faults.clients import ClientHost
 from nemesis.plan import SECOND, Plan
@@ -112,7 +113,7 @@ class Lifecycle:
         self._backend.start_clients(workload)
         if not self._run.wait_until(self._backend.clients.has_reported, CLIENTS_START_NS):
             raise BackendError(
-                f"the process that runs the clients did not start within {CLIENTS_START_NS / 1e9:g} s; "
+                f"the process that runs the clients did not start within {planned_span(CLIENTS_START_NS)}; "
                 "check that the system file loads quickly, and that the machine is not overloaded"
             )
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import asdict
 
 from harness.plugins.registry import plugin_for
+from harness.text.times import planned_span
 from nemesis.faults import (
     ALL_CLIENTS,
     KINDS,
@@ -48,7 +49,6 @@ from nemesis.triggers import (
 from nemesis.triggers.printed_steps import STEP, is_step
 from nemesis.triggers.printed_steps import TARGETS as STEP_TARGETS
 from nemesis.triggers.sites import BEFORE_DIVISIBLE, BEFORE_GROWING, PREFIXES, moment_of
-from nemesis.wording.planned_faults import human_ns
 
 Members = list[tuple[str, str]]
 """The name and role of each node."""
@@ -441,7 +441,7 @@ def _parameter(where: str, spec: ParameterSpec, value: Parameter) -> Iterator[st
 
 
 def _bound(bound: float, is_time: bool) -> str:
-    return f"{bound} ({human_ns(int(bound))})" if is_time and bound else f"{bound:.15g}"
+    return f"{bound} ({planned_span(int(bound))})" if is_time and bound else f"{bound:.15g}"
 
 
 def _target(where: str, fault: Fault, members: Members, has_own_roles: bool) -> Iterator[str]:

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable
 
 import msgspec
 
+from harness.text.lists import joined
 from nemesis.draws import sample, stream
 from nemesis.tolerance.excluded_faults import ruled_out
 
@@ -121,8 +122,7 @@ def describe_messages(kinds: Collection[str], transports: Collection[str] | None
     fates = [fate for kind, fate in _MESSAGE_FATES.items() if kind in kinds]
     if not fates:
         return "messages arrive on time"
-    *others, last = fates
-    on_udp = f"messages may be {', '.join(others)} or {last}" if others else f"messages may be {last}"
+    on_udp = f"messages may be {joined(fates, 'or')}"
     if transports is None:
         return on_udp if fates == ["late"] else f"{on_udp} (on TCP, Unix sockets and Queues only late)"
     reliable = " and ".join(name for name in transports if name != UDP)

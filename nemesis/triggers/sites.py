@@ -18,6 +18,7 @@ from functools import lru_cache
 from itertools import chain, product
 from typing import NamedTuple, Protocol, runtime_checkable
 
+from harness.text.ansi import CONTROL_SEQUENCE
 from nemesis.suggest import did_you_mean
 from nemesis.triggers.disk_risks import RISKS
 from nemesis.triggers.file_names import NUMBER, shape_of
@@ -56,7 +57,7 @@ _MESSAGE = re.compile(
 )
 _THREE_LETTERS = re.compile(r"[^\W\d]{3}")
 _WORD = re.compile(r"[^\W_]+")
-_UNPRINTABLE = re.compile(r"\x1b\[[\d;]*m|[\x00-\x1f\x7f-\x9f\ufffd]")
+_UNPRINTABLE = re.compile(rf"{CONTROL_SEQUENCE.pattern}|[\x00-\x1f\x7f-\x9f\ufffd]")
 _WILDCARDS = re.compile(r"\*(?:[\W_]*\*)+")
 _DIGITS_TO_ZERO = str.maketrans("123456789", "000000000")
 """Masking hides all digits anyway, and most lines then find their template in the cache."""

@@ -1,5 +1,6 @@
 """The steps of a plan without a clock (``plan/clockless_steps.py``), in plain words."""
 
+from harness.text.lists import joined
 from nemesis.plan.clockless_steps import CLIENTS, LEADER, Step
 
 _CRASHES = {
@@ -74,6 +75,4 @@ def _counted(number: int, noun: str) -> str:
 
 
 def _listed(names: list[str]) -> str:
-    if len(names) < 2:
-        return names[0] if names else "nobody"
-    return f"{', '.join(names[:-1])} and {names[-1]}"
+    return joined(names) or "nobody"

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 
+from harness.text.lists import joined
 from nemesis.faults import KINDS, Fault, ignores_target, words_for
 from nemesis.faults.interleave import named_places
 from nemesis.faults.verify import VERIFY
@@ -54,10 +55,7 @@ def processes_of(nodes: Sequence[str], process: str) -> Sequence[str]:
 
 
 def _names(nodes: Sequence[str]) -> str:
-    if not nodes:
-        return "the cluster"
-    *others, last = nodes
-    return f"{', '.join(others)} and {last}" if others else last
+    return joined(nodes) or "the cluster"
 
 
 def narrative(faults: Iterable[tuple[Fault, Sequence[str]]]) -> str:

@@ -20,6 +20,7 @@ from typing import Any
 import msgspec
 
 from harness.record.results import Violation
+from harness.text.times import span
 from reports.figures.spacetime_layout import (
     LETTER_WIDTH,
     LOST_ARROW_SHARE,
@@ -33,7 +34,7 @@ from reports.figures.spacetime_layout import (
 )
 from reports.model import RunModel
 from reports.pages.sections.log_view import classify_lines, value_pattern
-from reports.wording import count, printed, span
+from reports.wording import count, printed
 
 FILE = "trace/wire.jsonl"
 CLIENTS = "clients"

@@ -9,11 +9,12 @@ from matplotlib.axes import Axes
 from matplotlib.patches import Rectangle
 
 from harness.record.explanation import Event, Explanation
+from harness.text.times import instant
 from reports.figures.palette import DEVICE_COLOURS, GRID, INK, OUTAGE, OUTCOME_COLOURS, QUIET, VERDICT_COLOURS
 from reports.model import RunModel
 from reports.plots import DPI, STYLE, WIDTH_INCHES, figure_with_header, png_bytes
 from reports.text.explanation import broken_rule
-from reports.wording import ascii_shown, instant
+from reports.wording import ascii_shown
 
 # Lengths are in pixels.
 WIDTH = WIDTH_INCHES * DPI

@@ -16,6 +16,7 @@ from matplotlib.lines import Line2D
 from matplotlib.ticker import FuncFormatter, LogLocator, NullLocator
 
 from harness.record.profile import HEALTHY, Cell, Profile
+from harness.text.times import planned_span
 from reports.figures.palette import INK, LETTER_COLOURS
 from reports.plots import DPI, STYLE, WIDTH_INCHES, png_bytes
 from reports.text.profile_text import Figures, all_cells, figures_by_cell, strength_text, timing_text
@@ -155,7 +156,7 @@ def _scale(panel: Axes, measure: str, series: Sequence[_Series]) -> None:
 
 
 def _time_label(ms: float, _position: object) -> str:
-    return f"{ms / 1000:g} s" if ms >= 1000 else f"{ms:g} ms"
+    return ascii_shown(planned_span(ms * 1e6))
 
 
 def _tick_label(cell: Cell) -> str:

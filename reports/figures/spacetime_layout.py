@@ -9,8 +9,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import accumulate, pairwise
 
+from harness.text.lists import joined
+from harness.text.times import span
 from reports.model import RunModel, device
-from reports.wording import joined, shown, span
+from reports.wording import shown
 
 MAX_STEPS = 48
 WIDTH = 940

@@ -10,6 +10,7 @@ from matplotlib.patheffects import withStroke
 
 from harness.record.explanation import read_explanation
 from harness.record.results import leading_violation
+from harness.text.times import instant
 from reports.figures.black_box_spacetime import wire_diagram
 from reports.figures.dispute_plot import story_png
 from reports.figures.palette import DEVICE_COLOURS, GRID, INK, LETTER_COLOURS, OUTAGE, QUIET
@@ -17,7 +18,7 @@ from reports.figures.spacetime_layout import Diagram, Step
 from reports.model import RunModel
 from reports.paxos.spacetime import first_diagram
 from reports.plots import DPI, STYLE, WIDTH_INCHES, figure_with_header, png_bytes
-from reports.wording import ascii_shown, instant
+from reports.wording import ascii_shown
 
 MAX_CONFLICTS = 4
 _MARKERS: dict[str, Any] = {

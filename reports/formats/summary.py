@@ -11,6 +11,7 @@ from typing import Any
 from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
 from harness.record.results import CheckResult, FaultResult, Results, Verdict, limited
+from harness.text.times import instant, span
 from reports.figures.palette import VERDICT_SIGNS, VERDICT_WORDS
 from reports.model import RunModel, run_time
 from reports.pages.run_page import headline, reproduce
@@ -19,7 +20,7 @@ from reports.text.caveats import Caveats, ExcuseRow, caveats_of
 from reports.text.explanation import event_lines, lead_sentences, left_out
 from reports.text.fault_evidence import evidence_text
 from reports.text.log_warnings import frequency
-from reports.wording import count, instant, printed, shown, span
+from reports.wording import count, printed, shown
 
 MAX_BYTES = 60_000
 MAX_EVENTS = 30

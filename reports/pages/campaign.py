@@ -15,6 +15,7 @@ from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
 from harness.record.scope import Scope
 from harness.record.strategy_totals import StrategyTotals as Strategy
+from harness.text.lists import joined
 from nemesis.faults import KINDS, TARGET_CLASSES
 from nemesis.faults.verify import VERIFY
 from nemesis.plan.clockless_steps import TIMED_RUNS
@@ -24,7 +25,6 @@ from reports.pages.sections.fault_table import table_view
 from reports.pages.sections.sites import reached
 from reports.pages.templating import render, write_page
 from reports.text.caveats import caveats_of
-from reports.wording import joined
 
 MAX_CLUSTERS = 200
 REFRESH_S = 15

@@ -11,11 +11,11 @@ from harness.record.campaign_database import is_campaign
 from harness.record.profile import is_profile, read_profiles, verdict_of
 from harness.record.results import RANK, Verdict
 from harness.stored.backend_names import migrated_results
+from harness.text.lists import joined
 from reports.figures.palette import VERDICT_WORDS
 from reports.pages.campaign import read_campaign
 from reports.pages.templating import render, write_page
 from reports.text import profile_text
-from reports.wording import joined
 
 MAX_RUNS = 2_000
 """Only the newest runs are listed. The page says how many there are."""

@@ -16,6 +16,7 @@ from typing import Any, NamedTuple, TypeVar
 from harness.record.results import SHRINK_FACTS, SHRUNK_RUN, FaultResult, Results, Violation, leading_violation
 from harness.record.safety import safety_first
 from harness.record.service_level import ServiceLevel
+from harness.text.times import instant, span
 from nemesis.faults.verify import VERIFY
 from reports import wording
 from reports.figures.black_box_spacetime import wire_diagram
@@ -195,7 +196,7 @@ def _findings(
         finding = Finding(
             check=group.check,
             violation=violation,
-            when=wording.instant(when) if violation.time_ns else "",
+            when=instant(when) if violation.time_ns else "",
             during=during,
             before=_fault_before(model, when) if violation.time_ns and not during else "",
             diagram=picture,
@@ -219,7 +220,7 @@ def _fault_before(model: RunModel, time_ns: int) -> str:
     if not healed:
         return ""
     last = max(healed, key=lambda span: span.end_ns)
-    return f"{fault_name(last.fault)}, over for {wording.span(time_ns - last.end_ns)}"
+    return f"{fault_name(last.fault)}, over for {span(time_ns - last.end_ns)}"
 
 
 def active_faults(model: RunModel, time_ns: int) -> list[FaultResult]:
@@ -241,8 +242,8 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
         served += f"; {wording.count(level.unstarted)} never started"
     rows = [("served", wording.share(level.served_share), served), *_availability_figures(level)]
     if not model.succeeded.empty:
-        p50 = wording.span(nearest_rank(latency, 0.5))
-        p99 = wording.span(nearest_rank(latency, 0.99))
+        p50 = span(nearest_rank(latency, 0.5))
+        p99 = span(nearest_rank(latency, 0.99))
         rows.append(("latency p50", p50, f"p99 {p99}"))
     else:
         rows.append(("latency p50", "—", "no success"))
@@ -254,7 +255,7 @@ def headline(model: RunModel) -> list[tuple[str, str, str]]:
     recovery = censored_quantile(model.recovery_times, 0.5)
     if recovery is None:
         return [*rows, ("recovery p50", "—", "no fault was healed")]
-    return [*rows, ("recovery p50", wording.span(recovery), "from a heal to steady service")]
+    return [*rows, ("recovery p50", span(recovery), "from a heal to steady service")]
 
 
 def _availability_figures(level: ServiceLevel) -> list[tuple[str, str, str]]:
@@ -264,11 +265,11 @@ def _availability_figures(level: ServiceLevel) -> list[tuple[str, str, str]]:
     totals_ns = level.totals_ns(overall)
     remark = "a majority could communicate"
     if totals_ns["host"]:
-        remark += f"; without {wording.span(totals_ns['host'])} of the host's stalls"
+        remark += f"; without {span(totals_ns['host'])} of the host's stalls"
     return [
         ("available", wording.share(overall.share), f"of the time; {kinds}" if kinds else "no operations"),
-        ("forced outage", wording.span(no_majority_ns), "no majority could communicate"),
-        ("avoidable outage", wording.span(avoidable_ns), remark),
+        ("forced outage", span(no_majority_ns), "no majority could communicate"),
+        ("avoidable outage", span(avoidable_ns), remark),
     ]
 
 

@@ -18,6 +18,8 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup, escape
 
 from harness.files import cache_directory, write_atomically
+from harness.text.lists import joined
+from harness.text.times import exact_instant, instant, span
 from reports import wording
 from reports.figures.palette import VERDICT_SIGNS, VERDICT_WORDS
 from reports.model import OUTCOME_MEANING, OUTCOME_WORDS, OUTCOMES, SERIES_WORDS
@@ -78,12 +80,12 @@ def _environment() -> Environment:
     )
     environment.filters.update(
         shown=wording.shown,
-        span=wording.span,
-        instant=wording.instant,
-        exact_instant=wording.exact_instant,
+        span=span,
+        instant=instant,
+        exact_instant=exact_instant,
         count=wording.count,
         share=wording.share,
-        joined=wording.joined,
+        joined=joined,
         href=quote,
         with_code=with_code,
         printed=wording.printed,

@@ -19,8 +19,9 @@ from harness.checkers.learned_values import LearnedValues
 from harness.plugins.registry import plugin_for_stored
 from harness.record.rows import Command
 from harness.systems.loading.declared import ROLES_NOTE
+from harness.text.lists import joined
 from reports.model import RunModel
-from reports.wording import joined, value_text
+from reports.wording import value_text
 
 WIDTH = 900
 GUTTER = 84

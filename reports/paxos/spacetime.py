@@ -15,6 +15,7 @@ from typing import NamedTuple, TypeVar
 
 from harness.record.results import Violation
 from harness.record.rows import Ballot
+from harness.text.times import span
 from reports.figures.spacetime_layout import (
     LETTER_WIDTH,
     LOST_ARROW_SHARE,
@@ -31,7 +32,7 @@ from reports.paxos.commitments import SentAt
 from reports.paxos.counterexample import counterexample
 from reports.paxos.explain import FAULT, NO_SLOT, VERDICT, Commitment, Letters, Remark, promise_text, votes_recovered
 from reports.paxos.relevant_steps import SLOT_KINDS
-from reports.wording import ballot_name, shown, span
+from reports.wording import ballot_name, shown
 
 MAX_MESSAGES = 80
 PHASE_1 = ("Prepare", "Promise")

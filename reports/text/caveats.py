@@ -7,9 +7,10 @@ from harness.record.excuses import KNOWN, MAX_INCIDENTS, Excuse, Incident
 from harness.record.results import CHECK_PREFIX, Results
 from harness.record.scope import Scope
 from harness.record.situations import SituationLine, never_happened, situation_lines
+from harness.text.lists import joined
 from nemesis.plan.clockless_steps import TIMED_RUNS
 from nemesis.wording.injected_faults import noun
-from reports.wording import count, joined
+from reports.wording import count
 
 VARIANT_WORDS = {
     "power/lost": "lost unsynced writes",

@@ -6,7 +6,8 @@ from pathlib import PurePosixPath
 from msgspec.structs import replace
 
 from harness.record.explanation import Event, Explanation, Frame
-from reports.wording import count, instant, printed, shown
+from harness.text.times import instant
+from reports.wording import count, printed, shown
 
 MAX_FRAMES = 3
 LEFT_COLUMN_WIDTH = 24

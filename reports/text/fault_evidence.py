@@ -8,8 +8,10 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from harness.text.lists import joined
+from harness.text.times import span
 from nemesis.faults.active_links import effect_names
-from reports.wording import count, joined, shown, span
+from reports.wording import count, shown
 
 MAX_NAMES = 8
 Phrase = Callable[[Any], str]

@@ -9,7 +9,9 @@ from typing import NamedTuple
 from msgspec.structs import asdict
 
 from harness.record.profile import HEALTHY, VERDICTS, Cell, CellRun, Outcome, Profile, Setup
-from reports.wording import count, joined, share, span
+from harness.text.lists import joined
+from harness.text.times import planned_span, span
+from reports.wording import count, share
 
 COLUMNS = {
     "served": "of the operations due in the second half of the measured time, the share that succeeded before the heal",
@@ -82,18 +84,14 @@ def figure_texts(figures: Figures) -> dict[str, str]:
         "prompt": share(figures.prompt_share),
         "median": UNKNOWN if figures.median_ns is None else span(figures.median_ns),
         "vs healthy": UNKNOWN if figures.slowdown is None else _factor(figures.slowdown),
-        "longest gap": _seconds(figures.longest_gap_ns),
-        "normal after": _seconds(figures.normal_after_ns),
+        "longest gap": span(figures.longest_gap_ns),
+        "normal after": span(figures.normal_after_ns),
         "elections": UNKNOWN if figures.elections is None else str(figures.elections),
     }
 
 
 def _factor(value: float) -> str:
     return f"{value:.1f}x" if value < 10 else f"{value:,.0f}x"
-
-
-def _seconds(ns: int | None) -> str:
-    return "never" if ns is None else f"{ns / 1e9:.2f} s"
 
 
 def all_cells(profiles: Sequence[Profile]) -> list[Cell]:
@@ -113,7 +111,7 @@ def strength_text(cell: Cell) -> str:
     if cell.strength is None:
         return ""
     if cell.unit == "ns":
-        return f"{cell.strength / 1e9:g} s" if cell.strength >= 1e9 else f"{cell.strength / 1e6:g} ms"
+        return planned_span(cell.strength)
     if cell.unit == "share":
         return f"{cell.strength * 100:g} %"
     return f"{cell.strength:g}/s" if cell.unit == "per_second" else f"{cell.strength:g}x"

@@ -42,7 +42,7 @@ LAYERS = (
     {"harness.stored"},
     {"nemesis"},
     {"paxos_impl"},
-    {"harness.plugins", "harness.ipc"},
+    {"harness.plugins", "harness.ipc", "harness.text"},
 )
 """From the top down. Packages in one layer do not import each other."""
 LAYER_OF = {package: layer for layer, packages in enumerate(LAYERS) for package in packages}

@@ -12,11 +12,11 @@ from matplotlib.colors import to_hex
 from harness.paxos.simulated_run import write_simulated_run
 from harness.record.rows import RecordedRun
 from harness.runs.plan_file import complete_plan
+from harness.text.times import span
 from reports import loading, plots
 from reports.figures.lanes import node_lanes
 from reports.pages import run_page
 from reports.pages.sections import tables, timeline
-from reports.wording import span
 
 TIMEOUT_MS = 400
 RATE = 150

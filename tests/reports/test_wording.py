@@ -8,7 +8,9 @@ import pytest
 from hypothesis import given
 
 from harness.record.rows import Command
-from reports.wording import ascii_shown, count, joined, share, shown, span, value_text
+from harness.text.lists import joined
+from harness.text.times import span
+from reports.wording import ascii_shown, count, share, shown, value_text
 from tests.any_text import any_text
 
 

@@ -11,6 +11,7 @@ import psutil
 from harness.backends.virtual.stacks.process import host_pids
 from harness.backends.virtual.stacks.stack import Stacks
 from harness.record.observations import Watch
+from harness.text.times import exact_instant
 
 
 class Inspection(NamedTuple):
@@ -51,7 +52,7 @@ def describe_frozen(tracer: int, processes: dict[str, list[int]], now_ns: int) -
         with suppress(OSError, psutil.NoSuchProcess):  # it has just exited
             rows[inner_pid] = f"{pid:>7}  {shlex.join(psutil.Process(pid).cmdline())[:100]}"
     lines = [
-        f"The cluster is frozen at {now_ns / 1e9:.6f} s. Use gdb -p PID, dlv attach PID or py-spy dump --nonblocking "
+        f"The cluster is frozen at {exact_instant(now_ns)}. Use gdb -p PID, dlv attach PID or py-spy dump --nonblocking "
         "-p PID."
     ]
     for name, pids in processes.items():

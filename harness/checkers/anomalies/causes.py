@@ -12,12 +12,13 @@ from harness.checkers.linearizability.specified.diagnosis.mistake import (
     RESTARTS,
     Kind,
 )
-from harness.checkers.recording import InjectedFault, Op, Recording, listed, seconds
+from harness.checkers.recording import InjectedFault, Op, Recording
 from harness.record.results import Reruns
 from harness.record.rows import UNPLANNED
+from harness.text.lists import joined
+from harness.text.times import instant, planned_span
 from nemesis.faults import Fault, Trait, aftermath_ns, has_trait, kinds_with
 from nemesis.wording.injected_faults import noun
-from nemesis.wording.planned_faults import human_ns
 
 CRASHES = kinds_with(Trait.RESTARTS | Trait.FAILS_DISK_CALLS, without=Trait.FILLS_DISK)
 """Faults that can destroy a write."""
@@ -149,8 +150,8 @@ def _just_ended(ended: Sequence[InjectedFault], planned: Sequence[Fault], since_
         return ""
     if over_ns(last) > last.end_ns:
         delayed = "a sync" if last.kind == "slow_sync" else "a message"
-        return f"A fault had ended, but {delayed} that it delayed could take until {seconds(over_ns(last))}."
-    return f"A fault had ended only {human_ns(since_ns - last.end_ns)} before."
+        return f"A fault had ended, but {delayed} that it delayed could take until {instant(over_ns(last))}."
+    return f"A fault had ended only {planned_span(since_ns - last.end_ns)} before."
 
 
 def _describe_each(faults: Sequence[InjectedFault], limit: int) -> str:
@@ -169,7 +170,7 @@ def _count_by_kind(faults: Sequence[InjectedFault], described: Sequence[Injected
     for name, count in Counter(map(_kind_name, faults)).items():
         article = "another" if name in repeated else "the"
         parts.append(f"{article} {name}" if count == 1 else f"{count} × {name}")
-    return listed(parts)
+    return joined(parts)
 
 
 def _kind_name(fault: InjectedFault) -> str:
@@ -180,5 +181,5 @@ def _kind_name(fault: InjectedFault) -> str:
 
 def with_times(fault: InjectedFault) -> str:
     if has_trait(fault.kind, Trait.CRASHES | Trait.RUNS_ACTION) or fault.start_ns == fault.end_ns:
-        return f"{fault} at {seconds(fault.start_ns)}"
-    return f"{fault} from {seconds(fault.start_ns)} to {seconds(fault.end_ns)}"
+        return f"{fault} at {instant(fault.start_ns)}"
+    return f"{fault} from {instant(fault.start_ns)} to {instant(fault.end_ns)}"

@@ -25,8 +25,9 @@ from harness.checkers.case import Case
 from harness.checkers.linearizability.history import show_value
 from harness.checkers.linearizability.result import DIAGNOSIS
 from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
-from harness.checkers.recording import InjectedFault, Op, Recording, event_of, seconds, shortened
+from harness.checkers.recording import InjectedFault, Op, Recording, event_of, shortened
 from harness.record.results import RERUNS, CheckResult, Reruns, Verdict, Violation
+from harness.text.times import instant
 from nemesis.recovery.verification import PASSED
 
 LOST = "Lost write"
@@ -434,9 +435,9 @@ def _default_anomaly(violation: Violation, ops: Sequence[Op]) -> str:
 def _describe_op(op: Op) -> str:
     what = f"`{shortened(str(op), 120)}`"
     if op.type != "ok":
-        return f"{what} {'failed' if op.type == 'fail' else 'got no answer'} at {seconds(op.time_ns)}"
+        return f"{what} {'failed' if op.type == 'fail' else 'got no answer'} at {instant(op.time_ns)}"
     verb = "acknowledged" if op.f == "delete" or (_writes(op) and op.value is not None) else "answered"
-    return f"{op.node or 'a node'} {verb} {what} at {seconds(op.time_ns)}"
+    return f"{op.node or 'a node'} {verb} {what} at {instant(op.time_ns)}"
 
 
 def _describe_miss(key: KeyHistory, miss: Miss) -> str:
@@ -448,5 +449,5 @@ def _describe_miss(key: KeyHistory, miss: Miss) -> str:
     else:
         found = f"{'returned' if read.op.f == 'read' else 'found'} the older `{show_value(read.value)}`"
     kind = {"cas": "compare-and-set on", "txn": "transaction on"}.get(read.op.f, f"{read.op.f} from")
-    later = f"a {kind} {read.op.node or 'a node'} at {seconds(read.op.time_ns)}"
+    later = f"a {kind} {read.op.node or 'a node'} at {instant(read.op.time_ns)}"
     return f"{_describe_op(miss.newer.op)}, but {later} {found}"

@@ -19,11 +19,12 @@ import msgspec
 
 from harness.checkers.blackbox.disk_faults import DISK_ERROR, fatal_io_error, io_errors
 from harness.checkers.case import Case, conclude
-from harness.checkers.recording import Recording, listed, shortened
+from harness.checkers.recording import Recording, shortened
 from harness.record.assertions import FOLDER, KEY, PARTS_MAX, Assertion, parse, recorded_lines, truncated
 from harness.record.excuses import Excuse, notable
 from harness.record.log_lines import LogLine
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.text.lists import joined
 
 NAME = "assertions"
 ABOUT = "The program's own Antithesis-style assertions hold."
@@ -94,7 +95,7 @@ def _summary(count: int, never_held: list[str]) -> str:
     named = [f"`{shortened(label, 80)}`" for label in never_held[:MAX_NAMED]]
     if len(never_held) > MAX_NAMED:
         named.append(f"{len(never_held) - MAX_NAMED} more")
-    return f"{summary}; never held or reached: {listed(named)}" if named else summary
+    return f"{summary}; never held or reached: {joined(named)}" if named else summary
 
 
 def _reports_injected_error(case: Case, event: _Event) -> bool:

@@ -10,11 +10,12 @@ from collections.abc import Iterator
 
 from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
-from harness.checkers.recording import Recording, seconds
+from harness.checkers.recording import Recording
 from harness.findings.masking import masked
 from harness.record.excuses import Excuse
 from harness.record.periods import merged
 from harness.record.rows import Operation
+from harness.text.times import instant
 from nemesis.faults.verify import VERIFY
 
 MAX_QUOTED = 3
@@ -39,7 +40,7 @@ def calm_errors(case: Case) -> list[Excuse]:
 def _quote(case: Case, rows: list[Operation]) -> str:
     first = rows[0]
     call = f"{first.f} {first.key}".rstrip()
-    return f"`{first.error}`, first for {call} at {seconds(first.time_ns - case.started_ns)}"
+    return f"`{first.error}`, first for {call} at {instant(first.time_ns - case.started_ns)}"
 
 
 def _failures(case: Case) -> Iterator[Operation]:

@@ -15,8 +15,9 @@ from harness.checkers.blackbox.facts import final_fault, final_rounds_ns
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.model import shown
-from harness.checkers.recording import Recording, seconds
+from harness.checkers.recording import Recording
 from harness.record.results import Violation
+from harness.text.times import instant
 from harness.workloads.answers import comparable
 
 Round = dict[tuple[str, str], dict[int, Call]]
@@ -62,7 +63,7 @@ def _violation(case: Case, one: Call, other: Call, waited_ns: int) -> Violation:
     first = run.operation(one)
     second = run.operation(other)
     text = (
-        f"the nodes still disagree on {one.key or 'the data'} after {seconds(waited_ns)} without writes or faults: "
+        f"the nodes still disagree on {one.key or 'the data'} after {instant(waited_ns)} without writes or faults: "
         f"{first.node} returns {_own_part(one.result, other.result)}, but {second.node} "
         f"{_own_part(other.result, one.result)}"
     )

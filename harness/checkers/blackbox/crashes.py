@@ -51,7 +51,7 @@ from harness.checkers.blackbox.facts import (
 from harness.checkers.blackbox.last_words import ROUNDING_NS, last_words
 from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
-from harness.checkers.recording import Exit, Recording, seconds
+from harness.checkers.recording import Exit, Recording
 from harness.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
 from harness.findings.masking import masked
 from harness.findings.symptoms import LAST_ERROR
@@ -59,6 +59,7 @@ from harness.record.excuses import Excuse, notable
 from harness.record.log_lines import LogLine
 from harness.record.results import CheckResult, Violation
 from harness.record.rows import FaultEvent
+from harness.text.times import instant
 from nemesis.faults import Trait, has_trait
 
 NAME = "crashes"
@@ -92,11 +93,11 @@ def check(case: Case) -> CheckResult:
         if ended.node in trusted(case):
             continue
         if _is_unreported_crash(case, ended, reported):
-            text = f"{ended.node} {_describe_exit(case, ended)} while it shut down, by {seconds(ended.time_ns)}"
+            text = f"{ended.node} {_describe_exit(case, ended)} while it shut down, by {instant(ended.time_ns)}"
             violations.append(run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash"))
         elif ended.code not in CLEAN_CODES:
             what = "had to be killed" if ended.code is None else _describe_exit(case, ended)
-            excused.append(notable("exit/on-request", f"{ended.node} {what} by {seconds(ended.time_ns)}", symptom=what))
+            excused.append(notable("exit/on-request", f"{ended.node} {what} by {instant(ended.time_ns)}", symptom=what))
     violations += _hidden_crashes(case, run, [*reported, *violations])
     excused += [excuse for stop, excuse in excused_reports if not _ends_in_exit(case, run, stop)]
     violations = sorted([*_earliest_per_rule_and_node(reported), *violations], key=lambda violation: violation.time_ns)
@@ -138,7 +139,7 @@ def _check_exits(
             continue
         rule = rule_for_exit(case, _stop(case, ended))
         if not rule:
-            text = f"{ended.node} {_describe_exit(case, ended)} at {seconds(ended.time_ns)}"
+            text = f"{ended.node} {_describe_exit(case, ended)} at {instant(ended.time_ns)}"
             if policy := forbidding_policy(case, _stop(case, ended)):
                 text = f"the restart policy {policy!r} leaves a process down after a fault of its dependency: {text}"
             crash = run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash")
@@ -165,7 +166,7 @@ def _hidden_crashes(case: Case, run: Recording, found: list[Violation]) -> Itera
         if any(is_expected(case, Stop(ended.node, row.time_ns, text)) for text in texts):
             continue
         failed_nodes.add(node)
-        text = f"a process of {ended.node} {_describe_exit(case, ended)} at {seconds(ended.time_ns)}"
+        text = f"a process of {ended.node} {_describe_exit(case, ended)} at {instant(ended.time_ns)}"
         yield _with_reason(run.violation(text, ended, rule="crash/unprovoked", anomaly="Crash"), case, ended)
 
 
@@ -209,7 +210,7 @@ def _stop(case: Case, ended: Exit) -> Stop:
 
 
 def _excuse(rule: str, case: Case, ended: Exit) -> Excuse:
-    text = f"{ended.node} {_describe_exit(case, ended)} at {seconds(ended.time_ns)}"
+    text = f"{ended.node} {_describe_exit(case, ended)} at {instant(ended.time_ns)}"
     symptom = _describe_exit(case, ended)
     if quote := _reason(case, ended):
         output = CrashOutput.find(case.logs, [node_of(ended.node)], quote, ended.time_ns)
@@ -241,7 +242,7 @@ def _reports(case: Case, run: Recording) -> tuple[list[Violation], list[tuple[St
         for kind, lines in runtime_errors.reports(file):
             line = lines[0]
             text = " ".join(line.text.strip() for line in lines)
-            message = f"{line.source} printed `{abridged(text, QUOTED_CHARACTERS)}` at {seconds(line.time_ns)}"
+            message = f"{line.source} printed `{abridged(text, QUOTED_CHARACTERS)}` at {instant(line.time_ns)}"
             stop = Stop(line.source, _printed_ns(case, run, line), text)
             is_at_shutdown = stop.time_ns > until_ns and not runtime_errors.is_memory_corruption(text)
             rule = "error/at-shutdown" if is_at_shutdown else rule_for_stop(case, stop)
@@ -275,7 +276,7 @@ def _endless_loop(case: Case, run: Recording) -> list[Violation]:
     place = f" in {function}" if function else ""
     if line:
         place += f" ({line})"
-    text = f"{source} hung{place} at {seconds(time_ns)}: a thread {evidence['what']}"
+    text = f"{source} hung{place} at {instant(time_ns)}: a thread {evidence['what']}"
     if last_seen := evidence.get("last_seen"):
         text += f". Last seen: {last_seen}"
     cause = [fault for fault in run.faults if fault.hit(node_of(source)) and fault.start_ns <= time_ns][-1:]
@@ -319,7 +320,7 @@ def _cannot_restart(case: Case, run: Recording, failed: list[Exit]) -> Violation
     crashes = (fault for fault in run.faults if has_trait(fault.kind, Trait.CRASHES) and fault.hit(node))
     cause = [fault for fault in crashes if fault.start_ns <= first.time_ns][-1:]
     times = "" if len(failed) == 1 else f" ({len(failed)} attempts)"
-    when = f"while starting at {seconds(first.time_ns)}{times}"
+    when = f"while starting at {instant(first.time_ns)}{times}"
     text = f"{first.node} {_describe_exit(case, first)} {when}"
     violation = run.violation(text, *cause, first, rule="crash/cannot-restart", anomaly="Failed restart")
     return _with_reason(violation, case, first)

@@ -18,11 +18,13 @@ from harness.checkers.blackbox.facts import SIGNAL_NOTE, note, restarts, shutdow
 from harness.checkers.blackbox.last_words import last_words
 from harness.checkers.case import Case
 from harness.checkers.coverage import all_of
-from harness.checkers.recording import Exit, Recording, listed, seconds
+from harness.checkers.recording import Exit, Recording
 from harness.findings.crash_output import QUOTED_CHARACTERS
 from harness.record.excuses import BROKEN_DEPENDENCY, Excuse
 from harness.record.results import CheckResult, Verdict, Violation, times_ns
 from harness.systems.loading.declared import SILENT_NOTE
+from harness.text.lists import joined
+from harness.text.times import instant
 from nemesis.faults import KINDS
 
 NAME = "dependencies"
@@ -45,10 +47,10 @@ def check(case: Case) -> CheckResult | None:
         return None
     first = min(_breakages(case), default=None)
     if first is None:
-        summary = f"{listed(sorted(set(names.values())))} did not break"
+        summary = f"{joined(sorted(set(names.values())))} did not break"
         return CheckResult(NAME, Verdict.PASS, summary, about=ABOUT, coverage=all_of(len(names), "trusted programs"))
     name = names[first.process]
-    text = f"the dependency {name} broke: {first.process} {first.what} at {seconds(first.time_ns)}"
+    text = f"the dependency {name} broke: {first.process} {first.what} at {instant(first.time_ns)}"
     if quote := runtime_errors.reason(last_words(case, first.process, first.time_ns, first.output)):
         text += f" after printing `{abridged(quote, QUOTED_CHARACTERS)}`"
     text += f"; see logs/{first.process}.*.log and fix its set-up, or remove it from `trusted` to test it too"

@@ -14,9 +14,9 @@ import msgspec
 
 from harness.checkers.blackbox import consistency, read_series
 from harness.checkers.case import Case, conclude
-from harness.checkers.recording import seconds
 from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.text.times import instant
 from nemesis.plan import Plan
 from nemesis.recovery.deadline import STARVED
 
@@ -49,7 +49,7 @@ def check(case: Case) -> CheckResult | None:
         why = "the reads could not be checked before any restart; see the other checks"
         return conclude(NAME, ABOUT, case, (), [], why, coverage=Coverage(0, len(waits), UNIT, why=why, optional=True))
     longest_ns = max(wait.took_ns for wait in right)
-    summary = f"the reads were right within {seconds(longest_ns)} of the last change, and needed no restart"
+    summary = f"the reads were right within {instant(longest_ns)} of the last change, and needed no restart"
     late = [_lateness(case.plan, wait) for wait in right if wait.series.is_extended]
     coverage = Coverage(len(right), len(waits), UNIT)
     return conclude(NAME, ABOUT, case, ("history",), [], summary, {"longest_wait_ns": longest_ns}, coverage, late)
@@ -76,14 +76,14 @@ def backlog_advice(plan: Plan) -> str:
 
 def _lateness(plan: Plan, wait: _Wait) -> Excuse:
     text = (
-        f"the reads were right only {seconds(wait.took_ns)} after the last change, but the time for recovery is "
-        f"{seconds(wait.series.limit_ns)}; {backlog_advice(plan)}"
+        f"the reads were right only {instant(wait.took_ns)} after the last change, but the time for recovery is "
+        f"{instant(wait.series.limit_ns)}; {backlog_advice(plan)}"
     )
     return Excuse("outage/late", text)
 
 
 def _failure(case: Case, wait: _Wait, wrong: Violation, *, is_cured: bool) -> CheckResult:
-    waited = f"after {seconds(wait.took_ns)} without faults or changes"
+    waited = f"after {instant(wait.took_ns)} without faults or changes"
     trend = "were still changing" if wait.series.is_changing else "had stopped changing"
     whole = None if is_cured else consistency.check(case, explains=False)
     if whole is not None and whole.violations:

@@ -5,10 +5,11 @@ from collections.abc import Iterator
 from harness.checkers.blackbox.disk_faults import io_errors
 from harness.checkers.blackbox.facts import declared, notes, verifications
 from harness.checkers.case import Case
-from harness.checkers.recording import Recording, seconds
+from harness.checkers.recording import Recording
 from harness.record.excuses import Excuse
 from harness.record.results import Violation
 from harness.record.rows import FaultEvent
+from harness.text.times import instant
 from nemesis.faults import Trait, kinds_with
 from nemesis.recovery.halted_nodes import NEEDS_RESTART
 from nemesis.recovery.verification import IS_LATE, PASSED, TIMED_OUT
@@ -21,7 +22,7 @@ def excuses(case: Case) -> Iterator[Excuse]:
         yield from _in_verification(case, row)
     yield from _read_only(case)
     for row in notes(case, NEEDS_RESTART):
-        when = seconds(row.time_ns - case.started_ns)
+        when = instant(row.time_ns - case.started_ns)
         yield Excuse("outage/needs-restart", f"{row.targets[0]} halted after a disk error at {when}, and was restarted")
 
 
@@ -34,7 +35,7 @@ def unearned(case: Case) -> Iterator[Violation]:
             yield Violation("recovery/node-ended", text, row.time_ns, agents=(node,))
     for row in filter(_has_used_backoff, verifications(case)):
         if row.evidence.get(IS_LATE) and not _has_lost_packets(case, row.time_ns):
-            text = f"the system needed {seconds(row.evidence['took_ns'])} to recover, although no packet was lost"
+            text = f"the system needed {instant(row.evidence['took_ns'])} to recover, although no packet was lost"
             yield Violation("recovery/no-progress", text, row.time_ns)
 
 
@@ -54,13 +55,13 @@ def _in_verification(case: Case, row: FaultEvent) -> Iterator[Excuse]:
     evidence = row.evidence
     took_ns = evidence.get("took_ns", 0)
     began_ns = row.time_ns - took_ns
-    which = f"the verification at {seconds(began_ns - case.started_ns)}"
+    which = f"the verification at {instant(began_ns - case.started_ns)}"
     if evidence.get(TIMED_OUT):
         yield Excuse("outage/unverified", f"{which} timed out, but {evidence['why']}")
     if evidence["outcome"] != PASSED:
         return
     if _has_used_backoff(row):
-        yield Excuse("outage/tcp-backoff", f"{which} took {seconds(took_ns)}")
+        yield Excuse("outage/tcp-backoff", f"{which} took {instant(took_ns)}")
     for name, action in evidence.get("removed", {}).items():
         node = case.roster.names.index(name)
         served = (call for call in case.calls if call.node == node and call.type == "ok")
@@ -76,5 +77,5 @@ def _read_only(case: Case) -> Iterator[Excuse]:
     served = (call for call in case.calls if call.type == "ok" and call.call_ns >= case.healed_ns)
     if all(map(case.is_read, served)):
         yield Excuse(
-            "outage/read-only", f"no write succeeded after the final heal; {cause} at {seconds(cause.start_ns)}"
+            "outage/read-only", f"no write succeeded after the final heal; {cause} at {instant(cause.start_ns)}"
         )

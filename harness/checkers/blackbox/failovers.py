@@ -16,6 +16,7 @@ from harness.checkers.case import Case
 from harness.checkers.recording import Recording
 from harness.record.results import CheckResult, Coverage, Verdict
 from harness.record.rows import NO_NODE, UNPLANNED, FaultEvent
+from harness.text.times import planned_span, span
 from nemesis.faults import KINDS
 from nemesis.faults.verify import VERIFY
 from nemesis.triggers.election_events import winner_events
@@ -37,7 +38,7 @@ def check(case: Case) -> CheckResult | None:
     measured_ns = (_failover_ns(case, old, new) for old, new in changes)
     times_ns = [took_ns for took_ns in measured_ns if took_ns is not None]
     median_ns = int(statistics.median(times_ns)) if times_ns else None
-    took = "" if median_ns is None else f", a median of {median_ns / 1e9:.2g} s after the fault"
+    took = "" if median_ns is None else f", a median of {span(median_ns)} after the fault"
     summary = f"{_counted(len(changes))}{took}" if changes else _why_no_failover(case, leaders[-1])
     return _result(case, summary, len(changes), median_ns)
 
@@ -82,9 +83,7 @@ def _without_leader(case: Case) -> CheckResult:
     median_ns = int(statistics.median(times_ns)) if times_ns else None
     longest_s = max((outage.duration_ns for outage in outages), default=0) / 1e9
     if median_ns is not None:
-        summary = (
-            f"{_counted(len(times_ns))}: writes resumed during an outage, after a median of {median_ns / 1e9:.2g} s"
-        )
+        summary = f"{_counted(len(times_ns))}: writes resumed during an outage, after a median of {span(median_ns)}"
     elif not outages:
         summary = f"{NO_FAILOVER}: no fault took a node away from the others; use partition, kill or pause"
     elif expects_none:
@@ -150,7 +149,7 @@ def _why_no_failover(case: Case, leader: FaultEvent) -> str:
     waited_ns = max((fault.duration_ns for fault in case.plan.faults if fault.until == "failover"), default=0)
     if waited_ns:
         return (
-            f"{seen}; if the system needs longer than {waited_ns / 1e9:g} s, raise failover_s in its file, and if it "
+            f"{seen}; if the system needs longer than {planned_span(waited_ns)}, raise failover_s in its file, and if it "
             "never fails over, set failover_s = 0"
         )
     if interruption:

@@ -10,7 +10,7 @@ from harness.checkers.blackbox.runtime_errors import has_low_level
 from harness.checkers.case import Case
 from harness.findings.masking import masked
 from harness.record.log_lines import LogLine
-from harness.record.printed_text import CONTROL_SEQUENCE
+from harness.text.ansi import without_ansi
 
 _RECENT_NS = 1_000_000_000
 _RECORDING_DELAY_NS = 100_000_000
@@ -21,7 +21,7 @@ ROUNDING_NS = 1_000_000
 
 def last_words(case: Case, process: str, time_ns: int, output: str) -> list[str]:
     """The lines of the process's last second. ``output``, the few that were recorded with the stop, identifies it."""
-    recorded = CONTROL_SEQUENCE.sub("", output).strip().splitlines()
+    recorded = without_ansi(output).strip().splitlines()
     recent = _lines_between(case, process, time_ns - _RECENT_NS, time_ns + ROUNDING_NS)
     own = [line for line in recent if recorded and line.text.strip() == recorded[-1].strip()]
     if not own:

@@ -13,11 +13,13 @@ from harness.checkers.blackbox.damaged_disks import can_spare, lasting_damage
 from harness.checkers.blackbox.facts import declared, node_of, note, notes, removals, restarts
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.checkers.recording import InjectedFault, Recording, listed, seconds
+from harness.checkers.recording import InjectedFault, Recording
 from harness.findings.masking import masked
 from harness.record.excuses import Excuse, notable
 from harness.record.majority import without_majority
 from harness.record.periods import Period, merged, split
+from harness.text.lists import joined
+from harness.text.times import instant, span
 from nemesis.faults import KINDS, fault_params
 from nemesis.plan import SECOND
 
@@ -49,7 +51,7 @@ def lasting_outages(case: Case) -> Iterator[Excuse]:
         for period in _of_node(case, node, at_node, of_cluster):
             peers = _serving(case, period)
             if len(peers) >= LEAST_SERVING_PEERS:
-                although = f"it could connect to {listed(peers)}, which served"
+                although = f"it could connect to {joined(peers)}, which served"
                 yield _warning(case, f"{node} served nothing", period, although, at_node)
 
 
@@ -165,7 +167,7 @@ def _warning(case: Case, what: str, period: Period, although: str, calls: Sequen
     during = f"during {longest.label}" if longest else "without a fault"
     [(error, _)] = Counter(call.error or "no answer" for call in _failed_within(period, calls)).most_common(1)
     text = (
-        f"{what} for {(end_ns - begin_ns) / SECOND:.0f} s from {seconds(begin_ns)}, {during}, although {although}; "
+        f"{what} for {span(end_ns - begin_ns)} from {instant(begin_ns)}, {during}, although {although}; "
         f"most attempts ended in `{error}`{advice}"
     )
     return notable(RULE, text, symptom=f"{masked(what)} {during}")

@@ -44,13 +44,15 @@ from harness.checkers.printed_steps import (
     why_empty,
     why_misread,
 )
-from harness.checkers.recording import Recording, listed, seconds, shortened
+from harness.checkers.recording import Recording, shortened
 from harness.checkers.withholding import withholding_excuse
 from harness.record.excuses import WITHHELD, Excuse, in_one_run
 from harness.record.line_matches import swallows_another
 from harness.record.log_lines import LONGEST_WHOLE_LINE, LogLine
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.loading.declared import groups
+from harness.text.lists import joined
+from harness.text.times import instant
 
 NAME = "agreement"
 ABOUT = "Values that nodes log agree or never decrease, and their state digests are equal after healing."
@@ -221,7 +223,7 @@ class _Check:
             return []
         found = sorted(lags(self._case, learned), key=lambda lag: not lag.has_stopped)
         if stopped := [lag.text for lag in found[:MAX_NAMED_LAGS] if lag.has_stopped]:
-            text = f"a learner does not catch up on {name!r}: at the end, {listed(stopped)}"
+            text = f"a learner does not catch up on {name!r}: at the end, {joined(stopped)}"
             self._excused.append(Excuse("state/learner-behind", text))
         texts = [lag.text for lag in found[:MAX_NAMED_LAGS]]
         if len(found) > len(texts):
@@ -263,8 +265,8 @@ class _Check:
         second, _, line = learned.conflicts[key]
         what = f"{name} {key}".strip()
         text = (
-            f"{with_role(first, self._roles)} (at {seconds(before.time_ns)}) and "
-            f"{with_role(second, self._roles)} (at {seconds(line.time_ns)}) both claimed `{what}`"
+            f"{with_role(first, self._roles)} (at {instant(before.time_ns)}) and "
+            f"{with_role(second, self._roles)} (at {instant(line.time_ns)}) both claimed `{what}`"
         )
         violation = self._run.violation(text, before, line, rule="agreement/two-claims", anomaly="Split brain")
         return replace(violation, values=(first, second), details={"pattern": name, "key": key})
@@ -277,8 +279,8 @@ class _Check:
         restarted = line.source == before.source and line.incarnation != before.incarnation
         again = " after a restart" if restarted else ""
         text = (
-            f"{with_role(first, self._roles)} logged {what} as `{old}` at {seconds(before.time_ns)}, "
-            f"but {with_role(second, self._roles)} logged it as `{new}` at {seconds(line.time_ns)}{again}"
+            f"{with_role(first, self._roles)} logged {what} as `{old}` at {instant(before.time_ns)}, "
+            f"but {with_role(second, self._roles)} logged it as `{new}` at {instant(line.time_ns)}{again}"
         )
         violation = self._run.violation(text, before, line, rule="agreement/two-values", anomaly="Divergence")
         return replace(violation, values=(old, new), details={"pattern": name, "key": key})
@@ -337,8 +339,8 @@ def _decreases(
         restarted = line.incarnation != before.incarnation
         subject = f"{name} {key}".strip()
         text = (
-            f"{subject} on {claim.learner} fell from {previous.text} (at {seconds(before.time_ns)}) "
-            f"to {value} (at {seconds(line.time_ns)}){' after a restart' if restarted else ''}"
+            f"{subject} on {claim.learner} fell from {previous.text} (at {instant(before.time_ns)}) "
+            f"to {value} (at {instant(line.time_ns)}){' after a restart' if restarted else ''}"
         )
         losses = damages(case, line.node, case.started_ns + line.time_ns)
         if restarted and any(case.started_ns + before.time_ns <= loss.end_ns for loss in losses):

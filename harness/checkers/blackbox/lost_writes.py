@@ -46,6 +46,7 @@ from harness.record.availability import READS
 from harness.record.excuses import Excuse
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.systems.loading.from_plan import located_name
+from harness.text.times import span
 from harness.workloads.register import trial_key
 
 NAME = "durability"
@@ -341,7 +342,7 @@ def _violation(case: Case, change: Call, read: Call, since_ns: int, after_power_
     elif not after_power_loss:
         when = "before the end"
     else:
-        when = f"{(since_ns - change.ret_ns) / 1e9:.3f} s before the final power loss"
+        when = f"{span(since_ns - change.ret_ns)} before the final power loss"
     found = "nothing" if read.result is None else f"{read.result!r}"
     if isinstance(read.result, list | tuple) and len(read.result) > MAX_VALUES_SHOWN:
         found = f"{len(read.result)} others"

@@ -11,7 +11,7 @@ from harness.checkers.blackbox.facts import node_of, notes
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
 from harness.record.results import Violation
-from nemesis.plan import SECOND
+from harness.text.times import planned_span
 
 NOTE = "not_formed"
 """Its evidence has the ``states`` of the nodes that were not ready, and the ``limit_ns`` of the wait."""
@@ -23,7 +23,7 @@ def unready_nodes(case: Case) -> Iterator[Violation]:
         run = Recording(case)
         for source, state in row.evidence["states"].items():
             text = (
-                f"{source} did not become ready within {row.evidence['limit_ns'] / SECOND:g} s after the faults during "
+                f"{source} did not become ready within {planned_span(row.evidence['limit_ns'])} after the faults during "
                 f"the first start had ended: `{state}`"
             )
             violation = run.violation(text, *run.faults, rule=RULE, anomaly="Cluster not formed")

@@ -10,8 +10,8 @@ from itertools import pairwise
 
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.checkers.recording import seconds
 from harness.record.rows import TIMED_OUT
+from harness.text.times import instant
 
 ADVICE = "lower --rate or --clients, or raise operation_timeout_s in the system file"
 LAST_SUCCESSES = 3
@@ -55,7 +55,7 @@ def _queue_grew_without_faults(case: Case, calls: list[Call], served: list[Call]
     slowest_ns = max(map(_latency_ns, served[-LAST_SUCCESSES:]))
     if slowest_ns < TOLERANCE * timeout_ns / 2:
         return ""
-    return f"without any fault, the last successful ones took up to {seconds(slowest_ns)}"
+    return f"without any fault, the last successful ones took up to {instant(slowest_ns)}"
 
 
 def _too_slow_for_its_clients(case: Case, served: list[Call]) -> str:
@@ -69,4 +69,4 @@ def _too_slow_for_its_clients(case: Case, served: list[Call]) -> str:
     busiest = max(Counter(call.node for call in case.calls[: case.plan.workload.clients]).values())
     if not is_serial or fastest_ns * busiest <= case.plan.timing.operation_timeout_ns:
         return ""
-    return f"a node served one at a time, each in {seconds(fastest_ns)} or more"
+    return f"a node served one at a time, each in {instant(fastest_ns)} or more"

@@ -49,10 +49,11 @@ from harness.checkers.blackbox.refusing_nodes import excuse_for_refusal
 from harness.checkers.blackbox.stuck_operations import stuck_operations
 from harness.checkers.case import Case, conclude
 from harness.checkers.outages import service_return
-from harness.checkers.recording import listed, seconds
 from harness.record.excuses import Excuse, in_one_run
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.record.rows import NO_NODE
+from harness.text.lists import joined
+from harness.text.times import instant
 from nemesis.faults.verify import VERIFY
 from nemesis.recovery.deadline import STARVED
 from nemesis.recovery.verification import DEAD_CONNECTIONS, FAILED
@@ -137,7 +138,7 @@ def excuse_for_damage(case: Case, time_ns: int) -> Excuse | None:
     if not damaged:
         return None
     text = (
-        f"the system stopped serving after faults had damaged the files of {listed(damaged)}, "
+        f"the system stopped serving after faults had damaged the files of {joined(damaged)}, "
         "which it need not survive; damage fewer nodes, or add nodes with --nodes"
     )
     return Excuse("outage/damaged-majority", text)
@@ -146,8 +147,8 @@ def excuse_for_damage(case: Case, time_ns: int) -> Excuse | None:
 def starvation(case: Case) -> Iterable[Excuse]:
     for starved in (row.evidence[STARVED] for row in case.faults if STARVED in row.evidence):
         text = (
-            f"the machine is overloaded: the system had not recovered after {seconds(starved['waited_ns'])}, but "
-            f"its nodes spent {seconds(starved['starved_ns'])} of that waiting for a processor; repeat the run "
+            f"the machine is overloaded: the system had not recovered after {instant(starved['waited_ns'])}, but "
+            f"its nodes spent {instant(starved['starved_ns'])} of that waiting for a processor; repeat the run "
             "with less load, or use `torture simulate`"
         )
         yield Excuse("outage/starved", text)
@@ -230,7 +231,7 @@ def _no_progress(case: Case, bound_s: float) -> Iterable[Violation]:
         if row.evidence.get("every_client_progressed") is False and STARVED not in row.evidence:
             since = "the last fault ended"
             if broken := left_broken(case):
-                since = f"a majority was healed, while a fault still held {listed(broken)}"
+                since = f"a majority was healed, while a fault still held {joined(broken)}"
             text = f"some clients had not been served {bound_s:g} s after {since}"
             yield Violation("recovery/no-progress", text, row.time_ns)
 

@@ -7,10 +7,10 @@ from collections.abc import Collection
 
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.checkers.recording import listed
 from harness.findings.masking import masked
 from harness.record.excuses import Excuse, notable
 from harness.record.rows import TIMED_OUT
+from harness.text.lists import joined
 
 
 def excuse_for_refusal(case: Case, node: str, answering: Collection[str]) -> Excuse:
@@ -40,7 +40,7 @@ def _doubt(case: Case, refusal: Call, answering: Collection[str]) -> str:
         return ""
     has_served = any(call.type == "ok" and call.node == refusal.node for call in case.calls)
     if len(answering) > 1 and not has_served:
-        return f"and never served, unlike {listed(sorted(answering))}; if that is its role, set client_roles"
+        return f"and never served, unlike {joined(sorted(answering))}; if that is its role, set client_roles"
     when_healthy = {call.error for call in case.calls if call.error and call.call_ns < first_fault_ns}
     if symptom not in map(masked, when_healthy) and len(case.roster.names) > 2:
         return "an error that no other node gave, and none before the faults"

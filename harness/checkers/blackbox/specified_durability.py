@@ -18,10 +18,10 @@ from harness.checkers.linearizability.specified.invocations import by_object
 from harness.checkers.linearizability.specified.model import SpecifiedModel
 from harness.checkers.linearizability.specified.runner import Runner
 from harness.checkers.linearizability.specified.visibility import Visibility
-from harness.checkers.recording import listed
 from harness.errors import UserError
 from harness.record.results import CheckResult, Coverage, Verdict
 from harness.systems.loading.from_plan import located_name
+from harness.text.lists import joined
 from harness.workloads.specified.calls import operation_name
 from harness.workloads.specified.states import Copier
 from harness.workloads.specified.values import error_of
@@ -53,7 +53,7 @@ def read_back(case: Case, final_ops: list[Call], since_ns: int) -> Coverage:
         reasons.append("some keys got no final read")
     hidden = _hidden_operations(case, since_ns)
     if hidden:
-        reasons.append(f"no final read shows what {listed(hidden, 'or')} changes; add a query that does")
+        reasons.append(f"no final read shows what {joined(hidden, 'or')} changes; add a query that does")
     left_out = note(case, "unread").get("changes", 0)
     if left_out:
         reasons.append("a query has too many combinations of arguments; give it fewer values")

@@ -10,11 +10,12 @@ from collections.abc import Iterator
 from harness.checkers.blackbox.damaged_disks import lasting_damage
 from harness.checkers.blackbox.facts import declared, note, removals, verifications
 from harness.checkers.case import Case
-from harness.checkers.recording import InjectedFault, Op, Recording, seconds
+from harness.checkers.recording import InjectedFault, Op, Recording
 from harness.record.availability import kind_of
 from harness.record.majority import ConditionsOverTime
 from harness.record.results import CheckResult, Verdict, Violation
 from harness.systems.loading.declared import QUORUM_NOTE
+from harness.text.times import instant
 from nemesis.plan import SECOND
 from nemesis.recovery.verification import PASSED
 
@@ -105,6 +106,6 @@ def _describe(case: Case, fault: InjectedFault, served: int, since_ns: int, in_v
     if sizes := declared(case).quorum_sizes:
         remark = f"the system declares quorum_sizes = {sizes}"
     return (
-        f"{fault} at {seconds(fault.start_ns)}; the other nodes served {outcome} from {seconds(since_ns)} until the "
-        f"fault ended at {seconds(fault.end_ns)} ({remark})"
+        f"{fault} at {instant(fault.start_ns)}; the other nodes served {outcome} from {instant(since_ns)} until the "
+        f"fault ended at {instant(fault.end_ns)} ({remark})"
     )

@@ -16,11 +16,12 @@ from msgspec.structs import replace
 from harness.checkers.blackbox.damaged_disks import lasting_damage
 from harness.checkers.blackbox.facts import notes, verifications
 from harness.checkers.case import Case
-from harness.checkers.recording import listed, shortened
+from harness.checkers.recording import shortened
 from harness.findings.masking import masked
 from harness.record.excuses import Excuse, notable
 from harness.record.results import Violation
 from harness.record.rows import FaultEvent
+from harness.text.lists import joined
 from nemesis.recovery.verification import DEAD_CONNECTIONS
 
 MAX_VALUE_LENGTH = 100
@@ -85,10 +86,10 @@ def _states_differ(row: FaultEvent, nodes_by_digest: dict[str, list[str]]) -> Vi
     digests = sorted(nodes_by_digest, key=lambda digest: len(nodes_by_digest[digest]))
     values = tuple(shortened(digest, MAX_VALUE_LENGTH) for digest in digests)
     sides = [nodes_by_digest[digest] for digest in digests]
-    described = ", ".join(f"`{value}` on {listed(nodes)}" for value, nodes in zip(values, sides, strict=True))
+    described = ", ".join(f"`{value}` on {joined(nodes)}" for value, nodes in zip(values, sides, strict=True))
     after = "the final reads" if row.kind == "digests" else "the load was held, with no fault active"
     if cut_off := row.evidence.get(DEAD_CONNECTIONS):
-        after = f"the load was held, with dead connections to {listed(cut_off)}, although new ones worked"
+        after = f"the load was held, with dead connections to {joined(cut_off)}, although new ones worked"
         described += "; check that connections between nodes have a timeout or TCP keepalive"
     text = f"Divergence: the state digests still differ {row.evidence['waited_s']:.0f} s after {after}: {described}"
     minority = tuple(sides[0])

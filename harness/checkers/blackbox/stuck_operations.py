@@ -9,10 +9,11 @@ from collections.abc import Iterable
 
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.checkers.recording import listed, seconds
 from harness.record.availability import kind_of
 from harness.record.results import Violation
 from harness.record.rows import NO_NODE, FaultEvent
+from harness.text.lists import joined
+from harness.text.times import instant
 from harness.workloads.version_replies import DELETE, WATCH, WRITE, parse_batch
 from harness.workloads.watch import STREAM_KEY
 from nemesis.recovery.verification import DEAD_CONNECTIONS, STREAM
@@ -22,7 +23,7 @@ def stuck_operations(case: Case, verification: FaultEvent) -> Iterable[Violation
     """One violation for each kind of operation that did not succeed."""
     ended_ns = verification.time_ns
     began_ns = ended_ns - verification.evidence["took_ns"]
-    period = f"from {seconds(began_ns - case.started_ns)} to {seconds(ended_ns - case.started_ns)}"
+    period = f"from {instant(began_ns - case.started_ns)} to {instant(ended_ns - case.started_ns)}"
     calls = [call for call in case.call_of.values() if call.call_ns <= ended_ns]
     anything_works = any(call.type == "ok" and began_ns <= call.call_ns <= ended_ns for call in case.calls)
     rule = "recovery/operation-stuck" if anything_works else "recovery/no-progress"
@@ -51,7 +52,7 @@ def stuck_operations(case: Case, verification: FaultEvent) -> Iterable[Violation
 
 def _conditions(verification: FaultEvent) -> str:
     if targets := verification.evidence.get(DEAD_CONNECTIONS):
-        return f"only old connections to {listed(targets)} were silent, and new ones worked"
+        return f"only old connections to {joined(targets)} were silent, and new ones worked"
     return "no fault was active"
 
 
@@ -65,11 +66,11 @@ def _silent_streams(case: Case, calls: list[Call], nodes: list[int], ended_ns: i
 
     names = [case.roster.names[node] for node in nodes if node != NO_NODE]
     where = f" at {names[0]}" if names else ""
-    others = f"; so did the watch at {listed(names[1:])}" if names[1:] else ""
+    others = f"; so did the watch at {joined(names[1:])}" if names[1:] else ""
     what = "delete" if change.f == DELETE else "write"
     text = (
         f"an open watch{where} went silent at version {position}: without any fault, it delivered neither the {what} "
-        f"with version {change.result} nor an error in {seconds(ended_ns - (change.ret_ns or 0))}{others}"
+        f"with version {change.result} nor an error in {instant(ended_ns - (change.ret_ns or 0))}{others}"
     )
     proof = (change.as_dict(), watch.as_dict())
     return Violation("recovery/consumer-stalled", text, ended_ns, agents=tuple(names), operations=proof)
@@ -91,7 +92,7 @@ def _commonest_error(attempts: list[Call]) -> tuple[str | None, int]:
 
 
 def _what_is_missing(case: Case, kind: str, names: list[str], last_success: Call | None) -> str:
-    where = f" at {listed(names)}" if names else ""
+    where = f" at {joined(names)}" if names else ""
     if last_success is None:
         return f"no {kind} has ever succeeded{where}"
-    return f"no {kind} has succeeded{where} since {seconds((last_success.ret_ns or 0) - case.started_ns)}"
+    return f"no {kind} has succeeded{where} since {instant((last_success.ret_ns or 0) - case.started_ns)}"

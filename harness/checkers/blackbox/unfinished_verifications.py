@@ -8,7 +8,9 @@ from collections.abc import Iterator
 
 from harness.checkers.blackbox.facts import verifications
 from harness.checkers.case import Case
-from harness.checkers.recording import InjectedFault, Recording, listed, seconds
+from harness.checkers.recording import InjectedFault, Recording
+from harness.text.lists import joined
+from harness.text.times import instant
 from nemesis.backend_interface import Evidence
 from nemesis.plan import SECOND
 from nemesis.recovery.verification import DEAD_CONNECTION_NS, DEAD_CONNECTIONS, SKIPPED, TIMED_OUT
@@ -49,7 +51,7 @@ def _doubt(case: Case, fault: InjectedFault, evidence: Evidence) -> str:
     fault_s = math.ceil(needed_ns / SECOND)
     plan_s = math.ceil((fault.start_ns + needed_ns) / SECOND)
     return (
-        f"fault {fault.index} ({fault.kind} of {listed(fault.nodes)}) ended at {seconds(fault.end_ns)}, before its "
+        f"fault {fault.index} ({fault.kind} of {joined(fault.nodes)}) ended at {instant(fault.end_ns)}, before its "
         f"verification was over ({evidence['why']}); give the plan a duration of at least {plan_s} s and the fault "
         f'{fault_s} s or "forever", with no other fault in that time'
     )

@@ -6,10 +6,10 @@ import msgspec
 
 from harness.checkers.blackbox.facts import note, notes
 from harness.checkers.case import Case
-from harness.checkers.recording import seconds
 from harness.record.excuses import Excuse
 from harness.record.results import Violation
 from harness.record.rewrites import NOTE, Rejection, Rewritten
+from harness.text.times import instant
 from nemesis.recovery.deadline import STARVED
 
 RULE = "recovery/key-unwritable"
@@ -21,7 +21,7 @@ def find(case: Case) -> tuple[list[Violation], list[Excuse]]:
     for time_ns, rejection in _rejections(case):
         text = (
             f"the key {rejection.key} takes no more changes: all {rejection.attempts} attempts at {rejection.function} "
-            f"in {seconds(rejection.waited_ns)} without faults failed, with `{rejection.error}`"
+            f"in {instant(rejection.waited_ns)} without faults failed, with `{rejection.error}`"
         )
         if rejection.may_be_answer:
             advice = "if that is an answer of the service, return a value, or use raises="

@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -18,6 +18,7 @@ from harness.checkers.histories.source import HistorySource
 from harness.checkers.histories.task import ReadTask
 from harness.checkers.histories.text_file import Part
 from harness.record.results import CheckResult, Verdict, Violation
+from harness.text.lists import first_few
 
 WATCH_FILE = re.compile(r"(?:^|/)client-\d+/watch\.json$")
 CHECKED_REQUESTS = ("txn", "range", "leaseRevoke")
@@ -138,12 +139,12 @@ class _Report:
         if not self._stored.has_client_folders:
             yield "watches were not checked; for that, pass the folder that holds client-*/"
         if self._unread:
-            yield f"files that were not read: {_listed(_grouped(self._unread))}"
+            yield f"files that were not read: {first_few(_grouped(self._unread), NAMES_SHOWN)}"
         if self._unchecked_requests:
             counts = [f"{count} {kind}" for kind, count in sorted(self._unchecked_requests.items())]
-            yield f"requests that were not checked: {_listed(counts)}"
+            yield f"requests that were not checked: {first_few(counts, NAMES_SHOWN)}"
         if self._unused_fields:
-            yield f"fields that were not checked: {_listed(sorted(self._unused_fields))}"
+            yield f"fields that were not checked: {first_few(sorted(self._unused_fields), NAMES_SHOWN)}"
 
 
 def _source(part: Part, line: int) -> str:
@@ -153,8 +154,3 @@ def _source(part: Part, line: int) -> str:
 def _grouped(names: Iterable[str]) -> list[str]:
     """A server's data directory is named as a whole."""
     return list(dict.fromkeys(re.sub(r"((?:^|/)server-[^/]*/).*", r"\1", name) for name in names))
-
-
-def _listed(names: Sequence[str]) -> str:
-    more = f" and {len(names) - NAMES_SHOWN} more" if len(names) > NAMES_SHOWN else ""
-    return ", ".join(names[:NAMES_SHOWN]) + more

@@ -12,6 +12,7 @@ from unicodedata import normalize
 import msgspec
 
 from harness.checkers.linearizability.history import UNKNOWN, freeze
+from harness.text.ansi import CONTROL_SEQUENCE
 
 Fails = Literal["did-not-happen", "differed", "unknown"]
 """What a failed compare-and-set means: it did not run, it ran and found another value, or it may have taken effect."""
@@ -100,7 +101,7 @@ NEMESIS = "nemesis"
 """The ``process`` value of events that record faults."""
 
 
-_INVISIBLE = re.compile(r"\x1b\[[\d;]*m|[\x00-\x08\x0b-\x1f\x7f\u200b-\u200f\u2060\ufeff]")
+_INVISIBLE = re.compile(rf"{CONTROL_SEQUENCE.pattern}|[\x00-\x08\x0b-\x1f\x7f\u200b-\u200f\u2060\ufeff]")
 
 
 def strip_invisible(word: Any) -> str:

@@ -19,6 +19,7 @@ from harness.checkers.histories.events import NEMESIS, Event, frozen
 from harness.checkers.histories.limits import MAX_VALUE_BYTES, VALUE_TOO_LARGE
 from harness.checkers.histories.pairing import Block, client_events_of, in_blocks
 from harness.checkers.histories.task import ReadTask
+from harness.text.ansi import without_ansi
 
 LINE = re.compile(r"(?:^|\s-\s|\s)(\d+|:?nemesis)\s+:(invoke|ok|fail|info)\s+:([\w-]+)(?:[ \t]++(.*\S))?\s*$")
 """An event: its process, type, function and the rest of the line."""
@@ -28,7 +29,6 @@ _TYPES = (":invoke", ":ok", ":fail", ":info")
 _PROCESS = re.compile(r"\d+|:?nemesis")
 _CELL = re.compile(r'\t"(?=[^\t]*"")[^\t]+"\s*(?:\t|$)|^"')
 """A quoted spreadsheet cell, with inner quotes doubled. Strings that Jepsen wrote have no doubled quotes."""
-_COLOURS = re.compile(r"\x1b\[[\d;]*m")
 _LOOKS_LIKE_OPERATION = re.compile(r"(?:jepsen\.util.*|^[^\t]*[\t;,]\"?):(?:invoke|ok|fail|info)\b")
 _HINT = ":hint"
 """Some logs append this to a value. It is not an error."""
@@ -53,7 +53,7 @@ def _original_line(line: str) -> str:
         if separator != "\t" or _CELL.search(line):
             _, *cells = next(csv.reader([line], delimiter=separator))
             return "\t".join([process, *cells])
-    return _COLOURS.sub("", line) if "\x1b" in line else line
+    return without_ansi(line)
 
 
 def is_json(line: str) -> bool:

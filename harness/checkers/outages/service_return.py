@@ -19,6 +19,7 @@ from typing import NamedTuple
 from harness.checkers.case import Case
 from harness.record.periods import Period
 from harness.record.unstarted import unstarted_times_ns
+from harness.text.times import span
 from nemesis.faults import Fault, Trait, fault_params, kinds_with
 from nemesis.faults.verify import VERIFY
 
@@ -81,7 +82,7 @@ class Service(NamedTuple):
     def __str__(self) -> str:
         details = f"{len(self.latencies_ns):,} of the {self.due:,} due then"
         if self.latencies_ns:
-            details += f", p75 {self.latency_ns(0.75) / 1e6:,.1f} ms"
+            details += f", p75 {span(self.latency_ns(0.75))}"
         return f"{self.per_second:,.0f} operations/s succeeded ({details})"
 
 
@@ -150,7 +151,7 @@ def compare_service(case: Case, goal: Goal, load: Period) -> Comparisons:
     goal = goal._replace(window_ns=max(goal.window_ns, int(1e9 * operations / rate)))
     margin_ns = goal.window_ns // 10  # what ends a phase also hits the operations in flight
     phases = list(_phases(case, load))
-    why = f"no temporary fault followed {goal.window_ns / 1e9:.1f} s of steady load"
+    why = f"no temporary fault followed {span(goal.window_ns)} of steady load"
     made = []
     demand = None
     for baseline, phase, drained_ns in _returns(case, phases, goal):

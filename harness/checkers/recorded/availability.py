@@ -24,6 +24,7 @@ from harness.record.outage_causes import LABELS, ranked
 from harness.record.results import CheckResult, Coverage, Verdict
 from harness.record.rows import NO_CONNECTION, NO_NODE
 from harness.record.service_level import ServiceLevel
+from harness.text.times import span
 from nemesis.faults.verify import VERIFY
 
 NAME = "availability"
@@ -163,29 +164,25 @@ def _main_causes(level: ServiceLevel) -> str:
     causes = [cause for cause in ranked(level.totals_ns(level.overall)) if cause[1] >= MIN_NAMED_NS]
     named = [cause for cause in causes if cause[0] != LABELS["unknown"]][:CAUSES_NAMED]
     unknown = [cause for cause in causes if cause[0] == LABELS["unknown"]]
-    parts = [f"{label} {_seconds(time_ns)}" for label, time_ns in (*named, *unknown)]
+    parts = [f"{label} {span(time_ns)}" for label, time_ns in (*named, *unknown)]
     if rest := [cause for cause in causes if cause not in (*named, *unknown)]:
-        parts.insert(len(named), f"others {_seconds(sum(time_ns for _, time_ns in rest))}")
+        parts.insert(len(named), f"others {span(sum(time_ns for _, time_ns in rest))}")
     return ", ".join(parts)
 
 
 def _outages(level: ServiceLevel, measured: Availability) -> str:
     if not measured.outages or measured.share is None:
-        return f"no outage over {_seconds(measured.threshold_ns)}"
+        return f"no outage over {span(measured.threshold_ns)}"
     available = f"available {_percent(measured.share)} of the time"
     blame = _blame(*level.blame_ns(measured), level.totals_ns(measured)["host"])
-    return f"{available}, {blame}, longest {_seconds(measured.longest_outage_ns)}"
+    return f"{available}, {blame}, longest {span(measured.longest_outage_ns)}"
 
 
 def _blame(no_majority_ns: int, avoidable_ns: int, host_ns: int) -> str:
     if not no_majority_ns and not avoidable_ns and not host_ns:
         return "no outage"
-    text = f"outages of {_seconds(no_majority_ns)} without a majority and {_seconds(avoidable_ns)} with one"
-    return f"{text}, plus {_seconds(host_ns)} in which the host stalled" if host_ns >= MIN_NAMED_NS else text
-
-
-def _seconds(time_ns: int) -> str:
-    return f"{time_ns / 1e9:.2f} s" if time_ns else "0 s"
+    text = f"outages of {span(no_majority_ns)} without a majority and {span(avoidable_ns)} with one"
+    return f"{text}, plus {span(host_ns)} in which the host stalled" if host_ns >= MIN_NAMED_NS else text
 
 
 def _percent(share: float) -> str:

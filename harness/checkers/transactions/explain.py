@@ -7,11 +7,11 @@ from typing import Any, NamedTuple
 from harness.checkers.linearizability.explain import format_time
 from harness.checkers.linearizability.history import Op, show_value
 from harness.checkers.linearizability.registers import steps_of
-from harness.checkers.recording import listed
 from harness.checkers.transactions.cycles import Cycle
 from harness.checkers.transactions.graph import NEXT, PROCESS, RW, TIME, WR, WW
 from harness.checkers.transactions.levels import LEVELS, Level, LevelResults
 from harness.checkers.transactions.observed import Anomaly, Key, Observed
+from harness.text.lists import joined
 
 MEANINGS = {
     "G0": "write cycle: transactions overwrote each other in both directions",
@@ -48,7 +48,7 @@ def meaning(name: str, edges: int = 2) -> str:
 def describe_violated(judgement: LevelResults) -> str:
     """The violated levels, such as ``not strict serializable or serializable``; empty if none."""
     broken = [str(level) for level in reversed(LEVELS) if judgement.holds[level] is False]
-    return f"not {listed(broken, 'or')}" if broken else ""
+    return f"not {joined(broken, 'or')}" if broken else ""
 
 
 def describe_levels(judgement: LevelResults) -> str:

@@ -15,10 +15,12 @@ from msgspec.structs import replace
 from harness.checkers.blackbox.log_agreement import contrasted
 from harness.checkers.case import MAX_VIOLATIONS, Case, conclude
 from harness.checkers.printed_steps import cut_line_excuse
-from harness.checkers.recording import Recording, listed, seconds, shortened
+from harness.checkers.recording import Recording, shortened
 from harness.consensus.checkers.printed_record import MAX_SHOWN_CHARACTERS, ConsensusRecord, Step, quoted, record_of
 from harness.consensus.checkers.tested_scope import scope_of
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
+from harness.text.lists import joined
+from harness.text.times import instant
 
 NAME = "agreement"
 ABOUT = "All learners learn the same value in each instance."
@@ -55,8 +57,8 @@ def _disagreement(run: Recording, first: Step, second: Step) -> Violation:
     has_restarted = first.agent == second.agent and first.line.incarnation != second.line.incarnation
     old, new = contrasted(first.value, second.value, MAX_SHOWN_CHARACTERS)
     text = (
-        f"in instance {first.instance}, {first.agent} learned `{old}` at {seconds(first.time_ns)}, but "
-        f"{second.agent} learned `{new}` at {seconds(second.time_ns)}"
+        f"in instance {first.instance}, {first.agent} learned `{old}` at {instant(first.time_ns)}, but "
+        f"{second.agent} learned `{new}` at {instant(second.time_ns)}"
     )
     if has_restarted:
         text += ", after a restart"
@@ -128,7 +130,7 @@ def _no_match(record: ConsensusRecord, pattern_name: str) -> str:
         if of_learners := [line for line in lines if line.node in learners]:
             lines = of_learners
         else:
-            text += f", and {listed(learners)} printed nothing"
+            text += f", and {joined(learners)} printed nothing"
     candidates = [shortened(line.text) for line in lines[:_LINES_SEARCHED]]
     [closest] = get_close_matches(pattern, candidates, n=1, cutoff=0)
     text += f"; the most similar line is {quoted(closest)}"

@@ -13,9 +13,10 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from harness.checkers.case import Case
-from harness.checkers.recording import Recording, seconds
+from harness.checkers.recording import Recording
 from harness.consensus.checkers.crashed_agents import crash_times
 from harness.consensus.checkers.printed_record import Step, record_of
+from harness.text.times import instant
 from nemesis.targets import majority_size
 
 CONTROL_INSTANCES = 8
@@ -37,7 +38,7 @@ class Gap(NamedTuple):
     def in_words(self) -> str:
         first, last = self.before + 1, self.after - 1
         missing = f"instance {first}" if first == last else f"instances {first} to {last}"
-        later = f"{self.successor.agent} learned instance {self.after} at {seconds(self.successor.time_ns)}"
+        later = f"{self.successor.agent} learned instance {self.after} at {instant(self.successor.time_ns)}"
         return f"no learner learned {missing}, although {later}"
 
 

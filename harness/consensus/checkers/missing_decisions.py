@@ -3,9 +3,10 @@
 from collections.abc import Container, Iterator, Sequence
 
 from harness.checkers.learned_values import LearnedValues
-from harness.checkers.recording import Recording, seconds
+from harness.checkers.recording import Recording
 from harness.consensus.checkers.printed_record import Step, quoted
 from harness.record.results import Violation
+from harness.text.times import instant
 
 
 def missed_decisions(values: LearnedValues[str, Step], learner: str, due_ns: int) -> list[Step]:
@@ -15,7 +16,7 @@ def missed_decisions(values: LearnedValues[str, Step], learner: str, due_ns: int
 
 def lagging_learner(run: Recording, learner: str, missed: Sequence[Step], rule: str) -> Violation:
     first = missed[0]
-    text = f"{learner} did not learn instance {first.instance}, which {first.agent} learned at {seconds(first.time_ns)}"
+    text = f"{learner} did not learn instance {first.instance}, which {first.agent} learned at {instant(first.time_ns)}"
     if len(missed) > 1:
         text += f" ({len(missed)} instances are missing)"
     return run.violation(text, first.line, rule=rule, anomaly="Learner left behind")
@@ -27,7 +28,7 @@ def lost_requests(run: Recording, due: Sequence[Step], learned: Container[str], 
     if lost:
         first = lost[0]
         text = (
-            f"{first.agent} received {quoted(first.value)} at {seconds(first.time_ns)} and kept running, but no "
+            f"{first.agent} received {quoted(first.value)} at {instant(first.time_ns)} and kept running, but no "
             f"learner ever learned it ({len(lost)} of {len(due)} requests)"
         )
         yield run.violation(text, first.line, rule=rule, anomaly="Lost request")

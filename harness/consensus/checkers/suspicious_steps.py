@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from harness.checkers.case import Case
-from harness.checkers.recording import seconds
 from harness.consensus.checkers.ballot_order import Reading, readings
 from harness.consensus.checkers.printed_record import Step, quoted, record_of
 from harness.consensus.checkers.step_order.best_evidence import uncertainty_in
 from harness.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES
 from harness.record.excuses import SUSPICIOUS_STEP, Excuse, notable
+from harness.text.times import instant
 
 PROMISE = "promise"
 VOTE = "vote"
@@ -33,7 +33,7 @@ class Descent(NamedTuple):
 
     def as_warning(self) -> Excuse:
         when = " after a restart" if self.is_across_restart else ""
-        first, second = (f"{quoted(step.line.text)} at {seconds(step.time_ns)}" for step in (self.earlier, self.later))
+        first, second = (f"{quoted(step.line.text)} at {instant(step.time_ns)}" for step in (self.earlier, self.later))
         text = f"{self.later.agent} went below its own {self.earlier_kind}{when}: {first}, then {second}"
         return notable(SUSPICIOUS_STEP, text, f"a lower ballot{when}")
 

@@ -10,12 +10,12 @@ from itertools import chain
 from typing import NamedTuple
 
 from harness.checkers import vote_rules
-from harness.checkers.recording import listed
 from harness.consensus.checkers.ballot_order import Ballot, Reading
 from harness.consensus.checkers.printed_record import Step, quoted
 from harness.consensus.checkers.step_order.activity_timelines import ROUNDING_NS
 from harness.consensus.checkers.step_order.hidden_steps import ALL_INSTANCES, HiddenSteps
 from harness.consensus.checkers.step_order.uncertainty import Uncertainty
+from harness.text.lists import joined
 
 
 class Breach(NamedTuple):
@@ -176,7 +176,7 @@ class VoteRules:
         free = self._free_to_vote(vote, Tally(lower))
         if len(free) >= self._quorum:
             text = (
-                f"ballot {vote.ballot} proposed {quoted(vote.value)} without enough promises: {listed(free)} had "
+                f"ballot {vote.ballot} proposed {quoted(vote.value)} without enough promises: {joined(free)} had "
                 f"promised nothing above ballot {lower.ballot}, so a lower ballot could still choose another value"
                 f"{self._too_few_promises(vote)}"
             )
@@ -208,18 +208,18 @@ class VoteRules:
         choice = f"for {quoted(rival.first.value)} in ballot {rival.first.ballot}"
         text = f"ballot {vote.ballot} proposed {quoted(vote.value)}, which got a vote"
         if not earlier:
-            text += f". Afterwards, {listed(later)} voted {choice}"
+            text += f". Afterwards, {joined(later)} voted {choice}"
         else:
-            text += f" after {listed(earlier)} had voted {choice}"
+            text += f" after {joined(earlier)} had voted {choice}"
             if later and len(earlier) < self._quorum:
-                text += f". Afterwards, {listed(later)} voted for that too"
+                text += f". Afterwards, {joined(later)} voted for that too"
         if len(rival.voters) >= self._quorum:
             rule = "vote/contradicts-quorum"
             text += f", which makes a quorum{self._too_few_promises(vote)}"
             text += ". If a quorum votes for a value, no higher ballot may have another"
         else:
             rule = "vote/unsafe-value"
-            free = listed(self._free_to_vote(vote, rival))
+            free = joined(self._free_to_vote(vote, rival))
             text += (
                 f"{self._too_few_promises(vote)}. {free} had promised nothing above ballot {rival.first.ballot}, "
                 "so both values could still be chosen"
@@ -231,7 +231,7 @@ class VoteRules:
         promisers = {step.agent for step in self._printed_promises.of_ballot(vote) if step.time_ns <= vote.time_ns}
         if not self._has_promises or len(self.acceptors) - len(promisers) < self._quorum:
             return ""
-        who = f"only {listed(sorted(promisers))}" if promisers else "nobody"
+        who = f"only {joined(sorted(promisers))}" if promisers else "nobody"
         return f". When ballot {vote.ballot} got a vote, {who} had printed a promise for it"
 
     def _unchosen(self, decisions: list[Step]) -> Iterator[Breach]:
@@ -241,7 +241,7 @@ class VoteRules:
                 continue
             votes = [vote for tally in tallies.values() for vote in tally.voters.values()]
             earlier = [vote for vote in votes if vote.time_ns <= decision.time_ns]
-            cast = listed([f"{vote.agent} in {vote.ballot}" for vote in earlier]) or "none"
+            cast = joined([f"{vote.agent} in {vote.ballot}" for vote in earlier]) or "none"
             text = (
                 f"{decision.agent} learned {quoted(decision.value)} before {self._quorum} acceptors had voted for it "
                 f"in one ballot (votes: {cast}). A later ballot need not keep such a value"

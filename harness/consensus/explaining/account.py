@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 
-from harness.checkers.recording import listed
 from harness.consensus.explaining.agent_names import AgentNames
 from harness.consensus.explaining.conversation import Conversation
 from harness.consensus.explaining.disks import Disks
@@ -18,6 +17,7 @@ from harness.failures.explaining.payloads import Payloads
 from harness.failures.explaining.stacks import Taken
 from harness.failures.explaining.subject import Subject
 from harness.record.explanation import Event, Explanation
+from harness.text.lists import joined
 from reports.wording import count
 
 
@@ -78,7 +78,7 @@ class Account:
         if story.untold_ballots:
             yield f"The instance has {count(story.untold_ballots, 'other ballot')}."
         if effects := effects_on_messages(self._subject):
-            yield f"Faults have {listed(effects)} messages."
+            yield f"Faults have {joined(effects)} messages."
         if story.conversation.messages and not any(story.cause_of(one).request for one in self._dispute.prints):
             basis = "their contents and times" if story.leads.knows_instances else "their times"
             yield f"It is not known which message caused which step. The messages were chosen by {basis}."
@@ -88,7 +88,7 @@ class Account:
         if story.conversation.agents.shared:
             yield "Several agents share a process, and it is not known which of them sent or got a message."
         if guessed := sorted(self._names.guessed & agents):
-            yield f"These names are guessed from the messages, because your program does not print them: {listed(guessed)}."
+            yield f"These names are guessed from the messages, because your program does not print them: {joined(guessed)}."
         if not self._dispute.record.declared.accepted:
             yield "Set `promised` and `accepted` in your system to see the ballots too."
 

@@ -5,7 +5,6 @@ from functools import cache, partial
 
 from msgspec.structs import replace
 
-from harness.checkers.recording import listed
 from harness.consensus.explaining.dispute import Print
 from harness.consensus.explaining.message_content import Content, words_of
 from harness.consensus.explaining.story import Story
@@ -16,6 +15,7 @@ from harness.failures.explaining.payloads import QUOTED_CHARACTERS, Payloads
 from harness.failures.explaining.phrasing import call_event, damage_event
 from harness.record.explanation import Event
 from harness.record.observations import FileCall, FileUndone
+from harness.text.lists import joined
 
 MAX_WRITES = 2
 
@@ -121,5 +121,5 @@ class Disks:
         chosen = self._naming(lost, with_value) or self._naming(lost, own)
         texts = filter(None, (self._payloads.readable(write, QUOTED_CHARACTERS // 2) for write in chosen[:MAX_WRITES]))
         if quotes := [f"`{text}`" for text in texts]:
-            return replace(event, text=f"{event.text}. That affected {listed(quotes)}")
+            return replace(event, text=f"{event.text}. That affected {joined(quotes)}")
         return event

@@ -3,12 +3,13 @@
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 
-from harness.checkers.recording import listed, seconds
 from harness.consensus.checkers.printed_record import quoted
 from harness.consensus.explaining.agent_names import AgentNames
 from harness.consensus.explaining.conversation import Delivery, Sent
 from harness.consensus.explaining.dispute import Print
 from harness.consensus.explaining.story import Ballot, Decision, Proposal, Reply, Story
+from harness.text.lists import joined
+from harness.text.times import instant
 
 BROKEN_PROMISE = "promise/broken"
 
@@ -37,7 +38,7 @@ class Sentences:
         yield from (self._decision(decision) for others in decisions.values() for decision in others)
         offence = self._dispute.offence
         if offence and offence.reason:
-            yield f"The first broken rule is {offence.rule}, at {seconds(offence.culprit.time_ns)}: {offence.reason}."
+            yield f"The first broken rule is {offence.rule}, at {instant(offence.culprit.time_ns)}: {offence.reason}."
         if offence and offence.rule == BROKEN_PROMISE and len(self._dispute.values) == 1:
             yield f"Up to here, the instance has no other value than {quoted(self._dispute.values[0])}, so nobody disagrees."
         if offence and offence.rule != BROKEN_PROMISE:
@@ -105,7 +106,7 @@ class Sentences:
         if not proposal.copies:
             return f"{voters} {value}{ending}"
         first = proposal.copies[0]
-        text = f"{self._names[first.sender]} proposed {value} at {seconds(first.time_ns)}."
+        text = f"{self._names[first.sender]} proposed {value} at {instant(first.time_ns)}."
         return f"{text}{self._grounds(ballot, proposal)} {voters} it{ending}{self._abstention(ballot, proposal)}"
 
     def _abstention(self, ballot: Ballot, proposal: Proposal) -> str:
@@ -124,7 +125,7 @@ class Sentences:
         if not (votes and offence and offence.rule == BROKEN_PROMISE and offence.culprit in proposal.votes):
             return ending
         ending += (
-            f" The vote of {offence.culprit.step.agent}, at {seconds(offence.culprit.time_ns)}, broke its promise."
+            f" The vote of {offence.culprit.step.agent}, at {instant(offence.culprit.time_ns)}, broke its promise."
         )
         return f"{ending} Without it, there is no quorum." if len(voters) == votes.quorum else ending
 
@@ -159,18 +160,18 @@ class Sentences:
             if times > 1:
                 remarks.append("twice" if times == 2 else f"{times} times")
             parts.append(f"{agent} ({', '.join(remarks)})" if remarks else agent)
-        return f"the {noun}{'s' if len(parts) > 1 else ''} of {listed(parts)}"
+        return f"the {noun}{'s' if len(parts) > 1 else ''} of {joined(parts)}"
 
     def _contents(self, promises: list[Reply]) -> str:
         """Which values of the instance these messages contain, as further sentences."""
         senders: defaultdict[str, set[str]] = defaultdict(set)
         for delivery, promise in promises:
             if values := self._story.leads.values_in(delivery.message):
-                senders[listed([self._with_ballot(value, promise) for value in values])].add(
+                senders[joined([self._with_ballot(value, promise) for value in values])].add(
                     self._names[delivery.sender]
                 )
         return "".join(
-            f" {'The one' if len(names) == 1 else 'Those'} from {listed(sorted(names))} contained {contents}."
+            f" {'The one' if len(names) == 1 else 'Those'} from {joined(sorted(names))} contained {contents}."
             for contents, names in senders.items()
         )
 
@@ -188,14 +189,14 @@ class Sentences:
         return {values: sorted(names) for values, names in senders.items()}
 
     def _values(self, message: Sent) -> str:
-        return listed([quoted(value) for value in self._story.leads.values_in(message)])
+        return joined([quoted(value) for value in self._story.leads.values_in(message)])
 
     def _broadcast(self, proposal: Proposal) -> str:
         first = proposal.copies[0]
-        text = f"{self._names[first.sender]} sent {quoted(proposal.value)} at {seconds(first.time_ns)}."
+        text = f"{self._names[first.sender]} sent {quoted(proposal.value)} at {instant(first.time_ns)}."
         senders_of = self._senders_by_values(proposal.leads)
-        parts = [f"{values} from {listed(names)}" for values, names in senders_of.items()]
-        return f"{text} It had received {listed(parts)}." if parts else text
+        parts = [f"{values} from {joined(names)}" for values, names in senders_of.items()]
+        return f"{text} It had received {joined(parts)}." if parts else text
 
     # -- decisions
 
@@ -205,7 +206,7 @@ class Sentences:
 
     def _decision(self, decision: Decision) -> str:
         learned = decision.learned
-        text = f"{learned.step.agent} {learned} at {seconds(learned.time_ns)}.{self._sources(decision)}"
+        text = f"{learned.step.agent} {learned} at {instant(learned.time_ns)}.{self._sources(decision)}"
         if elsewhere := self._story.votes_elsewhere(learned):
             instance = elsewhere[0].step.instance
             text += f" Nobody had voted for that value in this instance, but {_agents(elsewhere)} had in instance {instance}."
@@ -237,7 +238,7 @@ class Sentences:
         with_value = [one for one in decision.leads if learned.step.value in self._story.leads.values_in(one.message)]
         if decision.leads[0] in with_value:
             return (
-                f" It had received that value from {listed(sorted({self._names[one.sender] for one in with_value}))}."
+                f" It had received that value from {joined(sorted({self._names[one.sender] for one in with_value}))}."
             )
         return f"{self._own_vote(decision)} It is not known which message caused it to learn."
 
@@ -279,4 +280,4 @@ def _doubt_about_time(proposal: Proposal) -> str:
 
 
 def _agents(prints: Iterable[Print]) -> str:
-    return listed(sorted({one.step.agent for one in prints}))
+    return joined(sorted({one.step.agent for one in prints}))

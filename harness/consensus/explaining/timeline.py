@@ -6,7 +6,6 @@ A step shares a line with a message only if that is its request.
 from collections import defaultdict
 from collections.abc import Iterator
 
-from harness.checkers.recording import listed
 from harness.consensus.checkers.printed_record import quoted
 from harness.consensus.explaining.agent_names import AgentNames
 from harness.consensus.explaining.conversation import REACTION_NS, Delivery, Sent
@@ -15,6 +14,7 @@ from harness.consensus.explaining.story import Proposal, Story
 from harness.failures.explaining.payloads import QUOTED_CHARACTERS, UNFOLDED_CHARACTERS, Payloads
 from harness.failures.explaining.phrasing import LATE_NS
 from harness.record.explanation import Event, Frame
+from harness.text.lists import joined
 from nemesis.plan import MILLISECOND
 
 MAX_CANDIDATES = 3
@@ -104,7 +104,7 @@ class Timeline:
         if took_ns >= LATE_NS:
             text += f" ({took_ns // MILLISECOND:,} ms late)"
         if reactions:
-            text += f", and {listed([str(one) for one in reactions])}"
+            text += f", and {joined([str(one) for one in reactions])}"
         return Event(
             reactions[0].time_ns if reactions else delivery.time_ns,
             reactions[0].step.agent if reactions else self._names[delivery.receiver],

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from harness.backends.registry import BACKENDS
 from harness.checkers.blackbox.facts import FINISHED_NOTE
 from harness.checkers.case import Case
-from harness.checkers.recording import seconds
 from harness.consensus.checkers import agreement, validity, votes
 from harness.consensus.checkers.printed_record import quoted, record_of
 from harness.consensus.fault_model import planned_fault_model
@@ -27,6 +26,7 @@ from harness.record.store import new_run_directory
 from harness.record.unmasked_checks import has_unmasked_checks
 from harness.runs.execute import execute
 from harness.systems.loading.from_plan import named_system, system_of
+from harness.text.times import instant
 from nemesis.plan import SECOND, Plan
 
 DURATION_NS = SECOND
@@ -200,7 +200,7 @@ def _early_exit_hint(calm: Observed) -> str:
         return ""
     exit_ns = calm.case.notes(FINISHED_NOTE)[-1].time_ns - calm.case.started_ns
     return (
-        f"\n  The program had exited with code 0 by {seconds(max(0, exit_ns))}. If that is too early, let it wait for its "
+        f"\n  The program had exited with code 0 by {instant(max(0, exit_ns))}. If that is too early, let it wait for its "
         "agents: daemon threads and goroutines end with main()."
     )
 

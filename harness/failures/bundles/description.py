@@ -11,9 +11,10 @@ from harness.runs.bundle_file import Manifest
 from harness.systems.loading.from_plan import named_system, system_title
 from harness.systems.system import System
 from harness.systems.validation.ineffective_settings import version_output
+from harness.text.times import planned_span
 from nemesis.faults import Fault
 from nemesis.faults.verify import without_verifications
-from nemesis.plan import SECOND, Plan, members
+from nemesis.plan import Plan, members
 from nemesis.wording.clockless_steps import describe_step
 from reports.text.explanation import explanation_text
 
@@ -71,11 +72,11 @@ def _faults(plan: Plan) -> Iterator[str]:
 def _fault(fault: Fault) -> str:
     words = [fault.kind, fault.target, *(f"{name}={value}" for name, value in fault.params.items())]
     if fault.at_ns is not None:
-        words.append(f"at {fault.at_ns / SECOND:.4g} s")
+        words.append(f"at {planned_span(fault.at_ns)}")
     if fault.trigger:
         words.append(f"on {fault.trigger}")
     if fault.duration_ns:
-        words.append(f"for {fault.duration_ns / SECOND:.3g} s")
+        words.append(f"for {planned_span(fault.duration_ns)}")
     return " ".join(filter(None, words))
 
 

@@ -2,12 +2,12 @@
 
 from collections.abc import Callable, Iterable
 
-from harness.checkers.recording import seconds
 from harness.failures.explaining.clues import STRONG
 from harness.failures.explaining.faults import Suspect
 from harness.failures.explaining.subject import Subject
 from harness.failures.explaining.trials import is_shrunk
 from harness.record.rows import RecordedRun
+from harness.text.times import instant
 from nemesis.backend_interface import Evidence
 from nemesis.faults import Fault
 from nemesis.triggers import event_of
@@ -52,11 +52,11 @@ def describe_aimed_calls(
         if cell.way in _OUTCOMES:
             text = f"{node}'s {call} {_OUTCOMES[cell.way]}"
             if cell.way.endswith("-onward"):
-                text += f" until {seconds(fault.end_ns)}"
-            errors[row.fault] = f"At {seconds(fault.start_ns)}, {text}."
+                text += f" until {instant(fault.end_ns)}"
+            errors[row.fault] = f"At {instant(fault.start_ns)}, {text}."
         else:
             owner = "its" if fault.nodes == (node,) else f"{node}'s"
-            crashes[row.fault] = f"At {seconds(fault.start_ns)}, {fault} right {_side(planned)} {owner} {call}."
+            crashes[row.fault] = f"At {instant(fault.start_ns)}, {fault} right {_side(planned)} {owner} {call}."
     for sentences in (errors, crashes):
         latest = list(sentences)[-MAX_CALLS:]
         if confirmed := [sentences[index] for index in latest if passes_without(index)]:

@@ -3,15 +3,16 @@
 from collections import Counter
 from collections.abc import Callable, Hashable, Set
 
-from harness.checkers.recording import Op, listed, seconds
+from harness.checkers.recording import Op
 from harness.failures.explaining.clues import CERTAIN, DIRECT, LIKELY, POSSIBLE, Clues, State
 from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.phrasing import is_late
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.traffic import arrival_ns
 from harness.record.observations import Message
+from harness.text.lists import joined
+from harness.text.times import instant, span
 from nemesis.plan import SECOND
-from reports.wording import span
 
 MAX_CHAIN = 4
 CHAIN_DECAY = 0.93
@@ -152,11 +153,11 @@ def _contact(scene: Scene, op: Op, chain: list[Message]) -> str:
     last_ns = {message.node: arrival_ns(message) for message in scene.traffic.arrived_at(op.node, 0, op.time_ns)}
     asked = [peer for peer in peers if peer in sent_to]
     heard = [peer for peer in peers if last_ns.get(peer, -1) >= op.start_ns]
-    text = f"During that {op.f}, which began at {seconds(op.start_ns)}, {op.node} "
-    text += f"sent to {listed(asked) or 'no other node'} and heard from {listed(heard) or 'no other node'}."
+    text = f"During that {op.f}, which began at {instant(op.start_ns)}, {op.node} "
+    text += f"sent to {joined(asked) or 'no other node'} and heard from {joined(heard) or 'no other node'}."
     if chain and chain[0].time_ns < op.start_ns and is_late(chain[0]):
         text += f" It answered after receiving a message that {chain[0].node} had sent before the {op.f} began."
     elif not heard and (silent := [peer for peer in peers if peer in last_ns]):
         ages = [f"{peer} {span(op.start_ns - last_ns[peer])}" for peer in silent]
-        text += f" It had last heard from {listed(ages)} before."
+        text += f" It had last heard from {joined(ages)} before."
     return text

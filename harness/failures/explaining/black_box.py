@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from harness.backends.registry import recorded_backend
 from harness.checkers.anomalies.causes import without_faults
 from harness.checkers.anomalies.naming import MAY_BE_LOST
-from harness.checkers.recording import listed, shortened
+from harness.checkers.recording import shortened
 from harness.errors import UserError
 from harness.failures.explaining.aimed_calls import describe_aimed_calls
 from harness.failures.explaining.application_frames import with_own_lines
@@ -57,6 +57,7 @@ from harness.record.store import read_environment
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.loading.hooks import node_roles, trusted_names
 from harness.temporary import TemporaryDirectory
+from harness.text.lists import joined
 from nemesis.faults import Trait, has_trait
 from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
@@ -274,7 +275,7 @@ def _reason_of_model(subject: Subject) -> list[str]:
 def _settings_note(plan: Plan) -> list[str]:
     """A sentence with the plan's settings, because a bug may need one of them, such as frequent checkpoints."""
     settings = [f"{name}={value}" for name, value in named_system(plan).settings.items()]
-    return [f"The system ran with {shortened(listed(settings))}."] if settings else []
+    return [f"The system ran with {shortened(joined(settings))}."] if settings else []
 
 
 def _keep_disk(node: str, replay: Path, run: Path, clues: Clues) -> None:

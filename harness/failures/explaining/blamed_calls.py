@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from harness.checkers.linearizability.specified.diagnosis.mistake import Kind
-from harness.checkers.recording import Op, listed, seconds
+from harness.checkers.recording import Op
 from harness.failures.explaining.clues import CERTAIN, DIRECT, POSSIBLE, STRONG, WEAK, Clue, Clues
 from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.exchanges import Exchange, exchanges_of, has_lookalike, has_word, words_of
@@ -25,6 +25,8 @@ from harness.failures.explaining.file_history import is_completed_sync
 from harness.failures.explaining.scene import Scene
 from harness.record.explanation import Event
 from harness.record.observations import FileCall, FileUndone, Lifecycle
+from harness.text.lists import joined
+from harness.text.times import instant
 from harness.workloads.specified.calls import operation_name
 from nemesis.plan import SECOND
 
@@ -111,7 +113,7 @@ def _add_race(scene: Scene, traced: Sequence[tuple[Op, list[Exchange]]], clues: 
     if len(arrivals_ns) < 2 or not replies_ns or max(arrivals_ns) > min(replies_ns):
         return
     nodes = list(dict.fromkeys(exchange.node for exchange in exchanges))
-    clues.summary.append(f"Both requests had reached {listed(nodes)} before either was answered.")
+    clues.summary.append(f"Both requests had reached {joined(nodes)} before either was answered.")
     if len(nodes) == 1:
         clues.has_mechanism = True
 
@@ -133,7 +135,7 @@ def _add_retry(scene: Scene, op: Op, exchanges: Sequence[Exchange], clues: Clues
     if reply is None:
         fate = "had not answered the first"
     elif reply.arrived_ns is not None and reply.arrived_ns < received[1].parts[0].time_ns:
-        fate = f"had answered the first at {seconds(reply.time_ns)}"
+        fate = f"had answered the first at {instant(reply.time_ns)}"
     times = "twice" if len(received) == 2 else f"{len(received)} times"
     clues.summary.append(f"The client sent that {_name(op)} {times}, and {received[0].node} {fate}.")
     clues.has_mechanism = True
@@ -159,8 +161,8 @@ def _add_double_recovery(scene: Scene, op: Op, exchange: Exchange, clues: Clues)
     word, end, start, reads = recovery
     node = writes[0].node
     clues.summary.append(
-        f"The request reached {node} once. When {node} started again at {seconds(start.time_ns)}, "
-        f"it read {word} from both {listed(list(reads))}."
+        f"The request reached {node} once. When {node} started again at {instant(start.time_ns)}, "
+        f"it read {word} from both {joined(list(reads))}."
     )
     for path, read in reads.items():
         clues.add(DIRECT, Event(read.time_ns, node, f"read {word} from {path}", "disk", is_key=True))
@@ -222,7 +224,7 @@ def _add_durability(scene: Scene, op: Op, exchange: Exchange, clues: Clues) -> N
         clues.lines.append(scene.clue(WEAK, reply))
     if undone is not None:
         what = "that write" if sentences else f"the unsynced write of {call} to {write.path}"
-        sentences.append(f"The power cut at {seconds(undone.time_ns)} undid all or part of {what}.")
+        sentences.append(f"The power cut at {instant(undone.time_ns)} undid all or part of {what}.")
         clues.lines.append(scene.clue(DIRECT, undone))
         clues.has_mechanism = True
     clues.lines.append(scene.clue(DIRECT, write, remark))

@@ -10,11 +10,11 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
-from harness.checkers.recording import seconds
 from harness.failures.explaining.clues import DIRECT, Clues
 from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.scene import Scene
 from harness.record.observations import Message
+from harness.text.times import instant
 
 MAX_MESSAGES = 20_000
 """Only the last messages before the failure are decoded."""
@@ -47,8 +47,8 @@ def add_forgotten_counter(scene: Scene, clues: Clues) -> None:
     node = after.message.node
     clues.summary.insert(
         0,
-        f"{node}'s `{field}` went back in a restart: it sent {before.value} at {seconds(before.message.time_ns)}, "
-        f"and {after.value} at {seconds(after.message.time_ns)}. That field never fell while a node was up.",
+        f"{node}'s `{field}` went back in a restart: it sent {before.value} at {instant(before.message.time_ns)}, "
+        f"and {after.value} at {instant(after.message.time_ns)}. That field never fell while a node was up.",
     )
     clues.lines += [scene.clue(DIRECT, sent.message) for sent in (before, after)]
     if end := scene.last_end(node, after.message.time_ns):

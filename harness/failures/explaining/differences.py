@@ -4,7 +4,9 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from harness.checkers.linearizability.history import freeze, show_value
-from harness.checkers.recording import Op, listed, seconds
+from harness.checkers.recording import Op
+from harness.text.lists import joined
+from harness.text.times import instant
 from nemesis.plan import SECOND
 from reports.wording import count
 
@@ -79,9 +81,9 @@ def describe_differences(differences: Sequence[Difference]) -> list[str]:
     if known := [one for one in differences if one.first_missing]:
         first = known[0]
         text = f"The oldest write that a node does not reflect is {first.first_missing} to {first.key}, "
-        text += f"requested at {seconds(first.since_ns)}"
+        text += f"requested at {instant(first.since_ns)}"
         if len(known) > 1:
-            text += f"; for each other key, the first such write came by {seconds(known[-1].since_ns)}"
+            text += f"; for each other key, the first such write came by {instant(known[-1].since_ns)}"
         sentences.append(f"{text}.")
     return sentences
 
@@ -90,5 +92,5 @@ def _values_by_node(difference: Difference) -> str:
     nodes_by_value: dict[str, list[str]] = {}
     for read in difference.reads:
         nodes_by_value.setdefault(show_value(freeze(read.result))[:40], []).append(read.node or "")
-    sides = ", but ".join(f"{value} on {listed(nodes)}" for value, nodes in nodes_by_value.items())
+    sides = ", but ".join(f"{value} on {joined(nodes)}" for value, nodes in nodes_by_value.items())
     return f"{difference.key} is {sides}"

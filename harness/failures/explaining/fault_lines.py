@@ -4,13 +4,15 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from harness.checkers.recording import InjectedFault, listed, seconds
+from harness.checkers.recording import InjectedFault
 from harness.failures.explaining.clues import CERTAIN, Clue
 from harness.failures.explaining.faults import Suspect
 from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.subject import Subject
 from harness.record.explanation import Event
 from harness.record.rows import RecordedRun
+from harness.text.lists import joined
+from harness.text.times import instant
 from nemesis.faults import Fault, Trait, has_trait, kinds_with, words_for
 from nemesis.faults.interleave import INTERLEAVE, places_held
 from nemesis.triggers.single_call import fails_one_call, is_failed_call
@@ -60,7 +62,7 @@ class FaultLines:
                 length = ""
         if (places := self._places.get(fault.index)) and "`" not in text:
             named = [f"`{place.partition(':')[2]}`" for place in places[:MAX_PLACES]]
-            text += f" at {count(len(places), 'place')}, such as {listed(named)}"
+            text += f" at {count(len(places), 'place')}, such as {joined(named)}"
         if error := self._errors.get(fault.index):
             text += f", and ended in `{log_text(error)}`"
         text += length + scenario
@@ -68,7 +70,7 @@ class FaultLines:
         return Event(fault.start_ns, "", text, "fault", fault.end_ns, nodes=nodes)
 
     def _length(self, fault: InjectedFault) -> str:
-        end = seconds(fault.end_ns)
+        end = instant(fault.end_ns)
         if fault.kind in kinds_with(Trait.FAILS_DISK_CALLS, without=Trait.FILLS_DISK):
             return f", between now and {end}"
         if fault.kind == "action" or fault.end_ns <= fault.start_ns:

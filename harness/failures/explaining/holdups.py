@@ -3,15 +3,15 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from harness.checkers.recording import Op, seconds
+from harness.checkers.recording import Op
 from harness.failures.explaining.clues import DIRECT, LIKELY, POSSIBLE, Clues, State
 from harness.failures.explaining.file_history import is_completed_sync
 from harness.failures.explaining.scene import Scene
 from harness.record.log_lines import LogLine
 from harness.record.observations import FileCall
+from harness.text.times import instant, span
 from nemesis.faults import Trait, kinds_with
 from nemesis.plan import SECOND
-from reports.wording import span
 
 LONG_NS = SECOND // 2
 RECENT_NS = 2 * SECOND
@@ -39,8 +39,8 @@ def add_holdup(scene: Scene, answer: Op, clues: Clues) -> None:
     missed = _missed_events(scene, holdup)[-1]
     state = "waited for a sync" if sync else "was held up"
     clues.summary.append(
-        f"{node} {state} from {seconds(from_ns)} until {seconds(until_ns)}, {span(answer.time_ns - until_ns)} "
-        f"before that {answer.f} was answered. Meanwhile, {missed.node} logged a change at {seconds(missed.time_ns)}."
+        f"{node} {state} from {instant(from_ns)} until {instant(until_ns)}, {span(answer.time_ns - until_ns)} "
+        f"before that {answer.f} was answered. Meanwhile, {missed.node} logged a change at {instant(missed.time_ns)}."
     )
     clues.lines.append(scene.clue(LIKELY, missed))
     clues.absences.append(State(DIRECT, node, until_ns))

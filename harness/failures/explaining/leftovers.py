@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from harness.checkers.recording import seconds
 from harness.failures.explaining.clues import DIRECT, Clues
 from harness.failures.explaining.scene import Scene
 from harness.record.explanation import Event
 from harness.record.observations import FileCall, Lifecycle
+from harness.text.times import instant
 from reports.wording import count
 
 
@@ -28,7 +28,7 @@ def add_leftovers(scene: Scene, clues: Clues) -> None:
     size = count(new_write.file_size, "byte")
     clues.summary.insert(
         0,
-        f"{end.node} left {rename.path} behind when it went down at {seconds(end.time_ns)}. It later wrote to that "
+        f"{end.node} left {rename.path} behind when it went down at {instant(end.time_ns)}. It later wrote to that "
         f"file without emptying it, and renamed it over {rename.new_path}.",
     )
     text = f"reused the leftover {new_write.path}, which already had {size}"

@@ -3,14 +3,14 @@
 from collections import Counter, defaultdict
 from collections.abc import Iterable
 
-from harness.checkers.recording import listed, seconds
 from harness.failures.explaining.clues import DIRECT, LIKELY, POSSIBLE, STRONG, Clues, State
 from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.scene import Scene
 from harness.record.explanation import Event
 from harness.record.observations import Message
+from harness.text.lists import joined
+from harness.text.times import instant, span
 from nemesis.plan import SECOND
-from reports.wording import span
 
 PERIOD_NS = 3 * SECOND
 """The traffic of this last period is compared with that of the other links, and of the time before the first fault."""
@@ -83,8 +83,8 @@ def _add_missing(
     example = min(reversed(series[kind]), key=lambda one: len(scene.payloads.kinds(one)))
     earlier = [one for one in scene.traffic.sent_by(sender, 0, until_ns) if one.peer == receiver][-10 * MAX_PER_LINK :]
     last = next((one for one in reversed(earlier) if kind in scene.payloads.kinds(one)), None)
-    since = f"has sent none to {receiver} since {seconds(last.time_ns)}" if last else f"sends none to {receiver}"
-    text = f"keeps sending this kind of message to {listed(served)}, but {since}{scene.payloads.quoted(example)}"
+    since = f"has sent none to {receiver} since {instant(last.time_ns)}" if last else f"sends none to {receiver}"
+    text = f"keeps sending this kind of message to {joined(served)}, but {since}{scene.payloads.quoted(example)}"
     clues.add(DIRECT, Event(until_ns, sender, text, is_key=True, data=scene.payloads.unfolded(example)))
     clues.states.append(State(DIRECT, sender, until_ns))
     if last is not None:
@@ -112,7 +112,7 @@ def _add_withheld(
         return
     senders = max(own, key=lambda senders: sum(map(len, senders.values())))
     example = next(iter(senders.values()))[-1]
-    text = f"sends {receiver} no message of this kind, unlike {listed(list(senders))}"
+    text = f"sends {receiver} no message of this kind, unlike {joined(list(senders))}"
     if receiver in recent[sender]:
         text += ", although it sends it others"
     data = scene.payloads.unfolded(example)
@@ -161,7 +161,7 @@ def _add_silence(scene: Scene, node: str, until_ns: int, clues: Clues) -> None:
     nodes = scene.subject.run.nodes
     sent = [one for one in scene.traffic.sent_by(node, 0, until_ns) if one.peer in nodes]
     if sent and scene.next_end_ns(node, sent[-1].time_ns) >= until_ns:
-        text = f"has sent nothing to another node since {seconds(sent[-1].time_ns)}"
+        text = f"has sent nothing to another node since {instant(sent[-1].time_ns)}"
         clues.add(STRONG, Event(until_ns, node, text))
         clues.states.append(State(STRONG, node, until_ns))
 

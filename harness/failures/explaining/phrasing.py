@@ -4,7 +4,7 @@ import re
 from collections.abc import Sequence
 
 from harness.backends.disk_model.ranges import merge
-from harness.checkers.recording import Op, event_of, listed, seconds
+from harness.checkers.recording import Op, event_of
 from harness.failures.explaining.evidence import CLIENTS
 from harness.failures.explaining.file_history import FileHistory
 from harness.failures.explaining.payloads import Payloads
@@ -12,6 +12,8 @@ from harness.failures.explaining.quoting import log_text
 from harness.record.explanation import Event
 from harness.record.log_lines import LogLine
 from harness.record.observations import FailedCall, FileCall, FileCorrupted, FileUndone, Message
+from harness.text.lists import joined
+from harness.text.times import instant
 from nemesis.plan import MILLISECOND
 from reports.wording import count
 
@@ -49,7 +51,7 @@ def message_event(message: Message, payloads: Payloads, remark: str = "") -> Eve
     if is_late(message):
         fate = " (it did not arrive in time)"
         if message.arrived_ns is not None:
-            fate = f" (it arrived at {seconds(message.arrived_ns)})"
+            fate = f" (it arrived at {instant(message.arrived_ns)})"
     receiver = "a client" if message.peer == CLIENTS else message.peer
     text = f"sent to {receiver}{fate}{remark}{payloads.quoted(message)}"
     return Event(message.time_ns, message.node, text, until_ns=message.arrived_ns, peer=message.peer, data=data)
@@ -99,7 +101,7 @@ def _sync_text(call: FileCall, path: str) -> str:
         return f"began a sync of {path} that did not finish"
     if call.has_failed:
         return f"failed to sync {path}"
-    return f"synced {path} (done at {seconds(call.ended_ns)})"
+    return f"synced {path} (done at {instant(call.ended_ns)})"
 
 
 def damage_event(damage: FileUndone | FileCorrupted | FailedCall) -> Event:
@@ -153,4 +155,4 @@ def _ranges(extents: Sequence[tuple[int, int]]) -> str:
     texts = [f"{start:,} to {end - 1:,}" for start, end in ranges[:MAX_RANGES]]
     if len(ranges) > MAX_RANGES:
         texts.append(count(len(ranges) - MAX_RANGES, "more range"))
-    return f"offsets {listed(texts)}"
+    return f"offsets {joined(texts)}"

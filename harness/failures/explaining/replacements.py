@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from harness.checkers.recording import seconds
 from harness.failures.explaining.clues import DIRECT, Clues
 from harness.failures.explaining.file_history import FileHistory
 from harness.failures.explaining.scene import Scene
 from harness.record.observations import Copy, FileCall, FileUndone
+from harness.text.times import instant
 
 
 class _Replacement(NamedTuple):
@@ -23,8 +23,8 @@ def add_outdated_replacement(scene: Scene, clues: Clues) -> None:
     newer, older = max(races, key=lambda race: race[1].rename.time_ns)
     clues.summary.insert(
         0,
-        f"{older.rename.node} replaced {older.rename.new_path} at {seconds(newer.rename.time_ns)}, and again at "
-        f"{seconds(older.rename.time_ns)} with an older file, which it had begun at {seconds(older.creation.time_ns)}.",
+        f"{older.rename.node} replaced {older.rename.new_path} at {instant(newer.rename.time_ns)}, and again at "
+        f"{instant(older.rename.time_ns)} with an older file, which it had begun at {instant(older.creation.time_ns)}.",
     )
     clues.lines += [scene.clue(DIRECT, call) for call in (older.creation, newer.rename, older.rename)]
 
@@ -74,8 +74,8 @@ def add_unsynced_replacement(scene: Scene, clues: Clues) -> None:
     value, rename, undone = max(hidden, key=lambda loss: answer is not None and loss[2].node == answer.node)
     clues.summary.insert(
         0,
-        f"{rename.node} renamed an unsynced file with {value} to {rename.new_path} at {seconds(rename.time_ns)}. "
-        f"The power cut at {seconds(undone.time_ns)} undid all or part of that write.",
+        f"{rename.node} renamed an unsynced file with {value} to {rename.new_path} at {instant(rename.time_ns)}. "
+        f"The power cut at {instant(undone.time_ns)} undid all or part of that write.",
     )
     clues.lines += [scene.clue(DIRECT, fact) for _, *facts in hidden for fact in facts]
 

@@ -3,7 +3,6 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from harness.checkers.recording import listed, seconds
 from harness.failures.explaining.clues import CERTAIN, DIRECT, LIKELY, POSSIBLE, STRONG, Clue, Clues, State
 from harness.failures.explaining.logs import kind_of_line
 from harness.failures.explaining.payloads import numbers_in
@@ -11,6 +10,8 @@ from harness.failures.explaining.quoting import log_text
 from harness.failures.explaining.scene import Scene
 from harness.record.log_lines import LogLine
 from harness.record.observations import FileCall, Lifecycle
+from harness.text.lists import joined
+from harness.text.times import instant
 from nemesis.plan import MILLISECOND, SECOND
 from reports.wording import count
 
@@ -41,10 +42,10 @@ def add_restarts(scene: Scene, clues: Clues) -> None:
 
 
 def _summary(nodes: tuple[str, ...], restarts: Counter[str], agreed_ns: int) -> str:
-    since = f"Since the digests last agreed at {seconds(agreed_ns)}" if agreed_ns > 0 else "In this run"
-    counts = listed([f"{node} had {count(number, 'restart')}" for node, number in restarts.items()])
+    since = f"Since the digests last agreed at {instant(agreed_ns)}" if agreed_ns > 0 else "In this run"
+    counts = joined([f"{node} had {count(number, 'restart')}" for node, number in restarts.items()])
     others = [node for node in nodes if node not in restarts]
-    return f"{since}, {counts}; {listed(others)} had none." if others else f"{since}, {counts}."
+    return f"{since}, {counts}; {joined(others)} had none." if others else f"{since}, {counts}."
 
 
 def _clues(scene: Scene, end: Lifecycle, start: Lifecycle, starts: list[Lifecycle]) -> Iterator[Clue]:

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from harness.checkers.recording import listed
 from harness.record.explanation import Event, Explanation
+from harness.text.lists import joined
 
 _QUOTED_OR_NODE = re.compile(r"`[^`]*`|(?<!\w)'[^']*'|(?<![\w/])n\d+\b")
 
@@ -27,7 +27,7 @@ def with_role_names(explanation: Explanation, roles: Sequence[str]) -> Explanati
         nodes = tuple(map(renamed, event.nodes))
         return replace(event, node=renamed(event.node), peer=renamed(event.peer), text=renamed(event.text), nodes=nodes)
 
-    legend = listed([f"{name} is {node}" for node, name in names.items()])
+    legend = joined([f"{name} is {node}" for node, name in names.items()])
     return replace(
         explanation,
         headline=renamed(explanation.headline),

@@ -6,12 +6,13 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.recording import listed, seconds
 from harness.failures.explaining.clues import CERTAIN, DIRECT, LIKELY, STRONG, Clue
 from harness.failures.explaining.file_history import is_completed_sync
 from harness.record.explanation import Event
 from harness.record.log_lines import LogLine
 from harness.record.observations import FileCall, Lifecycle, Message, Observation
+from harness.text.lists import joined
+from harness.text.times import instant
 from nemesis.plan import MILLISECOND
 
 SHOWN_WEIGHT = 0.5
@@ -119,12 +120,12 @@ def _folded(group: list[Clue]) -> Clue:
     if isinstance(leader.about, Message) and all(other.node == event.node for other in others):
         peers = _other_names(event.peer, (other.peer for other in others))
         if peers:
-            text = event.text.replace(f"sent to {event.peer}", f"sent to {listed(sorted([event.peer, *peers]))}", 1)
+            text = event.text.replace(f"sent to {event.peer}", f"sent to {joined(sorted([event.peer, *peers]))}", 1)
             return leader._replace(event=replace(event, text=text, nodes=tuple(peers)))
     if nodes := _other_names(event.node, (other.node for other in others)):
         return leader._replace(event=_on_several_nodes(event, nodes, group[-1].event.time_ns))
     if others:
-        period = f"from {seconds(group[0].event.time_ns)} to {seconds(group[-1].event.time_ns)}"
+        period = f"from {instant(group[0].event.time_ns)} to {instant(group[-1].event.time_ns)}"
         text = f"{event.text} (one of {len(group)} like it, {period})"
         return leader._replace(event=replace(event, text=text))
     return leader
@@ -135,6 +136,6 @@ def _other_names(own: str, names: Iterable[str]) -> list[str]:
 
 
 def _on_several_nodes(event: Event, nodes: list[str], last_ns: int) -> Event:
-    when = f", by {seconds(last_ns)}" if last_ns - event.time_ns > MILLISECOND else ""
+    when = f", by {instant(last_ns)}" if last_ns - event.time_ns > MILLISECOND else ""
     marked = () if event.peer else tuple(nodes)  # a message's further nodes are its receivers
-    return replace(event, text=f"{event.text} (also {listed(nodes)}{when})", nodes=marked)
+    return replace(event, text=f"{event.text} (also {joined(nodes)}{when})", nodes=marked)

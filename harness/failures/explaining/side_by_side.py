@@ -12,7 +12,7 @@ from harness.checkers.blackbox import eventually
 from harness.checkers.blackbox.facts import note
 from harness.checkers.blackbox.last_words import ROUNDING_NS
 from harness.checkers.case import Case
-from harness.checkers.recording import Op, listed, seconds
+from harness.checkers.recording import Op
 from harness.failures.explaining.clues import CERTAIN, Clue
 from harness.failures.explaining.jobs import Jobs
 from harness.failures.explaining.quoting import log_text
@@ -22,6 +22,8 @@ from harness.record.availability import READS
 from harness.record.explanation import Event
 from harness.record.observations import Message, ServiceRequest, read_observations
 from harness.record.rows import UNPLANNED, RecordedRun
+from harness.text.lists import joined
+from harness.text.times import instant
 from harness.workloads.specified import calls
 from nemesis.plan import SECOND
 
@@ -100,9 +102,9 @@ class SideBySide:
     def _draw_standstill(self, standstill: Standstill) -> Drawn:
         summary, clues = self._draw_strike([standstill.strike], None)
         stopped = standstill.last_requests[:STOPPED_REQUESTS]
-        names = listed([f"`{request.name}`" for request in stopped], "or")
+        names = joined([f"`{request.name}`" for request in stopped], "or")
         last_ns = max(request.time_ns for request in stopped)
-        summary.append(f"After {seconds(last_ns)}, {stopped[0].node} sent no more {names}, although new work came in.")
+        summary.append(f"After {instant(last_ns)}, {stopped[0].node} sent no more {names}, although new work came in.")
         shown = [clue.about for clue in clues]
         clues += self._request_lines([request for request in stopped if request not in shown], LEFT, [])
         return Drawn(summary, self._in_order(clues))

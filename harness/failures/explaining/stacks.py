@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from harness.backends.virtual.runtimes.record import JVM
 from harness.backends.virtual.stacks.stack import Stack
-from harness.checkers.recording import listed
 from harness.errors import HarnessFault, UserError
 from harness.failures.explaining.clues import Clue
 from harness.failures.explaining.evidence import Evidence
@@ -18,6 +17,7 @@ from harness.failures.explaining.replayer import MAX_REPLAYS, Replayer
 from harness.failures.explaining.subject import Subject
 from harness.record.observations import Message
 from harness.record.store import read_environment
+from harness.text.lists import joined
 
 MAX_STOPS = 16
 """For lines other than those of an outage. A tool takes about a tenth of a second for each."""
@@ -57,7 +57,7 @@ def take_stacks(subject: Subject, evidence: Evidence, chosen: list[Clue], observ
         if set(batch) - {one.number for one in exact}:
             taken.problems.append("Some stacks are left out, because their replay differed from the run before them.")
     if taken.unread and not any(taken.stacks.values()):
-        programs = listed([f"`{name}`" for name in dict.fromkeys(taken.unread)])
+        programs = joined([f"`{name}`" for name in dict.fromkeys(taken.unread)])
         taken.problems.append(f"There are no stacks for {programs}; only Go, C, C++, Rust, Python and JVMs have them.")
     return taken
 

@@ -8,9 +8,9 @@ from harness.checkers.recording import InjectedFault
 from harness.failures.explaining.subject import Subject
 from harness.record.observations import ServiceRequest
 from harness.record.rows import UNPLANNED, RecordedRun
+from harness.text.times import planned_span
 from nemesis.faults import Trait, kinds_with
 from nemesis.triggers.single_call import CALL, LONG_HOLD, cell_of
-from nemesis.wording.planned_faults import human_ns
 
 EARLIER_FAULT_FACTOR = 10
 """A fault that the work has outlived must be this much nearer to its end than a later one."""
@@ -43,7 +43,7 @@ class Strike(NamedTuple):
     def __str__(self) -> str:
         request = self.request
         sender = "it" if not self.way and self.fault.nodes == (request.node,) else request.node
-        length = human_ns(self.fault.end_ns - self.fault.start_ns)
+        length = planned_span(self.fault.end_ns - self.fault.start_ns)
         return _FAULTS.get(self.way, _NOT_AIMED).format(
             request=f"`{request.name}`", sender=sender, service=request.peer, length=length, fault=self.fault
         )

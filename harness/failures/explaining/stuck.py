@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from harness.checkers.recording import Op, listed, seconds
+from harness.checkers.recording import Op
 from harness.failures.explaining.clues import DIRECT, LIKELY, STRONG, Clues, State
 from harness.failures.explaining.decoding.kinds import shape
 from harness.failures.explaining.logs import kind_of_line
@@ -13,8 +13,10 @@ from harness.failures.explaining.subject import Subject
 from harness.record.explanation import Event
 from harness.record.log_lines import LogLine
 from harness.record.observations import Connection, PendingCall, Waits
+from harness.text.lists import joined
+from harness.text.times import instant, span
 from nemesis.plan import SECOND
-from reports.wording import count, span
+from reports.wording import count
 
 LONG_NS = SECOND
 LAST_PERIOD_NS = 5 * SECOND
@@ -105,12 +107,12 @@ def _add_answers(subject: Subject, clues: Clues) -> None:
         ops = recent[outcome]
         amounts = [f"{number:,} × {function}" for function, number in Counter(op.f for op in ops).most_common()]
         nodes = sorted({op.node for op in ops if op.node})
-        where = f" at {listed(nodes)}" if nodes else ""
+        where = f" at {joined(nodes)}" if nodes else ""
         ending = "succeeded"
         if outcome:
             first_ns = by_outcome[outcome][0].time_ns
-            ending = f"ended in `{log_text(ops[-1].error or 'no answer')}`, as they have since {seconds(first_ns)}"
-        text = f"in the last {span(LAST_PERIOD_NS)}, {listed(amounts)}{where} {ending}"
+            ending = f"ended in `{log_text(ops[-1].error or 'no answer')}`, as they have since {instant(first_ns)}"
+        text = f"in the last {span(LAST_PERIOD_NS)}, {joined(amounts)}{where} {ending}"
         clues.add(STRONG * LATER_FACTOR**position, Event(subject.stuck_ns, "", text, "client"))
 
 
@@ -132,6 +134,6 @@ def _add_repeated_lines(subject: Subject, clues: Clues) -> None:
         ongoing.sort(key=len, reverse=True)
         for position, same in enumerate(ongoing[:MAX_PER_NODE]):
             last = same[-1]
-            text = f"logged this kind of line {len(same):,} times since {seconds(same[0].time_ns)}: `{log_text(last.text)}`"
+            text = f"logged this kind of line {len(same):,} times since {instant(same[0].time_ns)}: `{log_text(last.text)}`"
             weight = weight_at(node, subject) * STRONG * LATER_FACTOR**position
             clues.add(weight, Event(last.time_ns, node, text), last)

@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 from itertools import pairwise
 
-from harness.checkers.recording import Op, listed, seconds
+from harness.checkers.recording import Op
 from harness.failures.explaining.clues import DIRECT, LIKELY, POSSIBLE, STRONG, WEAK, Clue, Clues, State
 from harness.failures.explaining.differences import has_taken_effect
 from harness.failures.explaining.evidence import CLIENTS
@@ -15,6 +15,8 @@ from harness.failures.explaining.traffic import arrival_ns
 from harness.record.explanation import Event
 from harness.record.log_lines import LogLine
 from harness.record.observations import Copy, CopyChange, FileCall, Message
+from harness.text.lists import joined
+from harness.text.times import instant
 
 DISTINCTIVE_LENGTH = 5
 _STATES = {
@@ -266,7 +268,7 @@ class Trail:
             fate = "where it stayed unsynced"
         else:
             until_ns = following.time_ns
-            fate = f"where it was {_STATES[following.state]} at {seconds(until_ns)}"
+            fate = f"where it was {_STATES[following.state]} at {instant(until_ns)}"
             if following.state is Copy.SYNCED and until_ns <= self._write.time_ns:
                 fate = "and then synced it"
         text = f"wrote {value} to {change.path}{how}, {fate}"
@@ -309,13 +311,13 @@ class Trail:
             if self._subject.older_value is not None and opening:
                 return opening
             order = "later" if successor.start_ns >= write.time_ns else "concurrent"
-            request = f"A {order} request, `{successor}` at {seconds(successor.start_ns)}"
+            request = f"A {order} request, `{successor}` at {instant(successor.start_ns)}"
             return f"{opening} {request}, may rightly have replaced it.".lstrip()
         if is_acknowledged and at_failure == self._census(write.time_ns):
-            return f"{opening[:-1]}. That was still so at {seconds(until_ns)}."
+            return f"{opening[:-1]}. That was still so at {instant(until_ns)}."
         is_ambiguous = any(change.time_ns >= self._quoted_ns and change.state for change, _ in self._changes)
         name = self._name_at(until_ns) if is_ambiguous else self._value
-        return f"{opening} At {seconds(until_ns)}, {name} was {at_failure}.".lstrip()
+        return f"{opening} At {instant(until_ns)}, {name} was {at_failure}.".lstrip()
 
     def _census(self, time_ns: int) -> str:
         """For example, ``synced on 1 of 3 nodes (n1); written but not synced on n2 and n3``."""
@@ -335,7 +337,7 @@ class Trail:
         parts = [f"synced on {len(synced)} of {len(nodes)} nodes" + (f" ({', '.join(synced)})" if synced else "")]
         for state, names in by_state.items():
             if names:
-                parts.append(f"{_STATES[state]} {'of' if state is Copy.ABSENT else 'on'} {listed(names)}")
+                parts.append(f"{_STATES[state]} {'of' if state is Copy.ABSENT else 'on'} {joined(names)}")
         return "; ".join(parts)
 
 

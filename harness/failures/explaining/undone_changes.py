@@ -6,12 +6,13 @@ The trail of a value misses it, because the value itself is still on the disk.
 import re
 from collections.abc import Iterator
 
-from harness.checkers.recording import Op, seconds
+from harness.checkers.recording import Op
 from harness.failures.explaining.clues import DIRECT, STRONG, Clues
 from harness.failures.explaining.phrasing import operation_event
 from harness.failures.explaining.scene import Scene
 from harness.failures.explaining.subject import Subject
 from harness.record.observations import FileCall, FileUndone
+from harness.text.times import instant
 
 DELETES = ("delete", "vdelete")
 
@@ -25,7 +26,7 @@ def add_undone_change(scene: Scene, clues: Clues) -> None:
             if change.time_ns <= undone.time_ns and _records(write, change):
                 clues.summary.append(
                     f"When `{change}` was acknowledged, its write to {write.path} on {write.node} was not synced. "
-                    f"The power cut at {seconds(undone.time_ns)} undid unsynced writes in that part of the file."
+                    f"The power cut at {instant(undone.time_ns)} undid unsynced writes in that part of the file."
                 )
                 if change not in scene.subject.operations:
                     clues.add(DIRECT, operation_event(change))

@@ -13,7 +13,8 @@ from harness.failures.explaining.stuck import LATER_FACTOR, LONG_NS, add_long_ca
 from harness.failures.explaining.subject import Subject
 from harness.record.explanation import Event, Frame
 from harness.record.observations import PendingCall, Waits
-from reports.wording import count, span
+from harness.text.times import span
+from reports.wording import count
 
 MAX_GROUPS = 4
 """For each node."""

@@ -11,6 +11,7 @@ import psutil
 
 from harness.files import write_atomically
 from harness.runs.progress import PHASES, Status
+from harness.text.times import span
 
 SUFFIX = ".ongoing"
 EVERY_S = 0.5
@@ -27,7 +28,7 @@ class OngoingRun(msgspec.Struct, frozen=True):
 
     def in_words(self) -> str:
         phase = PHASES.get(self.phase, self.phase)
-        return f"{phase}, {self.elapsed_ns / 1e9:.1f} s, {self.operations:,} operations" if self.elapsed_ns else phase
+        return f"{phase}, {span(self.elapsed_ns)}, {self.operations:,} operations" if self.elapsed_ns else phase
 
 
 class Reporter:

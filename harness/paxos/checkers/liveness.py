@@ -52,6 +52,7 @@ from harness.paxos.checkers.positions import final_positions
 from harness.record.availability import READS
 from harness.record.results import CheckResult, Coverage, Verdict, Violation
 from harness.record.rows import TIMED_OUT, Operation, client_name
+from harness.text.times import planned_span, span
 from paxos_impl.client import OUTDATED
 from reports.wording import count
 
@@ -113,7 +114,7 @@ def check(case: Case) -> CheckResult:
             stats=stats,
             about=ABOUT,
         )
-    summary = f"every client made progress and all learners converged within {bound_ns / 1e9:g} s of the heal"
+    summary = f"every client made progress and all learners converged within {planned_span(bound_ns)} of the heal"
     for row in case.notes("simulated"):
         if conclusion := row.evidence.get(service_return.KEY):
             stats[service_return.KEY] = conclusion
@@ -156,7 +157,7 @@ def _late_elections(case: Case, healed_ns: int) -> Iterable[Violation]:
         first_ns, first_leader = late[0]
         yield Violation(
             "liveness/unsettled",
-            f"{first_leader} took over {(first_ns - healed_ns) / 1e9:.3f} s after the heal, but leadership "
+            f"{first_leader} took over {span(first_ns - healed_ns)} after the heal, but leadership "
             f"must settle within {SETTLED_TIMEOUTS} election timeouts",
             first_ns,
             agents=tuple(name for _, name in late[:6]),
@@ -172,7 +173,7 @@ def _late_timeouts(case: Case, timeouts: list[Operation], healed_ns: int) -> Ite
         for call in case.calls:
             ended_ns = ended.get((call.process, call.seq))
             if ended_ns is not None and call.f in KNOWN and call.call_ns <= healed_ns + case.plan.settle_ns:
-                sentence = f"{call.name} got no reply and timed out {(ended_ns - healed_ns) / 1e9:.3f} s after the heal"
+                sentence = f"{call.name} got no reply and timed out {span(ended_ns - healed_ns)} after the heal"
                 yield Violation("liveness/given-up", sentence, ended_ns, key=call.key, operations=(call.as_dict(),))
 
 
@@ -214,7 +215,7 @@ def _no_progress(
             continue  # the run ended before this client's deadline
         if _unexcused(case, calls, excusable, deadline_ns):
             sent = f"{_who(calls, bool(case.clients))} sent {count(len(calls), 'request')} after the faults were healed"
-            sentence = f"{sent} and got no answer within {bound_ns / 1e9:g} s"
+            sentence = f"{sent} and got no answer within {planned_span(bound_ns)}"
             yield Violation(
                 "liveness/no-progress", sentence, deadline_ns, operations=tuple(map(Call.as_dict, calls[:3]))
             )
@@ -233,7 +234,7 @@ def _writes_stuck(
     if len(failed) >= STUCK_WRITES and (case.deterministic or case.notes("nothing_decided")):
         yield Violation(
             "liveness/writes-stuck",
-            f"reads succeeded after the heal, but none of {len(writes)} writes did within {bound_ns / 1e9:g} s; the "
+            f"reads succeeded after the heal, but none of {len(writes)} writes did within {planned_span(bound_ns)}; the "
             f"first ended in `{failed[0].error or 'no answer'}`",
             healed_ns + bound_ns,
             operations=tuple(call.as_dict() for call in failed[:3]),
@@ -278,7 +279,7 @@ def _reported_no_progress(case: Case, healed_ns: int, bound_ns: int) -> Iterable
     for event in case.faults:
         is_settled_note = not event.is_planned and event.kind == "settled"
         if is_settled_note and event.evidence.get("every_client_progressed") is False:
-            sentence = f"not every client got an answer within {bound_ns / 1e9:g} s of the heal"
+            sentence = f"not every client got an answer within {planned_span(bound_ns)} of the heal"
             details = {"waited_ns": event.time_ns - healed_ns, **event.evidence}
             yield Violation("liveness/no-progress", sentence, event.time_ns, details=details)
 

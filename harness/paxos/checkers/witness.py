@@ -26,6 +26,7 @@ from harness.checkers.model import KNOWN, difference
 from harness.paxos.checkers.memory_damage import explains
 from harness.paxos.checkers.violations import about_call
 from harness.record.results import CheckResult, Violation
+from harness.text.times import span
 
 NAME = "witness"
 ABOUT = "Replaying the agreed log gives the results that clients got, and its order respects real time."
@@ -96,7 +97,7 @@ def _needs_no_slot(case: Case, call: Call) -> bool:
 def _order(early: Call, execution: Entry, late: Call, late_slot: int) -> Violation:
     assert early.ret_ns is not None
     sentence = (
-        f"{early.name} ended {(late.call_ns - early.ret_ns) / 1e6:.3f} ms before {late.name} began, "
+        f"{early.name} ended {span(late.call_ns - early.ret_ns)} before {late.name} began, "
         f"but follows it in the log: slot {execution.slot} after slot {late_slot}"
     )
     because = (

@@ -7,8 +7,8 @@ from harness.paxos.explaining.journal import Action, Journal, Turn
 from harness.paxos.explaining.phrases import action_text, branch_text, struct_text
 from harness.paxos.explaining.source import Stack
 from harness.record.explanation import Event, Lane
+from harness.text.times import instant
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS
-from reports.wording import instant
 
 
 @dataclass

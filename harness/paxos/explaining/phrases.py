@@ -9,8 +9,10 @@ from harness.paxos.explaining.branches import Branch
 from harness.paxos.explaining.journal import Action, Journal, Turn
 from harness.paxos.explaining.source import MAX_STATEMENT
 from harness.record.rows import AgentEvent, client_name
+from harness.text.lists import joined
+from harness.text.times import span
 from paxos_impl.messages import NO_BALLOT, OK, Command
-from reports.wording import ballot_name, command_text, count, joined, shown, span, value_text
+from reports.wording import ballot_name, command_text, count, shown, value_text
 
 MAX_VALUES = 4
 _BALLOT_FIELDS = ("ballot", "promised", "since")

@@ -8,8 +8,10 @@ from harness.paxos.explaining.recorded_steps import traced_at
 from harness.record.explanation import Event
 from harness.record.results import Violation
 from harness.record.rows import client_name
+from harness.text.lists import joined
+from harness.text.times import instant
 from reports.model import ProtocolEvent, RunModel, run_time
-from reports.wording import ballot_name, count, instant, joined
+from reports.wording import ballot_name, count
 
 _ROLE_KINDS = ("started", "stopped", "prepare", "leader", "step_down")
 

@@ -6,11 +6,13 @@ from harness.paxos.explaining.account import Account
 from harness.paxos.explaining.source import Stack, place, trace_calls
 from harness.record.explanation import Event
 from harness.record.results import Violation
+from harness.text.lists import joined
+from harness.text.times import instant
 from reports.model import ProtocolEvent, RunModel, run_time
 from reports.paxos.counterexample import Counterexample, counterexample
 from reports.paxos.explain import FAULT, PLAN_STEP, VERDICT
 from reports.paxos.relevant_steps import SLOT_KINDS
-from reports.wording import ballot_name, instant, joined
+from reports.wording import ballot_name
 
 MAX_VALUES = 3
 MAX_FAULTS = 4

@@ -10,8 +10,9 @@ from harness.paxos.explaining.phrases import STAGES, branch_text, occasion, stop
 from harness.paxos.explaining.source import location, own, place
 from harness.paxos.explaining.waits import Wait
 from harness.record.rows import client_name
+from harness.text.lists import joined
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, LocalRead, LocalValue, Reply, Request
-from reports.wording import count, joined
+from reports.wording import count
 
 MAX_EXAMINED_WAITS = 2
 MAX_PEERS = 2

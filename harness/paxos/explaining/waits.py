@@ -4,13 +4,15 @@ from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from harness.paxos.backends.simulated.process import SimulatedProcess
+from harness.text.lists import joined
+from harness.text.times import span
 from paxos_impl.acceptor import Acceptor
 from paxos_impl.learner import Learner
 from paxos_impl.messages import NO_NODE, Accept, CatchUp, FetchPage, Prepare, PreVote
 from paxos_impl.node import Node
 from paxos_impl.proposer import Proposer
 from paxos_impl.proposing.states import LEADING, POLLING, PREPARING
-from reports.wording import ballot_name, count, joined, shown, span
+from reports.wording import ballot_name, count, shown
 
 
 class Wait(NamedTuple):

@@ -58,7 +58,7 @@ from harness.regression.result import Broken, Comparison, GateResult
 from harness.regression.samples import Sample
 from harness.regression.seeds import seed_of
 from harness.temporary import TemporaryDirectory, remove_leftovers
-from reports.wording import joined
+from harness.text.lists import joined
 
 # Shares of the budget. What a stage does not need goes to the last search.
 ORDERS_SHARE = 0.015

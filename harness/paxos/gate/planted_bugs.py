@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from harness.paxos.gate.revision import CannotRun
 from harness.paxos.gate.session import Session, Violated
 from harness.paxos.meters.requests import Failed, FindBug
-from reports.wording import count, joined
+from harness.text.lists import joined
+from reports.wording import count
 
 RULE = "planted-bug/missed"
 MATRIX = "docs/kill-matrix.json"

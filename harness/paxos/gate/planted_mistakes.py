@@ -14,7 +14,8 @@ from harness.paxos.gate.planted_bugs import RULE
 from harness.paxos.gate.revision import CannotRun, Revision
 from harness.paxos.gate.session import Session, Violated
 from harness.paxos.meters.requests import Checked, Failed, FindMistake
-from reports.wording import count, joined
+from harness.text.lists import joined
+from reports.wording import count
 
 LIST = "benchmarks/own_paxos/gate.toml"
 TRIES = 24

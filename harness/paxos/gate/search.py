@@ -22,7 +22,8 @@ from harness.regression.changed_lines import Line
 from harness.regression.result import ArmUse, LineRuns, Reach
 from harness.regression.samples import FIRST_SEED
 from harness.regression.shares import Tally, shares_of
-from reports.wording import count, joined
+from harness.text.lists import joined
+from reports.wording import count
 
 MIN_SIMULATED_RUNS = len(arms.STRATEGIES)
 """However short the budget is, each strategy is tried."""

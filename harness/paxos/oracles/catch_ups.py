@@ -34,6 +34,7 @@ from harness.paxos.oracles.events import (
     recovered_commit,
 )
 from harness.paxos.oracles.oracle import BaseOracle, Sink
+from harness.text.times import span
 
 Request = tuple[int, int]
 """(requester, first slot)"""
@@ -134,7 +135,7 @@ class CatchUps(BaseOracle):
         if streak.length == MAX_IN_A_ROW and has_other_peers:
             what = (
                 f"has asked {self.sink.name(peer)} {streak.length} times for the values chosen from slot {slot} on, "
-                f"and no other peer for {(time_ns - streak.since_ns) / 1e9:.3f} s"
+                f"and no other peer for {span(time_ns - streak.since_ns)}"
             )
             self.sink.blame("catch-up/one-peer", agent, what, time_ns, slot, other=peer)
 
@@ -169,7 +170,7 @@ class CatchUps(BaseOracle):
         if self.deadline_ns and time_ns - since_ns > self.deadline_ns:
             what = (
                 f"has the value chosen in slot {slot}; {self.sink.name(requester)} has requested it for "
-                f"{(time_ns - since_ns) / 1e9:.3f} s, and got no answer"
+                f"{span(time_ns - since_ns)}, and got no answer"
             )
             self.sink.blame("catch-up/unanswered", agent, what, time_ns, slot, other=requester)
 

@@ -32,6 +32,7 @@ from harness.paxos.oracles.events import FirstSlot, LeaderContact, Unused
 from harness.paxos.oracles.oracle import NO_BALLOT, BaseOracle, Sink, show
 from harness.paxos.oracles.promises import Promises
 from harness.record.rows import Ballot
+from harness.text.times import span
 from reports.wording import count
 
 IDLE_TIMEOUTS = 10
@@ -126,7 +127,7 @@ class Elections(BaseOracle):
         waited_ns = time_ns - max(since_ns, excused_until_ns)
         if waited_ns > IDLE_TIMEOUTS * self.timeout_ns:
             what = (
-                f"heard no leader and started no election for {waited_ns / 1e9:.3f} s, "
+                f"heard no leader and started no election for {span(waited_ns)}, "
                 f"{waited_ns / self.timeout_ns:.1f} election timeouts"
             )
             self.sink.blame("election/idle", agent, what, time_ns, ballot=ballot)
@@ -159,7 +160,7 @@ class Elections(BaseOracle):
         if self.timeout_ns // 2 < silence_ns < self.timeout_ns and leader_is_current:
             _, candidate = ballot
             what = (
-                f"grants {self.sink.name(candidate)} a pre-vote of {show(ballot)}, {silence_ns / 1e9:.3f} s "
+                f"grants {self.sink.name(candidate)} a pre-vote of {show(ballot)}, {span(silence_ns)} "
                 f"after it heard the leader of {show(led)}"
             )
             self.sink.blame("election/granted-too-soon", agent, what, time_ns, other=candidate, ballot=ballot, led=led)
@@ -194,7 +195,7 @@ class Elections(BaseOracle):
         slow_for_ns = time_ns - self.slow_since_ns.get((agent, ballot), time_ns)
         are_messages_seen = bool(self.last_asked)
         if are_messages_seen and slow_for_ns < self.timeout_ns:
-            what = f"replaces the leader of {show(ballot)}, which has reported being slow for only {slow_for_ns / 1e9:.3f} s"
+            what = f"replaces the leader of {show(ballot)}, which has reported being slow for only {span(slow_for_ns)}"
             self.sink.blame("election/needless-takeover", agent, what, time_ns, ballot=ballot)
 
     def on_prepare(

@@ -34,6 +34,7 @@ from harness.paxos.oracles.leaderships import Snapshots
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
+from harness.text.times import planned_span, span
 
 DEAF_TIMEOUTS = 2
 """Election timeouts that a leader may go without a quorum: one, plus a margin for messages in flight."""
@@ -152,7 +153,7 @@ class Heartbeats(BaseOracle):
             del self.overtaken[agent]
         elif time_ns > since_ns:
             what = (
-                f"still leads {show(ballot)} with commit index {commit}, {(time_ns - since_ns) / 1e9:.3f} s after it "
+                f"still leads {show(ballot)} with commit index {commit}, {span(time_ns - since_ns)} after it "
                 f"learned that all slots up to {floor} are compacted"
             )
             self.sink.blame("leader/overtaken", agent, what, time_ns, floor, ballot=ballot)
@@ -168,7 +169,7 @@ class Heartbeats(BaseOracle):
         reached = {node for node in (*heard, agent) if members.has(node)}
         if len(reached) < members.quorum:
             what = (
-                f"still leads {show(ballot)}, though for {self.deaf_ns / 1e9:g} s it has reached only {len(reached)} "
+                f"still leads {show(ballot)}, though for {planned_span(self.deaf_ns)} it has reached only {len(reached)} "
                 f"of the {members.quorum} acceptors that make a quorum"
             )
             self.sink.blame("leader/deaf", agent, what, time_ns, ballot=ballot, heard=sorted(reached))

@@ -16,6 +16,7 @@ from harness.paxos.oracles.electorate import Electorate
 from harness.paxos.oracles.events import AnsweredRead, LastSlot, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
+from harness.text.times import span
 
 ROUNDING_NS = 1000
 """Allows for the rounding of drifting clocks."""
@@ -51,8 +52,8 @@ class Leases(BaseOracle):
         for node, (led, since_ns) in self.granted.get(agent, {}).items():
             if node != candidate and time_ns - since_ns < self.lease_ns - ROUNDING_NS:
                 what = (
-                    f"promises {show(ballot)} only {(time_ns - since_ns) / 1e6:.1f} ms after it granted the leader of "
-                    f"{show(led)} a lease, which lasts at least {self.lease_ns / 1e6:.1f} ms on a correct clock"
+                    f"promises {show(ballot)} only {span(time_ns - since_ns)} after it granted the leader of "
+                    f"{show(led)} a lease, which lasts at least {span(self.lease_ns)} on a correct clock"
                 )
                 self.sink.blame("lease/broken", agent, what, time_ns, other=node, ballot=ballot)
                 return
@@ -61,8 +62,7 @@ class Leases(BaseOracle):
         up_ns = time_ns - self.restarted_ns[agent]
         if up_ns < self.lease_ns - ROUNDING_NS:
             what = (
-                f"promises {show(ballot)} {up_ns / 1e6:.1f} ms after its restart, "
-                "when another node may still hold its lease"
+                f"promises {show(ballot)} {span(up_ns)} after its restart, when another node may still hold its lease"
             )
             self.sink.blame("lease/after-restart", agent, what, time_ns, ballot=ballot)
 

@@ -34,6 +34,7 @@ from harness.paxos.oracles.events import AgentIds, CommitIndex, FirstSlot, Leade
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.paxos.oracles.votes import Votes
 from harness.record.rows import Ballot
+from harness.text.times import span
 from paxos_impl.extensions.decrees import CHANGE
 
 LAG_TIMEOUTS = 4
@@ -192,7 +193,7 @@ class MemberChanges(BaseOracle):
             return
         idle_ns = time_ns - self.idle_since_ns.setdefault((ballot, commit), time_ns)
         if idle_ns > self.timeout_ns // 2:
-            idle = f"has proposed nothing after slot {commit} for {idle_ns / 1e9:.3f} s"
+            idle = f"has proposed nothing after slot {commit} for {span(idle_ns)}"
             what = f"{idle}; new members wait for slot {first}"
             self.sink.blame("members/not-filled", agent, what, time_ns, commit + 1)
 
@@ -255,7 +256,7 @@ class MemberChanges(BaseOracle):
         since_ns = self.removed_since_ns.setdefault((agent, ballot), time_ns)
         if time_ns - since_ns > self.timeout_ns // 2:
             what = (
-                f"still leads {show(ballot)}, {(time_ns - since_ns) / 1e9:.3f} s after its last slot as a member was "
+                f"still leads {show(ballot)}, {span(time_ns - since_ns)} after its last slot as a member was "
                 f"chosen; the members are now {self._names(self.electorate.at(next_slot).agents)}"
             )
             self.sink.blame("members/goes-on", agent, what, time_ns, next_slot, ballot=ballot)

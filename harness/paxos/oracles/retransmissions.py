@@ -25,6 +25,7 @@ from harness.paxos.oracles.decisions import Decisions
 from harness.paxos.oracles.events import AgentId, Beat, CommitIndex, ToldAccept, ToldHeartbeat, Unused
 from harness.paxos.oracles.oracle import BaseOracle, Sink, show
 from harness.record.rows import Ballot
+from harness.text.times import span
 
 RESEND_INTERVALS = 3
 """An Accept is repeated within this many intervals: two, plus one for messages in flight.
@@ -204,7 +205,7 @@ class Retransmissions(BaseOracle):
     ) -> None:
         what = (
             f"leads {show(ballot)} and has not resent its Accept to {whom} for slot {slot} for "
-            f"{(time_ns - since_ns) / 1e9:.3f} s, though {why}"
+            f"{span(time_ns - since_ns)}, though {why}"
         )
         self.sink.blame("proposal/not-repeated", agent, what, time_ns, slot, ballot=ballot)
         self.watched[agent] = _OpenSlot(slot, time_ns)  # start over, so that not every heartbeat is reported

@@ -8,7 +8,7 @@ from harness.record.figures import Figures
 from harness.regression.decision import VIRTUAL
 from harness.regression.samples import Cost
 from harness.regression.units import Unit
-from reports.wording import joined
+from harness.text.lists import joined
 
 
 class Metric(NamedTuple):

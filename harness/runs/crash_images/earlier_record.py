@@ -12,11 +12,12 @@ from harness.backends.virtual.crash_images import Situation
 from harness.clients.resuming import EARLIER_HISTORY
 from harness.record.availability import READS
 from harness.record.log_lines import STAMP
-from harness.record.printed_text import CONTROL_SEQUENCE, decoded, searchable
+from harness.record.printed_text import decoded, searchable
 from harness.record.rows import NO_NODE, FaultEvent, Operation, RecordedRun, RowWriter
 from harness.redaction.masking import PLACEHOLDER
 from harness.runs.crash_images.plans import RECENT_CHANGES, Moment
 from harness.systems.loading import declared
+from harness.text.ansi import without_ansi
 from harness.workloads.catalogue import find_workload
 from harness.workloads.extras import PREFIX, SIDE_LOADS
 from harness.workloads.register import Registers, is_trial_key
@@ -73,7 +74,7 @@ def _matching_lines(log: Path, patterns: list[str]) -> Iterator[tuple[int, bytes
     compiled = [re.compile(pattern) for pattern in patterns]
     with log.open("rb") as file:
         for data in file:
-            line = CONTROL_SEQUENCE.sub("", decoded(data))
+            line = without_ansi(decoded(data))
             stamp = STAMP.match(line)
             if stamp is None or PLACEHOLDER.search(line):
                 continue

@@ -3,8 +3,8 @@
 Most are multiples of one *unit*: the time for which a message can be late before the program reacts.
 """
 
+from harness.text.times import planned_span
 from nemesis.plan import MILLISECOND, SECOND, Pace
-from nemesis.wording.planned_faults import human_ns
 
 USUAL_UNIT_NS = 200 * MILLISECOND
 LEAST_UNIT_NS = 40 * MILLISECOND
@@ -89,14 +89,14 @@ class TimeScale:
 
 def pace_in_words(pace: Pace) -> str:
     if not pace.start_ns:
-        return f"not measured, so the search waits up to {human_ns(TimeScale(pace).patience_ns)} for the agents"
-    parts = [f"a value takes {human_ns(pace.latency_ns)}" if pace.latency_ns else "no latency was measured"]
+        return f"not measured, so the search waits up to {planned_span(TimeScale(pace).patience_ns)} for the agents"
+    parts = [f"a value takes {planned_span(pace.latency_ns)}" if pace.latency_ns else "no latency was measured"]
     if pace.retry_ns:
         loss = "after a short cut of all links" if pace.streams_only else "if a message is lost"
-        parts.append(f"{human_ns(pace.retry_ns)} {loss}")
+        parts.append(f"{planned_span(pace.retry_ns)} {loss}")
     if pace.takeover_ns:
         up_to = "up to" if pace.latency_ns else "a decision takes up to"
         how = {"pause": "paused", "kill": "killed"}.get(pace.removal, "cut off")
-        return ", ".join([*parts, f"{up_to} {human_ns(pace.takeover_ns)} if an agent is {how}"])
-    missing = f"no takeover within {human_ns(pace.waited_ns)}" if pace.waited_ns else "no takeover was measured"
+        return ", ".join([*parts, f"{up_to} {planned_span(pace.takeover_ns)} if an agent is {how}"])
+    missing = f"no takeover within {planned_span(pace.waited_ns)}" if pace.waited_ns else "no takeover was measured"
     return f"{', '.join(parts)}; {missing}"

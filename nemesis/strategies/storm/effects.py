@@ -8,6 +8,7 @@ the effects that never appeared.
 import re
 from collections.abc import Collection, Mapping
 
+from harness.text.times import planned_span
 from nemesis.strategies.storm import tuning
 from nemesis.strategies.storm.episode import Attempt
 from nemesis.strategies.storm.knowledge import Knowledge
@@ -17,7 +18,6 @@ from nemesis.strategies.storm.sizes import largest_value, smallest_refused_value
 from nemesis.triggers import SAID
 from nemesis.triggers.file_phases import changes_directory
 from nemesis.triggers.sites import LOG
-from nemesis.wording.planned_faults import human_ns
 
 Visitors = Mapping[str, Collection[int]]
 """Site -> the nodes that have reached it in an episode."""
@@ -112,7 +112,7 @@ def never_seen(memory: Memory) -> list[str]:
         tried = ladder.tried(knowledge)
         by_accident = ladder is STATE_TRANSFER and any(announces_transfer(knowledge, site) for site in memory.reached)
         if tried and not ladder.all_successes(knowledge) and not by_accident:
-            missing.append(f"{ladder.effect} (after up to {human_ns(tried[-1])} of writes)")
+            missing.append(f"{ladder.effect} (after up to {planned_span(tried[-1])} of writes)")
     for effect in (NEW_LEADER, PROMOTED, REPLACED, SERVICE):
         tries = failed_tries(knowledge, effect)
         if tries:
@@ -131,7 +131,7 @@ def settings_found(memory: Memory) -> list[str]:
     for ladder in LADDERS.values():
         length_ns = ladder.sufficient_ns(knowledge)
         if length_ns:
-            found.append(f"{human_ns(length_ns)} of writes lead to {ladder.effect}")
+            found.append(f"{planned_span(length_ns)} of writes lead to {ladder.effect}")
     largest = largest_value(knowledge)
     if largest:
         found.append(f"values of {largest:,} bytes are read back")

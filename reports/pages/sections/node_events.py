@@ -9,9 +9,9 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from harness.record.rows import FaultEvent
+from harness.text.lists import joined
 from nemesis.wording.injected_faults import noun
 from reports.model import RunModel
-from reports.wording import joined
 
 MAX_MOMENTS = 80
 MAX_LINES = 12

@@ -9,10 +9,12 @@ from typing import Any
 
 from harness.record.results import Violation
 from harness.record.rows import client_name
+from harness.text.lists import joined
+from harness.text.times import exact_instant, instant
 from harness.workloads.specified.calls import is_call, show_answered, show_call
 from reports.figures.lanes import leader_lane
 from reports.model import FaultSpan, RunModel, device, fault_name
-from reports.wording import joined, shown
+from reports.wording import shown
 
 WIDTH = 900
 GUTTER = 132
@@ -158,7 +160,7 @@ def _operation_bar(op: Any, client: str, axis: _TimeAxis, y: float, number: int)
     end_ns = int(op["end_ns"])
     text = operation_text(op["f"], op["key"], op["value"], answered=outcome == "ok")
     label = shown(text, 80 if is_call(op["f"]) else 60)
-    when = f"{invoke_ns / 1e9:.6f} s to {end_ns / 1e9:.6f} s"
+    when = f"{exact_instant(invoke_ns)} to {exact_instant(end_ns)}"
     title = f"{client}, operation {op['seq']}: {text}; {outcome}; {when}"
     left = axis.x(invoke_ns)
     right = float(WIDTH) if outcome == "info" else axis.x(end_ns)
@@ -209,7 +211,7 @@ def time_ticks(begin_ns: int, end_ns: int) -> list[tuple[int, str]]:
         return [(time, f"{time / 1e9:.{decimals}f} s") for time in times]
     origin = times[0] // 1_000_000 * 1_000_000
     labels = [f"+{(time - origin) / 1e6:g} ms" for time in times]
-    labels[0] = f"{origin / 1e9:.3f} s {labels[0]}"
+    labels[0] = f"{instant(origin)} {labels[0]}"
     return list(zip(times, labels, strict=True))
 
 

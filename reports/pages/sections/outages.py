@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from harness.record.outage_causes import LABELS, Cause, Phase
 from harness.record.periods import Period, total_ns
-from reports import wording
+from harness.text.times import span
 from reports.model import RunModel, fault_name
 
 MAX_OUTAGES = 30
@@ -81,7 +81,7 @@ def _faults(model: RunModel, outage: Period) -> str:
     last = max(model.fault_spans(0, begin_ns), key=lambda span: span.end_ns, default=None)
     if last is None:
         return "none"
-    return f"none; {fault_name(last.fault)} ended {wording.span(begin_ns - last.end_ns)} earlier"
+    return f"none; {fault_name(last.fault)} ended {span(begin_ns - last.end_ns)} earlier"
 
 
 def _story(phases: list[Phase]) -> str:
@@ -90,4 +90,4 @@ def _story(phases: list[Phase]) -> str:
     for phase in phases:
         times_ns[phase.cause] += phase.length_ns
     notable = [cause for cause, time_ns in times_ns.items() if time_ns >= MIN_NAMED_NS]
-    return " → ".join(f"{LABELS[cause]} {wording.span(times_ns[cause])}" for cause in notable or times_ns)
+    return " → ".join(f"{LABELS[cause]} {span(times_ns[cause])}" for cause in notable or times_ns)

@@ -20,12 +20,13 @@ from harness.record.availability import Availability
 from harness.record.periods import Period
 from harness.record.rows import client_name
 from harness.record.service_level import ServiceLevel
+from harness.text.lists import joined
 from reports.figures.lanes import Bar, Lane, shaded, timeline_lanes
 from reports.model import OUTCOMES, SERIES_WORDS, RunModel
 from reports.pages.sections.tables import MAX_FAULTS
 from reports.statistics import windowed_quantiles
 from reports.text.fault_evidence import evidence_text
-from reports.wording import joined, shown
+from reports.wording import shown
 
 MAX_POINTS = 24_000
 MAX_ORDINARY_POINTS = 8_000

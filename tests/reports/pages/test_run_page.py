@@ -14,13 +14,13 @@ import pytest
 from msgspec.structs import replace
 
 from harness.checkers.verdict import quantiles
+from harness.text.times import span
 from reports.loading import load
 from reports.pages import run_page
 from reports.pages.run_page import report_html
 from reports.pages.sections.tables import coverage
 from reports.pages.templating import asset, json_for_page
 from reports.render import PICTURES, render_run
-from reports.wording import span
 
 MakeRun = Callable[..., Path]
 WORDS = {

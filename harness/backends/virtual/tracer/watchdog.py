@@ -22,6 +22,7 @@ from harness.backends.virtual.messages import Unsupported
 from harness.backends.virtual.runtimes.java_agent import is_java_launcher
 from harness.backends.virtual.runtimes.record import Runtimes
 from harness.ipc import procfs
+from harness.text.times import planned_span, span
 
 TICK_S = 0.02
 MAX_COMPUTE_S = 5.0
@@ -177,7 +178,7 @@ class Watchdog:
             return
         what = (
             "spins in a loop without a system call, such as `while True: pass`, and had to be stopped "
-            f"{MAX_SPINS} times in {(now_ns - times_ns[0]) / 1e9:.2f} s of virtual time"
+            f"{MAX_SPINS} times in {span(now_ns - times_ns[0])} of virtual time"
         )
         calls = thread.machine.supervisor.log.calls_since(thread, times_ns[MAX_SPINS // 2])
         if calls <= _SCHEDULING_CALLS:  # otherwise it does its work between the spins, as with a spin lock
@@ -192,7 +193,7 @@ class Watchdog:
         if now_ns - since_ns > CALLS_WITHIN_NS:
             self._busy_since[thread] = (now_ns, thread.calls)
         elif thread.calls - calls >= MAX_CALLS and self.load_has_begun:
-            what = f"made {MAX_CALLS:,} system calls within {CALLS_WITHIN_NS / 1e9:g} s of virtual time"
+            what = f"made {MAX_CALLS:,} system calls within {planned_span(CALLS_WITHIN_NS)} of virtual time"
             self.report_loop(thread, f"{what}, the last of them {NAMES.get(thread.syscall, thread.syscall)}")
 
     def report_loop(self, thread: Thread, what: str) -> NoReturn:

@@ -13,6 +13,7 @@ from typing import Any
 from harness.checkers.linearizability.containers import SetModel
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op, by_key, show_value
 from harness.checkers.linearizability.models.invariant import InvariantModel, RuleViolation
+from harness.text.times import span
 
 
 class StaleSet(InvariantModel):
@@ -41,9 +42,9 @@ class StaleSet(InvariantModel):
         summary = f"none of {elements} elements is lost"
         if late:
             latest = max(late, key=lambda element: late[element])
-            span = f"{late[latest] / 1e6:.1f} ms" if history.times_are_ns else f"{late[latest]} events"
+            delay = span(late[latest]) if history.times_are_ns else f"{late[latest]} events"
             stats |= {"latest_element": show_value(latest), "late_by": late[latest]}
-            summary += f"; {len(late)} appeared late, the latest ({show_value(latest)}) by {span}"
+            summary += f"; {len(late)} appeared late, the latest ({show_value(latest)}) by {delay}"
         return summary, stats
 
 

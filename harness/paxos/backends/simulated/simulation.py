@@ -30,6 +30,7 @@ from harness.record.results import Violation
 from harness.record.rows import UNPLANNED, FaultEvent
 from harness.record.safety import safety_first
 from harness.record.unstarted import Unstarted
+from harness.text.times import planned_span
 from nemesis.plan import SECOND, Plan, longest_operation_ns
 
 COLLECT_AFTER = 500_000
@@ -309,7 +310,7 @@ class Simulation:
         if len(set(reached.values())) > 1:
             slowest = min(reached, key=lambda name: reached[name])
             sentence = (
-                f"{self.plan.settle_ns / 1e9:g} s after all faults were healed, {slowest} had applied "
+                f"{planned_span(self.plan.settle_ns)} after all faults were healed, {slowest} had applied "
                 f"only slot {reached[slowest]}; others had reached {max(reached.values())}"
             )
             crashes.append(Violation("liveness/not-converged", sentence, self.loop.now_ns, agents=tuple(reached)))

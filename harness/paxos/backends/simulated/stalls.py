@@ -10,9 +10,10 @@ from harness.checkers.outages.service_return import lingering_ns
 from harness.paxos.backends.simulated.commit_time import CommitTime, Route
 from harness.paxos.backends.simulated.faults import SimulatedNemesis
 from harness.paxos.checkers.liveness import SETTLED_TIMEOUTS
-from nemesis.plan import SECOND, Plan
+from harness.text.lists import joined
+from harness.text.times import instant, span
+from nemesis.plan import Plan
 from paxos_impl.client import LOCAL_READ, OUTDATED
-from reports.wording import joined
 
 RULE = "liveness/stalled"
 COMMITS = 10
@@ -93,7 +94,7 @@ class StallWatch:
         self._has_reported = True
         names = tuple(self._nemesis.processes[agent].name for agent in sorted(route.agents))
         sentence = (
-            f"no write succeeded for over {limit_ns / SECOND:.1f} s from {start_ns / SECOND:.1f} s on, although "
-            f"{joined(names)} could commit one in {route.time_ns / SECOND:.3f} s under the active faults"
+            f"no write succeeded for over {span(limit_ns)} from {instant(start_ns)} on, although "
+            f"{joined(names)} could commit one in {span(route.time_ns)} under the active faults"
         )
         self._observer.report_violation(RULE, sentence, names)

@@ -147,6 +147,6 @@ def test_a_run_shows_its_progress_until_it_ends(tmp_path):
         reporter.progress(Status("torture", 3 * SECOND, 10 * SECOND, {"invoke": 1200}, (), (), (), None, False))
         reporter.recorded(tmp_path)
         assert [(run.seed, run.in_words()) for run in ongoing_runs(tmp_path)] == [
-            (7, "checking, 3.0 s, 1,200 operations")
+            (7, "checking, 3 s, 1,200 operations")
         ]
     assert not list(tmp_path.iterdir())

@@ -13,6 +13,7 @@ from harness.failures.reproducing.shrinking.scripting.transcript import Recorded
 from harness.record.rows import TIMED_OUT
 from harness.systems.loading.from_plan import system_of
 from harness.systems.loading.hooks import trusted_names
+from harness.text.lists import joined
 from harness.workloads.specified.calls import show_call, show_result
 from nemesis.faults import KINDS, Fault, ignores_target
 from nemesis.plan import Plan, members
@@ -98,8 +99,7 @@ def _step_numbers(numbers: list[int]) -> str:
     for _, group in groupby(enumerate(numbers), key=lambda pair: pair[1] - pair[0]):
         consecutive = [str(number) for _, number in group]
         parts += [f"{consecutive[0]}–{consecutive[-1]}"] if len(consecutive) > 2 else consecutive
-    *others, last = parts
-    listed = f"{', '.join(others)} and {last}" if others else last
+    listed = joined(parts)
     return f"steps {listed}" if len(numbers) > 1 else f"step {listed}"
 
 
