@@ -17,7 +17,6 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from harness.backends.wide_lines import WideLines, may_be_wide
 from harness.record.line_authors import UNKNOWN, note_author
 from harness.record.log_lines import ABRIDGED, LOAD_BEGINS, LONGEST_LINE, LONGEST_WHOLE_LINE, NO_NEWLINE, STAMP
 from harness.record.log_lines import LEFT_OUT as LEFT_OUT_TEXT
@@ -106,28 +105,16 @@ class _Stream:
     written_ns: int = 0
     """When that line last grew."""
     pid: int = UNKNOWN
-    wide: WideLines | None = None
-    """Set once the stream has bytes that could be UTF-16."""
 
     def add(self, data: bytes) -> bytes:
         """Returns the lines that are now complete."""
-        has_newline = b"\n" in data or b"\n" in self.unfinished[-3:]  # in UTF-16, a newline may come in parts
         self.unfinished += data
-        if not has_newline:
+        if b"\n" not in data:
             return b""
-        buffered = bytes(self.unfinished)
-        if self.wide is None and may_be_wide(buffered):
-            self.wide = WideLines()
-        if self.wide:
-            lines, rest = self.wide.split(buffered)
-        else:
-            end = buffered.rfind(b"\n") + 1
-            lines, rest = buffered[:end], buffered[end:]
-        self.unfinished[:] = rest
+        end = self.unfinished.rfind(b"\n") + 1
+        lines = bytes(self.unfinished[:end])
+        del self.unfinished[:end]
         return lines
-
-    def unfinished_text(self) -> bytes:
-        return (self.wide or WideLines()).converted(bytes(self.unfinished))
 
 
 class OutputLog:
@@ -172,14 +159,13 @@ class OutputLog:
         source = self._streams.get(stream) or _Stream()
         text_ns = source.written_ns
         may_end_late = source.unfinished and now_ns - text_ns > LATE_NEWLINE_NS and b"\n" in data[:4]
-        old_text = source.unfinished_text().strip() if may_end_late else b""
+        old_text = source.unfinished.strip() if may_end_late else b""
         lines = source.add(data)
         if data:
             source.written_ns, source.pid = now_ns, pid
         if len(source.unfinished) > LONGEST_WHOLE_LINE:
-            source.unfinished[:] = self._abridged(source.unfinished_text())
-            source.wide = None
-        if source.unfinished or source.wide:
+            source.unfinished[:] = self._abridged(bytes(source.unfinished))
+        if source.unfinished:
             self._streams[stream] = source
         else:
             self._streams.pop(stream, None)
@@ -211,7 +197,7 @@ class OutputLog:
         self._streams.clear()
         for stream in streams:
             now_ns = self._now_ns()
-            line = stream.unfinished_text()
+            line = bytes(stream.unfinished)
             ending = b"" if stream is streams[-1] else f"{NO_NEWLINE}\n".encode()
             at_ns = stream.written_ns if now_ns - stream.written_ns > LATE_NEWLINE_NS else now_ns
             self._append(line + ending, at_ns, stream.pid, self.mask.data(line) + ending)

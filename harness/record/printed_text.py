@@ -12,18 +12,12 @@ _STRAY_BYTES = range(0x80, 0x100)
 _SURROGATE_OFFSET = 0xDC00
 _STRAY_BYTE = re.compile("[\udc80-\udcff]")
 _ESCAPES = {_SURROGATE_OFFSET + byte: f"\\x{{{byte:02x}}}" for byte in _STRAY_BYTES}
+_LETTERS = {_SURROGATE_OFFSET + byte: 0x80 + byte for byte in _STRAY_BYTES}
+"""The block Latin Extended-A, which has only letters."""
 _UNFINISHED_END = re.compile("(?:[\udcc2-\udcf4][\udc80-\udcbf]{0,2}|\x1b[\\[(]?[0-9;:?]{0,30})\\Z")
 _DECIMAL = re.compile(r"\+?(-?)0*([0-9]+|[0-9]{1,3}(?:[,_][0-9]{3})+)(?:\.0+)?")
 _HEXADECIMAL = re.compile(r"0[xX][0-9a-fA-F]{1,64}")
 _LONGEST_NUMBER = 100
-
-
-def _as_letter(byte: int) -> str:
-    """Its letter in Latin-1. The other bytes get those of the next block of Unicode."""
-    return chr(byte) if chr(byte).isalpha() else chr(byte + len(_STRAY_BYTES))
-
-
-_LETTERS = {_SURROGATE_OFFSET + byte: _as_letter(byte) for byte in _STRAY_BYTES}
 
 
 class _WithLetters(str):

@@ -57,6 +57,8 @@ def _spellings_of_part(text: str) -> Iterator[Spelling]:
     decoded = _decoded(text)
     is_all_secret = bool(decoded) or not (credentials_in(text) or has_url_secrets(text))
     yield Spelling(data, is_all_secret=is_all_secret, is_literal=True)
+    for encoding in ("utf-16-le", "utf-16-be"):
+        yield Spelling(text.encode(encoding, "surrogatepass").strip(b"\0"), stretch=2, is_all_secret=is_all_secret)
     escaped = list(dict.fromkeys(_escaped(text)))
     escaped += [json.dumps(once)[1:-1] for once in escaped]  # a structured log quotes its messages again
     for spelling in escaped:

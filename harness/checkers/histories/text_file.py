@@ -8,6 +8,7 @@ import bz2
 import codecs
 import gzip
 import io
+import json
 import lzma
 import re
 import tarfile
@@ -21,15 +22,8 @@ from harness.checkers.histories.events import FormatError
 from harness.checkers.histories.limits import MAX_LINE_BYTES, expect_unpacked_size, expect_within_limits
 
 HEAD_BYTES = 1 << 16
-"""How many bytes are inspected to detect the encoding and the format."""
+"""How many bytes are inspected to detect the format."""
 CHUNK_BYTES = 1 << 20
-BYTE_ORDER_MARKS = (
-    (codecs.BOM_UTF8, "utf-8"),
-    (codecs.BOM_UTF32_LE, "utf-32-le"),
-    (codecs.BOM_UTF32_BE, "utf-32-be"),
-    (codecs.BOM_UTF16_LE, "utf-16-le"),
-    (codecs.BOM_UTF16_BE, "utf-16-be"),
-)
 GZIP = b"\x1f\x8b"
 DECOMPRESSORS: dict[bytes, Callable[[Any], Any]] = {GZIP: gzip.open, b"BZh": bz2.open, b"\xfd7zXZ": lzma.open}
 _MAGIC_BYTES = max(map(len, DECOMPRESSORS))
@@ -54,7 +48,8 @@ class Part:
         self._stored_bytes = stored_bytes
         with self._reporting_damage(), self._open_decompressed() as file:
             head = file.read(HEAD_BYTES)
-        self._mark_bytes, self.encoding = detect_encoding(head, encoding)
+        self._mark_bytes = len(codecs.BOM_UTF8) if head.startswith(codecs.BOM_UTF8) else 0
+        self.encoding = _encoding_of(head, encoding)
         self._needs_recoding = self.encoding != "utf-8" or b"\r" in head or b"```" in head[:100]
         with self._reporting_damage(), self.open() as text:
             self.head, self.blank_lines = self._read_head(text)
@@ -147,26 +142,14 @@ class _Recoded(io.RawIOBase):
         super().close()
 
 
-def detect_encoding(head: bytes, encoding: str | None = None) -> tuple[int, str]:
-    """(length of the byte-order mark, encoding), from the mark or from the zero bytes between letters."""
-    for mark, name in BYTE_ORDER_MARKS:
-        if head.startswith(mark):
-            return len(mark), name
-    if encoding is not None:
-        try:
-            return 0, codecs.lookup(encoding).name
-        except LookupError:
-            raise ValueError(
-                f"--encoding {encoding}: no such encoding; common ones are cp1252, latin-1, gb18030"
-            ) from None
-    sample = head[:1000]
-    if b"\0" in sample and len(sample) > 3:
-        # In UTF-16, every ASCII character has one zero byte.
-        even = sample[0::2].count(0)
-        odd = sample[1::2].count(0)
-        half = len(sample) // 2
-        if odd > 0.6 * half and even < 0.1 * half:
-            return 0, "utf-16-le"
-        if even > 0.6 * half and odd < 0.1 * half:
-            return 0, "utf-16-be"
-    return 0, "utf-8"
+def _encoding_of(head: bytes, code_page: str | None) -> str:
+    """The user's code page applies to each file whose first bytes do not show a Unicode encoding."""
+    encoding = json.detect_encoding(head)
+    if encoding != "utf-8" or code_page is None:
+        return encoding.removesuffix("-sig")
+    try:
+        return codecs.lookup(code_page).name
+    except LookupError:
+        raise ValueError(
+            f"--encoding {code_page}: no such encoding; common ones are cp1252, latin-1, gb18030"
+        ) from None

@@ -85,6 +85,18 @@ def test_basic_authentication_is_masked(user):
     assert placeholder and not rest and len(kept) <= 6
 
 
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be"])
+@pytest.mark.parametrize("secret", ["xyzzy-plugh", "xyzzy-пароль"])
+def test_secret_that_is_printed_in_utf_16_is_not_stored(tmp_path, encoding, secret):
+    log = OutputLog(tmp_path / "log", {}, 0, lambda: 0)
+    log.mask = Mask({secret: "A"})
+    log.take(f"login with {secret}\n".encode(encoding))
+    log.close()
+    stored = (tmp_path / "log").read_bytes().replace(b"\0", b"")
+    assert b"${secret:A}" in stored
+    assert b"zzy" not in stored
+
+
 def test_secret_survives_no_cut_of_the_harness(tmp_path):
     assert cut(f"refused the login xyzzy-1 {'xyzzy' * 40} it has expired", 22) == "refused the login … it has expired"
     log = OutputLog(tmp_path / "log", {}, 0, lambda: 0)

@@ -1,6 +1,6 @@
 """Reads the text files of a Compose project, also as Windows saves them."""
 
-import codecs
+import json
 from pathlib import Path
 
 from harness.errors import UserError
@@ -15,7 +15,6 @@ def read_text(file: Path) -> str:
             data = stream.read(BYTES_MAX + 1)
         if len(data) > BYTES_MAX:
             raise UserError(f"{file} is larger than the limit of {BYTES_MAX >> 20} MB")
-        is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        return data.decode("utf-16" if is_utf16 else "utf-8-sig").replace("\r\n", "\n")
+        return data.decode(json.detect_encoding(data)).replace("\r\n", "\n")
     except (OSError, ValueError) as error:
         raise UserError(f"{file} cannot be read: {getattr(error, 'strerror', error)}") from None

@@ -19,9 +19,6 @@ from tests.harness.consensus.checkers.printed_runs import (
 READABLE = {
     "Latin-1": {"encoding": "latin-1"},
     "BOM": {"encoding": "utf-8-sig"},
-    "UTF-16": {"encoding": "utf-16"},
-    "UTF-16 without BOM": {"encoding": "utf-16-le"},
-    "UTF-16, big-endian": {"encoding": "utf-16-be"},
     "zeros": {"instance_format": "03d"},
     "CRLF": {"after": "\r\n"},
     "CRLF twice converted": {"after": "\r\r\n"},
@@ -39,6 +36,9 @@ READABLE = {
 UNREADABLE = {
     "spaces": {"instance_format": "2d"},
     "spaces at the end": {"after": "  \n"},
+    "UTF-16": {"encoding": "utf-16"},
+    "UTF-16 without BOM": {"encoding": "utf-16-le"},
+    "UTF-16, big-endian": {"encoding": "utf-16-be"},
     "UTF-32": {"encoding": "utf-32-le"},
 }
 """The patterns miss some of these lines, so the run may be INCONCLUSIVE."""
@@ -81,6 +81,14 @@ def test_one_change_of_style(tmp_path_factory, change, program, value, nodes):
 def test_failed_assertion_is_read_in_latin_1(tmp_path):
     results = checked_run(tmp_path, prints_of("learned", "assertion"), dict.fromkeys(NODES, Style("latin-1")))
     assert [violation.rule for violation in results.violations] == ["assertion/always"]
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be"])
+@pytest.mark.parametrize("nodes", [NODES, ("n3",)], ids=["all", "one"])
+def test_output_in_utf_16_is_named_as_the_cause(tmp_path, encoding, nodes):
+    results = checked_run(tmp_path, prints_of("learned"), dict.fromkeys(nodes, Style(encoding)))
+    assert results.verdict == "INCONCLUSIVE"
+    assert "print UTF-8" in results.sentence
 
 
 @pytest.mark.nightly
