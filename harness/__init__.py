@@ -86,4 +86,7 @@ if not TYPE_CHECKING:
         module = next((module for module, names in _EXPORTS.items() if name in names), None)
         if module is None:
             raise AttributeError(f"module 'harness' has no attribute {name!r}")
-        return getattr(import_module(module), name)
+        from harness.hidden_packages import explaining_hidden_packages
+
+        with explaining_hidden_packages():
+            return getattr(import_module(module), name)

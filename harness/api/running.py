@@ -147,7 +147,6 @@ def simulate(
     hang: Duration | None = None,
     repeat_all: bool = False,
     shrink_for: Duration | None = None,
-    corpus: bool = True,
     resume: PathLike | None = None,
     known: PathLike | None = None,
     inherit_options: bool = True,
@@ -162,8 +161,8 @@ def simulate(
     1000). ``fail_fast`` ends it at the first new finding. Otherwise each finding is shrunk on one core, for up to
     ``shrink_for`` (default four minutes; 0: not at all). Seeds start at 0. ``hang`` is the running time after which a run
     of the built-in Paxos counts as hung. ``repeat_all`` runs every plan twice, to check that the system is
-    deterministic. ``corpus`` is accepted, and has no effect. With ``explain=False``, new findings
-    get no ``explanation``. The other arguments are those of ``run``.
+    deterministic. With ``explain=False``, new findings get no ``explanation``.
+    The other arguments are those of ``run``.
     """
     clock = _clock(time_limit)
     listener = guarded(listener)

@@ -17,13 +17,6 @@ class _Deferred:
     def __call__(self, *arguments: Any, **options: Any) -> Any:
         return getattr(import_module(self._module), self.__name__)(*arguments, **options)
 
-    def __getattr__(self, name: str) -> Any:
-        """Some of the functions also stand for a module of an earlier release."""
-        if name.startswith("_"):
-            raise AttributeError(name)
-        vars(harness).pop(self.__name__, None)
-        return getattr(getattr(harness, self.__name__), name)
-
 
 def defer_api_functions() -> None:
     """From now on, this process imports each of them at its first call."""

@@ -60,7 +60,6 @@ EXAMPLES = {
 @click.option("--seed", type=int, help="Seed of the first run; the others count up from it.  [default: 0]")
 @load_options
 @click.option("--repeat-all", is_flag=True, help="Run every plan twice and compare digests, not only a sample.")
-@click.option("--corpus/--no-corpus", default=True, hidden=True, help="Has no effect.")
 @paxos_options
 @click.option(
     "--hang",

@@ -11,8 +11,8 @@ from functools import cached_property
 
 from harness.findings import python_tracebacks, stack_traces
 from harness.findings.error_lines import level_of, without_metadata
-from harness.findings.masking import masked
 from harness.record.log_lines import LogLine, Logs
+from harness.text.masking import masked
 from nemesis.plan import MILLISECOND, SECOND
 
 REASON_NS = SECOND

@@ -9,9 +9,9 @@ import msgspec
 
 from harness.abridging import last_words
 from harness.findings import python_tracebacks
-from harness.findings.masking import LONGEST, masked
 from harness.findings.stack_traces import AT_FRAME
 from harness.record.log_warnings import Kind
+from harness.text.masking import LONGEST, masked
 
 HINT = re.compile(
     r"err|exception|fatal|panic|crit|severe|emer|ftl|traceback| # | e \|"

@@ -13,6 +13,7 @@ from harness.errors import UserError, writing_to
 from harness.files import write_atomically
 from harness.findings.crash_output import is_generic
 from harness.findings.signature import Cause, Signature
+from harness.stored.symptoms import may_quote_generic_line, without_former_spelling
 from nemesis.faults import KINDS
 from nemesis.plan.reproducer import Symptom
 from nemesis.suggest import unknown_name
@@ -47,7 +48,7 @@ def read_known(path: Path) -> list[Known]:
 
 def add_known(path: Path, entry: Known) -> bool:
     """Append the entry, and create the file if necessary. Returns False if the file has that signature already."""
-    symptoms = dict.fromkeys(replace(symptom, former=None) for symptom in entry.symptoms)
+    symptoms = dict.fromkeys(map(without_former_spelling, entry.symptoms))
     entry = replace(entry, symptoms=tuple(symptoms))
     text = _text(path) if path.exists() else ""
     if any(one.signature == entry.signature for one in parse_known(text, path)):
@@ -70,9 +71,11 @@ def add_known(path: Path, entry: Known) -> bool:
 
 
 def broad_entry_warnings(entries: Sequence[Known]) -> Iterator[str]:
-    """Yield a warning for each entry that has nothing but a generic line, as older releases wrote them."""
+    """Yield a warning for each entry that has nothing but a generic line."""
     for entry in entries:
-        broad = [one for one in entry.symptoms if one.version == 1 and not one.place and is_generic(one.message)]
+        broad = [
+            one for one in entry.symptoms if may_quote_generic_line(one) and not one.place and is_generic(one.message)
+        ]
         if broad:
             yield (
                 f"the known finding {entry.name!r} matches any crash with its cause that ends in `{broad[0].message}`; "

@@ -15,11 +15,17 @@ import msgspec
 from msgspec.structs import replace
 
 from harness.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
-from harness.findings.former_spelling import former_crash, former_message, without_random_names
-from harness.findings.masking import collapsed, masked
 from harness.record.log_lines import Logs
 from harness.record.results import Violation, times_ns
 from harness.record.safety import is_safety_rule
+from harness.stored.symptoms import (
+    comparable_spellings,
+    former_crash,
+    former_message,
+    with_former_spelling,
+    without_former_remnants,
+)
+from harness.text.masking import collapsed, masked
 from nemesis.plan import SECOND
 from nemesis.plan.reproducer import Spelling, Symptom
 
@@ -46,8 +52,6 @@ STALE_READ = "Stale read"
 TOGETHER_NS = SECOND
 SHARED_WORDS = 0.85
 """Two lines differ only at their end if this share of their words comes before the first difference."""
-VERSION = 2
-"""See ``Symptom.version``."""
 LAST_ERROR = "last_error"
 """In a crash's details: the line that looks most like an error, if the sentence quotes a more specific one."""
 
@@ -55,7 +59,6 @@ _SHARED_MISTAKES = tuple(map(re.compile, (r"Lost (`\w+`|changes)", r"(`\w+`|Chan
 """The titles of a specification's violations that usually come from a layer that all operations share."""
 _SIMILAR_VALUES = "end of "
 """Begins the place of two values that differ only at their end. Files of known findings store it."""
-_KEY_LIKE_NAME = re.compile(r"(?<![^\W_])(i(8|16|32|64)|x509)(?![^\W_])")
 _SHORT_HEX = re.compile(r"\b(?!db|fd)[a-f]{1,2}\b")
 _PRINTED = re.compile(r"(?:printed|printing|last line was) `(.*?)`(?= at \d|\. [A-Z]|\.?$)")
 """The program's message in a violation's sentence, such as "n1 printed `log not found` at 3.2 s"."""
@@ -190,30 +193,12 @@ def is_similar(one: Symptom, other: Symptom, *, wildcards: bool = False) -> bool
     """
     if one.kind != other.kind or (one.rule == ENDLESS_LOOP) != (other.rule == ENDLESS_LOOP):
         return False
-    for own, others in _comparable_spellings(one, other):
+    for own, others in comparable_spellings(one, other):
         same_place = own.place == others.place or not own.place or not others.place  # a trace may have been cut off
         same_message = _comparable(own.message) == _comparable(others.message)
         if same_place and (same_message or (wildcards and _fits(own.message, others.message))):
             return True
     return False
-
-
-def _comparable_spellings(one: Symptom, other: Symptom) -> list[tuple[Spelling, Spelling]]:
-    """A symptom that an older release or a user wrote is compared with both spellings of a new one."""
-    pairs = [(_spelling(one), _spelling(other))]
-    if one.version != other.version:
-        pairs.append((Spelling(masked(one.message), one.place), Spelling(masked(other.message), other.place)))
-        pairs.append((_former_spelling(one), _former_spelling(other)))
-    return pairs
-
-
-def _spelling(symptom: Symptom) -> Spelling:
-    return Spelling(symptom.message, symptom.place)
-
-
-def _former_spelling(symptom: Symptom) -> Spelling:
-    former = symptom.former or _spelling(symptom)
-    return replace(former, message=without_random_names(former.message))
 
 
 def _fits(pattern: str, message: str) -> bool:
@@ -224,10 +209,9 @@ def _fits(pattern: str, message: str) -> bool:
 def _comparable(message: str) -> str:
     """The message without what stored symptoms may have, and other runs of the same bug may lack.
 
-    A small hexadecimal number may have no digit; it is stored, because it may be a word. Earlier releases kept the
-    margin of an exception group, and the keys that look like technical names.
+    A small hexadecimal number may have no digit; it is stored, because it may be a word.
     """
-    message = _KEY_LIKE_NAME.sub("*", message.removeprefix("| "))
+    message = without_former_remnants(message)
     return collapsed(_SHORT_HEX.sub("*", message)).removeprefix("* ")
 
 
@@ -292,8 +276,8 @@ def _symptom(violation: Violation, logs: Logs | None) -> Symptom:
 
 
 def _spelled(violation: Violation, kind: str, spelling: Spelling, former: Spelling) -> Symptom:
-    symptom = Symptom(violation.rule, kind, violation.anomaly, spelling.message, spelling.place, VERSION)
-    return symptom if former == spelling else replace(symptom, former=former)
+    symptom = Symptom(violation.rule, kind, violation.anomaly, spelling.message, spelling.place)
+    return with_former_spelling(symptom, former)
 
 
 def _invariant(violation: Violation) -> str:
@@ -326,5 +310,12 @@ def _crash(violation: Violation, logs: Logs | None) -> Symptom:
         # The last line before a signal is usually unrelated to it, unless the program has called abort().
         has_aborted = silent.place.endswith("SIGABRT") and output and output.has_last_words(violation.time_ns)
         return _spelled(violation, CRASH, spelling if has_aborted else silent, silent)
-    former = former_crash(quote, None if violation.rule == LATE_EXIT else logs, violation.agents)
-    return _spelled(violation, CRASH, spelling, former)
+    log = _log_with(quote, logs, violation.agents) if logs and violation.rule != LATE_EXIT else []
+    return _spelled(violation, CRASH, spelling, former_crash(quote, log))
+
+
+def _log_with(quote: str, logs: Logs, nodes: Sequence[str]) -> list[str]:
+    for file in logs.files:
+        if file.node in nodes and quote.removesuffix("…") in file.text:
+            return [line.text for line in file.lines]
+    return []

@@ -20,6 +20,7 @@ from harness.record.line_authors import UNKNOWN, read_authors
 from harness.record.line_matches import allowing_padding, count_matches, matches_from
 from harness.record.printed_text import decoded, searchable, shown, without_unfinished_end
 from harness.record.unmasked_logs import unmasked
+from harness.stored.logs import migrated_start_up
 from harness.text.ansi import without_ansi
 
 LOAD_BEGINS = "-- here the load begins --"
@@ -92,7 +93,7 @@ class LogFile:
             return rows
         load_begins = next((position for position, (_, text) in enumerate(stamped) if text == marker), 0)
         under_load = [(stamp, text, pid) for stamp, text, pid in rows[load_begins:] if text != marker]
-        return _ending_by_zero(rows[:load_begins]) + under_load
+        return migrated_start_up(rows[:load_begins]) + under_load
 
     def _line(self, stamp: str, text: str, pid: int) -> LogLine:
         time_ns = round(float(stamp) * 1e9) + self._offset_ns
@@ -162,15 +163,6 @@ def _trimmed(text: str) -> str:
     is_whole = text.endswith("\n") and not text.endswith(f"{NO_NEWLINE}\n")
     line = text.removesuffix("\n").removesuffix(NO_NEWLINE).strip(_INVISIBLE)
     return f"{line}\n" if is_whole else line
-
-
-def _ending_by_zero(start_up: list[_Row]) -> list[_Row]:
-    """Older runs gave start-up lines positive stamps. Move those back so that the last is 0, and keep their spacing."""
-    if not start_up:
-        return []
-    last_stamp, _, _ = start_up[-1]
-    shift_s = max(0.0, float(last_stamp))
-    return [(f"{float(stamp) - shift_s:.9f}", text, pid) for stamp, text, pid in start_up]
 
 
 class _Version(NamedTuple):

@@ -3,18 +3,16 @@
 Sites are the points in a program at which a fault can be injected.
 """
 
-from itertools import pairwise
 from pathlib import Path
 from typing import Any, TypeVar
 
 import msgspec
-from msgspec.structs import replace
 
 from harness.files import write_atomically
 from harness.record.campaign_database import read_document
+from harness.stored.search_memory import with_run_numbers, with_tallies
 from nemesis.strategies.explored import Explored
 from nemesis.strategies.storm.memory import Memory
-from nemesis.strategies.storm.old_memory import with_tallies
 
 SITES = "sites.json"
 SEARCH = "search.json"
@@ -33,7 +31,7 @@ class Step(msgspec.Struct, frozen=True):
     """At how many source lines a thread has been stalled."""
     lines_covered: int
     runs: int = 0
-    """After how many runs it was taken. Earlier releases left that out, and stored a step for each run."""
+    """After how many runs it was taken."""
 
 
 class Search(msgspec.Struct):
@@ -89,8 +87,5 @@ def read_search(directory: Path) -> Search | None:
     search = _read(directory / SEARCH, Search)
     if search is None or not search.progress:
         return search
-    numbers = [0, *(step.runs for step in search.progress)]
-    if any(later <= earlier for earlier, later in pairwise(numbers)):
-        search.progress = [replace(step, runs=runs) for runs, step in enumerate(search.progress, 1)]
-    search.progress = thinned(search.progress)
+    search.progress = thinned(with_run_numbers(search.progress))
     return search

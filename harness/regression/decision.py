@@ -22,6 +22,7 @@ from harness.record.availability import MIN_STOP_NS, MIN_THRESHOLD_NS
 from harness.record.figures import Figures, WallFigures
 from harness.regression.result import Comparison, Decision, Finding
 from harness.regression.units import Unit, change_between, percent, written
+from harness.stored.baselines import in_common_terms
 from reports.statistics import (
     PAIRS_AT_LEAST,
     RatioInterval,
@@ -120,10 +121,8 @@ def compare_virtual(
     # Only a simulator that knows the protocol counts messages and decisions.
     counts_messages = any(plan.messages for plan in (*base, *head))
     metrics = [metric for metric in VIRTUAL if metric.name != MESSAGES or counts_messages]
-    if not all(any(plan.due for plan in side) for side in (base, head)):
-        # An older release measured one side, so only the figures that it had can be compared.
-        metrics = [metric for metric in metrics if metric.name != OUTAGES]
-        base, head = _as_counted_earlier(base), _as_counted_earlier(head)
+    base, head, have_outages = in_common_terms(base, head)
+    metrics = [metric for metric in metrics if metric.name != OUTAGES or have_outages]
     has_one_definition = len({plan.definition for plan in (*base, *head)}) <= 1
     if not has_one_definition:
         metrics = [metric for metric in metrics if metric.name not in (RECOVERY, OUTAGES)]
@@ -145,10 +144,6 @@ def with_noise_marked(finding: Finding) -> Finding:
     interval = finding.interval
     looks_harmless = interval is not None and interval.ratio <= 1 + interval.floor
     return msgspec.structs.replace(finding, within_noise=finding.decision == "unknown" and looks_harmless)
-
-
-def _as_counted_earlier(plans: Sequence[Figures]) -> list[Figures]:
-    return [msgspec.structs.replace(plan, due=plan.wanted, served=plan.succeeded, outage_ns=0) for plan in plans]
 
 
 def _ratio_of_plans(

@@ -1,1 +1,4 @@
-"""How every layer writes lists and times, and reads terminal codes. This package depends on nothing else."""
+"""How every layer writes lists and times, reads terminal codes, and masks what varies in a message.
+
+This package depends on nothing else.
+"""

@@ -53,10 +53,6 @@ class LocalExecutor(Executor):
             self._changed.notify()
         return future
 
-    def cause_of_death(self) -> str:
-        """How the latest worker died during a call; "" if none did."""
-        return self._cause_of_death
-
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         with self._changed:
             self._is_shut_down = True

@@ -2,19 +2,20 @@
 
 from dataclasses import dataclass
 from pathlib import Path, PurePath
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
 
 from harness.findings.finding import Finding, moved_to
-from harness.plugins.registry import DEFAULT
-from harness.record.campaign_database import RESULT, is_running, read_document
+from harness.record.campaign_database import RESULT, ROWS, is_running, read_document
 from harness.record.campaign_verdict import FINISHED, KILLED, RUNNING, campaign_sentence, campaign_verdict
 from harness.record.excuses import Excuse
 from harness.record.explanation import Explanation
 from harness.record.log_warnings import LogWarnings
 from harness.record.scope import Scope
 from harness.record.strategy_totals import StrategyTotals as Strategy
+from harness.stored.campaigns import migrated_campaign
 from harness.text.lists import joined
 from nemesis.faults import KINDS, TARGET_CLASSES
 from nemesis.faults.verify import VERIFY
@@ -91,8 +92,9 @@ class Campaign(msgspec.Struct, frozen=True):
     changed_files: tuple[str, ...] = ()
     abandoned: int = 0
     more_mismatches: int = 0
-    by_strategy: tuple[Strategy, ...] | None = None
-    """None in campaigns of earlier releases, which have these totals only in their rows."""
+    by_strategy: tuple[Strategy, ...] = ()
+    warnings: tuple[str, ...] = ()
+    """What could not be read."""
     excused: tuple[Excuse, ...] = ()
     not_tried: tuple[str, ...] = ()
     refused_calls: tuple[str, ...] = ()
@@ -147,19 +149,20 @@ class Grid:
 def read_campaign(directory: Path) -> Campaign:
     """Read the latest results of a finished, running or killed campaign. Raises OSError or msgspec.MsgspecError."""
     was_running = is_running(directory)
-    campaign = msgspec.json.decode(read_document(directory, RESULT), type=Campaign)
+    stored = msgspec.json.decode(read_document(directory, RESULT), type=dict[str, Any])
+    warnings: list[str] = []
+    fields = migrated_campaign(stored, directory / ROWS, warnings)
+    campaign = msgspec.convert(fields | {"warnings": warnings}, Campaign)
     return replace(campaign, phase=KILLED) if campaign.phase == RUNNING and not was_running else campaign
 
 
 def write_campaign_page(directory: Path) -> Path:
     """Write report.html and the summaries into a campaign's directory. Raises what ``read_campaign`` raises."""
     campaign = read_campaign(directory)
-    warnings: list[str] = []
-    # Findings cover the same failures. Campaigns of earlier releases have only the clusters.
+    # Findings, if there are any, cover the same failures.
     failures = () if campaign.findings else campaign.clusters[:MAX_CLUSTERS]
     clusters = (*failures, *campaign.undecided)
     findings = (*campaign.findings, *campaign.earlier_findings)
-    totals = strategies(directory, warnings) if campaign.by_strategy is None else campaign.by_strategy
     context = {
         "name": directory.name,
         "campaign": campaign,
@@ -169,7 +172,7 @@ def write_campaign_page(directory: Path) -> Path:
         "caveats": caveats_of(campaign),
         "only_steps": TIMED_RUNS in campaign.not_tried,
         "log_warnings": campaign.log_warnings,
-        "strategies": sorted(totals, key=_most_used_first),
+        "strategies": sorted(campaign.by_strategy, key=_most_used_first),
         "refresh_s": REFRESH_S if campaign.phase == RUNNING else 0,
         "grid": grid(campaign.cells),
         "situations": situations(campaign),
@@ -177,7 +180,7 @@ def write_campaign_page(directory: Path) -> Path:
         "reached": reached(directory),
         "line_coverage": line_coverage.section(directory),
         "possible": possible,
-        "warnings": warnings,
+        "warnings": campaign.warnings,
     }
     write_summaries(directory, campaign)
     path = directory / "report.html"
@@ -203,27 +206,6 @@ def _cluster_row(directory: Path, campaign: Campaign, cluster: Cluster) -> Clust
     return ClusterRow(cluster.rule, cluster.count, share, cluster.first, folder, report, shrunk)
 
 
-def strategies(directory: Path, warnings: list[str]) -> list[Strategy]:
-    """Totals per strategy, the most used first. Damaged rows are skipped with a warning."""
-    by_name: dict[str, Strategy] = {}
-    decode = msgspec.json.Decoder(Row).decode
-    damaged = 0
-    try:
-        with (directory / "rows.jsonl").open("rb") as lines:
-            for line in lines:
-                try:
-                    row = decode(line)
-                except msgspec.MsgspecError:
-                    damaged += 1
-                    continue
-                by_name.setdefault(row.strategy, Strategy(row.strategy)).add(row)
-    except OSError as error:
-        warnings.append(f"rows.jsonl cannot be read ({error.strerror}): the table of strategies is empty")
-    if damaged:
-        warnings.append(f"rows.jsonl: {damaged:,} damaged rows are left out")
-    return sorted(by_name.values(), key=_most_used_first)
-
-
 def _most_used_first(strategy: Strategy) -> tuple[int, str]:
     return -strategy.runs, strategy.name
 
@@ -231,8 +213,6 @@ def _most_used_first(strategy: Strategy) -> tuple[int, str]:
 def situations(campaign: Campaign) -> list[tuple[str, str, int]]:
     """(name, description, number of runs that reached it) of each coverage point, the rarest first."""
     about = campaign.coverage_points
-    if not campaign.system and not about:  # earlier releases stored neither, and searched only the default system
-        about = DEFAULT.coverage_points.load() if DEFAULT.coverage_points else {}
     rarest_first = sorted(campaign.situations.items(), key=lambda item: item[1])
     return [(name, about.get(name, ""), runs) for name, runs in rarest_first]
 

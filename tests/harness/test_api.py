@@ -127,3 +127,21 @@ def test_api_reference_examples_run(tmp_path: Path, example: str) -> None:
 
 def harness_cannot_cut_power() -> str:
     return BACKENDS["boxes"].unsupported_kinds().get("power", "")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("file", ["reports/__init__.py", "nemesis/__init__.py", "reports.py"])
+def test_projects_package_that_hides_one_of_the_harness_is_named(file: str, tmp_path: Path) -> None:
+    (tmp_path / file).parent.mkdir(exist_ok=True)
+    (tmp_path / file).touch()
+    program = f"""
+import harness
+for function in filter(str.islower, harness.__all__):
+    try:
+        getattr(harness, function)
+    except ImportError as error:
+        assert {str(tmp_path / file.removesuffix("/__init__.py"))!r} + " hides it" in str(error), error
+    else:
+        assert function not in ("run", "simulate", "check", "replay", "shrink", "explain", "retest", "bundle"), function
+"""
+    python(program, tmp_path)

@@ -11,10 +11,10 @@ from collections.abc import Iterator
 from harness.checkers.blackbox.facts import note
 from harness.checkers.case import Case
 from harness.checkers.recording import Recording
-from harness.findings.masking import masked
 from harness.record.excuses import Excuse
 from harness.record.periods import merged
 from harness.record.rows import Operation
+from harness.text.masking import masked
 from harness.text.times import instant
 from nemesis.faults.verify import VERIFY
 

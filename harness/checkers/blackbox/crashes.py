@@ -53,12 +53,12 @@ from harness.checkers.case import Case, conclude
 from harness.checkers.coverage import all_of
 from harness.checkers.recording import Exit, Recording
 from harness.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
-from harness.findings.masking import masked
 from harness.findings.symptoms import LAST_ERROR
 from harness.record.excuses import Excuse, notable
 from harness.record.log_lines import LogLine
 from harness.record.results import CheckResult, Violation
 from harness.record.rows import FaultEvent
+from harness.text.masking import masked
 from harness.text.times import instant
 from nemesis.faults import Trait, has_trait
 

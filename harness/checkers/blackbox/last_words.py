@@ -8,9 +8,9 @@ from operator import attrgetter
 
 from harness.checkers.blackbox.runtime_errors import has_low_level
 from harness.checkers.case import Case
-from harness.findings.masking import masked
 from harness.record.log_lines import LogLine
 from harness.text.ansi import without_ansi
+from harness.text.masking import masked
 
 _RECENT_NS = 1_000_000_000
 _RECORDING_DELAY_NS = 100_000_000

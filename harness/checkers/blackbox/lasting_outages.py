@@ -14,11 +14,11 @@ from harness.checkers.blackbox.facts import declared, node_of, note, notes, remo
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording
-from harness.findings.masking import masked
 from harness.record.excuses import Excuse, notable
 from harness.record.majority import without_majority
 from harness.record.periods import Period, merged, split
 from harness.text.lists import joined
+from harness.text.masking import masked
 from harness.text.times import instant, span
 from nemesis.faults import KINDS, fault_params
 from nemesis.plan import SECOND

@@ -7,10 +7,10 @@ from collections.abc import Collection
 
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.findings.masking import masked
 from harness.record.excuses import Excuse, notable
 from harness.record.rows import TIMED_OUT
 from harness.text.lists import joined
+from harness.text.masking import masked
 
 
 def excuse_for_refusal(case: Case, node: str, answering: Collection[str]) -> Excuse:

@@ -17,11 +17,11 @@ from harness.checkers.blackbox.damaged_disks import lasting_damage
 from harness.checkers.blackbox.facts import notes, verifications
 from harness.checkers.case import Case
 from harness.checkers.recording import shortened
-from harness.findings.masking import masked
 from harness.record.excuses import Excuse, notable
 from harness.record.results import Violation
 from harness.record.rows import FaultEvent
 from harness.text.lists import joined
+from harness.text.masking import masked
 from nemesis.recovery.verification import DEAD_CONNECTIONS
 
 MAX_VALUE_LENGTH = 100

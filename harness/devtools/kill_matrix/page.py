@@ -86,8 +86,6 @@ class KillMatrix:
     """Sorted by difficulty, easiest first."""
     harmless: tuple[HarmlessRow, ...]
     strategies: tuple[StrategyRow, ...]
-    waiting: tuple[tuple[str, str, str], ...] = ()
-    """Unused. Kept so that the constructor stays compatible with earlier releases."""
 
 
 def kill_matrix(rows: Sequence[MatrixRow]) -> KillMatrix:

@@ -11,10 +11,10 @@ from msgspec.structs import replace
 from harness import UserError
 from harness.findings.crash_output import is_generic
 from harness.findings.known import Known, add_known, broad_entry_warnings, read_known
-from harness.findings.masking import masked
 from harness.findings.signature import Signature, Step, cause_of
 from harness.findings.symptoms import failures_in, is_same
 from harness.record.results import Violation
+from harness.text.masking import masked
 from nemesis.plan import SECOND
 from nemesis.plan.reproducer import Symptom
 from nemesis.triggers.single_call import aimed

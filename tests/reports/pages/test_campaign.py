@@ -14,7 +14,7 @@ from harness.record.search_files import SITES, write_json
 from nemesis.strategies.storm.memory import STEADY, Memory
 from nemesis.strategies.storm.table.counts import Context, Counts, Table
 from nemesis.triggers.single_call import Cell
-from reports.pages.campaign import grid, read_campaign, situations, strategies, write_campaign_page
+from reports.pages.campaign import grid, read_campaign, situations, write_campaign_page
 from reports.pages.index import entries, write_index
 
 MakeCampaign = Callable[..., Path]
@@ -47,11 +47,11 @@ def test_campaign_counts_strategies_and_warns_of_damaged_rows(make_campaign: Mak
     directory = make_campaign(tmp_path / "campaign")
     with (directory / "rows.jsonl").open("a") as rows:
         rows.write('{"strategy": "ai')
-    warnings: list[str] = []
-    aimed, calm = strategies(directory, warnings)
+    campaign = read_campaign(directory)
+    aimed, calm = sorted(campaign.by_strategy, key=lambda strategy: -strategy.runs)
     assert (aimed.name, aimed.runs, aimed.failures, aimed.first_failure) == ("critical-steps", 2, 1, 2)
     assert (calm.runs, calm.failures, calm.first_failure) == (1, 0, None)
-    assert warnings == ["rows.jsonl: 1 damaged rows are left out"]
+    assert campaign.warnings == ("rows.jsonl: 1 damaged rows are left out",)
 
 
 def test_untried_fault_and_target_pairs_are_listed() -> None:

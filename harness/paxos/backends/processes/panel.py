@@ -2,11 +2,8 @@
 
 It holds what messages cannot carry because the agent may be paused or dead: clock offset and rate, disk faults, watched
 events, and progress. Each word is a signed 64-bit number, accessed atomically.
-
-Only the released classes in ``harness/_compat`` use the disk record, and the words that describe it.
 """
 
-import struct
 import time
 
 WATCHED_KINDS = (
@@ -82,51 +79,22 @@ class Word:
     SYNCS_FAILED = 21
     SYNCS_SLOWED = 22
     APPENDS_REFUSED = 23
-    DISK_RECORD = 24
-    """Which of the two disk records is current."""
-    SYNCED_INODE = 25
-    """The last synced file. ``SYNCED_BYTES`` is its durable size, and overrides the disk record."""
-    SYNCED_BYTES = 26
-    MEMBERS = 27
+    MEMBERS = 24
     """A bit mask of the latest members; 0 if they have never changed."""
-    MEMBERS_SINCE = 28
+    MEMBERS_SINCE = 25
     """The first slot of that membership."""
-    PADDED_INODE = 29
-    """The padded file, or 0. ``PADDED_FROM`` is where its padding begins."""
-    PADDED_FROM = 30
-    USES_OTHER_CLOCK = 31
+    USES_OTHER_CLOCK = 26
     """1 if the time that the agent gets has differed from this panel's clock."""
 
 
-_WORDS_BYTES = 512
-_RECORD_BYTES = 16_128
-_LENGTH = struct.Struct("<I")
-PANEL_BYTES = _WORDS_BYTES + 2 * _RECORD_BYTES
+PANEL_BYTES = 512
 
 
 class Panel:
     """One agent's panel. ``memory``: PANEL_BYTES of shared, writable memory."""
 
     def __init__(self, memory: memoryview) -> None:
-        self.words = memory[:_WORDS_BYTES].cast("q")
-        self._records = memory[_WORDS_BYTES:PANEL_BYTES]
-
-    def publish_disk(self, record: bytes) -> None:
-        if len(record) + _LENGTH.size > _RECORD_BYTES:
-            raise ValueError(f"the record of the disk takes {len(record)} bytes, more than there is room for")
-        other = 1 - self.words[Word.DISK_RECORD]
-        start = other * _RECORD_BYTES
-        _LENGTH.pack_into(self._records, start, len(record))
-        start += _LENGTH.size
-        self._records[start : start + len(record)] = record
-        self.words[Word.DISK_RECORD] = other
-
-    def disk(self) -> bytes:
-        """The record published last; empty if there is none."""
-        start = self.words[Word.DISK_RECORD] * _RECORD_BYTES
-        (length,) = _LENGTH.unpack_from(self._records, start)
-        start += _LENGTH.size
-        return bytes(self._records[start : start + length])
+        self.words = memory[:PANEL_BYTES].cast("q")
 
     # -- clock --------------------------------------------------------------------------------------------------------
 

@@ -91,22 +91,6 @@ def test_clock_update_is_never_read_halfway(panel: Panel, real: SimpleNamespace)
     assert seen == {old_ns, old_ns + 7 * SECOND}
 
 
-def test_disk_record_is_replaced_atomically(panel: Panel) -> None:
-    assert panel.disk() == b""
-    panel.publish_disk(b"first" * 100)
-    panel.publish_disk(b"second")
-    assert panel.disk() == b"second"
-    side = panel.words[Word.DISK_RECORD]
-    panel.publish_disk(b"third")
-    panel.words[Word.DISK_RECORD] = side  # as if killed before the last step
-    assert panel.disk() == b"second"
-
-
-def test_a_record_that_does_not_fit_is_refused(panel: Panel) -> None:
-    with pytest.raises(ValueError, match="room"):
-        panel.publish_disk(bytes(PANEL_BYTES))
-
-
 def test_shared_memory_offsets_and_watch_bits_do_not_overlap() -> None:
     places = [place for name, place in vars(Word).items() if name.isupper()]
     assert len(set(places)) == len(places) > 10

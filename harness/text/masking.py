@@ -6,7 +6,7 @@
 import re
 from functools import lru_cache
 
-from harness.findings.random_names import is_name, is_random
+from harness.text.random_names import is_name, is_random
 
 LONGEST = 300
 """A masked message is cut to this length."""

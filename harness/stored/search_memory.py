@@ -1,10 +1,24 @@
-"""Reads the memory of releases that kept their tallies as counts in ``Memory.tried``."""
+"""Migrates sites.json and search.json."""
+
+from itertools import pairwise
+from typing import Any
+
+from msgspec.structs import replace
 
 from nemesis.strategies.storm.effects import completion
 from nemesis.strategies.storm.memory import Memory, Tally
 
 
+def with_run_numbers(progress: list[Any]) -> list[Any]:
+    """Some releases stored a ``Step`` for each run, without its number."""
+    numbers = [0, *(step.runs for step in progress)]
+    if all(earlier < later for earlier, later in pairwise(numbers)):
+        return progress
+    return [replace(step, runs=runs) for runs, step in enumerate(progress, 1)]
+
+
 def with_tallies(memory: Memory) -> Memory:
+    """Some releases kept their tallies as counts in ``Memory.tried``."""
     costs = _take(memory, "cost: ")
     successes = _take(memory, "led to ")
     for effect, tries in _take(memory, "tried for ").items():
