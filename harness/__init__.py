@@ -73,6 +73,7 @@ _EXPORTS = {
     "nemesis.faults": ("Fault",),
     "nemesis.plan": ("Plan",),
 }
+_WRITE_REPORTS = ("explain", "replay", "retest", "run", "shrink", "simulate")
 __all__ = sorted(name for names in _EXPORTS.values() for name in names)
 
 
@@ -89,4 +90,6 @@ if not TYPE_CHECKING:
         from harness.hidden_packages import explaining_hidden_packages
 
         with explaining_hidden_packages():
+            if name in _WRITE_REPORTS:
+                import_module("reports.text")  # they would find that it is hidden only after their runs
             return getattr(import_module(module), name)

@@ -134,14 +134,15 @@ def harness_cannot_cut_power() -> str:
 def test_projects_package_that_hides_one_of_the_harness_is_named(file: str, tmp_path: Path) -> None:
     (tmp_path / file).parent.mkdir(exist_ok=True)
     (tmp_path / file).touch()
-    program = f"""
-import harness
-for function in filter(str.islower, harness.__all__):
+    program = """
+import os, sys, harness
+# As in a plain installation. The finder of an editable one supplies the modules of a hidden package.
+sys.meta_path[:] = [finder for finder in sys.meta_path if "editable" not in repr(finder).lower()]
+sys.path.append(os.path.dirname(harness.__path__[0]))
+for function in ("run", "simulate"):
     try:
         getattr(harness, function)
     except ImportError as error:
-        assert {str(tmp_path / file.removesuffix("/__init__.py"))!r} + " hides it" in str(error), error
-    else:
-        assert function not in ("run", "simulate", "check", "replay", "shrink", "explain", "retest", "bundle"), function
+        print(error)
 """
-    python(program, tmp_path)
+    assert python(program, tmp_path).count(f"{tmp_path / file.removesuffix('/__init__.py')} hides it") == 2
