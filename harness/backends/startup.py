@@ -5,11 +5,13 @@ data folder. For each cause, the error message names the problem and the fix.
 """
 
 import math
+import os
 import re
 import sys
 import time
 from collections import defaultdict
 from collections.abc import Iterable
+from contextlib import suppress
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -84,6 +86,7 @@ class SetUp:
         self.logs = directory / "logs"
         self.name = system.name or type(system).__name__
         self._next_report_s = time.monotonic() + REPORT_S
+        self._load_began_ns = 0
         self._stray_data: dict[str, StrayData] = defaultdict(partial(StrayData, is_strict))
         self._listened: list[str] = []
         """The trusted programs whose nodes listened before the load."""
@@ -309,6 +312,7 @@ class SetUp:
         return bool(self.backend.listening(source.partition(".")[0]))
 
     def before_load(self) -> None:
+        self._load_began_ns = time.time_ns()
         self._listened = list(filter(self._listens, trusted_programs(self.system, self.backend.cluster)))
         for node in self.backend.cluster.nodes:
             self._stray_data[node.name].before_load(self._files_outside_disk(node.name))
@@ -332,6 +336,7 @@ class SetUp:
             if counts is None:
                 continue
             data, others = self._stray_data[node.name].at_end(self._files_outside_disk(node.name))
+            is_read_again = bool(data)
             if not counts["writes"] and not trust:  # an application may keep all its data in its dependencies
                 if node.role not in images_of(self.system):
                     others += written_elsewhere(self.backend.processes(node.name), node.folder)
@@ -345,11 +350,24 @@ class SetUp:
                 "syncs": counts["syncs"],
                 "writes_elsewhere": data[:FILES_SHOWN],
             }
+            if data and not is_read_again:
+                by_node[node.name]["read_again"] = False
             if others:
                 by_node[node.name]["other_files"] = others[:FILES_SHOWN]
             if expired := counts.get("holds_expired"):
                 by_node[node.name]["holds_expired"] = expired
         return by_node
+
+    def nodes_that_changed_files(self) -> list[str]:
+        """The tested nodes without a simulated disk that have changed a file in their folders since they were ready."""
+        trust = trust_in(self.system, self.backend.cluster)
+        return [
+            node.name
+            for node in self.backend.cluster.nodes
+            if self.backend.disk_counts(node.name) is None
+            and not (trust and trust[node.name].trusted)
+            and _has_changed(node.folder, self._load_began_ns)
+        ]
 
     def nodes_with_truncated_logs(self) -> list[str]:
         """Return the nodes that printed more than a log can hold."""
@@ -359,6 +377,15 @@ class SetUp:
             if any(log.stat().st_size > FIRST_BYTES for log in logs):
                 names.append(node.name)
         return names
+
+
+def _has_changed(folder: Path, since_ns: int) -> bool:
+    for parent, _, names in os.walk(folder):
+        for name in names:
+            with suppress(OSError):  # the node is running
+                if Path(parent, name).lstat().st_mtime_ns > since_ns:
+                    return True
+    return False
 
 
 def _printable(line: str) -> str:

@@ -1,13 +1,17 @@
-"""Report what a run could not test because a fault kind was unavailable. Dependent checks are not shown as passed."""
+"""Reports what a run could not test because a kind of fault was unavailable.
+
+The run is INCONCLUSIVE if it needed that fault. Other kinds, such as clock faults in real time, are only listed.
+"""
 
 from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
-from harness.checkers.blackbox.facts import note
+from harness.checkers.blackbox.facts import note, trusted
 from harness.checkers.case import Case
+from harness.checkers.recorded import evidence
 from harness.record.results import CheckResult, Verdict
-from harness.record.rows import NOT_TESTED
+from harness.record.rows import CHANGED_FILES, NOT_TESTED
 from nemesis.faults import KINDS
 
 NEEDS = {"durability": "power"}
@@ -18,18 +22,40 @@ def unavailable(case: Case) -> dict[str, str]:
     return {kind: str(why) for kind, why in note(case, NOT_TESTED).items()}
 
 
-def mark_not_tested(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> list[CheckResult]:
-    """Make a check INCONCLUSIVE if it passed without the fault that it needs.
-
-    It then does not count for the verdict.
-    """
+def mark_not_tested(case: Case, checks: Sequence[CheckResult]) -> list[CheckResult]:
+    """A check that passed without the fault that it needs is not tested. ``evidence`` then decides the verdict."""
+    missing = unavailable(case)
+    needed = [kind for kind in missing if _is_needed(case, kind, checks)]
     marked = []
     for check in checks:
-        if check.verdict is Verdict.PASS and NEEDS.get(check.name) in missing:
+        has_passed = check.verdict is Verdict.PASS
+        if has_passed and NEEDS.get(check.name) in missing:
             summary = f"not tested against power loss, only against kills: {missing[NEEDS[check.name]]}"
             check = replace(check, verdict=Verdict.INCONCLUSIVE, not_tested=True, summary=summary)
+        elif needed and check.name == evidence.NAME and (has_passed or check.not_tested):
+            summary = (
+                f"{', '.join(_grouped(needed))} could not be tested; use `torture simulate`, choose other faults with "
+                f"--faults, or fix this: {missing[needed[0]]}"
+            )
+            check = replace(check, verdict=Verdict.INCONCLUSIVE, not_tested=False, summary=summary)
         marked.append(check)
     return marked
+
+
+def _is_needed(case: Case, kind: str, checks: Sequence[CheckResult]) -> bool:
+    """Whether the user has asked for this kind, or the system claims to survive it by default."""
+    plan = case.plan
+    if any(fault.kind == kind for fault in plan.faults) or (plan.storm and kind in plan.storm.kinds):
+        return True
+    if kind == "power":
+        return plan.final_power_cut and _has_disk_state(case, checks)
+    return kind == "partition"
+
+
+def _has_disk_state(case: Case, checks: Sequence[CheckResult]) -> bool:
+    """Data that has survived a kill of all nodes is in some file, unless a trusted program keeps it."""
+    has_survived = any(check.name == "durability" and check.verdict is Verdict.PASS for check in checks)
+    return bool(case.notes(CHANGED_FILES)) or (has_survived and not trusted(case))
 
 
 def mention(checks: Sequence[CheckResult], missing: Mapping[str, str]) -> str:

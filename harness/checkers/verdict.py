@@ -77,7 +77,7 @@ def assemble(
     checks.append(evidence_check)
     faults = [step for step in steps if step.kind != VERIFY]
     missing = not_tested.unavailable(case)
-    checks = not_tested.mark_not_tested([derive_verdict(check) for check in checks], missing)
+    checks = not_tested.mark_not_tested(case, [derive_verdict(check) for check in checks])
     counted = [check for check in checks if not check.not_tested]
     verdict = worst([check.verdict for check in counted])
     if interrupted and verdict is Verdict.PASS:

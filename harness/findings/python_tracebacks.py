@@ -78,8 +78,8 @@ class Raised:
     """The source line that has raised it, or ""."""
     cause: Raised | None = None
     """The exception that it wraps. A handler that fails by mistake, and not by `raise`, has a bug of its own."""
-    has_earlier: bool = False
-    """Whether it occurred while another one was handled."""
+    earlier: Raised | None = None
+    """The exception that was being handled when it occurred."""
     members: list[Raised] = field(default_factory=list)
     last_position: int = 0
     """The index of its last line, which for a group comes after its members."""
@@ -155,7 +155,7 @@ def uncaught_programming_error(lines: Sequence[str], position: int) -> int | Non
     reader.read_all()
     uncaught = None
     for raised in reader.outermost:
-        if uncaught and not raised.has_earlier:  # that is another report
+        if uncaught and not raised.earlier:  # that is another report
             break
         uncaught = raised.culprit
     return uncaught.position if uncaught and re.match(PROGRAMMING_ERROR, uncaught.text) else None
@@ -226,7 +226,7 @@ class _Reader:
     def _add(self, position: int, text: str, depth: int) -> Raised:
         raised = Raised(position, text, self._frames, self._statement if self._frames else "")
         earlier = self._latest.get(depth) if self._notice else None
-        raised.has_earlier = earlier is not None
+        raised.earlier = earlier
         if self._notice.startswith(_CAUSE) or re.search(r"\braise\b", raised.statement):
             raised.cause = earlier
         group = self._latest.get(depth - 1)

@@ -3,7 +3,7 @@
 from collections import Counter
 from typing import Any
 
-from harness.record.excuses import BROKEN_DEPENDENCY, UNCONFIRMED_IMAGE, WITHHELD
+from harness.record.excuses import BROKEN_DEPENDENCY, DATA_ELSEWHERE, UNCONFIRMED_IMAGE, WITHHELD
 
 RUNNING = "running"
 KILLED = "killed"
@@ -20,7 +20,7 @@ def campaign_verdict(campaign: Any) -> str:
     if campaign.trouble or "ERROR" in undecided:
         return "ERROR"
     mostly_inconclusive = 2 * undecided.get("INCONCLUSIVE", 0) >= campaign.runs
-    is_in_doubt = _unconfirmed(campaign) or _withheld_rules(campaign)
+    is_in_doubt = _unconfirmed(campaign) or _withheld_rules(campaign) or _has_missed_data(campaign)
     return "INCONCLUSIVE" if campaign.interrupted or mostly_inconclusive or is_in_doubt else "PASS"
 
 
@@ -30,7 +30,8 @@ def campaign_sentence(campaign: Any) -> str:
     others = "".join(f"; {group.count:,} {words[group.rule]}" for group in campaign.undecided)
     if campaign.untested:
         others += "; some faults could not be tested"
-    others += "".join(f"; {excuse.example}" for excuse in campaign.excused if excuse.rule == BROKEN_DEPENDENCY)
+    quoted = (excuse for excuse in campaign.excused if excuse.rule in (BROKEN_DEPENDENCY, DATA_ELSEWHERE))
+    others += "".join(f"; {excuse.example}" for excuse in quoted)
     prefix = ""
     if campaign.interrupted:
         prefix = "interrupted: " if campaign.phase == FINISHED else f"{campaign.phase}: "
@@ -56,6 +57,11 @@ def campaign_sentence(campaign: Any) -> str:
 
 def _unconfirmed(campaign: Any) -> int:
     return sum(excuse.count for excuse in campaign.excused if excuse.rule == UNCONFIRMED_IMAGE)
+
+
+def _has_missed_data(campaign: Any) -> bool:
+    """Few runs may cut the power, but one is enough to show that no cut reaches the data."""
+    return any(excuse.rule == DATA_ELSEWHERE for excuse in campaign.excused)
 
 
 def _withheld_rules(campaign: Any) -> list[str]:

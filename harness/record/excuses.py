@@ -29,6 +29,7 @@ DATA_ELSEWHERE = "fault/data-elsewhere"
 ROLE_WITHOUT_STEPS = "unchecked/role"
 STEP_IN_DOUBT = "unchecked/step-in-doubt"
 SUSPICIOUS_STEP = "vote/suspicious-step"
+UNCONFIRMED_EXIT = "exit/unconfirmed"
 UNCONFIRMED_IMAGE = "unconfirmed/crash-image"
 UNLEARNED_INSTANCE = "state/unlearned-instance"
 WITHHELD = "unconfirmed/violation"
@@ -39,11 +40,11 @@ RULES = {
     ),
     "exit/io-error": Rule(
         "an exit or a panic",
-        "this process got an injected I/O error, and stops within 5 s of that fault's end or names a disk error",
+        "this process got an injected I/O error, and [names it or stops at that very error](#io-errors)",
     ),
     "exit/damaged-disk": Rule(
         "an exit, a panic or a failed start",
-        "a fault has [damaged the node's current disk](#damaged-disks). If the process has worked for 5 s since then, "
+        "a fault has [damaged the node's current disk](#damaged-disks). If the process has worked since then, "
         "its last lines must also name the damage. A node that `replace` has accepted is not damaged",
     ),
     "exit/reordered-writes": Rule(
@@ -67,17 +68,17 @@ RULES = {
         "within `recovery_s`, and no verification has passed since. An operator action on the node excuses the exit "
         "until `recovery_s` is over and a verification has passed. A removal excuses it until the removal is undone",
     ),
-    "exit/unconfirmed": Rule(
+    UNCONFIRMED_EXIT: Rule(
         "an exit or a panic",
-        "`exit/dependency`, `exit/clean` or `exit/failed-start` may apply, but the record does not show whether the "
-        "fault or a request reached the process. That is usual in real time",
+        "`exit/io-error`, `exit/dependency`, `exit/clean` or `exit/failed-start` may apply, but neither the record nor "
+        "the process's last lines show the cause",
+        is_inconclusive=True,
         is_warning=True,
     ),
     "exit/failed-start": Rule(
         "an exit with an error code after a restart",
-        "the node has not yet read or answered a client's request, and [a later start](#failed-starts) works. "
-        "It must exit within 2 s, or twice the time of the first boot if that is longer. "
-        "If a fault has reached it during the start, the limit is 10 s",
+        "a fault has reached the start, or its message names an obstacle such as a port in use. The node has not yet read "
+        "or answered a client's request, and [a later start](#failed-starts) works",
     ),
     "exit/on-request": Rule(
         "an exit with an error code, or none within the grace period",
@@ -85,8 +86,8 @@ RULES = {
         "or of a signal such as SIGABRT",
     ),
     "error/at-shutdown": Rule(
-        "a panic or a failed assertion",
-        "the harness was stopping the nodes after the test, and it is no memory corruption",
+        "a panic",
+        "the harness was stopping the nodes after the test, and the panic's message names a lost connection",
     ),
     "error/unreachable-disk-error": Rule(
         "an `unreachable` assertion",
@@ -128,7 +129,7 @@ RULES = {
     "outage/lasting": Rule(
         "10 s in which no write succeeds although a majority is healthy, "
         "or in which one healthy node serves nothing while two others serve",
-        "no [verification](../reference/verdicts.md#recovery) fails",
+        "a fault was active, or the outage is [shorter than the recovery time](checks.md#quiet-periods). No verification fails",
         is_warning=True,
     ),
     "outage/stays-degraded": Rule(
@@ -253,8 +254,8 @@ RULES = {
     "unknown/action": Rule("an operator action that may or may not have taken effect", "it raised an exception"),
     DATA_ELSEWHERE: Rule(
         "a power cut or another disk fault that cannot reach a node's data. No disk fault then counts as tried",
-        "the node changes a file outside `node.folder` and reads it again, or writes only outside that folder. "
-        "The run of a `System` is also inconclusive",
+        "the node changes a file outside `node.folder` and reads it again. The whole campaign is then inconclusive",
+        is_inconclusive=True,
         is_warning=True,
     ),
     "fault/no-effect": Rule(

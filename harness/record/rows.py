@@ -135,6 +135,8 @@ class AgentEvent(msgspec.Struct, frozen=True, array_like=True, gc=False):
     extra: Any = None
 
 
+CHANGED_FILES = "changed_files"
+"""The kind of the note that lists the nodes that changed their folders, on a machine that cannot cut their power."""
 NOT_TESTED = "not_tested"
 """The kind of the note that lists the faults a run could not use: fault kind -> why."""
 DECIDED_KINDS = frozenset(

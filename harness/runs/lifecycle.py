@@ -15,7 +15,7 @@ from harness.backends.startup import SetUp
 from harness.checkers.blackbox.data_elsewhere import DISK_FAULTS
 from harness.checkers.blackbox.facts import READY_NOTE
 from harness.errors import UserError
-from harness.record.rows import NOT_TESTED
+from harness.record.rows import CHANGED_FILES, NOT_TESTED
 from harness.record.unstarted import NOTE as UNSTARTED
 from harness.runs.opened_files import planned_cluster
 from harness.runs.run import Run
@@ -140,6 +140,8 @@ class Lifecycle:
         run = self._run
         for process in self.set_up.silent_dependencies():
             run.note(declared.SILENT_NOTE, (process,), {})
+        if run.plan.final_power_cut and (changed := self.set_up.nodes_that_changed_files()):
+            run.note(CHANGED_FILES, tuple(changed), {})
         run.note("disks", run.names, self.set_up.disks())
         self._note_client_report()
         if floods := self.set_up.nodes_with_truncated_logs():

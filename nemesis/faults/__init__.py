@@ -9,7 +9,7 @@ from importlib import import_module
 from typing import Any, TypeVar
 
 from nemesis.backend_interface import NotSupported, Parameter
-from nemesis.faults.disks import DiskCondition, DiskSteps
+from nemesis.faults.disks import DISK_ERRORS, LAST_ERROR, DiskCondition, DiskSteps
 from nemesis.faults.fault import Device, Fault, ParameterSpec
 from nemesis.faults.kind import Kind, Words
 from nemesis.faults.messages import ALL_CLIENTS
@@ -129,6 +129,12 @@ def fault_counts(counts: Mapping[str, int], kinds: Iterable[str] = KINDS) -> dic
 def injected_errors(counts: Mapping[str, int]) -> int:
     """The number of calls that faults have made fail, given a disk's counters."""
     return sum(fault_counts(counts, kinds_with(Trait.FAILS_DISK_CALLS)).values())
+
+
+def errors_at_exit(counts: Mapping[str, int], errors_at_start: int) -> dict[str, int]:
+    """The evidence of an exit about the injected errors that the process may have got."""
+    errors = injected_errors(counts) - errors_at_start
+    return {DISK_ERRORS: errors, LAST_ERROR: counts[LAST_ERROR]} if errors else {DISK_ERRORS: 0}
 
 
 def fault_params(fault: Fault) -> dict[str, Parameter]:

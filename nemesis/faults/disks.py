@@ -10,6 +10,8 @@ AFFECTED_CALLS = "met"
 """In the evidence of a healed ``DiskCondition``: for each target, how many of its operations the fault has affected."""
 DISK_ERRORS = "disk_errors"
 """In the evidence of an exit: how many injected errors the node's disk has returned since that process started."""
+LAST_ERROR = "last_disk_error_ns"
+"""Among a disk's counters, and in the evidence of an exit after such errors: the last one's time on the record's clock."""
 
 
 class DiskSteps(Steps):

@@ -11,8 +11,8 @@ from contextlib import contextmanager
 from harness.backends.boxes.disk.control import CLOSE_S, MOMENTS, DiskControl, DiskGone
 from harness.backends.contract import WatchedEvent
 from nemesis.backend_interface import Evidence
-from nemesis.faults import Parameter, fault_counts, injected_errors
-from nemesis.faults.disks import DISK_ERRORS, Conditions, DiskCondition, DiskSteps
+from nemesis.faults import Parameter, errors_at_exit, fault_counts, injected_errors
+from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
 from nemesis.triggers.sites import FILE, Sighting
 
 
@@ -68,11 +68,11 @@ class Disks:
         if node not in self.controls:
             return {}
         try:
-            errors = injected_errors(self.controls[node].counts())
+            counts = self.controls[node].counts()
         except DiskGone:  # the supervisor reports why
             return {}
         earlier = self._earlier_errors[node]
-        return {DISK_ERRORS: errors - earlier.get(process, earlier[""])}
+        return errors_at_exit(counts, earlier.get(process, earlier[""]))
 
     # -- triggers -----------------------------------------------------------------------------------------------------
 

@@ -75,6 +75,8 @@ class Volume:
         self.failures_left = 0
         """How many more operations must fail with an injected EIO."""
         self.operations_failed = 0
+        self.last_error_ns = 0
+        """When a fault last made a call fail, by ``now_ns``."""
         self._failures_requested = 0
         self._last_inode = TOP
         self._backing = BackingFiles(store)
@@ -208,7 +210,7 @@ class Volume:
         if first_missing <= offset:
             self.risks.failed(inode)
             self._refuse_if_full()
-        self.refused += 1
+        self.count_refusal()
         return first_missing - offset
 
     def missing_pages(self, inode: Inode, start: int, end: int) -> list[tuple[int, int]]:
@@ -387,9 +389,16 @@ class Volume:
 
     # -- I/O errors ---------------------------------------------------------------------------------------------------
 
+    def note_error(self) -> None:
+        self.last_error_ns = self.now_ns()
+
+    def count_refusal(self) -> None:
+        self.refused += 1
+        self.note_error()
+
     def _refuse_if_full(self) -> None:
         if self.full:
-            self.refused += 1
+            self.count_refusal()
             raise OSError(errno.ENOSPC, "no space left")
 
     def fail_operations(self, count: int) -> None:
@@ -406,6 +415,7 @@ class Volume:
             return False
         self.failures_left -= 1
         self.operations_failed += 1
+        self.note_error()
         return True
 
     def check_io(self, written: Inode | None = None) -> None:

@@ -35,9 +35,9 @@ from harness.systems.launching.container import Container
 from harness.systems.launching.node_command import Incarnation, Process, incarnation, source_name
 from harness.systems.system import Cluster, Node, System
 from nemesis.backend_interface import Evidence
-from nemesis.faults import Parameter, fault_counts, injected_errors, steps_as
+from nemesis.faults import Parameter, errors_at_exit, fault_counts, injected_errors, steps_as
 from nemesis.faults.disk_full import ALL_CALLS
-from nemesis.faults.disks import DISK_ERRORS, Conditions, DiskCondition, DiskSteps
+from nemesis.faults.disks import Conditions, DiskCondition, DiskSteps
 
 if TYPE_CHECKING:
     from harness.backends.virtual.remote import RemoteSimulation
@@ -326,6 +326,6 @@ class MachineControl:
         elif ended.processes_left:
             note("background", (self.name,), evidence | {"processes_left": ended.processes_left})
         else:
-            evidence[DISK_ERRORS] = self._disk_errors() - program.earlier_disk_errors
+            evidence |= errors_at_exit(self._simulation.disk_counts(self.number), program.earlier_disk_errors)
             evidence[CONTACTS] = msgspec.to_builtins(self._simulation.contacts_at_exit(self.number, ended.program))
             note("exit", (source,), evidence)

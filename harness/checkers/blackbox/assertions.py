@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from harness.checkers.blackbox.disk_faults import DISK_ERROR, fatal_io_error, io_errors
+from harness.checkers.blackbox.disk_faults import DISK_ERROR, io_errors, met_io_error
 from harness.checkers.case import Case, conclude
 from harness.checkers.recording import Recording, shortened
 from harness.record.assertions import FOLDER, KEY, PARTS_MAX, Assertion, parse, recorded_lines, truncated
@@ -107,7 +107,7 @@ def _reports_injected_error(case: Case, event: _Event) -> bool:
         return False
     if event.line is None:  # the SDK's files have no times
         return bool(io_errors(case, event.source, case.ended_ns))
-    return fatal_io_error(case, event.source, case.started_ns + event.line.time_ns, details) is not None
+    return met_io_error(case, event.source, case.started_ns + event.line.time_ns) is not None
 
 
 class _Reader:

@@ -37,6 +37,7 @@ from harness.checkers.blackbox.excused_exits import (
     rule_for_stop,
     unfinished_restart,
     was_cured_by_fault,
+    was_hindered,
 )
 from harness.checkers.blackbox.facts import (
     SIGNAL_NOTE,
@@ -44,7 +45,6 @@ from harness.checkers.blackbox.facts import (
     notes,
     ready_ns,
     restarts,
-    shutdown_ns,
     tested_logs,
     trusted,
 )
@@ -54,9 +54,9 @@ from harness.checkers.coverage import all_of
 from harness.checkers.recording import Exit, Recording
 from harness.findings.crash_output import QUOTED_CHARACTERS, CrashOutput
 from harness.findings.symptoms import LAST_ERROR
-from harness.record.excuses import Excuse, notable
+from harness.record.excuses import UNCONFIRMED_EXIT, Excuse, notable, voiding
 from harness.record.log_lines import LogLine
-from harness.record.results import CheckResult, Violation
+from harness.record.results import CheckResult, Verdict, Violation
 from harness.record.rows import FaultEvent
 from harness.text.masking import masked
 from harness.text.times import instant
@@ -70,6 +70,7 @@ LOOP_NOTE = "endless_loop"
 SAME_CRASH_NS = 3_000_000_000
 """An exit this soon after a logged panic, assertion or sanitizer report counts as the same crash."""
 _LAST_LINES = 5
+_UNCONFIRMED_ADVICE = ", and nothing shows that a fault caused it; if it stops on purpose, declare expected_errors"
 
 
 def _on_record_clock(case: Case, since_load_ns: int) -> int:
@@ -105,7 +106,10 @@ def check(case: Case) -> CheckResult:
     if excused:
         summary += f", apart from {len(excused):,} excused"
     coverage = all_of(len(run.nodes), "nodes")
-    return conclude(NAME, ABOUT, case, (), violations, summary, {"exits": len(run.exits)}, coverage, excused)
+    result = conclude(NAME, ABOUT, case, (), violations, summary, {"exits": len(run.exits)}, coverage, excused)
+    if result.verdict is Verdict.PASS and (doubt := voiding(excused)):
+        return replace(result, verdict=Verdict.INCONCLUSIVE, summary=doubt.example)
+    return result
 
 
 def _counts(case: Case, ended: Exit) -> bool:
@@ -146,10 +150,14 @@ def _check_exits(
             return _with_reason(crash, case, ended), excuses
         if rule == "exit/failed-start" and was_cured_by_fault(case, _stop(case, ended)):
             return _cannot_restart(case, run, [ended]), excuses
-        if rule == "exit/failed-start" and may_have_read_request(case, _stop(case, ended)):
-            rule = "exit/unconfirmed"
+        if rule == "exit/failed-start" and _is_doubtful_start(case, _stop(case, ended)):
+            rule = UNCONFIRMED_EXIT
         excuses.append(_excuse(rule, case, ended))
     return None, excuses
+
+
+def _is_doubtful_start(case: Case, stop: Stop) -> bool:
+    return may_have_read_request(case, stop) or not was_hindered(case, stop)
 
 
 def _hidden_crashes(case: Case, run: Recording, found: list[Violation]) -> Iterator[Violation]:
@@ -158,8 +166,7 @@ def _hidden_crashes(case: Case, run: Recording, found: list[Violation]) -> Itera
     for row in notes(case, SIGNAL_NOTE):
         ended = Exit(row.time_ns - case.started_ns, row.targets[0], -row.evidence["signal"], row.evidence["said"])
         node = node_of(ended.node)
-        is_checked = _counts(case, ended) and row.time_ns <= shutdown_ns(case, default=row.time_ns)
-        if node in failed_nodes or not is_checked:
+        if node in failed_nodes or not _counts(case, ended):
             continue
         words = "\n".join(last_words(case, ended.node, ended.time_ns, ended.output))
         texts = (words, str(signal.strsignal(row.evidence["signal"])))
@@ -218,7 +225,11 @@ def _excuse(rule: str, case: Case, ended: Exit) -> Excuse:
             symptom = output.message
             quote = abridged(output.better_quote, QUOTED_CHARACTERS) or quote
         text += f" after printing `{quote}`"
-    return notable(rule, text, symptom)
+    return _notable(rule, text, symptom)
+
+
+def _notable(rule: str, text: str, symptom: str) -> Excuse:
+    return notable(rule, text + _UNCONFIRMED_ADVICE if rule == UNCONFIRMED_EXIT else text, symptom)
 
 
 def _is_left_to_recovery(case: Case, ended: Exit) -> bool:
@@ -235,7 +246,6 @@ def _ends_in_exit(case: Case, run: Recording, panic: Stop) -> bool:
 
 def _reports(case: Case, run: Recording) -> tuple[list[Violation], list[tuple[Stop, Excuse]]]:
     """The first report of a bug without an excuse in each log file, and the excused reports before it."""
-    until_ns = shutdown_ns(case, default=case.ended_ns + SAME_CRASH_NS)
     violations = []
     excused = []
     for file in tested_logs(case):
@@ -244,14 +254,13 @@ def _reports(case: Case, run: Recording) -> tuple[list[Violation], list[tuple[St
             text = " ".join(line.text.strip() for line in lines)
             message = f"{line.source} printed `{abridged(text, QUOTED_CHARACTERS)}` at {instant(line.time_ns)}"
             stop = Stop(line.source, _printed_ns(case, run, line), text)
-            is_at_shutdown = stop.time_ns > until_ns and not runtime_errors.is_memory_corruption(text)
-            rule = "error/at-shutdown" if is_at_shutdown else rule_for_stop(case, stop)
-            if kind == runtime_errors.SANITIZER and rule not in ("exit/expected", "error/at-shutdown"):
+            rule = rule_for_stop(case, stop)
+            if kind == runtime_errors.SANITIZER and rule != "exit/expected":
                 rule = ""
             if not rule:
                 violations.append(run.violation(message, *lines, rule=f"crash/{kind}", anomaly=ANOMALIES[kind]))
                 break  # what follows is usually part of the same report
-            excused.append((stop, notable(rule, message, masked(text))))
+            excused.append((stop, _notable(rule, message, masked(text))))
     return violations, excused
 
 

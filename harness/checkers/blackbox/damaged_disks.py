@@ -8,7 +8,7 @@ import math
 import re
 from collections.abc import Collection
 
-from harness.checkers.blackbox.disk_faults import REACTION_NS, DiskFault, damages
+from harness.checkers.blackbox.disk_faults import DiskFault, damages
 from harness.checkers.blackbox.facts import first_write_ns, node_of, note, removals, restarts, starts, verifications
 from harness.checkers.case import Case
 from harness.systems.loading.declared import QUORUM_NOTE
@@ -39,7 +39,7 @@ def lasting_damage(case: Case, name: str, time_ns: int) -> DiskFault | None:
 def may_stop(case: Case, name: str, time_ns: int, last_words: str) -> bool:
     """Whether damage explains an exit.
 
-    A process may come across a corrupted file at any time. But once it has worked for a while, it must say so.
+    A process may come across a corrupted file at any time. But once it has worked on the damaged disk, it must say so.
     """
     fault = lasting_damage(case, name, time_ns)
     if fault is None:
@@ -108,7 +108,7 @@ def _replaced_ns(case: Case, node: str, fault: DiskFault) -> int | None:
 
 
 def _works_again_ns(case: Case, node: str, since_ns: float) -> float:
-    return min(first_write_ns(case, node, since_ns), _first_match_ns(case, node, since_ns)) + REACTION_NS
+    return min(first_write_ns(case, node, since_ns), _first_match_ns(case, node, since_ns))
 
 
 def _first_match_ns(case: Case, node: str, since_ns: float) -> float:

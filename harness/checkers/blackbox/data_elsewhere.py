@@ -25,8 +25,9 @@ def stray_files(case: Case) -> dict[str, str]:
 
 
 def excuses(case: Case, faults: Sequence[FaultResult]) -> Iterator[Excuse]:
-    """One for each disk fault on such a node."""
-    stray = stray_files(case)
+    """One for each disk fault on such a node. A file that a restarted node does not read is no state."""
+    disks = note(case, "disks")
+    stray = {node: what for node, what in stray_files(case).items() if disks[node].get("read_again", True)}
     for fault in faults:
         nodes = [node for node in fault.targets if node in stray]
         if fault.landed and fault.kind in DISK_FAULTS and nodes:

@@ -12,12 +12,13 @@ from harness.checkers.blackbox.facts import IO_ERRORS, LOSES_DATA, hits, node_of
 from harness.checkers.case import Case
 from harness.record.rows import FaultEvent, joint_evidence
 from nemesis.faults import Trait, has_trait
-from nemesis.faults.disks import AFFECTED_CALLS, DISK_ERRORS
+from nemesis.faults.disks import AFFECTED_CALLS, DISK_ERRORS, LAST_ERROR
 from nemesis.faults.evidence import NOT_LANDED
 
-DISK_ERROR = re.compile(r"input/output error|i/o error|no space left on device|\bEIO\b|\bENOSPC\b", re.IGNORECASE)
-REACTION_NS = 5_000_000_000
-"""How long a node may take to stop after it has met a disk fault."""
+DISK_ERROR = re.compile(
+    r"input/output error|i/o error|no space left on device|disk (is )?full|\b(EIO|ENOSPC|fsync|fdatasync|msync)\b",
+    re.IGNORECASE,
+)
 _LOSSES = ("lost_bytes", "garbled_bytes", "lost_names")
 """In the evidence of a power cut."""
 _RECORDING_DELAY_NS = 250_000_000
@@ -30,6 +31,14 @@ class DiskFault(NamedTuple):
     end_ns: float
     """Infinite if the fault did not end."""
     evidence: dict[str, Any]
+
+
+class MetError(NamedTuple):
+    time_ns: int
+    is_exact: bool
+    """Otherwise the time is the latest possible one."""
+    has_exited: bool
+    """Whether the process went on to exit by itself."""
 
 
 def _faults_on(case: Case, name: str, time_ns: float, kinds: Collection[str]) -> Iterator[DiskFault]:
@@ -61,28 +70,24 @@ def io_errors(case: Case, name: str, time_ns: float) -> list[DiskFault]:
     return [fault for fault in faults if fault.evidence.get(AFFECTED_CALLS, {}).get(node_of(name), True)]
 
 
-def fatal_io_error(case: Case, name: str, time_ns: int, output: str) -> DiskFault | None:
-    """The fault for whose I/O error the process may stop at that time, after printing ``output``."""
-    for fault in io_errors(case, name, time_ns):
-        is_prompt = time_ns <= fault.end_ns + REACTION_NS
-        if (is_prompt or DISK_ERROR.search(output)) and _has_met(case, name, time_ns, fault):
-            return fault
-    return None
-
-
-def _has_met(case: Case, name: str, time_ns: int, fault: DiskFault) -> bool:
-    """Whether the process that runs at that time got the fault's error.
+def met_io_error(case: Case, name: str, time_ns: int) -> MetError | None:
+    """The last injected error that the process which runs at that time has got.
 
     Its exit says how many errors it got. Without an exit, and in older records, it must have run during the fault.
     """
     downtimes = restarts(case, name)
-    if any(down_ns <= time_ns and fault.end_ns <= up_ns <= time_ns for down_ns, up_ns in downtimes):
-        return False
+    started_ns = max((up_ns for down_ns, up_ns in downtimes if max(down_ns, up_ns) <= time_ns), default=0)
+    ends_ns = [fault.end_ns for fault in io_errors(case, name, time_ns) if fault.end_ns > started_ns]
+    if not ends_ns:
+        return None
+    latest_ns = int(min(max(ends_ns), time_ns))
     killed_ns = min((down_ns for down_ns, _ in downtimes if down_ns > time_ns), default=math.inf)
     for row in notes(case, "exit"):
         if row.targets[0] == name and time_ns <= row.time_ns < killed_ns:
-            return row.evidence.get(DISK_ERRORS) != 0
-    return True
+            if row.evidence.get(DISK_ERRORS) == 0:
+                return None
+            return MetError(row.evidence.get(LAST_ERROR, latest_ns), LAST_ERROR in row.evidence, has_exited=True)
+    return MetError(latest_ns, is_exact=False, has_exited=False)
 
 
 def changed_files(case: Case, name: str, since_ns: int, until_ns: float) -> bool:

@@ -22,17 +22,22 @@ from harness.checkers.blackbox.facts import (
     SIGNAL_NOTE,
     Downtime,
     declared,
+    first_write_ns,
     hits,
     lacks_child,
     node_of,
     notes,
     restarts,
+    shutdown_ns,
     verifications,
 )
-from harness.checkers.blackbox.last_words import last_words, without_routine
+from harness.checkers.blackbox.last_words import ROUNDING_NS, last_words, lines_between, without_routine
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
+from harness.findings import python_tracebacks
 from harness.record.contacts import CONTACTS, Contacts
+from harness.record.excuses import UNCONFIRMED_EXIT
+from harness.record.log_lines import LogLine
 from harness.record.periods import merged
 from harness.record.rows import FaultEvent
 from harness.systems.loading.declared import NOTE
@@ -54,9 +59,17 @@ _DYING_NS = 100_000_000
 """A fatal signal that is further from any exit or panic is reported by itself."""
 _NOT_AN_ANSWER = re.compile(r"connect|time.?out|timed out|closed|broken pipe|\bEOF|loading|starting", re.IGNORECASE)
 _BLAMES_SURROUNDINGS = re.compile(
-    r"\bin use\b|\bbind\b|connect|unreachable|unavailable|time.?out|timed out|resolve|\bpeers?\b|cluster|leader|quorum",
+    r"\bin use\b|\bbind\b|connect|unreachable|unavailable|time.?out|timed out|resolve|\bpeers?\b|cluster|leader|quorum"
+    r"|\block(ed)?\b",
     re.IGNORECASE,
 )
+_LOST_CONNECTION = re.compile(
+    r"connect|broken ?pipe|\bE(CONN|PIPE|OF)|no route to host|is unreachable|time.?out|timed out", re.IGNORECASE
+)
+_STOPPING_NS = 1_000_000_000
+"""A process that outlives an I/O error by more than this has not stopped at it, even if nobody gave it new work."""
+_LOGGING_NS = 5_000_000_000
+"""An orderly shutdown may get further I/O errors for this long after it has logged the first."""
 
 
 class Stop(NamedTuple):
@@ -80,17 +93,84 @@ def rule_for_stop(case: Case, stop: Stop) -> str:
         return "exit/damaged-disk"
     if refused_disks.may_stay_down(case, stop.process, stop.time_ns):
         return "exit/reordered-writes"
-    if disk_faults.fatal_io_error(case, stop.process, stop.time_ns, reason):
-        return "exit/io-error"
+    if rule := _rule_for_io_error(case, stop):
+        return rule
     if _is_crash(case, stop):  # many programs assert that their disk works, but nothing else may be taken for granted
         return ""
     if lacks_child(case, stop.process, stop.time_ns):
         return "exit/child-killed"
-    return _if_reached("exit/dependency", _has_lost_dependency(case, stop))
+    if stop.time_ns > shutdown_ns(case, default=math.inf) and _LOST_CONNECTION.search(stop.output):
+        return "error/at-shutdown"
+    return _if_reached(case, stop, "exit/dependency", _has_lost_dependency(case, stop))
 
 
-def _if_reached(rule: str, reach: Reach) -> str:
-    return {Reach.YES: rule, Reach.UNKNOWN: "exit/unconfirmed", Reach.NO: ""}[reach]
+def _if_reached(case: Case, stop: Stop, rule: str, reach: Reach) -> str:
+    """If no connections were recorded, only the process itself can say that it has lost one."""
+    if reach is Reach.UNKNOWN:
+        return rule if _LOST_CONNECTION.search(_reason(case, stop)) else UNCONFIRMED_EXIT
+    return rule if reach is Reach.YES else ""
+
+
+def _rule_for_io_error(case: Case, stop: Stop) -> str:
+    """A process must name the error for which it stops, or stop at that very error.
+
+    One that handles the error, takes up new work and then fails has the kind of bug that disk faults are meant to find.
+    """
+    error = disk_faults.met_io_error(case, stop.process, stop.time_ns)
+    if error is None:
+        return ""
+    if _names_io_error(case, stop, error.time_ns):
+        return "exit/io-error"
+    if not error.is_exact and (logged := _logged_io_errors(case, stop, stop.time_ns - _STOPPING_NS)):
+        error = error._replace(time_ns=case.started_ns + logged[-1].time_ns, is_exact=True)
+    decided_ns = _decided_ns(case, stop, error.time_ns)
+    if decided_ns - error.time_ns > _STOPPING_NS or _has_taken_new_work(case, stop, error.time_ns, decided_ns):
+        return ""
+    if error.is_exact:
+        return "exit/io-error"
+    return UNCONFIRMED_EXIT if error.has_exited or stop.code is not None else ""
+
+
+def _names_io_error(case: Case, stop: Stop, error_ns: int) -> bool:
+    """A crash must name it in its own message. An exit may follow a line that names it, if no write has worked since."""
+    texts = [_message(case, stop), stop.output if stop.code is None else ""]
+    raised = python_tracebacks.last_raised(_last_words(case, stop))
+    while raised := raised and raised.earlier:
+        texts.append(raised.text)
+    if any(map(disk_faults.DISK_ERROR.search, texts)):
+        return True
+    is_exit = stop.code is not None or runtime_errors.is_abort_of_child(stop.output)
+    has_written = first_write_ns(case, node_of(stop.process), error_ns) < stop.time_ns
+    return is_exit and not has_written and bool(_logged_io_errors(case, stop, error_ns - _LOGGING_NS))
+
+
+def _logged_io_errors(case: Case, stop: Stop, since_ns: int) -> list[LogLine]:
+    lines = [line for line in _printed_since(case, stop, since_ns) if disk_faults.DISK_ERROR.search(line.text)]
+    unusual = set(without_routine(case, stop.process, [line.text for line in lines]))
+    return [line for line in lines if line.text in unusual]
+
+
+def _printed_since(case: Case, stop: Stop, since_ns: int) -> list[LogLine]:
+    until_ns = stop.time_ns + ROUNDING_NS
+    return lines_between(case, stop.process, since_ns - case.started_ns, until_ns - case.started_ns)
+
+
+def _decided_ns(case: Case, stop: Stop, error_ns: int) -> int:
+    """When the process said why it stops. Its other threads may go on serving from then until its exit."""
+    if stop.code is None:
+        return stop.time_ns
+    message = _message(case, stop)
+    lines = (line for line in _printed_since(case, stop, error_ns - ROUNDING_NS) if line.text.strip())
+    said_ns = (case.started_ns + line.time_ns for line in lines if message.startswith(line.text.strip()))
+    return max(said_ns, default=stop.time_ns)
+
+
+def _has_taken_new_work(case: Case, stop: Stop, since_ns: int, until_ns: int) -> bool:
+    """Whether the node has ended a request in that period, and was sent another one afterwards."""
+    number = _number_of(case, stop.process)
+    ends = (row for row in case.operations if row.type != "invoke" and row.node == number)
+    ended_ns = min((row.time_ns for row in ends if row.time_ns > since_ns), default=until_ns)
+    return any(_calls_at(case, stop.process, ended_ns, until_ns + 1))
 
 
 def _has_lost_dependency(case: Case, stop: Stop) -> Reach:
@@ -133,7 +213,7 @@ def rule_for_exit(case: Case, stop: Stop) -> str:
     if fatal_signal(case, stop) or forbidding_policy(case, stop):
         return ""
     if stop.code in CLEAN_CODES and (reach := _is_provoked(case, stop)):
-        return _if_reached("exit/clean", reach)
+        return _if_reached(case, stop, "exit/clean", reach)
     was_signalled = stop.code is not None and (stop.code < 0 or stop.code in CRASH_CODES)
     if not was_signalled and not _is_accident(case, stop) and _gave_up_starting(case, stop):
         return "exit/failed-start"
@@ -268,10 +348,16 @@ def was_cured_by_fault(case: Case, stop: Stop) -> bool:
     next_start_ns = min((up_ns for _, up_ns in merged(later)), default=math.inf)
     if not disk_faults.changed_files(case, stop.process, stop.time_ns, next_start_ns + 1):
         return False
-    faults = _faults_between(case, downtime.up_ns, stop.time_ns)
+    return not was_hindered(case, stop)
+
+
+def was_hindered(case: Case, stop: Stop) -> bool:
+    """Whether a failed start has a cause outside the process: a fault has reached it, or it names one."""
+    downtime = unfinished_restart(case, stop)
+    faults = _faults_between(case, downtime.up_ns, stop.time_ns) if downtime else []
     if _exposure(case, stop).to_any([row for row in faults if _may_hinder_start(row, stop)]):
-        return False
-    return not _BLAMES_SURROUNDINGS.search(_message(case, stop))
+        return True
+    return _BLAMES_SURROUNDINGS.search(_message(case, stop)) is not None
 
 
 def _may_hinder_start(begin: FaultEvent, stop: Stop) -> bool:
@@ -308,6 +394,10 @@ def _has_refused_a_client(case: Case, stop: Stop, downtime: Downtime) -> bool:
 
 def _calls_at(case: Case, process: str, since_ns: int, until_ns: int) -> Iterator[Call]:
     """The operations that were sent to the process's node in that period."""
-    node = node_of(process)
-    number = case.roster.names.index(node) if node in case.roster.names else None
+    number = _number_of(case, process)
     return (call for call in case.calls if call.node == number and since_ns < call.call_ns < until_ns)
+
+
+def _number_of(case: Case, process: str) -> int | None:
+    node = node_of(process)
+    return case.roster.names.index(node) if node in case.roster.names else None

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from harness.checkers.blackbox import failovers
 from harness.checkers.blackbox.damaged_disks import can_spare, lasting_damage
-from harness.checkers.blackbox.facts import declared, node_of, note, notes, removals, restarts
+from harness.checkers.blackbox.facts import EXIT_CAUSE, FIRST_BOOT, declared, node_of, note, notes, removals, restarts
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
 from harness.checkers.recording import InjectedFault, Recording
@@ -30,7 +30,7 @@ LEAST_SERVING_PEERS = 2
 FIXED_LEADER_ADVICE = "; this run saw no failover, so if the system never fails over, set failover_s = 0"
 
 
-class _Trouble(NamedTuple):
+class Trouble(NamedTuple):
     """A period in which these nodes are not healthy."""
 
     period: Period
@@ -49,7 +49,7 @@ def lasting_outages(case: Case) -> Iterator[Excuse]:
     for number, node in enumerate(case.roster.names):
         at_node = [call for call in case.calls if call.node == number]
         for period in _of_node(case, node, at_node, of_cluster):
-            peers = _serving(case, period)
+            peers = serving(case, period)
             if len(peers) >= LEAST_SERVING_PEERS:
                 although = f"it could connect to {joined(peers)}, which served"
                 yield _warning(case, f"{node} served nothing", period, although, at_node)
@@ -117,19 +117,26 @@ def _failed_within(period: Period, calls: Iterable[Call]) -> list[Call]:
     return [call for call in calls if call.type != "ok" and begin_ns <= call.call_ns <= end_ns]
 
 
-def _troubles(case: Case) -> Iterator[_Trouble]:
+def _troubles(case: Case) -> Iterator[Trouble]:
     for fault in Recording(case).faults:
         if fault.kind != "surge":
-            yield _Trouble(_period_of(case, fault), _victims(case, fault), fault.kind)
+            yield Trouble(_period_of(case, fault), _victims(case, fault), fault.kind)
+    yield from absences(case)
+
+
+def absences(case: Case) -> Iterator[Trouble]:
+    """The periods in which a node had exited, was damaged or was removed."""
     for row in notes(case, "exit"):
+        if row.evidence.get(EXIT_CAUSE) == FIRST_BOOT:
+            continue
         process = row.targets[0]
         starts_ns = (downtime.up_ns for downtime in restarts(case, process) if downtime.up_ns > row.time_ns)
-        yield _Trouble((row.time_ns, min(starts_ns, default=case.ended_ns)), frozenset({node_of(process)}), row.kind)
+        yield Trouble((row.time_ns, min(starts_ns, default=case.ended_ns)), frozenset({node_of(process)}), row.kind)
     for node in case.roster.names:
         if damage := lasting_damage(case, node, case.ended_ns):
-            yield _Trouble((damage.begin_ns, case.ended_ns), frozenset({node}), damage.kind)
+            yield Trouble((damage.begin_ns, case.ended_ns), frozenset({node}), damage.kind)
     for period, nodes in removals(case):
-        yield _Trouble(period, nodes, "action")
+        yield Trouble(period, nodes, "action")
 
 
 def _period_of(case: Case, fault: InjectedFault) -> Period:
@@ -150,7 +157,7 @@ def _victims(case: Case, fault: InjectedFault) -> frozenset[str]:
     return everyone - max(sides, key=len)
 
 
-def _serving(case: Case, period: Period) -> list[str]:
+def serving(case: Case, period: Period) -> list[str]:
     """The nodes that served in both halves of the period. Two leaders in turn do not."""
     begin_ns, end_ns = period
     middle_ns = (begin_ns + end_ns) // 2

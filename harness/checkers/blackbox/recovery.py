@@ -3,6 +3,7 @@
 Rules
 -----
 * recovery/no-progress: every client gets an answer within `recovery_s` after the faults are healed.
+  Between two faults, neither reads nor writes stop for longer than that.
 * recovery/operation-stuck: every kind of operation that has succeeded succeeds again, at the nodes that served it,
   within `recovery_s` after the faults are healed and in each `verify` step. With dead connections, it has 180 s more.
 * recovery/key-unwritable: a key that the load has used takes another change within `recovery_s` at the end of the run.
@@ -29,6 +30,7 @@ from harness.checkers.blackbox import (
     degraded_service,
     excused_outages,
     not_formed,
+    quiet_stalls,
     stalled_majority,
     unfinished_verifications,
     unwritable_keys,
@@ -100,6 +102,7 @@ def check(case: Case) -> CheckResult:
     excused += excused_keys
     outages = [*stalls, *stuck, *_no_progress(case, bound_s), *lost, *unwritable, *_stalled_consumers(case, bound_s)]
     outages += excused_outages.unearned(case)
+    outages = outages or quiet_stalls.first_stall(case, case.healed_ns)
     violations = list(ended_nodes(case))
     doubts = list(starvation(case))
     first_outage_ns = min((outage.time_ns for outage in outages), default=0)

@@ -114,6 +114,11 @@ def aborts_for_exception(lines: Sequence[str]) -> bool:
     return any(map(_ABORTING_EXCEPTION.search, lines))
 
 
+def is_abort_of_child(line: str) -> bool:
+    """Whether a parent reports that. The child has printed its reason before."""
+    return "was terminated by signal 6: " in line
+
+
 def has_low_level(line: str) -> bool:
     return _LOW_LEVEL.search(line) is not None and not any(pattern.search(line) for pattern in _REASONS[:2])
 

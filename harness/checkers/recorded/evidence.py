@@ -24,7 +24,7 @@ from harness.checkers.recorded.fault_results import Facts, facts_of
 from harness.checkers.recorded.missed_targets import MissedTargets, is_generated
 from harness.checkers.recording import Recording
 from harness.plugins.registry import plugin_for
-from harness.record.excuses import Excuse, in_one_run
+from harness.record.excuses import Excuse, in_one_run, voiding
 from harness.record.results import CheckResult, Coverage, FaultResult, Verdict
 from harness.record.rows import UNPLANNED
 from nemesis.faults import KINDS, Fault, ignores_target
@@ -135,6 +135,8 @@ def check(case: Case, faults: tuple[FaultResult, ...]) -> CheckResult:
         summary += f"; {operations} succeeded during faults (summed per fault)"
     coverage = Coverage(stats["landed"], len(faults), "faults")
     excused = in_one_run([*_excuses(faults), *data_elsewhere.excuses(case, faults)])
+    if doubt := voiding(excused):
+        return CheckResult(NAME, Verdict.INCONCLUSIVE, doubt.example, (), stats, ABOUT, excused=excused)
     return CheckResult(NAME, Verdict.PASS, summary, (), stats, ABOUT, coverage=coverage, excused=excused)
 
 

@@ -101,12 +101,12 @@ def test_all_reports_mention_when_power_loss_was_not_tested(tmp_path: Path, monk
     monkeypatch.setattr(boxes_backend, "abilities", lambda: Abilities(disks="no FUSE for you"))
     done = execute(replace(plan_with(duration_ns=SECOND // 2), final_power_cut=True), tmp_path)
     results = done.results
-    assert (results.verdict, results.exit_code) == (Verdict.PASS, 0)
+    assert (results.verdict, results.exit_code) == (Verdict.INCONCLUSIVE, 3)
     assert results.not_tested == {"power": "no FUSE for you"}
-    assert "Not tested: durability" in results.sentence
+    assert "no FUSE for you" in results.sentence
     assert [(check.name, check.not_tested) for check in results.checks if check.verdict is not Verdict.PASS] == [
         ("durability", True),
-        ("evidence", True),  # the plan has no faults
+        ("evidence", False),
     ]
     assert "no FUSE for you" in (done.directory / "report.html").read_text()
-    assert 'errors="0" skipped="2"' in (done.directory / "junit.xml").read_text()
+    assert "no FUSE for you" in (done.directory / "junit.xml").read_text()

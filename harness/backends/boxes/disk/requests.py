@@ -300,7 +300,7 @@ class Requests:
         available = space.f_bavail
         if self.volume.full:
             free = available = 0
-            self.volume.refused += 1  # the fault took effect: a program may stop because it sees no free space
+            self.volume.count_refusal()  # the fault took effect: a program may stop because it sees no free space
         sizes = (space.f_bsize, NAME_BYTES_MAX, space.f_frsize)
         return protocol.FILE_SYSTEM.pack(space.f_blocks, free, available, space.f_files, space.f_ffree, *sizes, 0)
 

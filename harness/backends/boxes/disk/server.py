@@ -35,6 +35,7 @@ from harness.backends.disk_model.data_log import Coverage
 from harness.backends.disk_model.inodes import Inode
 from nemesis.backend_interface import Evidence
 from nemesis.draws import stream
+from nemesis.faults.disks import LAST_ERROR
 from nemesis.triggers.sites import SIGHTINGS_PER_MESSAGE, Sighting, SiteWatcher
 
 HOLD_S = 2.0
@@ -293,6 +294,7 @@ class Server:
             raise OSError(errno.EIO, "writeback failed")
         self.volume.end_sync(sync.coverage)
         if not sync.inode.is_folder and self.requests.handles.take_error(sync.handle):
+            self.volume.note_error()
             raise OSError(errno.EIO, "writeback failed since this descriptor was last synced")
         self.counts["syncs"] += 1
         reply = protocol.IOCTL_DONE if sync.whole_disk else b""
@@ -303,6 +305,7 @@ class Server:
     def _fail_sync(self, sync: _Sync) -> None:
         self.fail_next_sync = False
         self.counts["syncs_failed"] += 1
+        self.volume.note_error()
         for inode in sync.coverage.files:
             self.volume.fail_sync(inode)
             self.requests.handles.writeback_failed(inode)
@@ -473,10 +476,12 @@ class Server:
 
     def count(self) -> dict[str, int]:
         unsynced_bytes, unsynced_names = self.volume.unsynced_totals()
+        since_error_ns = self.volume.now_ns() - self.volume.last_error_ns
         return {
             **self.counts,
             "appends_refused": self.volume.refused,
             "operations_failed": self.volume.operations_failed,
+            LAST_ERROR: time.monotonic_ns() - since_error_ns,
             "written_back": self.volume.written_back,
             "unsynced_bytes": unsynced_bytes,
             "unsynced_names": unsynced_names,

@@ -287,6 +287,6 @@ def file_system_status(thread: Thread, path_or_fd: int, buffer: int, *_: int) ->
 
 def _free_blocks(disk: Disk) -> int:
     if disk.volume.full:
-        disk.volume.refused += 1  # a program may stop because it sees no free space
+        disk.volume.count_refusal()  # a program may stop because it sees no free space
         return 0
     return max(0, disk.space.free() + disk.space.reclaimable(disk.open_inodes)) // PAGE

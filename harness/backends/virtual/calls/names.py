@@ -113,7 +113,7 @@ def _record_owner(thread: Thread, entry: Entry) -> None:
 
 def _check_room(disk: Disk, entry: Entry) -> None:
     if disk.volume.full and entry.name not in entry.folder.entries:
-        disk.volume.refused += 1
+        disk.volume.count_refusal()
         raise OSError(errno.ENOSPC, "no space left")
 
 

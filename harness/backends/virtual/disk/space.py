@@ -84,6 +84,6 @@ class Space:
     def _record_shortage(self) -> None:
         """A call has failed or was cut short, because of the fault ``volume.full`` or for lack of space."""
         if self._volume.full:
-            self._volume.refused += 1
+            self._volume.count_refusal()
         else:
             self.ran_out = True

@@ -122,7 +122,7 @@ class FileSteps:
         length = call.short_length if shortage == SHORT_WRITE else call.room
         if not length:
             raise self._refusal(call.inode)
-        self._volume.refused += 1
+        self._volume.count_refusal()
         if shortage != SHORT_WRITE:
             self._cut_off = call.inode
         return length
@@ -134,7 +134,7 @@ class FileSteps:
             raise self._refusal(inode)
 
     def _refusal(self, inode: Inode | None) -> OSError:
-        self._volume.refused += 1
+        self._volume.count_refusal()
         if inode is not None:
             self._volume.risks.failed(inode)
         return OSError(errno.ENOSPC, "no space left")

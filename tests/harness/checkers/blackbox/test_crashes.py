@@ -143,7 +143,7 @@ def test_disk_fault_excuses_only_a_node_that_hit_it(tmp_path, met, rules):
     run = Run(tmp_path)
     run.fault("io_error", 2, 3, "n1", "n2")
     run.rows[-1].evidence["met"] = {"n1": met, "n2": 1}
-    run.log(2.5, "n1", "panic: oops")
+    run.log(2.5, "n1", "panic: input/output error")
     assert run.rules("crashes") == rules
 
 

@@ -17,6 +17,7 @@ from tests.harness.checkers.blackbox.recordings import NODES, Run, ns
 
 EDGES = []
 """(excuse, rule that is broken beyond its edge, scenario, argument within the edge, argument beyond it, system)"""
+IN_USE = "address already in use"
 NIL_POINTER = "panic: runtime error: invalid memory address or nil pointer dereference"
 
 
@@ -31,6 +32,11 @@ def edge(excuse, broken, within, beyond, system=""):
 def exits(run, at, text="giving up", code=1, node="n2", **evidence):
     run.log(at, node, text)
     run.note(at, "exit", node, code=code, said=text, **evidence)
+
+
+def exits_after_error(run, at, text="giving up", code=1, error_at=None):
+    """By default the process stops at the very error."""
+    exits(run, at, text, code, disk_errors=1, last_disk_error_ns=ns(at - 0.001 if error_at is None else error_at))
 
 
 def wipe(run, at, node="n2", *, replaced=True):
@@ -69,7 +75,7 @@ def expected_line_does_not_cover_a_segmentation_fault(run, code):
 def signal_that_a_runtime_names_above_its_dump_is_no_deliberate_stop(run, line):
     run.fault("io_error", 2, 3, "n2")
     run.log(2.4, "n2", line)
-    exits(run, 2.5, "runtime.goexit()", code=2)
+    exits_after_error(run, 2.5, "runtime.goexit()", code=2)
 
 
 def kill_child(run, node):
@@ -95,8 +101,64 @@ def killed_child_does_not_excuse_a_segmentation_fault(run, code):
     exits(run, 2.5, code=code)
 
 
-@edge("exit/io-error", "crash/unprovoked", 7.9, 8.1)
-def silent_exit_must_follow_the_io_error_promptly(run, at):
+@edge("exit/io-error", "crash/unprovoked", 2.9, 4)
+def silent_exit_must_come_at_the_io_error(run, at):
+    run.fault("io_error", 2, 3, "n2")
+    exits_after_error(run, at, error_at=2.5)
+
+
+def handles_error(run):
+    """The request that meets the error at 2.5 s fails, and n2 is sent the next one."""
+    run.fault("disk_full", 2, 3, "n2")
+    fails(run, 2.495, "closed", "info")
+    fails(run, 2.52, "closed", "info")
+
+
+@edge("exit/io-error", "crash/assertion", 2.501, 2.521)
+def assertion_must_come_before_the_next_request(run, at):
+    handles_error(run)
+    exits_after_error(run, at, "AssertionError: commit index is beyond the last entry", error_at=2.5)
+
+
+@edge("exit/io-error", "crash/panic", "panic: write wal: no space left on device", "panic: gap in the log")
+def later_panic_must_name_the_io_error_itself(run, text):
+    handles_error(run)
+    run.log(2.5, "n2", "ERROR append: No space left on device")
+    exits_after_error(run, 2.521, text, 2, error_at=2.5)
+
+
+@edge("exit/io-error", "crash/assertion", "OSError: [Errno 28] No space left on device", "ValueError: bad term")
+def assertion_in_a_handler_names_what_it_handles(run, handled):
+    handles_error(run)
+    frames = 'Traceback (most recent call last):\n  File "a.py", line 1, in run\n'
+    during = "During handling of the above exception, another exception occurred:"
+    run.log(2.521, "n2", f"{frames}{handled}\n\n{during}\n\n{frames}AssertionError: no")
+
+
+@edge("exit/io-error", "crash/assertion", 2.501, 2.521)
+def thread_that_dies_alone_must_stop_at_the_logged_error(run, at):
+    handles_error(run)
+    run.log(2.5, "n2", "ERROR append: No space left on device")
+    run.log(at, "n2", "AssertionError: not stored")
+
+
+@edge("exit/io-error", "crash/panic", "PANIC: could not write: No space left on device", "PANIC: bad page")
+def child_must_have_named_the_io_error_before_it_aborted(run, text):
+    handles_error(run)
+    run.log(2.5, "n2", text)
+    run.log(2.6, "n2", "LOG: server process (PID 7) was terminated by signal 6: Aborted")
+
+
+@edge("exit/io-error", "crash/unprovoked", "read", "write")
+def orderly_exit_must_not_have_written_since_it_logged_the_error(run, served):
+    handles_error(run)
+    run.log(2.5, "n2", "ERROR append: No space left on device")
+    run.op(3.5, "n2", served, "v1" if served == "write" else None)
+    exits_after_error(run, 6, "FATAL stopped", error_at=2.5)
+
+
+@edge("exit/unconfirmed", "crash/unprovoked", 2.5, 4.5)
+def exit_without_the_time_of_its_io_error_is_in_doubt(run, at):
     run.fault("io_error", 2, 3, "n2")
     exits(run, at)
 
@@ -111,13 +173,13 @@ def late_exit_must_name_the_io_error(run, text):
 def io_error_does_not_cover_the_process_that_starts_after_it(run, times):
     run.fault("disk_full", 2, 3, "n2")
     for at in times:
-        exits(run, at, "panic: cannot write", 2)
+        exits_after_error(run, at, "panic: cannot write", 2)
 
 
 @edge("exit/io-error", "crash/panic", "panic: sync failed", NIL_POINTER)
 def io_error_does_not_cover_a_programming_error(run, text):
     run.fault("sync_error", 2, 3, "n2")
-    exits(run, 2.5, text, 2)
+    exits_after_error(run, 2.5, text, 2)
 
 
 @edge("exit/damaged-disk", "crash/unprovoked", [], ["n2"])
@@ -134,7 +196,7 @@ def damage_does_not_cover_a_programming_error(run, text):
     exits(run, 3.1, text)
 
 
-@edge("exit/damaged-disk", "crash/unprovoked", 8.9, 9.1)
+@edge("exit/damaged-disk", "crash/unprovoked", 3.9, 4.1)
 def wipe_is_over_once_the_node_works_again(run, at):
     run.fault("wipe", 2, 3, "n2")
     run.op(4, "n2", "write", "v1")
@@ -171,7 +233,8 @@ def old_action_explains_a_clean_exit_only_if_it_removed_the_node(run, removed):
 def io_error_covers_only_a_process_that_got_it(run, errors):
     run.fault("disk_full", 2, 9, "n2")
     run.fault("kill", 3, 4, "n2")
-    exits(run, 4.0996, "panic: bad record", 2, disk_errors=errors)  # the log rounds this time up
+    # The log rounds this time up.
+    exits(run, 4.0996, "panic: bad record", 2, disk_errors=errors, last_disk_error_ns=ns(4.099))
 
 
 @edge("exit/child-killed", "crash/unprovoked", "n3", "n2")
@@ -231,7 +294,7 @@ def removed_node_does_not_count_towards_the_majority(run, removed):
     run.note(20.9, "settled", every_client_progressed=False)
 
 
-@edge("exit/failed-start", "crash/cannot-restart", 0, 100)
+@edge("exit/unconfirmed", "crash/cannot-restart", 0, 100)
 def later_start_must_work_on_the_same_files(run, lost_bytes, text="bad record"):
     run.fault("kill", 1, 2, "n2")
     exits(run, 2.1, text)
@@ -254,7 +317,7 @@ def changed_files_do_not_matter_if_a_fault_hindered_the_start(run, kind):
 def start_is_over_once_the_node_has_refused_a_client(run, error):
     run.fault("kill", 1, 2, "n2")
     fails(run, 2.2, error)
-    exits(run, 2.5)
+    exits(run, 2.5, IN_USE)
 
 
 @edge("exit/failed-start", "crash/unprovoked", 1.5, 0.5)
@@ -262,13 +325,13 @@ def error_that_clients_get_from_a_dead_node_is_no_answer(run, first_at):
     run.fault("kill", 1, 2, "n2")
     fails(run, first_at, "Redirect: ask n1", "info")
     fails(run, 2.2, "Redirect: ask n1", "info")
-    exits(run, 2.5)
+    exits(run, 2.5, IN_USE)
 
 
 @edge("exit/failed-start", "crash/unprovoked", 7.9, 8.1)
 def undisturbed_start_lasts_at_most_twice_the_first_boot(run, at):
     run.fault("kill", 1, 2, "n2")  # the first boot took 3 s
-    exits(run, at)
+    exits(run, at, IN_USE)
 
 
 @edge("exit/failed-start", "crash/unprovoked", 11.9, 12.1)
@@ -308,9 +371,17 @@ def later_digest_makes_up_for_a_missing_one(run, later):
     verification(run, 23.5, digests=digests)
 
 
+LOST_PEER = "panic: read tcp: connection reset by peer"
+
+
 @edge("error/at-shutdown", "crash/panic", 24.1, 23.9)
-def panic_counts_until_the_shutdown(run, at):
-    run.log(at, "n2", "panic: close of closed channel")
+def lost_peer_is_no_excuse_before_the_shutdown(run, at):
+    run.log(at, "n2", LOST_PEER)
+
+
+@edge("error/at-shutdown", "crash/assertion", LOST_PEER, "AssertionError: connections are still open")
+def assertion_counts_at_shutdown(run, text):
+    run.log(24.1, "n2", text)
 
 
 @edge("error/unreachable-disk-error", "assertion/unreachable", 1, 0)
@@ -435,7 +506,7 @@ def abort_for_a_dependency_must_come_from_an_exception(run, text):
 @edge("exit/io-error", "crash/unprovoked", "Assertion `synced' failed.", "munmap_chunk(): invalid pointer")
 def io_error_does_not_cover_a_corrupted_heap(run, text):
     run.fault("sync_error", 2, 3, "n2")
-    exits(run, 2.5, text, -6)
+    exits_after_error(run, 2.5, text, -6)
 
 
 @edge("exit/unconfirmed", "crash/unprovoked", "no database", "KeyError: 'job'")
@@ -444,10 +515,15 @@ def exit_without_recorded_connections_must_be_deliberate(run, text):
     exits(run, 2.5, text, cause="terminate")
 
 
+@edge("exit/dependency", "crash/unprovoked", "connection refused", "KeyError: 'connection'")
+def process_may_say_itself_that_it_has_lost_a_connection(run, text):
+    exit_without_recorded_connections_must_be_deliberate(run, text)
+
+
 @edge("exit/failed-start", "crash/unprovoked", False, True)
 def start_is_over_once_the_node_has_read_a_request(run, has_read):
     run.fault("kill", 1, 2, "n2")
-    exits(run, 2.1, contacts={"has_read_request": has_read})
+    exits(run, 2.1, IN_USE, contacts={"has_read_request": has_read})
 
 
 @edge("exit/expected", "crash/unprovoked", "bye", "KeyError: 'term'", "expected_errors = 'lease expired'")
@@ -461,8 +537,8 @@ def shutdown_does_not_cover_a_programming_error(run, text):
     node_that_is_asked_to_stop_may_fail_but_not_crash(run, {"exit_code": 1})
 
 
-@edge("error/at-shutdown", "crash/panic", "panic: stopped", "double free or corruption (out)")
-def corrupted_heap_counts_even_after_the_test(run, text):
+@edge("error/at-shutdown", "crash/panic", LOST_PEER, "panic: the index does not match the log")
+def panic_at_shutdown_must_name_a_lost_connection(run, text):
     run.log(24.1, "n2", text)
 
 
@@ -643,12 +719,12 @@ def test_panic_and_its_exit_count_once(tmp_path):
 def test_distinct_crashes_under_one_rule_are_listed_apart(tmp_path):
     run = Run(tmp_path)
     run.fault("disk_full", 2, 9, *NODES)
-    exits(run, 3, "fatal: cannot append entry 17", node="n1")
-    exits(run, 4, "fatal: cannot append entry 204", node="n2")
-    exits(run, 5, "fatal: the term went back", node="n3")
+    exits(run, 3, "fatal: cannot append entry 17: ENOSPC", node="n1")
+    exits(run, 4, "fatal: cannot append entry 204: ENOSPC", node="n2")
+    exits(run, 5, "fatal: cannot store the term: ENOSPC", node="n3")
     rare, common = caveats_of(run.results()).excused
     assert (rare.frequency, common.frequency) == ("1 ×", "2 ×")
-    assert "the term went back" in rare.example
+    assert "cannot store the term" in rare.example
 
 
 def test_totals_keep_the_first_example():

@@ -22,11 +22,11 @@ def note(record, at, kind, *targets, **evidence):
     record.rows.append(FaultEvent(ns(at), "note", -1, kind, targets, evidence))
 
 
-@pytest.mark.parametrize(("at", "outcome"), [(16.5, Verdict.PASS), (15.5, "crash/assertion")])
-def test_assertion_is_excused_only_during_the_shutdown(record, at, outcome):
+@pytest.mark.parametrize("at", [15.5, 16.5])
+def test_assertion_counts_before_and_during_the_shutdown(record, at):
     note(record, 16, "disks")
     record.log(at, "node: node.c:7: stop: Assertion `queue == 0' failed.")
-    assert record.outcome("crashes") == outcome
+    assert record.outcome("crashes") == "crash/assertion"
 
 
 def test_node_that_is_killed_after_the_faults_has_ended(record):
@@ -68,12 +68,12 @@ def test_stall_is_excused_only_if_a_majority_has_lost_its_files(stalled, nodes, 
     assert stalled.outcome("progress") == outcome
 
 
-def after_power_cut(record, stray_node):
+def after_power_cut(record, stray_node, **disk):
     record.declared["kinds"] = ("kill", "power")
     record.fault("power", "n1", 2, 3)
     record.rows[0].evidence["n1"] = {"state": "gone"}
     record.decide(HEALED_S + 1, 1, "y")
-    note(record, 16, "disks", **{stray_node: {"writes": 0, "syncs": 0, "writes_elsewhere": ["/tmp/votes"]}})
+    note(record, 16, "disks", **{stray_node: {"writes": 0, "syncs": 0, "writes_elsewhere": ["/tmp/votes"]} | disk})
     plan = record.case().plan
     return assemble(record.directory, plan, backend="virtual", interrupted=False, reproduce="", environment={})
 
@@ -81,9 +81,13 @@ def after_power_cut(record, stray_node):
 @pytest.mark.parametrize(("stray_node", "not_tried"), [("n1", ["power"]), ("n2", [])])
 def test_power_cut_that_misses_the_data_is_not_tried(record, stray_node, not_tried):
     results = after_power_cut(record, stray_node)
-    assert results.verdict is Verdict.PASS, results.sentence
+    assert results.verdict is (Verdict.INCONCLUSIVE if not_tried else Verdict.PASS), results.sentence
     assert [name for name in results.not_tried if name == "power"] == not_tried
     assert ["/tmp/votes" in excuse.example for excuse in results.excused] == [True] * len(not_tried)
+
+
+def test_file_that_is_never_read_again_is_no_state(record):
+    assert after_power_cut(record, "n1", read_again=False).verdict is Verdict.PASS
 
 
 @guilty_twin("fault/data-elsewhere")
