@@ -20,6 +20,7 @@ def write_backup(path: Path, contents: Contents) -> None:
     """Write a temporary file, read it back, and give it its name. Raises SetupError."""
     body = msgspec.msgpack.encode(contents)
     try:
+        path = Path(os.path.realpath(path))  # a link is the user's, and stays
         _refuse_other_file(path)
         fd, name = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
         temporary = Path(name)

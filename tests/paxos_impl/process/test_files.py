@@ -22,19 +22,32 @@ def open_files(tmp_path):
 def test_files_are_made_appended_read_and_listed(open_files, tmp_path):
     (tmp_path / ".identity").touch()
     files = open_files()
-    files.create("log-1")
-    files.append("log-1", b"abc")
-    files.append("log-1", b"def")
-    files.create("log-0")
-    assert files.names() == ["log-0", "log-1"]
-    files.truncate("log-1", 2)
-    files.rename("log-1", "log-0")
-    files.append("log-0", b"x")
-    assert open_files().read("log-0") == b"abx"
-    files.create("log-0")
-    assert files.read("log-0") == b""
-    files.remove("log-0")
+    files.create("log-00000001")
+    files.append("log-00000001", b"abc")
+    files.append("log-00000001", b"def")
+    files.create("log-00000000")
+    assert files.names() == ["log-00000000", "log-00000001"]
+    files.truncate("log-00000001", 2)
+    files.rename("log-00000001", "log-00000000")
+    files.append("log-00000000", b"x")
+    assert open_files().read("log-00000000") == b"abx"
+    files.create("log-00000000")
+    assert files.read("log-00000000") == b""
+    files.remove("log-00000000")
     assert files.names() == []
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["notes.tmp", "log-0", "log-old", "log-20270105", "log-00000000.bak", "checkpoint-1.tmp", "checkpoint-00000000.gz"],
+)
+def test_recovery_and_compaction_leave_a_users_file_alone(open_files, tmp_path, name):
+    padded_log(open_files())
+    (tmp_path / name).write_text("mine")
+    log = Log(open_files())
+    assert len(log.recover()[1]) == 5000
+    log.remove_before(10**9)
+    assert {path.name: path.read_text() for path in tmp_path.iterdir()} == {name: "mine"}
 
 
 def padded_log(files):
