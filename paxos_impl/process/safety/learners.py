@@ -342,7 +342,7 @@ class CheckingLearner(LibraryLearner):
             self.trace("awaits_leader", None, 0, None, (self.name_of(self.awaited_leader), self.code.digest))
 
     def is_new_code(self) -> bool:
-        return self.history.owner is not None and self.history.owner.digest != self.code.digest
+        return self.history.owner is not None and not self.code.has_digest(self.history.owner.digest)
 
     def leader_of_unchecked_votes(self) -> int | None:
         """If the code has changed: the node that may have acknowledged commands whose results are not recorded here."""
@@ -387,7 +387,7 @@ class CheckingLearner(LibraryLearner):
 
     def refusal(self, what: str) -> HistoryDiffers:
         owner = self.history.owner
-        if owner is not None and owner.digest == self.code.digest:
+        if owner is not None and self.code.has_digest(owner.digest):
             advice = (
                 "Its source is unchanged, so a command depends on the time, random numbers or the order of a set, "
                 "or on a module or setting that has changed, or a read_only method changes the state. Correct that first"

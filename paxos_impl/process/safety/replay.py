@@ -16,6 +16,7 @@ from paxos_impl.library.comparing import name_operations
 from paxos_impl.library.stores import HistoryDiffers, StateMachineError
 from paxos_impl.messages import Value
 from paxos_impl.parts import Parts
+from paxos_impl.process.files import own_names
 from paxos_impl.process.monitor import Monitor
 from paxos_impl.process.safety.code import Program
 from paxos_impl.process.safety.conversion import lost_attributes, lost_fields
@@ -43,7 +44,7 @@ class ReadOnlyFiles:
     """Implements ``Files`` for reading a log. The repairs that its recovery makes do not reach the directory."""
 
     def __init__(self, directory: Path) -> None:
-        self._paths = {path.name: path for path in directory.iterdir() if path.is_file()}
+        self._paths = {name: directory / name for name in own_names(directory)}
 
     def names(self) -> list[str]:
         return sorted(self._paths)
@@ -256,19 +257,21 @@ def _check_own_snapshot(learner: CheckingLearner) -> None:
 
 
 def _check_clean_stop(learner: LibraryLearner, version: int, verified_slot: int, values: dict[int, Value]) -> None:
-    """A higher version may behave differently, so it must not execute an old command whose effect is not recorded."""
+    """Changed code may behave differently, so it must not execute an old command whose effect is not recorded."""
     code, history = learner.code, learner.history
-    has_run = history.owner is not None and history.owner.digest == code.digest
-    if has_run or learner.program.may_change_history:
+    if learner.program.may_change_history:
         return
-    if code.version <= max([version, *(state.version for state in history.states.values())]):
-        return
+    if history.owner is None:  # only the version can show a change
+        is_changed = code.version > max([version, *(state.version for state in history.states.values())])
+    else:
+        is_changed = not code.has_digest(history.owner.digest)
     unverified = [values[slot] for slot in takewhile(values.__contains__, count(verified_slot + 1))]
-    if has_calls(unverified):
+    if is_changed and has_calls(unverified):
         raise EffectUnknown(
-            f"the state after the last commands ({name_operations(unverified)}) was not saved, and code_version "
-            f"{code.version} may give them another effect. Start the earlier class once, and stop it cleanly. "
-            f"To let this code execute them, start with --accept-replay {code.digest}"
+            f"the state after the last commands ({name_operations(unverified)}) was not saved, and {code.name} has "
+            "changed since, so it may give them another effect. Start the earlier code once, and stop it cleanly. "
+            f"To let this code execute them, start with --accept-replay {code.digest} or "
+            f'Settings(accept_replay="{code.digest}")'
         )
 
 

@@ -10,6 +10,7 @@ import msgspec
 from paxos_impl import NotExecuted, Settings, StateMachine
 from paxos_impl.library.call_codec import CallCodec
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, OK, Command
+from paxos_impl.process.safety.code import Program
 from paxos_impl.process.safety.parts import make_parts
 from paxos_impl.process.safety.replay import EffectUnknown, try_replay
 from paxos_impl.process.safety.snapshots import CheckedSnapshots
@@ -74,6 +75,10 @@ class Nodes(HandCluster):
                     raise
         self.start(*nodes)
         self.pass_time(SECOND_NS)
+
+    def run_accepted(self, machine, *nodes):
+        """Start these nodes as an operator does who overrules a refusal."""
+        self.run(machine, *nodes, accept_replay=Program(machine).code.digest)
 
     def stop(self, *nodes):
         for node in nodes:

@@ -67,7 +67,7 @@ def test_random_state_stops_the_replicas_until_the_command_is_repaired():
     assert re.search(r"Purse\.total .* 'tip'", reasons[0])
     nodes.start(*ALL)
     assert len(reasons_for_stopping(nodes)) == 3
-    nodes.run(Purse, *ALL)
+    nodes.run_accepted(Purse, *ALL)
     assert nodes.call("add") == 13
 
 

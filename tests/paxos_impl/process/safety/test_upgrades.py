@@ -49,7 +49,10 @@ def test_killed_followers_do_not_outvote_the_leader_that_refuses(operation):
     nodes.kill(*ALL)
     with pytest.raises(HistoryDiffers):
         nodes.run(Doubling, 0)
-    nodes.run(Doubling, 1, 2)
+    with pytest.raises(EffectUnknown):
+        nodes.run(Doubling, 1, 2)
+    nodes.start(1, 2)  # as if the leader had died just after they had asked for it
+    nodes.pass_time(SECOND_NS)
     assert nodes.leader() is None
     nodes.stop(1, 2)
     nodes.run(Till, 1, 2)
@@ -64,6 +67,24 @@ def test_result_is_recorded_before_its_answer_even_if_no_examination_is_due():
     nodes.kill(*ALL)
     with pytest.raises(HistoryDiffers, match="other results"):
         nodes.run(Doubling, 0)
+
+
+@pytest.mark.parametrize("end", [Nodes.kill, Nodes.power_cut])
+@pytest.mark.parametrize("version", [1, 2])
+def test_changed_code_replays_an_unchecked_command_only_if_that_is_accepted(end, version):
+    changed = edited(Doubling, code_version=version, edition="second")
+    nodes = Nodes(Till)
+    nodes.pass_time(SECOND_NS)
+    for node in ALL:
+        nodes.learner(node).examine = lambda: None  # as with a large state
+        nodes.learner(node).history.sync()
+    nodes.call("tip", 5)
+    end(nodes, *ALL)
+    for node in ALL:
+        with pytest.raises(EffectUnknown) as refusal:
+            nodes.run(changed, node)
+    nodes.run(changed, *ALL, accept_replay=re.search(r"--accept-replay (\w+)", str(refusal.value))[1])
+    assert nodes.call("add") == 10
 
 
 def strand_a_command(nodes, draw):
@@ -110,13 +131,14 @@ def test_compatible_code_needs_at_most_a_clean_stop_and_loses_nothing(seed, monk
         assert total in possible
 
 
-def test_harmless_edit_starts_after_a_kill():
+def test_harmless_edit_starts_after_a_kill_if_the_state_was_examined():
     def add_attribute(self):
         self.total = 0
         self.notes = []
 
     nodes = Nodes(Till)
     nodes.call("tip", 5)
+    nodes.pass_time(SECOND_NS)
     nodes.kill(*ALL)
     nodes.run(edited(Till, __init__=add_attribute), *ALL)
     assert nodes.call("add") == 5
@@ -178,6 +200,7 @@ def test_rolling_upgrade_changes_behaviour_when_the_last_node_has_it(end):
         nodes.run(Versioned, node)
         totals.append(nodes.call("add", 1))
     assert totals == [1, 2, 4]
+    nodes.pass_time(SECOND_NS)
     nodes.kill(*ALL)
     with pytest.raises(HistoryDiffers, match="moved on to version 2"):
         nodes.run(Till, 0)
@@ -234,8 +257,8 @@ def test_cluster_runs_again_when_a_random_result_is_repaired(snapshot_every):
     for _ in range(4):
         nodes.call("add", 1)
     run_until_all_have_stopped(nodes)
-    for _ in range(2):
-        nodes.run(Till, *ALL)
+    for run in (nodes.run_accepted, nodes.run):
+        run(Till, *ALL)
         nodes.pass_time(4 * SECOND_NS)
         assert nodes.call("add") == 4
         nodes.kill(*ALL)
