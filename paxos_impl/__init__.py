@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from paxos_impl.process.cluster import Cluster
     from paxos_impl.process.tcp.admin import Admin
     from paxos_impl.process.tcp.connecting import connect, connect_async
-    from paxos_impl.process.tcp.server import serve
+    from paxos_impl.process.tcp.server import init_directory, serve
     from paxos_impl.settings import Settings
     from paxos_impl.state.kv import KeyValueStore
     from paxos_impl.state_machine import StateMachine, read_only
@@ -65,6 +65,7 @@ __all__ = [
     "backup_directory",
     "connect",
     "connect_async",
+    "init_directory",
     "read_only",
     "restore",
     "serve",
@@ -88,6 +89,7 @@ _MODULES = {
     "backup_directory": "process.admin.salvage",
     "connect": "process.tcp.connecting",
     "connect_async": "process.tcp.connecting",
+    "init_directory": "process.tcp.server",
     "restore": "process.admin.restoring",
     "serve": "process.tcp.server",
 }

@@ -76,6 +76,15 @@ def _no_progress_lines_on_a_slow_machine():
         yield
 
 
+@pytest.fixture(scope="session", autouse=True)
+def _library_has_its_own_home(tmp_path_factory):
+    """Its nodes would otherwise leave a secret and records in the home of whoever runs the tests."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PAXOS_HOME", str(tmp_path_factory.mktemp("paxos-home")))
+        patch.delenv("PAXOS_SECRET", raising=False)
+        yield
+
+
 @pytest.fixture(scope="module", autouse=True)
 def _no_launcher_outlives_its_tests():
     """Virtual time keeps a warm process between runs, which tests that count child processes must not find."""

@@ -1,5 +1,6 @@
 """The built-in Paxos as its users run it: three servers and a client, over TCP on this machine."""
 
+import os
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -7,6 +8,7 @@ from contextlib import ExitStack
 from itertools import count
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 from benchmarks.children import Children
 from benchmarks.measure import KEYS, VALUE_BYTES, WARM_UP_S, Load, Outcome, outcome
@@ -39,6 +41,7 @@ class PaxosLibrary:
         log = directory / "nodes.log"
         with ExitStack() as cleanup:
             data = cleanup.enter_context(memory_directory()) if load.place == "memory" else directory
+            cleanup.enter_context(patch.dict(os.environ, PAXOS_HOME=f"{data}/home"))
             children = cleanup.enter_context(Children())
             for number, address in enumerate(addresses):
                 options = [f"--address={address}", f"--addresses={','.join(addresses)}", f"--directory={data}/{number}"]

@@ -3,12 +3,14 @@
 import asyncio
 import itertools
 import multiprocessing
+import os
 import socket
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
 from pathlib import Path
 from typing import NamedTuple
+from unittest.mock import patch
 
 import psutil
 
@@ -51,6 +53,7 @@ def _address(listener: socket.socket) -> str:
 @contextmanager
 def _servers(count: int) -> Iterator[list[Server]]:
     with TemporaryDirectory() as directory, ExitStack() as stack:
+        stack.enter_context(patch.dict(os.environ, PAXOS_HOME=str(directory / "home")))
         listeners = [stack.enter_context(socket.create_server((HOST, 0))) for _ in range(count)]
         addresses = list(map(_address, listeners))
         servers = []

@@ -30,6 +30,7 @@ from paxos_impl.process.agent_reports import AgentReports, ReportingMonitor
 from paxos_impl.process.clients.blocking import Client
 from paxos_impl.process.clients.pool import TIMEOUT_S
 from paxos_impl.process.descriptors import Descriptor, drop_descriptors, open_descriptors, shared_descriptors
+from paxos_impl.process.founding import check_working_directory, record_working_directory
 from paxos_impl.process.identity import (
     LOCAL_CLUSTER,
     DirectoryLock,
@@ -103,7 +104,7 @@ class Cluster:
                 # This runs only in this process, and at its exit only after the agents have ended.
                 cleanup.callback(Finalize(self, shutil.rmtree, (directory,), {"ignore_errors": True}, exitpriority=-1))
             self._directory = Path(directory).absolute()
-            self._prepare_directories(cleanup)
+            self._prepare_directories(Path(directory), cleanup)
             self._shared = shared_descriptors()
             self._start_router(cleanup)
             cleanup.callback(self._kill_all)
@@ -175,10 +176,11 @@ class Cluster:
 
     # -- starting -----------------------------------------------------------------------------------------------------
 
-    def _prepare_directories(self, cleanup: ExitStack) -> None:
+    def _prepare_directories(self, given: Path, cleanup: ExitStack) -> None:
         """Create all directories before any agent starts, so that a missing one can later be told from a new one."""
         names = list(self._configs)
         try:
+            check_working_directory(given)
             make_directory(self._directory)
             if node := read_identity(self._directory):
                 raise SetupError(
@@ -199,6 +201,7 @@ class Cluster:
             has_run = any(identity and identity.incarnation for identity in identities)
             for name in names:
                 open_identity(self._directory / name, LOCAL_CLUSTER, name, names, rejoin=has_run)
+            record_working_directory(given)
         except OSError as error:
             raise SetupError(f"cannot use the directory {self._directory}: {error}") from error
 

@@ -131,11 +131,11 @@ def _create(directory: Path, cluster: str, agent: str, agents: list[str], rejoin
     return identity
 
 
-def make_directory(directory: Path) -> None:
+def make_directory(directory: Path, mode: int = 0o777) -> None:
     """Create a directory and its parents, durably."""
     missing = [path for path in (directory, *directory.parents) if not path.exists()]
     for path in reversed(missing):
-        path.mkdir(exist_ok=True)
+        path.mkdir(mode, exist_ok=True)
         sync_directory(path.parent)
 
 

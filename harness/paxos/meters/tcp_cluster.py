@@ -11,6 +11,7 @@ from contextlib import ExitStack, suppress
 from multiprocessing.process import BaseProcess
 from pathlib import Path
 from typing import Any, Self
+from unittest.mock import patch
 
 import paxos_impl
 from harness.paxos.meters.proxy import Proxy
@@ -49,6 +50,8 @@ class TcpCluster:
                     targets = [listener.getsockname() for listener in private]
                 self.proxy = Proxy(dict(zip(public, targets, strict=True)), proxy_seed)
         self.processes: dict[str, BaseProcess] = {}
+        self._own_home = patch.dict(os.environ, PAXOS_HOME=str(self._directory / "home"))
+        self._own_home.start()
         for name in NODES:
             prepare(self.addresses[name], list(self.addresses.values()), self._directory / name)
             self._start(name)
@@ -101,6 +104,7 @@ class TcpCluster:
             self.kill(name)
         if self.proxy is not None:
             self.proxy.close()
+        self._own_home.stop()
         if self._failures:
             raise paxos_impl.NodeFailed(self._failures[0])
 

@@ -20,6 +20,8 @@ TIMEOUT_S = 1.5
 EARLIER_S = 0.5
 """The client gives up before the harness does, so that it can report a command that was certainly not executed."""
 ACTION_TIMEOUT_S = 5.0
+SECRET = "known to the nodes and clients of every run"
+"""Each run has a network of its own, so this protects nothing, and need not be private."""
 
 
 def snapshots_keep_the_state(run: Any) -> Iterable[object]:
@@ -72,6 +74,14 @@ class PaxosServer(System):
             command.append(f"{inspect.getfile(self.machine)}:{self.machine.__name__}")
         return command
 
+    def prepare(self, node: Node, cluster: Cluster) -> list[list[str]]:
+        if node.replaces:
+            return []
+        return [[*self.command(node, cluster), *self.arguments, "--init"]]
+
+    def environment(self, node: Node, cluster: Cluster) -> dict[str, str]:
+        return {"PAXOS_SECRET": SECRET}
+
     def connect(self, node: Node, cluster: Cluster) -> "Client":
         planned_s = self._planned_load.operation_timeout_s or self.operation_timeout_s
         timeout_s = max(TIMEOUT_S, planned_s - EARLIER_S)
@@ -122,7 +132,7 @@ def _sends_commands(server: PaxosServer) -> bool:
 
 
 def _admin(cluster: Cluster, timeout_s: float = ACTION_TIMEOUT_S) -> Admin:
-    return Admin([f"{node.address}:{PORT}" for node in cluster.nodes], timeout_s=timeout_s)
+    return Admin([f"{node.address}:{PORT}" for node in cluster.nodes], secret=SECRET, timeout_s=timeout_s)
 
 
 def _addresses(node: Node, cluster: Cluster) -> list[str]:
@@ -143,7 +153,7 @@ class _TypedClient:
     def __init__(self, node: Node, cluster: Cluster, machine: type[StateMachine], timeout_s: float) -> None:
         from harness.workloads.specified.machines import operation_names  # the key-value store does not need it
 
-        client = connect(_addresses(node, cluster), timeout_s=timeout_s, machine=machine)
+        client = connect(_addresses(node, cluster), secret=SECRET, timeout_s=timeout_s, machine=machine)
         self.close = client.close
         for command, name in operation_names(machine).items():
             setattr(self, name, partial(_send, client, command))
@@ -155,7 +165,7 @@ class MachineClient:
     def __init__(
         self, node: Node, cluster: Cluster, operations: Iterable[str] = (), timeout_s: float = TIMEOUT_S
     ) -> None:
-        self._client = connect(_addresses(node, cluster), timeout_s=timeout_s)
+        self._client = connect(_addresses(node, cluster), secret=SECRET, timeout_s=timeout_s)
         for operation in operations:
             setattr(self, operation, partial(self._call, operation))
 

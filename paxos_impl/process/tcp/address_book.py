@@ -2,13 +2,13 @@
 
 from collections.abc import Iterable
 from contextlib import suppress
-from ssl import SSLContext
 
 from paxos_impl.errors import SetupError
+from paxos_impl.process.identity import are_strangers
 from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addresses
+from paxos_impl.process.tcp.credentials import Credentials
 from paxos_impl.process.tcp.lookup import Lookup
-from paxos_impl.process.tcp.stream import BadInput
-from paxos_impl.process.tcp.wire import Hello
+from paxos_impl.process.tcp.wire import BadInput, Hello
 
 _QUICK_LOOKUP_S = 0.01
 
@@ -16,14 +16,12 @@ _QUICK_LOOKUP_S = 0.01
 class AddressBook:
     """The given addresses come first, because the nodes' own may be unreachable from here, behind a proxy or NAT."""
 
-    def __init__(self, addresses: str | Iterable[str], cluster: str, ssl: SSLContext | None) -> None:
+    def __init__(self, addresses: str | Iterable[str], cluster: str, credentials: Credentials) -> None:
         if not isinstance(cluster, str) or not cluster.isprintable():
             raise SetupError(f"cluster is {cluster!r}; it must be the cluster's name")
-        if ssl and not isinstance(ssl, SSLContext):
-            raise SetupError(f"ssl is {ssl!r}; it must be an ssl.SSLContext, or None")
         given = parse_addresses(addresses)
         self.cluster = cluster
-        self.ssl = ssl
+        self.credentials = credentials
         self.lookups = {address: Lookup(address) for address in given}
         """The addresses to try. New ones are only ever appended."""
         self.address_of_node: dict[int, Address] = {}
@@ -32,17 +30,29 @@ class AddressBook:
         self._answered: dict[int, Address] = {}
         self._members = ""
         self._founding_disks: set[tuple[str, str]] = set()
+        self._identity: dict[str, str] = {}
+        """The founding directories in the greetings that have identified the cluster."""
 
     def wait_briefly_for_names(self) -> None:
         """Most lookups take less time than the pause after a failed attempt."""
         next(iter(self.lookups.values())).wait(_QUICK_LOOKUP_S)
 
     def note_greeting(self, address: Address, hello: Hello) -> None:
-        """Raises BadInput. A cluster whose nodes have moved is known by the directories with which it was created."""
+        """Raises BadInput. A cluster is known by the directories with which it was created, at whatever addresses.
+
+        Any two majorities of the founders overlap, so a leader's greeting always shows whether it is a stranger.
+        """
+        if are_strangers(self._identity, hello.founding_disks):
+            raise BadInput(
+                "it belongs to another cluster than the one that this client has used, such as a new or restored one; "
+                "start the nodes with their own directories, or connect again"
+            )
         is_related = not self._founding_disks.isdisjoint(hello.founding_disks.items())
         if self._members not in ("", hello.members) and not is_related:
             raise BadInput("it belongs to another cluster than the node that answered first")
         self._members = hello.members
+        if hello.identifies_cluster():
+            self._identity = hello.founding_disks | self._identity
         self._founding_disks.update(hello.founding_disks.items())
         for node, text in enumerate(hello.addresses):
             with suppress(SetupError):

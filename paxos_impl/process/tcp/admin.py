@@ -16,6 +16,7 @@ from paxos_impl.process.admin.status import Finding, summarise
 from paxos_impl.process.tcp.addresses import parse_address, parse_addresses
 from paxos_impl.process.tcp.admin_link import TcpLink
 from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
+from paxos_impl.process.tcp.credentials import credentials_of
 from paxos_impl.process.tcp.roster import Roster
 from paxos_impl.process.tcp.wire import Hello
 from paxos_impl.settings import NODES_MAX
@@ -28,6 +29,7 @@ class Admin(Console):
     """Operates the cluster that has nodes at these addresses. One that runs is enough to find the others.
 
     It keeps no connection open. ``timeout_s`` limits each call, except for a transfer that makes progress.
+    ``ssl`` and ``secret`` are as for ``connect``.
     """
 
     def __init__(
@@ -36,12 +38,13 @@ class Admin(Console):
         *,
         cluster: str = DEFAULT_CLUSTER,
         ssl: SSLContext | None = None,
+        secret: str | None = None,
         timeout_s: float = TIMEOUT_S,
     ) -> None:
         super().__init__(timeout_s)
         self._addresses = [str(address) for address in parse_addresses(addresses)]
         self._cluster = cluster
-        self._ssl = ssl
+        self._credentials = credentials_of(ssl, secret)
 
     def add(self, node: str) -> None:
         """Make the running node with this address or name a member, once it has caught up. You can repeat the call.
@@ -61,7 +64,7 @@ class Admin(Console):
         """
         until_s = time.monotonic() + self._timeout_s
         try:
-            with closing(TcpLink(parse_address(address), self._cluster, self._ssl, until_s)) as link:
+            with closing(TcpLink(parse_address(address), self._cluster, self._credentials, until_s)) as link:
                 return result_of(link.ask(DIGEST), int)
         except OSError as error:
             raise NotExecuted(f"{address} gave no digest: {error}") from error
@@ -78,7 +81,7 @@ class Admin(Console):
             ) from error
 
     def _open(self, node: Finding, until_s: float) -> Link:
-        return TcpLink(parse_address(node.address or ""), self._cluster, self._ssl, until_s)
+        return TcpLink(parse_address(node.address or ""), self._cluster, self._credentials, until_s)
 
     def _survey(self, until_s: float) -> dict[int, Finding]:
         until_s = (time.monotonic() + until_s) / 2  # a silent node must leave time for the task itself
@@ -117,7 +120,7 @@ class Admin(Console):
 
     def _ask(self, until_s: float, address: str) -> _Answer:
         try:
-            with closing(TcpLink(parse_address(address), self._cluster, self._ssl, until_s)) as link:
+            with closing(TcpLink(parse_address(address), self._cluster, self._credentials, until_s)) as link:
                 return link.hello, Finding(f"r{link.hello.sender}", address, report_of(link))
         except OSError as error:
             return None, Finding("?", address, None, error.strerror or str(error))

@@ -2,7 +2,6 @@
 
 import select
 from collections.abc import Callable
-from ssl import SSLContext
 from typing import Any
 
 from paxos_impl.messages import AnyMessage
@@ -11,19 +10,21 @@ from paxos_impl.process.mailbox import UNREADABLE
 from paxos_impl.process.network import random_client_address
 from paxos_impl.process.tcp import wire
 from paxos_impl.process.tcp.addresses import Address, Resolved
-from paxos_impl.process.tcp.stream import BadInput, Stream
+from paxos_impl.process.tcp.credentials import Credentials
+from paxos_impl.process.tcp.stream import Stream
+from paxos_impl.process.tcp.wire import BadInput
 
 
 class TcpLink(Link):
     """``hello`` is the node's greeting."""
 
-    def __init__(self, address: Address, cluster: str, ssl: SSLContext | None, until_s: float) -> None:
+    def __init__(self, address: Address, cluster: str, credentials: Credentials, until_s: float) -> None:
         own = wire.Hello(wire.VERSION, cluster, random_client_address())
         super().__init__(own.sender, until_s)
         targets = address.resolve()
         for target in targets:
             try:
-                self._connect(target, ssl, address.host, own)
+                self._connect(target, credentials, address.host, own)
                 return
             except OSError as error:
                 if target is targets[-1] or isinstance(error, BadInput):
@@ -32,8 +33,8 @@ class TcpLink(Link):
     def close(self) -> None:
         self._stream.close()
 
-    def _connect(self, target: Resolved, ssl: SSLContext | None, host: str, own: wire.Hello) -> None:
-        self._stream = Stream.dial(target, ssl, host)
+    def _connect(self, target: Resolved, credentials: Credentials, host: str, own: wire.Hello) -> None:
+        self._stream = Stream.dial(target, credentials, host)
         try:
             self.hello = self._greet(own)
         except BaseException:

@@ -52,6 +52,8 @@ class Admission:
         self.addresses = [str(address) for address in addresses]
         """The roster."""
         self.on_roster_changed: Callable[[], None] = lambda: None
+        self.on_cluster_identified: Callable[[], None] = lambda: None
+        """Called when this node's greeting begins to tell its cluster from any other."""
         self.position: Callable[[], LogPosition] = lambda: NO_POSITION
         """How far this node's log is durable."""
         self.position_at_start = NO_POSITION
@@ -86,6 +88,7 @@ class Admission:
             class_names=self._class_names,
             sighting=self._sighting_of(receiver),
             adaptive=True,
+            founders=self.founders,
         )
 
     def problem_with(self, hello: Hello) -> str | None:
@@ -214,6 +217,7 @@ class Admission:
             return
         if not is_known:
             self._positions.pop(hello.sender, None)
+        was_identified = self.hello.identifies_cluster()
         identity.peer_disks[name] = hello.disk
         identity.peer_starts[name] = start
         first_disks = {founder: disk for founder, disk in hello.founding_disks.items() if founder in identity.agents}
@@ -221,6 +225,8 @@ class Admission:
         if identity.origin is None:
             identity.origin = hello.origin
         self._save(addresses)
+        if self.hello.identifies_cluster() and not was_identified:
+            self.on_cluster_identified()
 
     def _save(self, addresses: list[str]) -> None:
         self._identity.addresses = addresses

@@ -12,7 +12,8 @@ from paxos_impl.process.network import Delivery, random_client_address
 from paxos_impl.process.tcp import wire
 from paxos_impl.process.tcp.address_book import AddressBook
 from paxos_impl.process.tcp.lookup import Lookup
-from paxos_impl.process.tcp.stream import BadInput, Stream
+from paxos_impl.process.tcp.stream import Stream
+from paxos_impl.process.tcp.wire import BadInput
 
 DEFAULT_CLUSTER = "paxos"
 SILENCE_S = 2.0
@@ -135,7 +136,7 @@ class TcpClientNetwork:
         if not targets:
             raise OSError(server.lookup.problem)
         target = targets[server.attempts % len(targets)]
-        server.stream = Stream.dial(target, self._book.ssl, server.address.host)
+        server.stream = Stream.dial(target, self._book.credentials, server.address.host)
         self._server_of_fd[server.stream.fd] = number
         self._poll.register(server.stream.fd, select.POLLIN)
         self._send(server.stream, wire.frame(self._hello))
@@ -151,7 +152,10 @@ class TcpClientNetwork:
         assert stream is not None
         if event & select.POLLOUT:
             stream.flush()
+        proof_steps = stream.proof_steps
         frames = stream.receive() if event != select.POLLOUT else []
+        if stream.proof_steps > proof_steps:
+            server.owes_answer_since_s = time.monotonic()
         try:
             for frame in frames:
                 if server.is_greeted:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from paxos_impl.errors import NodeFailed, SetupError
 from paxos_impl.process.tcp import admin_commands
+from paxos_impl.process.tcp.credentials import Secret
 from paxos_impl.process.tcp.machine_loader import load_machine
 from paxos_impl.process.tcp.options import (
     EXIT_FAILED,
@@ -17,7 +18,7 @@ from paxos_impl.process.tcp.options import (
     add_tls_options,
     tls_contexts,
 )
-from paxos_impl.process.tcp.server import serve
+from paxos_impl.process.tcp.server import init_directory, serve
 from paxos_impl.settings import Settings
 
 
@@ -42,6 +43,7 @@ def make_parser() -> argparse.ArgumentParser:
     add("--directory", required=True, type=Path, help="where this node keeps its log")
     add_cluster_option(parser)
     add("--listen", metavar="HOST:PORT", help="listen here instead of on --address")
+    add("--init", action="store_true", help="only prepare the directory for a new cluster, and exit")
     add("--rejoin", action="store_true", help="if the directory is empty, this node has lost its data")
     add("--join", action="store_true", help="this is a new node for the running cluster at --addresses")
     add_tls_options(parser)
@@ -55,6 +57,16 @@ def make_parser() -> argparse.ArgumentParser:
     return parser
 
 
+def _init(options: argparse.Namespace) -> int:
+    if options.join or options.rejoin:
+        raise SetupError("--init founds a new cluster, and --join and --rejoin are for a running one; give only one")
+    if options.certificate is None:
+        Secret().establish()  # so that it can be copied to the other machines before any node starts
+    init_directory(options.address, options.addresses, options.directory, cluster=options.cluster)
+    print(f"Prepared {options.directory} for a new cluster. Start the node without --init.")
+    return 0
+
+
 def main(words: Sequence[str] | None = None) -> int:
     words = sys.argv[1:] if words is None else words
     if words and words[0] in admin_commands.COMMANDS:
@@ -62,6 +74,8 @@ def main(words: Sequence[str] | None = None) -> int:
     options = make_parser().parse_args(words)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     try:
+        if options.init:
+            return _init(options)
         contexts = tls_contexts(options.certificate, options.key, options.ca)
         serve(
             load_machine(options.machine),

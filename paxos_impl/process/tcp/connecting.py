@@ -9,6 +9,7 @@ from paxos_impl.process.clients.blocking import Client
 from paxos_impl.process.clients.pool import TIMEOUT_S
 from paxos_impl.process.tcp.address_book import AddressBook
 from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER, TcpClientNetwork
+from paxos_impl.process.tcp.credentials import credentials_of
 from paxos_impl.state_machine import StateMachine
 
 if TYPE_CHECKING:
@@ -20,6 +21,7 @@ def connect(
     *,
     cluster: str = DEFAULT_CLUSTER,
     ssl: SSLContext | None = None,
+    secret: str | None = None,
     timeout_s: float = TIMEOUT_S,
     machine: Callable[[], StateMachine] | None = None,
 ) -> Client:
@@ -27,8 +29,10 @@ def connect(
 
     It connects when it needs to. ``timeout_s`` limits each of its commands. With ``machine``, your class, commands that
     you call by name have typed results too. Raises SetupError.
+
+    Without ``ssl``, it needs the nodes' ``secret``: by default ``$PAXOS_SECRET``, or else ``~/.paxos_impl/secret``.
     """
-    book = AddressBook(addresses, cluster, ssl)
+    book = AddressBook(addresses, cluster, credentials_of(ssl, secret))
     book.wait_briefly_for_names()
     return Client(partial(TcpClientNetwork, book), timeout_s, machine)
 
@@ -38,10 +42,12 @@ def connect_async(
     *,
     cluster: str = DEFAULT_CLUSTER,
     ssl: SSLContext | None = None,
+    secret: str | None = None,
     timeout_s: float = TIMEOUT_S,
     machine: Callable[[], StateMachine] | None = None,
 ) -> "AsyncClient":
     """Like ``connect``, for asyncio. It returns at once, so you do not await it."""
     from paxos_impl.process.clients.asynchronous import AsyncClient  # importing asyncio is slow
 
-    return AsyncClient(partial(TcpClientNetwork, AddressBook(addresses, cluster, ssl)), timeout_s, machine)
+    book = AddressBook(addresses, cluster, credentials_of(ssl, secret))
+    return AsyncClient(partial(TcpClientNetwork, book), timeout_s, machine)

@@ -6,7 +6,7 @@ Rules
 * A client may send only requests. Any other input closes that connection, and nothing else.
 * Nodes ping each other. A silent connection is closed, because TCP may take minutes to notice a partition's end.
 * Frames, buffers and connections are bounded. When a new connection exceeds the limit, the most idle one that is not
-  a peer's is closed, so that strangers cannot lock the peers out.
+  a peer's is closed. If many have not finished their handshake, it is one of those, so strangers lock nobody out.
 """
 
 import resource
@@ -23,20 +23,23 @@ from paxos_impl.process.network import Delivery
 from paxos_impl.process.tcp import wire
 from paxos_impl.process.tcp.addresses import Address
 from paxos_impl.process.tcp.admission import Admission
+from paxos_impl.process.tcp.credentials import Credentials
 from paxos_impl.process.tcp.dialer import Dialer
-from paxos_impl.process.tcp.stream import BadInput, Stream
+from paxos_impl.process.tcp.stream import Stream
+from paxos_impl.process.tcp.wire import BadInput
 
 CONNECTIONS_MAX = 512
 TICK_S = 0.1
 """How often connections are made, pinged and checked."""
 SILENCE_S = 2.0
-"""How long a peer may be silent, how long connecting may take, and how long the handshake after that."""
+"""How long a peer may be silent, how long connecting may take, and how long each step of the handshake."""
 SILENCE_TIMEOUTS = 6.5
 """With a long election timeout, those limits are this many timeouts: a round trip over links that take three each."""
 PEER_UNSENT_BYTES_MAX = 32 << 20
 CLIENT_UNSENT_BYTES_MAX = 4 << 20
 """Messages beyond these limits are dropped. The protocol sends them again."""
 _OTHER_DESCRIPTORS = 64
+_STRANGERS_SHARE = 1 / 8
 _ACCEPTS_AT_ONCE = 32
 _PINGS_PER_SILENCE = 4
 _SAME_WARNING_S = 10.0
@@ -79,7 +82,7 @@ class _Connection:
 
 
 class NodeNetwork:
-    """``ssl`` secures the connections that ``listener`` accepts, and ``peer_ssl`` those that this node makes."""
+    """``accepting`` secures the connections that ``listener`` accepts, and ``calling`` those that this node makes."""
 
     def __init__(
         self,
@@ -87,16 +90,16 @@ class NodeNetwork:
         addresses: list[Address],
         admission: Admission,
         warn: Callable[[str], None],
-        ssl: ssl.SSLContext | None = None,
-        peer_ssl: ssl.SSLContext | None = None,
+        accepting: Credentials,
+        calling: Credentials,
         election_timeout_s: float = 0.0,
     ) -> None:
         self._least_silence_s = SILENCE_TIMEOUTS * election_timeout_s
         self._listener = listener
         self._admission = admission
         self._warn = warn
-        self._ssl = ssl
-        self._peer_ssl = peer_ssl
+        self._accepting = accepting
+        self._calling = calling
         node = admission.node
         called = range(node + 1, admission.founders) if node < admission.founders else range(node)
         self._dialers = {peer: Dialer(addresses[peer]) for peer in called}
@@ -116,7 +119,7 @@ class NodeNetwork:
         self._epoll.close()
 
     def announce_roster(self) -> None:
-        """Make the clients reconnect, because only a greeting tells them the addresses."""
+        """Make the clients reconnect, because only a greeting tells them the addresses, and which cluster this is."""
         for sender, connection in list(self._by_sender.items()):
             if sender >= FIRST_CLIENT_ADDRESS:
                 self._close(connection)
@@ -190,6 +193,7 @@ class NodeNetwork:
     def _read(
         self, connection: _Connection, now_s: float, from_peers: list[Delivery], from_clients: list[Delivery]
     ) -> None:
+        proof_steps = connection.stream.proof_steps
         frames = connection.stream.receive()
         frame = b""
         try:
@@ -205,7 +209,8 @@ class NodeNetwork:
             with suppress(*UNREADABLE):  # the side that has called refuses after this one's handshake is over
                 self._raise_if_refusal(connection, wire.decode_hello(frame))
             raise BadInput(f"a frame cannot be decoded ({str(error)[:100]!r})") from error
-        if connection.sender != NO_NODE:  # a handshake gets no more time for trickling bytes
+        # A handshake gets no more time for trickling bytes.
+        if connection.sender != NO_NODE or connection.stream.proof_steps > proof_steps:
             connection.heard_s = now_s
 
     def _raise_if_refusal(self, connection: _Connection, answer: wire.Hello | wire.Refusal) -> None:
@@ -250,12 +255,15 @@ class NodeNetwork:
             if len(self._by_fd) >= self._connections_max:
                 self._close_most_idle()
             try:
-                self._add(_Connection(Stream(sock, self._ssl), host, NO_NODE, now_s))
+                self._add(_Connection(Stream(sock, self._accepting), host, NO_NODE, now_s))
             except OSError:
                 sock.close()
 
     def _close_most_idle(self) -> None:
         others = [connection for connection in self._by_fd.values() if not connection.is_peer]
+        strangers = [connection for connection in others if connection.sender == NO_NODE]
+        if len(strangers) > self._connections_max * _STRANGERS_SHARE:
+            others = strangers
         if others:
             self._close(min(others, key=lambda connection: connection.heard_s))
             self._warn_once(f"closed an idle connection, because the limit is {self._connections_max}")
@@ -287,7 +295,7 @@ class NodeNetwork:
                 self._warn_once(f"cannot look up the name {dialer.address.host}")
             return
         with suppress(OSError):
-            stream = Stream.dial(target, self._peer_ssl, dialer.address.host)
+            stream = Stream.dial(target, self._calling, dialer.address.host)
             connection = _Connection(stream, str(dialer.address), peer, now_s)
             self._add(connection)
             dialer.is_connected = True

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from pathlib import Path
-from ssl import SSLContext
+from ssl import CERT_NONE, CERT_REQUIRED, SSLContext
 from typing import NoReturn, cast
 
 from msgspec.structs import replace
@@ -17,6 +17,7 @@ from paxos_impl.errors import NodeFailed, SetupError
 from paxos_impl.process.admin.desk import operated
 from paxos_impl.process.agent_process import run_node
 from paxos_impl.process.descriptors import once_released
+from paxos_impl.process.founding import NodeRecord
 from paxos_impl.process.identity import (
     DirectoryLock,
     begin_incarnation,
@@ -34,6 +35,7 @@ from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addre
 from paxos_impl.process.tcp.admin import Admin, Newcomer
 from paxos_impl.process.tcp.admission import Admission, ClockBehind
 from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
+from paxos_impl.process.tcp.credentials import Secret, credentials_of
 from paxos_impl.process.tcp.node_network import CONNECTIONS_MAX, NodeNetwork
 from paxos_impl.process.tcp.roster import Roster, position_of, roster_at_restart, roster_of_joined
 from paxos_impl.process.tcp.wiring import Wiring, extend_config
@@ -49,7 +51,7 @@ _PROGRESS_LINES = {
     "snapshot": "took a snapshot of slot {slot}",
     "installed": "installed a snapshot of slot {slot}",
     "memory_lost": LOG_LINES["memory_lost"] + ". If this cluster has never run, no member can readmit it: "
-    "empty the directories, and start the nodes without --rejoin",
+    "empty the directories, and run each node's command once with --init",
 }
 
 
@@ -66,12 +68,18 @@ def serve(
     peer_ssl: SSLContext | None = None,
     settings: Settings | None = None,
     join: bool = False,
+    secret: str | None = None,
 ) -> NoReturn:
     """Run the node at ``address`` in this process, until the process is killed or interrupted.
 
     Give every node the same ``addresses``, in the same order. The node listens only on ``listen``, by default its
     address. With ``rejoin``, an empty ``directory`` means that the node has lost its data, so it votes only after the
-    others have readmitted it. ``ssl`` is the context for accepting connections, and ``peer_ssl`` that for making them.
+    others have readmitted it. Otherwise an empty directory needs ``init_directory``, except at the first start of a
+    cluster on the loopback interface.
+
+    The node serves only those who hold its ``secret``: by default ``$PAXOS_SECRET``, or else ``~/.paxos_impl/secret``,
+    which it creates. Mutual TLS replaces the secret: ``ssl`` is the context for accepting connections, and ``peer_ssl``
+    that for making them.
 
     With ``join``, a node with an empty directory asks the running cluster at ``addresses`` for its number, and copies
     the state. At a new address, it becomes a member through ``Admin.add``.
@@ -81,10 +89,11 @@ def serve(
     own = parse_address(address)
     everyone = parse_addresses(addresses)
     _check_arguments(len(everyone) > 1 or join, cluster, ssl, peer_ssl)
+    accepting = credentials_of(ssl, secret)
     parts = make_parts(machine, settings)
     code = cast("Program", parts.store).code
     path = Path(directory).absolute()
-    newcomer = Newcomer(map(str, everyone), cluster=cluster, ssl=peer_ssl) if join else None
+    newcomer = Newcomer(map(str, everyone), cluster=cluster, ssl=peer_ssl, secret=secret) if join else None
     given = [str(one) for one in everyone]
     roster = _find_roster(str(own), given, path, newcomer)
     everyone = [parse_address(one) for one in roster.addresses]
@@ -94,13 +103,21 @@ def serve(
     extend_config(config, len(everyone))
     name = config.names[node]
     where = parse_address(listen) if listen else own
+    record = NodeRecord(cluster, own, everyone, path)
+    with _using(path):
+        if not (rejoin or join or read_identity(path)):
+            record.check_may_found()
+    if isinstance(accepting, Secret):
+        accepting.establish()
+    calling = peer_ssl or accepting
     with ExitStack() as cleanup:
         listener = cleanup.enter_context(_listen(where))
         with _using(path):
             make_directory(path)
             cleanup.enter_context(closing(DirectoryLock(path)))
             identity = open_identity(path, cluster, name, founders, rejoin or roster.has_served)
-            check_directory(parts, config, path, (), partial(_is_majority_running, roster, cluster, peer_ssl))
+            check_directory(parts, config, path, (), partial(_is_majority_running, roster, cluster, peer_ssl, secret))
+        record.save()
         if not identity.addresses:
             identity.addresses = roster.addresses
             identity.aliases = [one for one in given if one not in roster.addresses]
@@ -117,13 +134,35 @@ def serve(
             wiring = Wiring(admission)
             monitor = _ServerMonitor(name, where, wiring.on_ready, signals)
             timeout_s = config.election_timeout_ns / 1e9
-            with closing(NodeNetwork(listener, everyone, admission, monitor.log, ssl, peer_ssl, timeout_s)) as network:
+            network = NodeNetwork(listener, everyone, admission, monitor.log, accepting, calling, timeout_s)
+            with closing(network):
                 wired = operated(parts, partial(wiring.connect, network))
                 run_node(config, incarnation, path, network, monitor, random.Random().random, wired)
             if not isinstance(monitor.error, ClockBehind):
                 raise NodeFailed(f"{name} has stopped: {monitor.error}") from monitor.error
             with _using(path):
                 skip_incarnations(path, identity, monitor.error.incarnation)
+
+
+def init_directory(
+    address: str, addresses: str | Iterable[str], directory: str | os.PathLike[str], *, cluster: str = DEFAULT_CLUSTER
+) -> None:
+    """Prepare the empty ``directory`` of one node of a new cluster, for ``serve`` with the same arguments.
+
+    Call it once for each node. Never call it at every start, or a lost directory would pass for a new one.
+    Raises SetupError.
+    """
+    everyone = [str(one) for one in parse_addresses(addresses)]
+    _check_arguments(False, cluster, None, None)
+    node = position_of(str(parse_address(address)), everyone)
+    names = list(make_configs(len(everyone), False, Settings())[0].names)
+    path = Path(directory).absolute()
+    with _using(path):
+        make_directory(path)
+        with closing(DirectoryLock(path)):
+            if identity := read_identity(path):
+                raise SetupError(f"{path} already holds {identity.agent}; start it without --init")
+            open_identity(path, cluster, names[node], names, rejoin=False)
 
 
 @contextmanager
@@ -147,8 +186,8 @@ def _find_roster(own: str, given: list[str], directory: Path, newcomer: Newcomer
     return newcomer.enrol(own)
 
 
-def _is_majority_running(roster: Roster, cluster: str, ssl: SSLContext | None) -> bool:
-    admin = Admin(roster.addresses, cluster=cluster, ssl=ssl, timeout_s=_INQUIRY_S)
+def _is_majority_running(roster: Roster, cluster: str, ssl: SSLContext | None, secret: str | None) -> bool:
+    admin = Admin(roster.addresses, cluster=cluster, ssl=ssl, secret=secret, timeout_s=_INQUIRY_S)
     return any(admin.status().leader for _ in range(2))  # this node may have been the leader until just now
 
 
@@ -159,6 +198,10 @@ def _check_arguments(has_peers: bool, cluster: str, ssl: SSLContext | None, peer
         raise SetupError(
             "TLS needs both ssl, a server's context, and peer_ssl, a client's context for calling the peers"
         )
+    accepts_anyone = isinstance(ssl, SSLContext) and ssl.verify_mode != CERT_REQUIRED
+    calls_anyone = isinstance(peer_ssl, SSLContext) and peer_ssl.verify_mode == CERT_NONE
+    if accepts_anyone or calls_anyone:
+        raise SetupError("a node serves only holders of a certificate; give its contexts verify_mode = CERT_REQUIRED")
 
 
 def _listen(address: Address) -> socket.socket:

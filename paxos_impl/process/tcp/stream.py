@@ -1,20 +1,23 @@
-"""Stream: sends and receives frames on one TCP connection, without ever blocking. Its methods raise OSError."""
+"""Stream: sends and receives frames on one TCP connection, without ever blocking. Its methods raise OSError.
+
+No frame passes in either direction until the other side has proved itself, with a certificate or with the secret.
+"""
 
 import errno
+import inspect
 import os
 import socket
 import ssl
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from typing import Self
 
+from paxos_impl.process.tcp import handshake
 from paxos_impl.process.tcp.addresses import Resolved
-from paxos_impl.process.tcp.wire import HELLO_BYTES_MAX, LENGTH
+from paxos_impl.process.tcp.credentials import Credentials, Secret
+from paxos_impl.process.tcp.wire import HELLO_BYTES_MAX, LENGTH, BadInput
 
 READ_BYTES = 1 << 16
-
-
-class BadInput(OSError):
-    """The other side does not follow the protocol."""
 
 
 class _Tls:
@@ -62,7 +65,7 @@ class _Tls:
 class Stream:
     """``server_name`` is the name that the other side's certificate must have; None on the accepting side."""
 
-    def __init__(self, sock: socket.socket, context: ssl.SSLContext | None, server_name: str | None = None) -> None:
+    def __init__(self, sock: socket.socket, credentials: Credentials, server_name: str | None = None) -> None:
         sock.setblocking(False)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.fd = sock.fileno()
@@ -71,16 +74,26 @@ class Stream:
         """If it is not empty, call ``flush`` when the socket is writable."""
         self._socket = sock
         self._is_connecting = server_name is not None
-        self._tls = _Tls(context, server_name) if context else None
         self._unread = bytearray()
+        self.proof_steps = 0
+        """How many frames of the secret's handshake have arrived. Each may have taken a round trip."""
+        self._held = b""
+        """What is sent once that handshake is over."""
+        self._tls: _Tls | None = None
+        self._handshake: handshake.Steps | None = None
+        if isinstance(credentials, Secret):
+            self._handshake = handshake.call(credentials) if self._is_connecting else handshake.listen(credentials)
+            self.unsent += next(self._handshake)
+        else:
+            self._tls = _Tls(credentials, server_name)
 
     @classmethod
-    def dial(cls, address: Resolved, context: ssl.SSLContext | None, server_name: str) -> Self:
+    def dial(cls, address: Resolved, credentials: Credentials, server_name: str) -> Self:
         """Begin to connect. A failure shows in a later call."""
         family, target = address
         sock = socket.socket(family, socket.SOCK_STREAM)
         try:
-            stream = cls(sock, context, server_name)
+            stream = cls(sock, credentials, server_name)
             code = sock.connect_ex(target)
             if code not in (0, errno.EINPROGRESS):
                 raise OSError(code, os.strerror(code))
@@ -90,6 +103,9 @@ class Stream:
         return stream
 
     def send(self, data: bytes) -> None:
+        if self._handshake:
+            self._held += data
+            return
         if self._tls:
             data = self._tls.encrypt(data)
         if self.unsent or self._is_connecting:
@@ -115,8 +131,13 @@ class Stream:
             data = self._socket.recv(READ_BYTES)
         except BlockingIOError:
             return []
+        if not data and self._handshake:
+            raise ConnectionError("it closed the connection unauthenticated; it may use TLS, or an earlier release")
         if not data:
             raise ConnectionError("the other side closed the connection")
+        if self._handshake:
+            self._unread += data
+            return self._authenticate(self._handshake)
         if self._tls:
             data = self._decrypt(self._tls, data)
         if not self._unread and len(data) >= LENGTH.size:
@@ -128,6 +149,27 @@ class Stream:
 
     def close(self) -> None:
         self._socket.close()
+        if self._handshake:
+            self._handshake.close()
+
+    def _authenticate(self, steps: handshake.Steps) -> Iterable[bytes]:
+        for frame in self._take_frames():
+            if inspect.getgeneratorstate(steps) == inspect.GEN_CLOSED:  # such as by a KeyboardInterrupt
+                raise BadInput("the handshake has failed")
+            self.proof_steps += 1
+            try:
+                self.unsent += steps.send(frame)
+            except handshake.NotProved as error:
+                with suppress(OSError):
+                    self._socket.send(error.last_words)
+                raise
+            except StopIteration as end:
+                self._handshake = None
+                self.send(end.value + self._held)
+                return self._take_frames()
+        if self.unsent:
+            self.flush()
+        return []
 
     def _decrypt(self, tls: _Tls, data: bytes) -> bytes:
         try:

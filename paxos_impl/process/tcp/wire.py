@@ -1,7 +1,8 @@
 """The wire format: frames of MessagePack, each after its length as a 32-bit little-endian number.
 
-The side that connects sends a ``Hello``, and the other answers with a ``Hello`` or a ``Refusal``. Every later frame is a
-list of messages. Nothing is unpickled: frames are decoded only into the types named here.
+First both sides authenticate, with TLS or with ``handshake.py``. Then the side that connects sends a ``Hello``, and the
+other answers with a ``Hello`` or a ``Refusal``. Every later frame is a list of messages. Nothing is unpickled: frames are
+decoded only into the types named here.
 """
 
 import struct
@@ -21,6 +22,10 @@ FRAME_BYTES_MAX = 1 << 21
 """The limit for a frame from a node."""
 _BATCH_BYTES = 1 << 17
 """A longer frame holds only one message."""
+
+
+class BadInput(OSError):
+    """The other side does not follow the protocol."""
 
 
 class LogPosition(Message, frozen=True, order=True, tag=100):
@@ -71,6 +76,12 @@ class Hello(msgspec.Struct, frozen=True, omit_defaults=True, tag="paxos-hello"):
     """The sender's sighting of the receiver."""
     adaptive: bool = False
     """The sender can decode ``ADAPTIVE_MESSAGES``."""
+    founders: int = 0
+    """With how many nodes the cluster was created."""
+
+    def identifies_cluster(self) -> bool:
+        """Whether it names the directories of most founders, as that of every node which has ever led does."""
+        return len(self.founding_disks) > self.founders / 2
 
 
 class Refusal(msgspec.Struct, frozen=True, tag="paxos-refusal"):
@@ -92,6 +103,10 @@ def frame(content: Hello | Refusal | Sequence[AnyMessage | LogPosition]) -> byte
     if len(body) > _BATCH_BYTES and isinstance(content, Sequence) and len(content) > 1:
         half = len(content) // 2
         return frame(content[:half]) + frame(content[half:])
+    return LENGTH.pack(len(body)) + body
+
+
+def with_length(body: bytes) -> bytes:
     return LENGTH.pack(len(body)) + body
 
 

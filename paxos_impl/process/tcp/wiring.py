@@ -36,6 +36,7 @@ class Wiring:
         desk.agent.handlers[LogPosition] = self._admission.on_position
         self._admission.position = lambda: self._position_of(desk.context.log.durable)
         self._admission.on_roster_changed = self._on_roster_changed
+        self._admission.on_cluster_identified = network.announce_roster
 
     def on_ready(self) -> None:
         self._admission.position_at_start = self._position_of(self._desk.context.log.end)

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from benchmarks.peers import free_ports
-from paxos_impl import Admin, NotExecuted, SetupError, backup_directory, connect, restore
+from paxos_impl import Admin, NotExecuted, SetupError, backup_directory, connect, init_directory, restore
 from paxos_impl.process.tcp.command_line import main
 from paxos_impl.process.tcp.machine_loader import load_machine
 from tests.processes import wait_until
@@ -156,6 +156,7 @@ def test_old_node_cannot_join_the_cluster_that_was_restored_from_its_directory(s
 def test_emptied_node_stops_and_stays_stopped(servers, node):
     servers.kill(node)
     shutil.rmtree(f"data/{node}")
+    init_directory(servers.addresses[node], servers.founders, f"data/{node}")
     servers.start(node)
     assert servers.exit_code(node) == 1
     servers.kill(0, 1, 2)

@@ -5,8 +5,10 @@ import socket
 import ssl
 import subprocess
 import sys
+import threading
 import time
 from contextlib import ExitStack, closing, suppress
+from multiprocessing.connection import wait
 from pathlib import Path
 
 import msgspec
@@ -19,15 +21,18 @@ from benchmarks.peers import free_ports
 from paxos_impl import Admin, NotExecuted, SetupError, connect
 from paxos_impl.messages import Accept, Command, Probe, Request
 from paxos_impl.process.identity import open_identity
-from paxos_impl.process.tcp import node_network, wire
+from paxos_impl.process.tcp import handshake, node_network, wire
 from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addresses
 from paxos_impl.process.tcp.admission import Admission
 from paxos_impl.process.tcp.command_line import main
+from paxos_impl.process.tcp.credentials import Secret
 from paxos_impl.process.tcp.node_network import NodeNetwork
 
 PATIENCE_S = 60
 MACHINE = f"{Path(__file__).with_name('machines.py')}:Journal"
+SECRET = Secret("the secret of these tests")
 CLIENT_HELLO = wire.frame(wire.Hello(wire.VERSION, "paxos", 5000))
+OPENING = wire.with_length(handshake.OPENING)
 REQUEST = Request(Command(5000 << 32, 0, 0, "open", ""))
 
 
@@ -44,7 +49,7 @@ class Endpoint:
         identity = open_identity(directory, "paxos", "r2", ["r0", "r1", "r2"], rejoin=False)
         self.admission = Admission(2, addresses, identity, directory)
         self.warnings = []
-        self.network = NodeNetwork(self.listener, addresses, self.admission, self.warnings.append)
+        self.network = NodeNetwork(self.listener, addresses, self.admission, self.warnings.append, SECRET, SECRET)
         self.cleanup.callback(self.network.close)
         self.received = []
 
@@ -52,7 +57,23 @@ class Endpoint:
         return wire.frame(msgspec.structs.replace(self.admission.hello, **{"sender": 0, "disk": "first"} | changes))
 
     def open(self, data):
+        """Prove the secret, and then send the data."""
+        steps = handshake.call(SECRET)
+        sock = self.open_as_stranger(next(steps))
+        sock.sendall(steps.send(self.next_frame(sock)))
+        with pytest.raises(StopIteration):
+            steps.send(self.next_frame(sock))
+        sock.sendall(data)
+        return sock
+
+    def next_frame(self, sock):
+        self.run_until(lambda: wait([sock], 0))
+        (length,) = wire.LENGTH.unpack(sock.recv(wire.LENGTH.size))
+        return sock.recv(length)
+
+    def open_as_stranger(self, data):
         sock = self.cleanup.enter_context(socket.create_connection(self.listener.getsockname()))
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         sock.sendall(data)
         sock.setblocking(False)
         return sock
@@ -94,20 +115,17 @@ def endpoint(tmp_path):
         yield made
 
 
-def framed(body):
-    return wire.LENGTH.pack(len(body)) + body
-
-
 BAD_INPUT = {
     "an HTTP request": b"GET / HTTP/1.1\r\n\r\n",
-    "an empty frame": framed(b""),
+    "an empty frame": wire.with_length(b""),
     "a request without a greeting": wire.frame([REQUEST]),
     "another version": wire.frame(wire.Hello(99, "paxos", 5000)),
     "another cluster": wire.frame(wire.Hello(wire.VERSION, "other", 5000)),
     "the supervisor's address": wire.frame(wire.Hello(wire.VERSION, "paxos", 0xFFFF_FFFF)),
     "a huge frame": CLIENT_HELLO + wire.LENGTH.pack(1 << 31) + b"x",
-    "a pickle": CLIENT_HELLO + framed(b"cos\nabort\n(tR."),
-    "deep nesting": CLIENT_HELLO + framed(msgspec.msgpack.encode([REQUEST])[:-1] + b"\x91" * 30_000 + b"\xc0"),
+    "a pickle": CLIENT_HELLO + wire.with_length(b"cos\nabort\n(tR."),
+    "deep nesting": CLIENT_HELLO
+    + wire.with_length(msgspec.msgpack.encode([REQUEST])[:-1] + b"\x91" * 30_000 + b"\xc0"),
     "a client that proposes": CLIENT_HELLO + wire.frame([Accept((9, 0), 1, (), 0)]),
 }
 
@@ -122,6 +140,22 @@ def test_bad_input_closes_its_connection_and_nothing_else(endpoint, what):
     assert endpoint.delivers(good, REQUEST)
 
 
+def test_nothing_of_a_stranger_is_decoded_or_answered(endpoint, monkeypatch):
+    greetings = [CLIENT_HELLO, endpoint.peer_hello()]
+    for decoder in ("decode_hello", "decode_requests", "decode_messages"):
+        monkeypatch.setattr(wire, decoder, lambda _: pytest.fail("it was decoded"))
+    pieces = st.sampled_from([OPENING, *greetings, wire.frame([REQUEST])]) | st.binary().map(wire.with_length)
+
+    @given(st.lists(pieces, max_size=5))
+    def check(frames):
+        with closing(endpoint.open_as_stranger(b"".join(frames))) as sock:
+            sock.shutdown(socket.SHUT_WR)
+            assert b"paxos-hello" not in endpoint.answer_before_closing(sock)
+
+    check()
+    assert endpoint.received == []
+
+
 def test_arbitrary_bytes_never_raise(endpoint):
     good = wire.frame([REQUEST])
 
@@ -129,7 +163,7 @@ def test_arbitrary_bytes_never_raise(endpoint):
         st.sampled_from([b"", CLIENT_HELLO, endpoint.peer_hello()]), st.integers(0, len(good)), st.binary(max_size=40)
     )
     def check(greeting, kept, noise):
-        with closing(endpoint.open(greeting + framed(good[4:kept] + noise) + noise)) as sock:
+        with closing(endpoint.open(greeting + wire.with_length(good[4:kept] + noise) + noise)) as sock:
             with suppress(OSError):
                 sock.shutdown(socket.SHUT_WR)
             endpoint.answer_before_closing(sock)
@@ -167,7 +201,7 @@ def test_wrong_peer_is_refused_with_the_reason(endpoint, change, reason):
     assert endpoint.delivers(endpoint.open(endpoint.peer_hello(disk="third", rejoined=True)), accept)
 
 
-def test_strangers_cannot_lock_a_peer_out(tmp_path, monkeypatch):
+def test_strangers_cannot_lock_a_peer_or_a_client_out(tmp_path, monkeypatch):
     monkeypatch.setattr(node_network, "CONNECTIONS_MAX", 4)
     monkeypatch.setattr(node_network, "SILENCE_S", PATIENCE_S)
     endpoint = Endpoint(tmp_path)
@@ -175,10 +209,13 @@ def test_strangers_cannot_lock_a_peer_out(tmp_path, monkeypatch):
     with endpoint.cleanup:
         peer = endpoint.open(endpoint.peer_hello())
         assert endpoint.delivers(peer, accept)
-        strangers = [endpoint.open(b"") for _ in range(8)]
+        client = endpoint.open(CLIENT_HELLO)
+        assert endpoint.delivers(client, REQUEST)
+        strangers = [endpoint.open_as_stranger(b"") for _ in range(8)]
         for stranger in strangers[:5]:
             endpoint.answer_before_closing(stranger)
         assert endpoint.delivers(peer, accept)
+        assert endpoint.delivers(client, REQUEST)
         assert endpoint.delivers(endpoint.open(endpoint.peer_hello(sender=1)), accept)
 
 
@@ -195,9 +232,14 @@ def test_peer_of_an_older_release_gets_only_messages_that_it_can_decode(endpoint
 def test_silent_peer_and_unfinished_handshake_are_closed_but_an_idle_client_is_not(endpoint, monkeypatch):
     client = endpoint.open(CLIENT_HELLO)
     assert endpoint.delivers(client, REQUEST)
+    threads = set(threading.enumerate())
+    silent = [endpoint.open(data) for data in (endpoint.peer_hello(), CLIENT_HELLO[:5])]
+    silent += [endpoint.open_as_stranger(data) for data in (b"", OPENING[:5], OPENING)]
+    endpoint.next_frame(silent[-1])
     monkeypatch.setattr(node_network, "SILENCE_S", 0.05)
-    for data in (endpoint.peer_hello(), CLIENT_HELLO[:5]):
-        endpoint.answer_before_closing(endpoint.open(data))
+    for sock in silent:
+        endpoint.answer_before_closing(sock)
+    endpoint.run_until(lambda: set(threading.enumerate()) <= threads)
     assert endpoint.delivers(client, REQUEST)
 
 

@@ -9,12 +9,13 @@ import select
 import socket
 import threading
 import time
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 
 from paxos_impl import KeyValueStore, serve
 from paxos_impl.messages import CLIENT_SERIAL_BITS, FIRST_CLIENT_ADDRESS, OK, Command, Request
 from paxos_impl.process.tcp import wire
 from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
+from paxos_impl.process.tcp.credentials import Secret
 from paxos_impl.process.tcp.stream import Stream
 
 STEP_S = 0.025
@@ -125,12 +126,17 @@ class VirtualServers:
         with ExitStack() as stack:
             streams = []
             for node in self._running:
-                stream = Stream.dial((socket.AF_INET, self._ports[node].getsockname()), None, "")
+                stream = Stream.dial((socket.AF_INET, self._ports[node].getsockname()), Secret(), "")
                 streams.append(stack.enter_context(closing(stream)))
                 stream.send(wire.frame(hello) + wire.frame([request]))
                 stream.flush()
-            self.pass_time(RETRY_S)
-            after_greetings = [frame for stream in streams for frame in list(stream.receive())[1:]]
+            frames = {stream: [] for stream in streams}
+            for _ in range(round(RETRY_S / STEP_S)):
+                self.pass_time(STEP_S)
+                for stream in streams:
+                    with suppress(ConnectionError):  # a server closes it when it has met a majority
+                        frames[stream] += stream.receive()
+            after_greetings = [frame for received in frames.values() for frame in received[1:]]
         replies = [reply for frame in after_greetings for reply in wire.decode_replies(frame)]
         return any(reply.status == OK and reply.client == request.command.client for reply in replies)
 

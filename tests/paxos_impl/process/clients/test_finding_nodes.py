@@ -12,6 +12,7 @@ import pytest
 from paxos_impl import NotExecuted, connect, connect_async
 from paxos_impl.process.tcp.address_book import AddressBook
 from paxos_impl.process.tcp.addresses import parse_address
+from paxos_impl.process.tcp.credentials import Secret
 from paxos_impl.process.tcp.wire import VERSION, Hello
 from tests.paxos_impl.process.test_tcp import Servers, make_certificate
 from tests.processes import PATIENCE_S
@@ -24,7 +25,7 @@ def greet(book, address, node, addresses=NODES):
 
 
 def test_added_node_is_learned_from_a_later_greeting():
-    book = AddressBook(NODES[1], "paxos", None)
+    book = AddressBook(NODES[1], "paxos", Secret())
     greet(book, NODES[1], 1, NODES[:2])
     assert book.is_newcomer(2)
     greet(book, NODES[1], 1)
@@ -33,7 +34,7 @@ def test_added_node_is_learned_from_a_later_greeting():
 
 def test_proxies_are_not_bypassed():
     proxies = ["127.0.0.1:11", "127.0.0.1:12", "127.0.0.1:13"]
-    book = AddressBook(proxies, "paxos", None)
+    book = AddressBook(proxies, "paxos", Secret())
     for node, proxy in enumerate(proxies):
         greet(book, proxy, node)
     assert list(map(str, book.lookups)) == proxies

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shutil
 import socket
 import subprocess
 import sys
@@ -13,8 +14,10 @@ from pathlib import Path
 import pytest
 
 from paxos_impl import Cluster, KeyValueStore, SetupError, backup_directory, connect, restore
+from paxos_impl.process.tcp.options import tls_contexts
 from tests.paxos_impl.process import machines
 from tests.paxos_impl.process.safety.designs import Design, module_of
+from tests.paxos_impl.process.test_tcp import make_certificate
 
 pytestmark = pytest.mark.slow
 
@@ -92,15 +95,18 @@ def test_typed_directory_and_backup_keep_their_meaning(release, tmp_path):
 
 
 @pytest.mark.parametrize("release", [*at_night(FIRST, TYPED), WITH_SCHEMA], indirect=True)
-def test_rolling_upgrade_under_load_keeps_every_command(release, tmp_path):
+@pytest.mark.skipif(not shutil.which("openssl"), reason="openssl is not installed")
+def test_rolling_upgrade_with_tls_under_load_keeps_every_command(release, tmp_path):
+    certificate = make_certificate(tmp_path, "trusted")
     with contextlib.ExitStack() as listeners:
         ports = [listeners.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(3)]
-    addresses = [f"127.0.0.1:{port}" for port in ports]
+    addresses = [f"localhost:{port}" for port in ports]
     positions = []
     done = threading.Event()
 
     def start(source, node):
         options = [f"--address={addresses[node]}", f"--addresses={','.join(addresses)}", "--snapshot-every=20"]
+        options += [f"--certificate={certificate}", f"--ca={certificate}"]
         machine = f"{machines.__file__}:Journal"
         return start_python(source, "-m", "paxos_impl", machine, f"--directory={tmp_path / str(node)}", *options)
 
@@ -116,7 +122,7 @@ def test_rolling_upgrade_under_load_keeps_every_command(release, tmp_path):
         assert [process.poll() for process in running] == [None] * 3
 
     running = [start(release, node) for node in range(3)]
-    client = connect(addresses, timeout_s=PATIENCE_S)
+    client = connect(addresses, ssl=tls_contexts(certificate, None, certificate)["peer_ssl"], timeout_s=PATIENCE_S)
     writer = threading.Thread(target=write)
     writer.start()
     try:
