@@ -1,4 +1,4 @@
-"""Lays out an explanation as a drawing: a row for each event, and a lane for each node, its disk, and the clients.
+"""Lays out an explanation or a space-time diagram: a row for each event, and a lane for each node, its disk, and the clients.
 
 A row is as high as its text, and grows when it is opened. So each row has its own slice of the lanes, and whatever lasts
 for several rows is cut into a piece for each. Horizontal positions are percentages, so the lanes fit any screen.
@@ -6,7 +6,8 @@ for several rows is cut into a piece for each. Horizontal positions are percenta
 
 import math
 import re
-from collections.abc import Sequence
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
@@ -33,6 +34,7 @@ PAUSE_NS = 100_000_000
 
 Level = Literal["top", "mark", "bottom"]
 """A height within a row. The mark is level with the first line of text."""
+_DEPTHS: dict[Level, float] = {"top": 0.0, "mark": 0.5, "bottom": 1.0}
 
 
 class Column(NamedTuple):
@@ -56,6 +58,26 @@ class Line(NamedTuple):
     x2: float
     y2: Level
     has_head: bool = False
+    """Whether it ends in an arrowhead, or in a cross if it is lost."""
+    title: str = ""
+
+
+class Arrow(NamedTuple):
+    """A message that has no row of its own. It slopes across the rows of its time."""
+
+    source: str
+    target: str
+    sent_ns: int
+    ended_ns: int
+    is_lost: bool
+    title: str
+
+
+class ValueEvent(Event, frozen=True, kw_only=True):
+    """A step that concerns a value. Its mark shows the value's letter, so that colour alone never tells two apart."""
+
+    letter: str
+    hue: int
 
 
 class Band(NamedTuple):
@@ -80,17 +102,27 @@ class Row:
     """Its own mark, and those of the other nodes at which the same has happened."""
 
     @property
+    def value(self) -> ValueEvent | None:
+        return self.event if isinstance(self.event, ValueEvent) else None
+
+    @property
     def first_source(self) -> Source | None:
         """The lines to show as soon as the row is opened."""
         return next((source for frame, source in self.frames if source and frame.is_own), None)
 
 
 class Drawing:
-    def __init__(self, explanation: Explanation) -> None:
-        events = explanation.events
-        self._columns = _columns(explanation)
+    def __init__(
+        self,
+        events: Sequence[Event],
+        nodes: Sequence[str],
+        sources: Iterable[Source] = (),
+        arrows: Iterable[Arrow] = (),
+    ) -> None:
+        """``events`` are in the order of time."""
+        self._columns = _columns(events, nodes)
         self.columns = list(self._columns.values())
-        self.without_lane = [node for node in explanation.nodes if node not in self._columns]
+        self.without_lane = [node for node in nodes if node not in self._columns]
         self.has_disks = any(column.disk_x is not None for column in self.columns)
         self.is_crowded = len(self.columns) > MAX_ROOMY_COLUMNS
         column_px = NARROW_COLUMN_PX if self.is_crowded and not self.has_disks else COLUMN_PX
@@ -99,16 +131,22 @@ class Drawing:
         self.has_level_names = not self.is_crowded and longest <= MAX_LEVEL_NAME
         self.head_px = 34 if self.has_level_names else 20 + LETTER_PX * longest
 
-        sources = {(source.file, source.line): source for source in explanation.sources}
+        by_place = {(source.file, source.line): source for source in sources}
         self.rows = []
         for before, event in zip((*events[:1], *events), events, strict=False):
-            frames = [(frame, sources.get((frame.file, frame.line))) for frame in event.stack]
+            frames = [(frame, by_place.get((frame.file, frame.line))) for frame in event.stack]
             self.rows.append(
                 Row(event, frames, self._mark_x(event, event.node), event.time_ns - before.time_ns >= PAUSE_NS)
             )
         self._drawn_arrivals: set[int] = set()
         for position in range(len(self.rows)):
             self._draw(position)
+        for arrow in arrows:
+            self._draw_arrow(arrow)
+
+    @classmethod
+    def of(cls, explanation: Explanation) -> "Drawing":
+        return cls(explanation.events, explanation.nodes, explanation.sources)
 
     @property
     def kinds(self) -> set[str]:
@@ -176,13 +214,36 @@ class Drawing:
         if event.sent_ns is not None:
             row.lines.append(Line("message", peer_x, "mark", x, "mark", has_head=True))
         elif event.until_ns is None:
-            short_by = math.copysign(LOST_GAP * self._columns[event.peer].width, peer_x - x)
-            row.lines.append(Line("lost", x, "mark", peer_x - short_by, "mark"))
+            row.lines.append(Line("lost", x, "mark", _short_of(self._columns[event.peer], x), "mark", has_head=True))
         elif (arrival := self._arrival_of(position)) is None:
             row.lines.append(Line("message", x, "mark", peer_x, "mark", has_head=True))
         else:
             self._drawn_arrivals.add(arrival)
-            _draw_slope(self.rows[position : arrival + 1], x, peer_x)
+            _draw_slope(self.rows[position : arrival + 1], Line("message", x, "mark", peer_x, "mark"))
+
+    def _draw_arrow(self, arrow: Arrow) -> None:
+        """It touches a mark only if that step happened when it was sent or arrived. Otherwise it ends between rows."""
+        places = [(row.event.node, row.event.time_ns) for row in self.rows]
+        times = [time_ns for _, time_ns in places]
+        start: Level = "mark"
+        end: Level = "mark"
+        if (arrow.source, arrow.sent_ns) in places:
+            first = places.index((arrow.source, arrow.sent_ns))
+        else:
+            first = min(bisect_left(times, arrow.sent_ns), len(times) - 1)
+            start = "top"
+        if (arrow.target, arrow.ended_ns) in places:
+            last = places.index((arrow.target, arrow.ended_ns))
+        else:
+            last = bisect_right(times, arrow.ended_ns) - 1
+            end = "bottom"
+        if last < first:  # it came and went between two rows
+            first = last = max(0, last)
+            start, end = "mark", "bottom"
+        x = self._columns[arrow.source].x
+        target = self._columns[arrow.target]
+        kind, to_x = ("lost", _short_of(target, x)) if arrow.is_lost else ("message", target.x)
+        _draw_slope(self.rows[first : last + 1], Line(kind, x, start, to_x, end, title=arrow.title))
 
     def _arrival_of(self, position: int) -> int | None:
         """The row in which the message of this row arrives, if it has one."""
@@ -194,22 +255,27 @@ class Drawing:
         return None
 
 
-def _draw_slope(rows: Sequence[Row], from_x: float, to_x: float) -> None:
-    """One arrow from the mark of the first row to that of the last. It is straight if the rows are equally high."""
-    last = len(rows) - 1
-    step = (to_x - from_x) / last
-    rows[0].lines.append(Line("message", from_x, "mark", from_x + step / 2, "bottom"))
-    for number in range(1, last):
-        middle_x = from_x + number * step
-        rows[number].lines.append(Line("message", middle_x - step / 2, "top", middle_x + step / 2, "bottom"))
-    rows[last].lines.append(Line("message", to_x - step / 2, "top", to_x, "mark", has_head=True))
+def _short_of(receiver: Column, from_x: float) -> float:
+    return receiver.x - math.copysign(LOST_GAP * receiver.width, receiver.x - from_x)
 
 
-def _columns(explanation: Explanation) -> dict[str, Column]:
-    events = explanation.events
+def _draw_slope(rows: Sequence[Row], whole: Line) -> None:
+    """Cut an arrow from the first row to the last into a piece for each. It is straight if the rows are equally high."""
+    begins = _DEPTHS[whole.y1]
+    height = len(rows) - 1 + _DEPTHS[whole.y2] - begins
+    for number, row in enumerate(rows):
+        piece = whole._replace(has_head=row is rows[-1])
+        if row is not rows[0]:
+            piece = piece._replace(x1=whole.x1 + (whole.x2 - whole.x1) * (number - begins) / height, y1="top")
+        if row is not rows[-1]:
+            piece = piece._replace(x2=whole.x1 + (whole.x2 - whole.x1) * (number + 1 - begins) / height, y2="bottom")
+        row.lines.append(piece)
+
+
+def _columns(events: Sequence[Event], cluster: Sequence[str]) -> dict[str, Column]:
     involved = [name for event in events for name in (event.node, event.peer, *event.nodes) if name]
     has_clients = CLIENTS in involved or any(event.lane == "client" for event in events)
-    nodes = [node for node in dict.fromkeys((*explanation.nodes, *involved)) if node != CLIENTS]
+    nodes = [node for node in dict.fromkeys((*cluster, *involved)) if node != CLIENTS]
     if len(nodes) > MAX_IDLE_COLUMNS:
         nodes = [node for node in nodes if node in involved]
     names = [CLIENTS, *nodes] if has_clients else nodes

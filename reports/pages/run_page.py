@@ -19,9 +19,9 @@ from harness.record.service_level import ServiceLevel
 from harness.text.times import instant, span
 from nemesis.faults.verify import VERIFY
 from reports import wording
-from reports.figures.black_box_spacetime import wire_diagram
+from reports.figures.diagram import Diagram
 from reports.figures.explanation_drawing import Drawing
-from reports.figures.spacetime_layout import Diagram
+from reports.figures.wire_diagram import wire_diagram
 from reports.loading import load
 from reports.model import RunModel, fault_name, run_time
 from reports.pages.sections import line_coverage, sites
@@ -34,8 +34,8 @@ from reports.pages.sections.tables import coverage, environment_rows, fault_rows
 from reports.pages.sections.timeline import sample, timeline_data
 from reports.pages.templating import render
 from reports.paxos.agreement import log_grids, slots
+from reports.paxos.diagram import diagram
 from reports.paxos.leaders import leaders
-from reports.paxos.spacetime import diagram
 from reports.statistics import censored_quantile, nearest_rank
 from reports.text.caveats import NO_REQUESTS, caveats_of
 from reports.text.explanation import unfolded
@@ -101,8 +101,8 @@ def report_html(
         "verdict": str(model.verdict or "NONE"),
         "caveats": caveats_of(model.results) if model.results else None,
         "cause": cause,
-        "trail": try_build("explanation", lambda: Drawing(cause.explanation) if cause else None),
-        "whole_trail": try_build("explanation", lambda: Drawing(unfolded(cause.explanation)) if cause else None),
+        "trail": try_build("explanation", lambda: Drawing.of(cause.explanation) if cause else None),
+        "whole_trail": try_build("explanation", lambda: Drawing.of(unfolded(cause.explanation)) if cause else None),
         "explain_command": explain_command(model.directory) if findings and model.plan else "",
         "findings": findings,
         "shrunk": shrunk,

@@ -1,7 +1,7 @@
 """A counterexample: the steps of the built-in Paxos that led to a violation, each with a sentence that explains it.
 
 A *step* is one event in the trace of an *agent* (a Paxos node), such as "r1 votes for A in slot 7". ``relevant_steps``
-selects the steps, ``explain`` writes the sentences, and ``spacetime`` draws the result. This module combines the first
+selects the steps, ``explain`` writes the sentences, and ``diagram`` draws the result. This module combines the first
 two, and adds steps that no agent recorded: where faults begin and end, and if necessary the violation itself.
 """
 

@@ -12,10 +12,11 @@ from itertools import pairwise
 from msgspec.structs import replace
 
 from harness.checkers.case import Case
-from harness.checkers.recording import InjectedFault, Recording, seconds
+from harness.checkers.recording import InjectedFault, Recording
 from harness.consensus.checkers.printed_record import Request, quoted, record_of
 from harness.record.periods import Period, merged, split
 from harness.record.results import Violation
+from harness.text.times import instant
 from nemesis.faults import KINDS, Trait, fault_params, has_trait
 from nemesis.faults.partition import ARRIVE, IN_FLIGHT
 from nemesis.plan import SECOND
@@ -97,7 +98,7 @@ class QuietPeriods:
             in_vain = self._submitted(since_ns, until_ns - timeout_ns)
             if self._has_probed(in_vain, down) and until_ns - in_vain[0].time_ns >= self._recovery_ns:
                 text = (
-                    f"no submitted value was learned from {seconds(since_ns)} to {seconds(until_ns)}, although no "
+                    f"no submitted value was learned from {instant(since_ns)} to {instant(until_ns)}, although no "
                     f"fault was active and {len(in_vain)} values were submitted"
                 )
                 yield self._at(since_ns, self._run.violation(text, rule=STALLED_RULE, anomaly="No progress"))
@@ -120,8 +121,8 @@ class QuietPeriods:
             first = min(learned, key=lambda request: request.learned_ns or 0, default=None)
             if first and self._submitted(first.learned_ns or 0, until_ns - self._recovery_ns):
                 text = (
-                    f"{learner} learned nothing from {seconds(since_ns)} to {seconds(until_ns)}, although no fault was "
-                    f"active and another learner learned {quoted(first.value)} at {seconds(first.learned_ns or 0)}"
+                    f"{learner} learned nothing from {instant(since_ns)} to {instant(until_ns)}, although no fault was "
+                    f"active and another learner learned {quoted(first.value)} at {instant(first.learned_ns or 0)}"
                 )
                 yield self._at(since_ns, self._run.violation(text, rule=BEHIND_RULE, anomaly="Learner left behind"))
 

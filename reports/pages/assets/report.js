@@ -1,12 +1,11 @@
 "use strict";
-/* The interactive parts: copy button, diagram stepper, log filter and timeline. The page is readable without them. */
+/* The interactive parts: copy button, log filter and timeline. The page is readable without them. */
 
 (() => {
   const find = (selector, from = document) => from.querySelector(selector);
   const all = (selector, from = document) => [...from.querySelectorAll(selector)];
 
   copyButton();
-  all("figure.spacetime").forEach(stepper);
   all("figure.logs").forEach(logFilter);
   if (find("#live") && find("#data")) timeline(JSON.parse(find("#data").textContent));
   if (find("#runs")) runFilter();
@@ -27,45 +26,6 @@
       button.textContent = "Copied";
       setTimeout(() => { button.textContent = "Copy"; }, 1500);
     });
-  }
-
-  /* One step at a time: later steps are faint, and the current one is described in a sentence. */
-  function stepper(figure) {
-    const steps = all("g.step", figure);
-    const told = all(".told li", figure);
-    const bar = find(".stepper", figure);
-    const output = find("output", bar);
-    let at = 0;
-    const show = (next) => {
-      at = Math.max(0, Math.min(steps.length, next));
-      figure.classList.toggle("stepping", at > 0);
-      figure.dataset.at = at;
-      steps.forEach((step, place) => {
-        step.classList.toggle("later", at > 0 && place >= at);
-        step.classList.toggle("now", place === at - 1);
-      });
-      told.forEach((line, place) => line.classList.toggle("now", place === at - 1));
-      const current = steps[at - 1];
-      output.textContent = current
-        ? `${at} of ${steps.length}: ${find("title", current).textContent}`
-        : `${steps.length} steps. Use the arrow keys to step through them, or click one.`;
-      output.classList.toggle("conflict", Boolean(current && current.classList.contains("conflict")));
-      if (current) bringIntoView(find(".scroll", figure), find(".mark", current));
-    };
-    bar.hidden = false;
-    all("button", bar).forEach((button) => button.addEventListener("click", () => show(at + Number(button.dataset.go))));
-    steps.forEach((step, place) => step.addEventListener("click", () => show(place + 1)));
-    figure.addEventListener("keydown", (event) => {
-      if (event.altKey || event.ctrlKey || event.metaKey) return;
-      const move = { ArrowRight: 1, ArrowDown: 1, ArrowLeft: -1, ArrowUp: -1 }[event.key];
-      if (move) show(at + move);
-      else if (event.key === "Home") show(1);
-      else if (event.key === "End") show(steps.length);
-      else if (event.key === "Escape") show(0);
-      else return;
-      event.preventDefault();
-    });
-    show(0);
   }
 
   /* Log lines by words, by node, and with or without routine lines. A search looks at routine lines too. */
@@ -99,13 +59,6 @@
       opened.forEach((details) => { details.open = true; });
     });
     addEventListener("afterprint", () => opened.forEach((details) => { details.open = false; }));
-  }
-
-  /* On a narrow screen the lane of the step may be outside. */
-  function bringIntoView(holder, mark) {
-    const frame = holder.getBoundingClientRect();
-    const { left, right } = mark.getBoundingClientRect();
-    if (left < frame.left + 20 || right > frame.right - 110) holder.scrollLeft += left - frame.left - frame.width / 3;
   }
 
   /* The index of a store: words and a verdict filter the rows. */

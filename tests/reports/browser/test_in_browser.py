@@ -102,35 +102,15 @@ def test_page_shows_the_verdict_without_errors_or_network_requests(
 
 
 @pytest.mark.sampled
-def test_diagram_steps_advance_by_button_and_key(browser: Any, illustrated: Path) -> None:
-    browser.open(illustrated)
-    state = "[document.querySelector('.spacetime').dataset.at, document.querySelector('.stepper output').textContent]"
-    assert browser.run(state)[0] == "0"
-    browser.run("document.querySelector('[data-go=\"1\"]').focus(); document.querySelector('[data-go=\"1\"]').click()")
-    at, sentence = browser.run(state)
-    assert at == "1" and "p0 begins phase 1" in sentence
-    browser.press("ArrowRight")
-    at, sentence = browser.run(state)
-    assert at == "2" and "a0 promises ballot 1.0" in sentence
-    assert browser.run("document.querySelectorAll('.step.now').length") == 1
-    browser.press("End")
-    assert "This breaks agreement" in browser.run(state)[1]
-    browser.press("Home")
-    assert browser.run(state)[0] == "1"
-    browser.press("Escape")
-    assert browser.run(state)[0] == "0" and browser.run("document.querySelectorAll('.step.later').length") == 0
-
-
-@pytest.mark.sampled
-def test_a_step_comes_into_view_on_a_narrow_screen(browser: Any, illustrated: Path) -> None:
-    browser.open(illustrated, width=400)
-    for _ in range(40):
-        browser.run("document.querySelector('[data-go=\"1\"]').click()")
-    mark, frame = browser.run(
-        "['.step.now .mark', '.spacetime .scroll'].map(s => document.querySelector(s).getBoundingClientRect().right)"
-    )
-    assert 0 < mark < frame
-    assert browser.run("document.documentElement.scrollWidth") == 400
+@pytest.mark.parametrize("width", [400, 1280])
+def test_diagram_shows_each_step_beside_its_lanes(browser: Any, illustrated: Path, width: int) -> None:
+    browser.open(illustrated, width=width)
+    steps = browser.run("[...document.querySelectorAll('.spacetime .what')].map(what => what.innerText)")
+    assert "p0 begins phase 1" in steps[0]
+    assert "This breaks agreement" in steps[-1]
+    letters = browser.run("[...document.querySelectorAll('.spacetime text.value')].map(text => text.textContent)")
+    assert set(letters) == {"A", "B"}
+    assert browser.run("document.documentElement.scrollWidth") <= width
 
 
 @pytest.mark.sampled
@@ -281,13 +261,11 @@ def test_baseline_is_shown_beside_the_run(browser: Any, make_run: MakeRun) -> No
 @pytest.mark.sampled
 def test_printed_page_shows_the_plots_and_every_step(browser: Any, illustrated: Path) -> None:
     browser.open(illustrated)
-    browser.run("document.querySelector('[data-go=\"1\"]').click()")
     browser.call("Emulation.setEmulatedMedia", media="print")
     shown = "(s => [...document.querySelectorAll(s)].filter(e => e.getClientRects().length).length)"
     assert browser.run(f"{shown}('#static object')") == 3
-    assert browser.run(f"{shown}('button, nav, .stepper, #live')") == 0
-    opacities = browser.run("[...document.querySelectorAll('.step.later')].map(e => getComputedStyle(e).opacity)")
-    assert set(opacities) == {"1"}
+    assert browser.run(f"{shown}('button, nav, #live')") == 0
+    assert browser.run(f"{shown}('.spacetime .what')") > 10
     sign = "getComputedStyle(document.querySelector('.verdict .sign'))"
     assert browser.run(f"{sign}.printColorAdjust") == "exact", "white on nothing could not be read"
     browser.call("Emulation.setEmulatedMedia", media="")

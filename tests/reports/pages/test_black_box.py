@@ -8,8 +8,9 @@ from click.testing import CliRunner
 
 from harness.commands import events
 from harness.record.results import Violation
-from reports.figures.black_box_spacetime import FILE, wire_diagram
+from harness.record.scrubbing import WIRE
 from reports.figures.lanes import event_lanes, node_lanes
+from reports.figures.wire_diagram import wire_diagram
 from reports.loading import load
 from reports.model import RunModel
 from reports.pages.sections.log_view import MAX_LINES, log_view
@@ -60,12 +61,13 @@ def test_the_timeline_has_leaders_log_events_and_the_violation(model: RunModel) 
 def test_the_diagram_has_the_messages_syncs_and_lines_around_the_violation(model: RunModel) -> None:
     found = wire_diagram(model, first(model))
     assert found is not None
-    assert {(step.lane, step.mark) for step in found.steps} >= {("clients", "dot"), ("n2", "square"), ("n1", "bolt")}
-    assert any(step.mark == "diamond" for step in found.steps)
-    assert sum(arrow.lost for arrow in found.arrows) == 1
-    assert all(arrow.y2 > arrow.y1 for arrow in found.arrows)
-    assert [step.when for step in found.steps if step.conflict] == ["6.010000"]
-    assert len(found.steps) < found.total
+    events = [row.event for row in found.drawing.rows]
+    assert {(event.node, event.lane) for event in events} >= {("clients", "node"), ("n2", "disk")}
+    assert [event.nodes for event in events if event.lane == "fault"] == [("n1", "n2", "n3"), ("n1",)]
+    assert any(event.text.startswith("logs: ") for event in events)
+    assert [line.kind for row in found.drawing.rows for line in row.lines].count("lost") == 1
+    assert [event.time_ns for event in events if event.is_key] == [6_010_000_000]
+    assert found.notes == ["34 of 83 steps are drawn."]
 
 
 def test_agreement_grid_shows_mismatches_between_values_logged_by_nodes(tmp_path: Path) -> None:
@@ -73,7 +75,7 @@ def test_agreement_grid_shows_mismatches_between_values_logged_by_nodes(tmp_path
     (grid,) = log_grids(model)
     assert [check.stats["compared"] for check in model.checks if check.name == "agreement"] == [grid.compared]
     assert [(one.slot, one.values) for one in grid.mismatches] == [("17", (("n1 and n2", "same"), ("n3", "other")))]
-    assert not (tmp_path / FILE).exists() and wire_diagram(model, first(model)) is None
+    assert not (tmp_path / WIRE).exists() and wire_diagram(model, first(model)) is None
 
 
 @pytest.mark.parametrize(

@@ -75,6 +75,6 @@ def test_explanation_of_the_shrunk_run_is_preferred_and_named_as_such(run):
 
 def test_large_cluster_without_disks_gets_lanes_only_for_the_nodes_involved():
     events = (Event(1, "n20", "votes"), Event(2, "", "a pause", "fault", nodes=("n3",)))
-    drawing = Drawing(explanations.lost_write(30, events=events))
+    drawing = Drawing.of(explanations.lost_write(30, events=events))
     assert [(column.name, column.disk_x) for column in drawing.columns] == [("n3", None), ("n20", None)]
     assert len(drawing.without_lane) == 28

@@ -15,7 +15,8 @@ from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions, plan_for
 from nemesis.plan import SECOND, encode_plan, load_plan
-from reports.figures.dispute_plot import story_png
+from reports.figures.explanation_drawing import Drawing
+from reports.figures.spacetime_plot import drawing_png
 from reports.loading import load
 from reports.text.explanation import explanation_text
 from tests.harness.failures.explaining.recording import record
@@ -110,7 +111,7 @@ def test_ballots_are_shown_also_without_a_replay(tmp_path):
     assert sum(event.text == "promised ballot 2" for event in explanation.events) == 3
     [marked] = [event for event in explanation.events if event.breaks]
     assert (marked.breaks, marked.text) == ("vote/contradicts-quorum", "accepted `v21` in ballot 2")
-    assert story_png(load(run), explanation).startswith(b"\x89PNG")
+    assert drawing_png(load(run), Drawing.of(explanation), explanation.summary).startswith(b"\x89PNG")
 
 
 def test_shrinking_removes_needless_noise_and_ends_at_the_failure(tmp_path):

@@ -1,7 +1,7 @@
 """The space-time diagram of a black-box run.
 
 It shows the messages around a violation, with log lines and syncs on each node's lane. It needs only the record, so a page
-has it until the failure is explained. From then on, the page has ``explanation_drawing.py`` instead.
+has it until the failure is explained.
 
 A backend that sees the traffic writes ``trace/wire.jsonl``, one JSON array per line, with raw timestamps::
 
@@ -14,34 +14,29 @@ syncs and log lines.
 
 import re
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, replace
-from typing import Any
+from dataclasses import dataclass
+from operator import attrgetter
+from typing import Any, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
+from harness.record.explanation import Event
+from harness.record.log_lines import LogLine
 from harness.record.results import Violation
+from harness.record.scrubbing import WIRE
 from harness.text.times import span
-from reports.figures.spacetime_layout import (
-    LETTER_WIDTH,
-    LOST_ARROW_SHARE,
-    MARK_RADIUS,
-    MAX_STEPS,
-    ROW,
-    Arrow,
-    Diagram,
-    Layout,
-    Step,
-)
+from reports.figures.diagram import MAX_STEPS, Diagram, fault_events, notes_on_omissions
+from reports.figures.explanation_drawing import CLIENTS, Drawing
 from reports.model import RunModel
 from reports.pages.sections.log_view import classify_lines, value_pattern
 from reports.wording import count, printed
 
-FILE = "trace/wire.jsonl"
-CLIENTS = "clients"
-RIGHT_MARGIN = 260
 _MAX_LOG_EVENTS = 6
+_MAX_PREVIEW = 120
 _CONTEXT_KINDS = ("fault", "leader")
 """These events of a violation are context. The others (operations, log lines and exits) are its *evidence*."""
+_BY_TIME = attrgetter("time_ns")
 NEAR_NS = 50_000_000
 """Anything within this time before an event counts as near it."""
 
@@ -62,21 +57,12 @@ class _Sync(msgspec.Struct, array_like=True, tag="sync", gc=False):
     file: str
 
 
-@dataclass(frozen=True)
-class _Item:
-    """A candidate for a row. A message has a ``target``, and no ``arrives_ns`` if it was lost."""
+class _Item(NamedTuple):
+    """A candidate for a row."""
 
-    time_ns: int
-    lane: str
-    mark: str
-    label: str
-    sentence: str
+    event: Event
     notable: bool = False
     """Whether it is evidence of the violation, or mentions one of its values."""
-    conflict: bool = False
-    """Whether it is highlighted as the step at which the violation shows."""
-    target: str = ""
-    arrives_ns: int | None = None
 
 
 @dataclass(frozen=True)
@@ -95,16 +81,17 @@ class _Focus:
 
         Prefer items that mention the violation's values, then those during this event, then those on its node.
         """
-        gap = max(0, self.begin_ns - item.time_ns, item.time_ns - self.end_ns)
+        event = item.event
+        gap = max(0, self.begin_ns - event.time_ns, event.time_ns - self.end_ns)
         is_outside = gap > 0
-        is_elsewhere = self.node not in (item.lane, item.target)
-        distance_ns = gap if is_outside else self.end_ns - item.time_ns
+        is_elsewhere = self.node not in (event.node, event.peer)
+        distance_ns = gap if is_outside else self.end_ns - event.time_ns
         return not item.notable, is_outside, is_elsewhere, distance_ns
 
 
 def wire_diagram(model: RunModel, violation: Violation) -> Diagram | None:
     """None if the run recorded no traffic, or the violation has no time."""
-    if not violation.time_ns or not (model.directory / FILE).is_file():
+    if not violation.time_ns or not (model.directory / WIRE).is_file():
         return None
     required = _violation_items(model, violation)
     foci = _foci(model, violation)
@@ -112,15 +99,20 @@ def wire_diagram(model: RunModel, violation: Violation) -> Diagram | None:
     def near(time_ns: int) -> bool:
         return any(focus.is_near(time_ns) for focus in foci)
 
-    required += _log_events(model, min(item.time_ns for item in required), violation.time_ns, near)
+    required += _log_events(model, min(item.event.time_ns for item in required), violation.time_ns, near)
     optional = [*_traffic(model, near, value_pattern(model, violation)), *_log_lines(model, violation, near)]
     rows_per_focus = max(2, (MAX_STEPS - len(required)) // len(foci))
     chosen: dict[int, _Item] = {}  # by identity, because an item can be near several events
     for focus in foci:
-        around = [item for item in optional if focus.is_near(item.time_ns)]
+        around = [item for item in optional if focus.is_near(item.event.time_ns)]
         chosen |= {id(item): item for item in sorted(around, key=focus.rank)[:rows_per_focus]}
-    items = sorted([*chosen.values(), *required], key=lambda item: item.time_ns)
-    return _build_diagram(model, items, len(required) + len(optional))
+    steps = sorted((item.event for item in (*chosen.values(), *required)), key=_BY_TIME)
+    names = {name for step in steps for name in (step.node, step.peer, *step.nodes) if name}
+    lanes = sorted(names, key=lambda name: (len(name), name))
+    named = {(step.time_ns, step.nodes) for step in steps if step.lane == "fault"}
+    faults = [fault for fault in fault_events(model, lanes, steps) if (fault.time_ns, fault.nodes) not in named]
+    drawing = Drawing(sorted([*faults, *steps], key=_BY_TIME), lanes)
+    return Diagram(drawing, notes_on_omissions(len(steps), len(required) + len(optional)))
 
 
 def _violation_items(model: RunModel, violation: Violation) -> list[_Item]:
@@ -129,18 +121,10 @@ def _violation_items(model: RunModel, violation: Violation) -> list[_Item]:
     evidence_indexes = [index for index, item in enumerate(items) if item.notable]
     if evidence_indexes:
         last = evidence_indexes[-1]
-        items[last] = replace(items[last], conflict=True)
+        items[last] = _Item(replace(items[last].event, is_key=True), notable=True)
         return items
-    verdict = _Item(
-        violation.time_ns,
-        _lane_of(violation),
-        mark="burst",
-        label="violation",
-        sentence=violation.sentence,
-        notable=True,
-        conflict=True,
-    )
-    return [*items, verdict]
+    verdict = Event(violation.time_ns, _lane_of(violation), violation.sentence, is_key=True)
+    return [*items, _Item(verdict, notable=True)]
 
 
 def _event_item(model: RunModel, event: dict[str, Any]) -> _Item:
@@ -150,18 +134,16 @@ def _event_item(model: RunModel, event: dict[str, Any]) -> _Item:
     text = event["text"]
     match event["kind"]:
         case "fault":
-            targets = next((fault.targets for fault in model.all_faults if fault.index == event["fault"]), ())
-            lane = targets[0] if targets else CLIENTS
-            return _Item(time_ns, lane, mark="bolt", label=text, sentence=f"Fault: {text}.")
-        case "leader":
-            return _Item(time_ns, node, mark="star", label=text, sentence=f"{node} {text}")
+            fault = next((fault for fault in model.all_faults if fault.index == event["fault"]), None)
+            until_ns = fault.end_ns if fault and fault.begin_ns == time_ns else None
+            return _Item(Event(time_ns, "", text, "fault", until_ns, nodes=tuple(fault.targets) if fault else ()))
         case "operation":
-            sentence = f"{node or 'The cluster'} completes {text}."
-            return _Item(time_ns, CLIENTS, mark="circle", label=text, sentence=sentence, notable=True)
+            where = f" at {node}" if node else ""
+            return _Item(Event(time_ns, CLIENTS, f"complete {text}{where}"), notable=True)
         case "log":
-            return _Item(time_ns, node, mark="diamond", label=text, sentence=f"{node} logs: {text}", notable=True)
-        case _:
-            return _Item(time_ns, node, mark="cross", label=text, sentence=f"{node} {text}", notable=True)
+            return _Item(Event(time_ns, _node_of(node), f"logs: {text}"), notable=True)
+        case kind:
+            return _Item(Event(time_ns, _node_of(node), text), notable=kind not in _CONTEXT_KINDS)
 
 
 def _foci(model: RunModel, violation: Violation) -> list[_Focus]:
@@ -180,13 +162,13 @@ def _foci(model: RunModel, violation: Violation) -> list[_Focus]:
 
 
 def _lane_of(violation: Violation) -> str:
-    return violation.agents[0] if violation.agents else CLIENTS
+    return _node_of(violation.agents[0]) if violation.agents else CLIENTS
 
 
 def _traffic(model: RunModel, near: Callable[[int], bool], mentioned: re.Pattern[str]) -> Iterator[_Item]:
     decode = msgspec.json.Decoder(_Message | _Sync).decode
     zero_ns = model.started_ns
-    with (model.directory / FILE).open("rb") as file:
+    with (model.directory / WIRE).open("rb") as file:
         for line in file:
             try:
                 row = decode(line)
@@ -195,26 +177,23 @@ def _traffic(model: RunModel, near: Callable[[int], bool], mentioned: re.Pattern
             if isinstance(row, _Sync):
                 if near(row.end_ns - zero_ns):
                     text = f"sync of {row.file or 'the directory'} done ({span(row.end_ns - row.begin_ns)})"
-                    yield _Item(row.end_ns - zero_ns, row.node, "square", text, f"{row.node}: {text}.")
+                    yield _Item(Event(row.end_ns - zero_ns, _node_of(row.node), text, "disk"))
             elif near(row.sent_ns - zero_ns):
-                yield _message(row, zero_ns, bool(mentioned.search(row.preview)))
+                yield _Item(_message(row, zero_ns), notable=bool(mentioned.search(row.preview)))
 
 
-def _message(row: _Message, zero_ns: int, notable: bool) -> _Item:
+def _message(row: _Message, zero_ns: int) -> Event:
     fate = "it is lost" if row.delivered_ns is None else f"it arrives {span(row.delivered_ns - row.sent_ns)} later"
-    sentence = f"{row.source} sends {count(row.size, 'byte')} to {row.target}; {fate}: {row.preview}"
+    verb = "send" if row.source == CLIENTS else "sends"
+    text = f"{verb} {count(row.size, 'byte')} to {row.target}; {fate}: {printed(row.preview, _MAX_PREVIEW)}"
     arrives_ns = None if row.delivered_ns is None else row.delivered_ns - zero_ns
-    label = row.preview or count(row.size, "byte")
-    return _Item(
-        time_ns=row.sent_ns - zero_ns,
-        lane=row.source,
-        mark="dot",
-        label=label,
-        sentence=sentence,
-        notable=notable,
-        conflict=False,
-        target=row.target,
-        arrives_ns=arrives_ns,
+    return Event(
+        row.sent_ns - zero_ns,
+        _node_of(row.source),
+        text,
+        until_ns=arrives_ns,
+        peer=_node_of(row.target),
+        data=row.preview,
     )
 
 
@@ -223,15 +202,7 @@ def _log_lines(model: RunModel, violation: Violation, near: Callable[[int], bool
     mentioned = value_pattern(model, violation)
     for line, weight in zip(lines, classify_lines(model, violation, lines), strict=True):
         if weight != "evidence" and line.text.strip():
-            notable = bool(mentioned.search(line.text))
-            yield _Item(
-                line.time_ns,
-                line.node,
-                mark="diamond",
-                label=line.text,
-                sentence=f"{line.source} logs: {line.text}",
-                notable=notable,
-            )
+            yield _Item(_logged(line), notable=bool(mentioned.search(line.text)))
 
 
 def _log_events(model: RunModel, begin_ns: int, end_ns: int, near: Callable[[int], bool]) -> list[_Item]:
@@ -239,68 +210,15 @@ def _log_events(model: RunModel, begin_ns: int, end_ns: int, near: Callable[[int
     lines = (line for matches in model.log_events.values() for line in matches)
     between = {line for line in lines if begin_ns <= line.time_ns <= end_ns and not near(line.time_ns)}
     first = sorted(between, key=lambda line: (line.time_ns, line.source))[:_MAX_LOG_EVENTS]
-    return [_Item(line.time_ns, line.node, "diamond", line.text, f"{line.source} logs: {line.text}") for line in first]
+    return [_Item(_logged(line)) for line in first]
 
 
-def _build_diagram(model: RunModel, items: list[_Item], total: int) -> Diagram:
-    items = [replace(item, lane=_node_of(item.lane), target=_node_of(item.target)) for item in items]
-    names = {name for item in items for name in (item.lane, item.target) if name}
-    lanes = sorted(names, key=lambda name: (name != CLIENTS, len(name), name))
-    layout = Layout(lanes, [item.time_ns for item in items], RIGHT_MARGIN)
-    width = layout.xs[lanes[-1]] + RIGHT_MARGIN
-    steps = [_step(item, row, layout, width) for row, item in enumerate(items)]
-    arrows = [_arrow(item, steps[row], layout) for row, item in enumerate(items) if item.target not in ("", item.lane)]
-    bands = tuple(replace(band, label="") for band in layout.fault_bands(model))
-    return Diagram(
-        width=width,
-        height=layout.height,
-        lane_width=layout.lane_width,
-        lanes=tuple(layout.xs.items()),
-        steps=tuple(steps),
-        bands=bands,
-        arrows=tuple(arrows),
-        letters=(),
-        total=total,
-        begins_ns=layout.begin_ns,
-        messages_recorded=True,
-    )
+def _logged(line: LogLine) -> Event:
+    process = f" in {line.process}" if line.process else ""
+    return Event(line.time_ns, line.node, f"logs{process}: {line.text}")
 
 
 def _node_of(process: str) -> str:
     """The processes of a node, named ``NODE.PROCESS``, share its lane."""
     node, _, _ = process.partition(".")
     return node
-
-
-def _step(item: _Item, row: int, layout: Layout, width: float) -> Step:
-    x = layout.xs[item.lane]
-    max_letters = int((width - x - 24) / LETTER_WIDTH)
-    label = printed(item.label.replace('"', "").replace("`", ""), 400)  # JSON is shorter without its quotes
-    if len(label) > max_letters:
-        label = f"{label[: max_letters - 1]}…"
-    return Step(
-        number=row + 1,
-        lane=item.lane,
-        x=x,
-        y=layout.ys[row],
-        mark=item.mark,
-        letter="",
-        hue=0,
-        label=label,
-        when=f"{item.time_ns / 1e9:.6f}",
-        sentence=printed(item.sentence, 300),
-        conflict=item.conflict,
-        pause=layout.pauses[row],
-    )
-
-
-def _arrow(message: _Item, sent: Step, layout: Layout) -> Arrow:
-    target_x = layout.xs[message.target]
-    end_y = sent.y + ROW / 2  # every arrow slopes downwards
-    if message.arrives_ns is None:
-        end_x = sent.x + LOST_ARROW_SHARE * (target_x - sent.x)
-    else:
-        direction = 1 if target_x > sent.x else -1
-        end_x = target_x - MARK_RADIUS / 3 * direction
-        end_y = max(end_y, layout.y_at(message.arrives_ns))
-    return Arrow(sent.x, sent.y, end_x, end_y, lost=message.arrives_ns is None, title=sent.sentence)

@@ -7,14 +7,17 @@ from pathlib import Path
 
 import pytest
 
+from harness.record.explanation import Event
 from harness.record.results import Violation
 from harness.record.rows import AgentEvent, Ballot, Command
+from reports.figures.diagram import MAX_STEPS, Diagram
+from reports.figures.explanation_drawing import Arrow, Drawing
 from reports.loading import load
 from reports.model import ProtocolEvent, RunModel, run_time
 from reports.pages.run_page import violations
 from reports.pages.sections.operations import operation_diagram, operation_text
+from reports.paxos.diagram import NO_MESSAGES, diagram
 from reports.paxos.explain import Reader, Remark
-from reports.paxos.spacetime import MAX_STEPS, Arrow, Durable, _clear_of_notes, diagram
 
 MakeRun = Callable[..., Path]
 A = (Command(0, 0, 0, "write", "k", "a"),)
@@ -26,22 +29,33 @@ def _violation(model: RunModel) -> Violation:
     return next(iter(violations(model.results)))[1]
 
 
+def _events(found: Diagram, lane: str = "node") -> list[Event]:
+    return [row.event for row in found.drawing.rows if row.event.lane == lane]
+
+
+def _arrows(found: Diagram) -> list[str]:
+    return sorted(line.kind for row in found.drawing.rows for line in row.lines if line.has_head)
+
+
 def test_two_values_in_a_slot_are_explained_step_by_step(make_run: MakeRun) -> None:
     model = load(make_run("agreement", operations=400))
     found = diagram(model, _violation(model))
     assert found is not None
-    conflicts = [step.sentence for step in found.steps if step.conflict]
+    conflicts = [f"{step.node} {step.text}" for step in _events(found) if step.is_key]
     assert len(conflicts) == 3
     assert "a1 recovers" in conflicts[0] and "A promise must survive a crash" in conflicts[0]
     assert "although a majority had voted for A" in conflicts[1]
     assert "l1 learns" in conflicts[2] and "l0 had learned A" in conflicts[2] and "agreement" in conflicts[2]
     assert [letter for letter, _ in found.letters] == ["A", "B"]
-    assert any("cut the power of a1" in step.sentence for step in found.steps)
-    assert [step.lane for step in found.steps if step.mark == "circle"] == ["l0", "l1"]
-    assert [name for name, _ in found.lanes] == ["p0", "p1", "a0", "a1", "a2", "l0", "l1"]
-    assert [band.label for band in found.bands] == ["power"]
-    ys = [step.y for step in found.steps]
-    assert ys == sorted(ys)
+    [fault] = _events(found, "fault")
+    assert "cut the power of a1" in fault.text and fault.nodes == ("a1",)
+    learned = [
+        (row.event.node, row.value.letter) for row in found.drawing.rows if row.value and "learns" in row.event.text
+    ]
+    assert learned == [("l0", "A"), ("l1", "B")]
+    assert [column.name for column in found.drawing.columns] == ["p0", "p1", "a0", "a1", "a2", "l0", "l1"]
+    times = [row.event.time_ns for row in found.drawing.rows]
+    assert times == sorted(times)
 
 
 @pytest.mark.slow
@@ -49,11 +63,11 @@ def test_messages_are_arrows_only_if_the_network_recorded_them(make_run: MakeRun
     run = make_run("agreement", operations=400)
     model = load(run)
     found = diagram(model, _violation(model))
-    assert found is not None and found.messages_recorded
-    assert sorted(arrow.lost for arrow in found.arrows) == [False, False, True]
+    assert found is not None and found.notes == []
+    assert _arrows(found) == ["lost", "message", "message"]
     (run / "trace" / "network.0.rows").unlink()
     silent = diagram(load(run), _violation(model))
-    assert silent is not None and not silent.messages_recorded and silent.arrows == ()
+    assert silent is not None and silent.notes == [NO_MESSAGES] and _arrows(silent) == []
 
 
 def test_acceptor_that_forgets_a_sent_vote_on_recovery_is_marked_as_a_conflict(make_run: MakeRun) -> None:
@@ -84,16 +98,17 @@ def test_diagram_adds_a_final_step_for_a_violation_that_no_event_explains(make_r
     model = load(make_run("pass", operations=200))
     found = diagram(model, Violation("x/y", "It is seen here.", time_ns=model.duration_ns, slot=3, agents=("a1",)))
     assert found is not None
-    assert [(step.lane, step.mark, step.conflict) for step in found.steps][-1] == ("a1", "burst", True)
-    assert found.steps[-1].sentence.endswith(": It is seen here.")
+    last = _events(found)[-1]
+    assert (last.node, last.is_key) == ("a1", True)
+    assert last.text.endswith(": It is seen here.")
 
 
 def test_sent_vote_is_marked_as_durable(make_run: MakeRun) -> None:
     model = load(make_run("agreement", operations=400))
     found = diagram(model, _violation(model))
     assert found is not None
-    assert [item.text for item in found.durable] == ["disk A 1.0"]
-    assert found.durable[0].x == dict(found.lanes)["a0"]
+    [durable] = _events(found, "disk")
+    assert durable.node == "a0" and "vote for A in slot 17, ballot 1.0" in durable.text
 
 
 def test_diagram_falls_back_to_learners_without_a_trace(make_run: MakeRun) -> None:
@@ -102,7 +117,7 @@ def test_diagram_falls_back_to_learners_without_a_trace(make_run: MakeRun) -> No
     for path in (run / "trace").iterdir():
         path.unlink()
     found = diagram(load(run), violation)
-    assert found is not None and [step.lane for step in found.steps] == ["l0", "l1"]
+    assert found is not None and [step.node for step in _events(found)] == ["l0", "l1"]
     for path in (run / "decided").iterdir():
         path.unlink()
     assert diagram(load(run), violation) is None
@@ -113,7 +128,7 @@ def test_a_violation_without_a_slot_shows_what_its_agents_did_before(make_run: M
     model = load(make_run("pass", operations=600))
     found = diagram(model, Violation("acceptor/promise", "…", time_ns=model.duration_ns // 2, agents=("a1",)))
     assert found is not None
-    assert {step.lane for step in found.steps} == {"a1"}
+    assert {step.node for step in _events(found)} == {"a1"}
     assert diagram(model, Violation("x/y", "…", time_ns=model.duration_ns)) is None
 
 
@@ -122,18 +137,30 @@ def test_forgotten_promise_diagram_shows_the_ballots_election(make_run: MakeRun)
     at_ns = next(item.time_ns for item in model.protocol if item.agent == "a1" and item.event.kind == "recovered")
     found = diagram(model, Violation("promise/forgotten", "…", time_ns=at_ns, agents=("a1",)))
     assert found is not None
-    elections = [(step.lane, step.label) for step in found.steps if step.mark in ("triangle", "star")]
-    assert elections == [("p0", "prepare 1.0"), ("p0", "leads 1.0")]
-    assert [name for name, _ in found.lanes] == ["p0", "a1"]
-    assert "A promise must survive a crash" in found.steps[-1].sentence
+    elections = [step for step in _events(found) if step.text.startswith(("begins phase 1", "has the promises"))]
+    assert [(step.node, "ballot 1.0" in step.text) for step in elections] == [("p0", True), ("p0", True)]
+    assert [column.name for column in found.drawing.columns] == ["p0", "a1"]
+    assert "A promise must survive a crash" in _events(found)[-1].text
 
 
-def test_message_arrow_does_not_overlap_a_disk_label() -> None:
-    beside = (Durable(500.0, 100.0, "disk 1.1"),)
-    assert _clear_of_notes(Arrow(100.0, 60.0, 489.0, 101.0, False, ""), beside).x2 == beside[0].left - 2
-    assert _clear_of_notes(Arrow(489.0, 99.0, 100.0, 140.0, False, ""), beside).x1 == beside[0].left - 2
-    for elsewhere in (Arrow(100.0, 60.0, 489.0, 160.0, False, ""), Arrow(900.0, 60.0, 511.0, 100.0, False, "")):
-        assert _clear_of_notes(elsewhere, beside) == elsewhere
+@pytest.mark.parametrize(
+    ("sent_ns", "ended_ns", "pieces"),
+    [
+        pytest.param(10, 30, [("mark", "bottom"), ("top", "bottom"), ("top", "mark")], id="from step to step"),
+        pytest.param(15, 30, [("top", "bottom"), ("top", "mark")], id="sent between steps"),
+        pytest.param(10, 25, [("mark", "bottom"), ("top", "bottom")], id="arrived between steps"),
+        pytest.param(12, 18, [("mark", "bottom")], id="both between the same steps"),
+    ],
+)
+def test_arrow_is_one_line_across_the_rows_of_its_time(
+    sent_ns: int, ended_ns: int, pieces: list[tuple[str, str]]
+) -> None:
+    events = [Event(10, "a", "asks"), Event(20, "a", "waits"), Event(30, "b", "answers")]
+    drawing = Drawing(events, ["a", "b"], arrows=[Arrow("a", "b", sent_ns, ended_ns, is_lost=False, title="")])
+    lines = [line for row in drawing.rows for line in row.lines]
+    assert [(line.y1, line.y2) for line in lines] == pieces
+    assert [lines[0].x1, lines[-1].x2] == [column.x for column in drawing.columns]
+    assert [line.x2 for line in lines[:-1]] == [line.x1 for line in lines[1:]]
 
 
 def test_fault_step_shows_its_number_and_description() -> None:
@@ -154,7 +181,8 @@ def test_diagram_size_is_limited(make_run: MakeRun) -> None:
     crowded = RunModel(**{**vars(model), "protocol": (*model.protocol, *more)})
     found = diagram(crowded, _violation(model))
     assert found is not None
-    assert len(found.steps) == MAX_STEPS < found.total
+    assert len(_events(found)) <= MAX_STEPS
+    assert found.notes[0].startswith(f"{MAX_STEPS} of ")
 
 
 def _read(*steps: tuple[str, str, Ballot | None, tuple[Command, ...] | None]) -> list[Remark]:
