@@ -20,12 +20,12 @@ from __future__ import annotations
 
 import json
 import os
-import select
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
+from multiprocessing.connection import wait as wait_readable
 from pathlib import Path
 from subprocess import PIPE
 from typing import NamedTuple
@@ -382,7 +382,7 @@ class _Stutter:
         assert self._child.stdout is not None
         until = time.monotonic() + timeout_s
         while not enough():
-            if not select.select([self._child.stdout], [], [], max(0.0, until - time.monotonic()))[0]:
+            if not wait_readable([self._child.stdout.fileno()], max(0.0, until - time.monotonic())):
                 return False
             more = os.read(self._child.stdout.fileno(), 4096)
             if not more:

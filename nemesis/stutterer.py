@@ -96,7 +96,8 @@ class Stutterer:
         left = seconds
         while self.held or left > 0:
             began = time.monotonic()
-            ready, _, _ = select.select([0], [], [], POLL_S if self.held else min(left, POLL_S))
+            timeout_s = POLL_S if self.held else min(left, POLL_S)
+            ready, _, _ = select.select([0], [], [], timeout_s)  # poll would round a short phase up to a millisecond
             if self.held:
                 self.held_s += time.monotonic() - began
             else:

@@ -15,6 +15,7 @@ from abc import ABC, abstractmethod
 from array import array
 from collections.abc import Sequence
 from contextlib import suppress
+from multiprocessing.connection import wait as wait_readable
 from typing import IO
 
 from harness.backends.exits import check_not_killed
@@ -59,7 +60,7 @@ class LauncherHandle(ABC):
 
     def listen(self) -> None:
         """Read all pending notices without waiting."""
-        while select.select([self.control], [], [], 0)[0]:
+        while wait_readable([self.control], 0):
             try:
                 data, extra, _, _ = self.control.recvmsg(MESSAGE_BYTES_MAX, _ANCILLARY_BYTES)
             except ConnectionResetError:  # it exited with requests unread, but its earlier notices still arrive
@@ -71,10 +72,9 @@ class LauncherHandle(ABC):
             self._on_notice(data, pid, attached.get(socket.SCM_RIGHTS, ()))
 
     def _send(self, data: bytes, fds: Sequence[int] = ()) -> None:
-        while True:
-            _, writable, _ = select.select([self.control], [self.control], [])
-            if writable:
-                break
+        poll = select.poll()
+        poll.register(self.control, select.POLLIN | select.POLLOUT)
+        while not any(events & select.POLLOUT for _, events in poll.poll()):
             self.listen()  # the launcher may be blocked on sending a notice
         try:
             send_request(self.control, data, fds)

@@ -16,13 +16,13 @@ numbers, and ``process`` names one of a node's several programs, or is "" for th
 """
 
 import os
-import select
 import socket
 import sys
 import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager
 from functools import cached_property, partial
+from multiprocessing.connection import wait as wait_readable
 from pathlib import Path
 from typing import Any, Self
 
@@ -232,11 +232,11 @@ class BoxesBackend(RealTimeBackend[BoxedNode]):
             return
         timeout_s = 0.0 if self.disks.has_events() or host.supervisor.pending else timeout_s
         sources: list[Any] = [host.supervisor.control, *self.disks.controls.values()]
-        readable, _, _ = select.select(sources, [], [], timeout_s)
+        readable = wait_readable(sources, timeout_s)
         try:
             self.events += self.disks.read_events(readable)
         except HarnessFault:  # a disk server has ended, and the supervisor is about to say how
-            select.select([host.supervisor.control], [], [], STOP_S)
+            wait_readable([host.supervisor.control], STOP_S)
             host.poll()
             raise
         host.poll()

@@ -5,7 +5,7 @@ Without FUSE there are none, and nodes use plain directories.
 
 import socket
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from contextlib import contextmanager
 
 from harness.backends.boxes.disk.control import CLOSE_S, MOMENTS, DiskControl, DiskGone
@@ -84,7 +84,7 @@ class Disks:
     def has_events(self) -> bool:
         return any(disk.has_events() for disk in self.controls.values())
 
-    def read_events(self, readable: list[object]) -> Iterator[WatchedEvent]:
+    def read_events(self, readable: Container[object]) -> Iterator[WatchedEvent]:
         """``readable`` is the result of a ``select`` on the controls."""
         for node, disk in self.controls.items():
             if disk in readable or disk.has_events():

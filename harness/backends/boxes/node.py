@@ -11,11 +11,11 @@ node.
 import errno
 import os
 import resource
-import select
 import signal
 import socket
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
+from multiprocessing.connection import wait as wait_readable
 from pathlib import Path
 
 from harness.backends.boxes import messages
@@ -139,7 +139,7 @@ class _NamedPrograms:
             self._start(program, streams)
         self._notify(messages.Started("node", self._request.node, self._request.incarnation))
         while True:
-            readable, _, _ = select.select([self._parents.wake, self._channel.fileno()], [], [])
+            readable = wait_readable([self._parents.wake, self._channel.fileno()])
             if self._parents.wake in readable:
                 for _, name, code in self._parents.reap():
                     exited = messages.Exited("process", self._request.node, self._request.incarnation, code, name)

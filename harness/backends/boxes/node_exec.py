@@ -1,8 +1,8 @@
 """``Node.exec`` in boxes: a child of the supervisor joins a running node's namespaces, and runs the program there."""
 
 import os
-import select
 from contextlib import suppress
+from multiprocessing.connection import wait as wait_readable
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -66,7 +66,7 @@ def _supervise(setup: Setup, start: Start, channels: Channels) -> int:
     if pid == 0:
         failure = execute_program(start, program, channels.streams)
         raise OSError(failure)  # ``run_in_node`` prints it, and ends this child
-    readable, _, _ = select.select([pidfd_open(pid), channels.status], [], [])
+    readable = wait_readable([pidfd_open(pid), channels.status])
     if channels.status in readable:  # the caller has stopped waiting
         kill_behind_filter(pid)
         kill_behind_filter(-pid)  # its process group, if it has one yet

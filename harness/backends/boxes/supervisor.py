@@ -22,6 +22,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
+from multiprocessing.connection import wait as wait_readable
 from pathlib import Path
 
 import msgspec
@@ -98,8 +99,7 @@ class _NodeInit(msgspec.Struct):
 
 
 def _is_readable(fd: int) -> bool:
-    readable, _, _ = select.select([fd], [], [], 0)
-    return bool(readable)
+    return bool(wait_readable([fd], 0))
 
 
 class _Server:

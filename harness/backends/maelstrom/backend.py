@@ -6,12 +6,12 @@ Process faults affect a node and all its children. Link faults act on individual
 
 import os
 import pickle
-import select
 import subprocess
 import tempfile
 import time
 from collections.abc import Collection
 from contextlib import suppress
+from multiprocessing.connection import wait as wait_readable
 from pathlib import Path
 from typing import Any, Self
 
@@ -238,7 +238,7 @@ class MaelstromBackend(RealTimeBackend[Member]):
             return
         if not self._proxy.pending:
             load = [self.clients.load.queue] if self.clients.load else []
-            select.select([self._proxy.queue, *load], [], [], timeout_s)
+            wait_readable([self._proxy.queue.fileno(), *(queue.fileno() for queue in load)], timeout_s)
         try:
             self._proxy.listen()
         except EOFError:

@@ -6,12 +6,12 @@ they exit.
 """
 
 import os
-import select
 import signal
 import subprocess
 import time
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from multiprocessing.connection import wait as wait_readable
 
 import psutil
 
@@ -63,13 +63,13 @@ def _before_end_of_input(copy: subprocess.Popen[bytes], init: bytes, limit_s: fl
     copy.stdin.write(init)
     detector = IdleDetector()
     until_s = time.monotonic() + limit_s
-    while not select.select([copy.stdout], [], [], 0.1)[0]:
+    while not wait_readable([copy.stdout.fileno()], 0.1):
         process = psutil.Process(copy.pid)
         if detector.poll("copy", [process, *process.children(recursive=True)]):
             break  # it may have replied and gone idle since the last poll
         if time.monotonic() > until_s:
             raise subprocess.TimeoutExpired(copy.args, limit_s)
-    if select.select([copy.stdout], [], [], 0)[0]:
+    if wait_readable([copy.stdout.fileno()], 0):
         return os.read(copy.stdout.fileno(), 1 << 16)
     return b""
 

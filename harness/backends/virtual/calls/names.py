@@ -257,8 +257,9 @@ def _open_without_waiting(fifo: bytes, flags: int) -> int | None:
 
 
 def _has_writer(fifo_fd: int) -> bool:
-    readable, _, _ = select.select([fifo_fd], [], [], 0)
-    if readable:
+    poll = select.poll()
+    poll.register(fifo_fd, select.POLLIN)
+    if poll.poll(0):
         return True
     try:  # reading an empty FIFO returns nothing without a writer, and would block with one
         return bool(os.read(fifo_fd, 1))

@@ -7,13 +7,13 @@ kills the launcher and then all its children.
 import gc
 import mmap
 import os
-import select
 import signal
 import socket
 import sys
 from collections import deque
 from collections.abc import Sequence
 from multiprocessing.connection import wait
+from multiprocessing.connection import wait as wait_readable
 from multiprocessing.context import ForkProcess
 from multiprocessing.process import BaseProcess
 from pathlib import Path
@@ -161,7 +161,7 @@ class Launcher(LauncherHandle):
     def start_switchboard(self, timeout_s: float) -> tuple[Started, SeqQueue]:
         """Return the switchboard's start notice and the harness's queue to it. Raises LauncherError."""
         self.spawn("switchboard", SWITCHBOARD_ADDRESS, incarnation=1)
-        select.select([self.control], [], [], timeout_s)
+        wait_readable([self.control], timeout_s)
         self.listen()
         notice = self.pending.popleft() if self.pending else None
         if not isinstance(notice, Started) or self._switchboard is None:
