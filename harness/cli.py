@@ -18,6 +18,7 @@ from harness.commands.control_characters import escaped_output
 from harness.commands.display import DISPLAY, can_redraw
 from harness.commands.progress_views import BusyView
 from harness.errors import BuildChanged, HarnessFault, UserError, is_users_mistake
+from harness.workers.dropped_interrupts import raising_dropped_interrupts
 
 EXIT_USAGE = 2
 EXIT_HARNESS_ERROR = 70
@@ -193,6 +194,8 @@ def _signals_as_interrupt() -> Iterator[None]:
             if in_main and signal.getsignal(number) == signal.SIG_DFL:
                 signal.signal(number, signal.default_int_handler)
                 stack.callback(signal.signal, number, signal.SIG_DFL)
+        if in_main:
+            stack.enter_context(raising_dropped_interrupts())
         yield
 
 

@@ -6,5 +6,5 @@ dask_cluster.py    workers on other machines; transfer.py packs what they send b
 own_process.py     a main thread for a worker that has none
 deadline.py        one deadline for all waits for workers
 time_limit.py      ends a computation that loops forever
-interrupt.py       Ctrl-C and the other signals that end a command
+interrupt.py       Ctrl-C and the other signals that end a command; dropped_interrupts.py lets none get lost
 """

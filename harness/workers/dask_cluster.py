@@ -1,10 +1,12 @@
 """Run campaigns on a Dask cluster, through the interface of ``concurrent.futures``.
 
-Workers need the same version of this package: each batch carries a hash of the code and refuses to run with another.
+The scheduler and the workers need the same version of this package. Each batch carries a hash of the code,
+and refuses to run with another.
 Planted bugs from a user's file are sent as source text.
 """
 
 import concurrent.futures
+import importlib
 import logging
 import re
 import threading
@@ -56,12 +58,24 @@ class DaskExecutor(Executor):
             self._disconnect()
             raise UserError(f"the Dask scheduler at {address} has no workers; start some with `dask worker {address}`")
         self.address = address
+        self._expect_harness_on_scheduler()
         # Not pure, so that Dask runs a repeated task again instead of caching its result.
         self._executor: Executor = self._client.get_executor(pure=False)
         self._calls: set[Future[Any]] = set()
         self._lost = False
         self._closed = threading.Event()
         threading.Thread(target=self._watch, daemon=True).start()
+
+    def _expect_harness_on_scheduler(self) -> None:
+        """The scheduler unpickles each task, and drops one whose modules it cannot import."""
+        try:
+            self._client.run_on_scheduler(importlib.import_module, __name__)
+        except ImportError as error:
+            self._disconnect()
+            raise UserError(
+                f"the Dask scheduler at {self.address} cannot import the harness ({error}); install the same version "
+                "of paxos-torture for the scheduler as for the workers, and restart it"
+            ) from error
 
     def submit(self, fn: Callable[..., Result], /, *args: Any, **kwargs: Any) -> Future[Result]:
         """The future fails with WorkerDied if the call's workers keep dying, with BrokenExecutor if the scheduler loses

@@ -18,6 +18,7 @@ from concurrent.futures import Executor
 from types import FrameType
 
 from harness.record.results import EXIT_INTERRUPTED
+from harness.workers.dropped_interrupts import raising_dropped_interrupts
 
 INTERRUPTS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 DUPLICATE_S = 1.0
@@ -50,7 +51,8 @@ def interruptible() -> Iterator[None]:
         for number, handler in before.items():
             if callable(handler) or handler == signal.SIG_DFL:
                 signal.signal(number, once)
-        yield
+        with raising_dropped_interrupts() if in_main else contextlib.nullcontext():
+            yield
     finally:
         for number, handler in before.items():
             if handler is not None:

@@ -273,3 +273,27 @@ def test_call_that_kills_its_dask_workers_fails_like_a_dead_local_worker(monkeyp
     with pytest.raises(WorkerDied, match="died during it"):
         call.result(timeout=30)
     executor.shutdown()
+
+
+SCHEDULER_WITHOUT_HARNESS = """
+import asyncio, sys
+from distributed import Scheduler, Worker
+
+async def main():
+    sys.modules["harness"] = None
+    local = {"host": "127.0.0.1", "dashboard": False, "dashboard_address": "127.0.0.1:0"}
+    async with Scheduler(port=0, **local) as scheduler, Worker(scheduler.address, nthreads=1, **local):
+        print(scheduler.address, flush=True)
+        await asyncio.to_thread(sys.stdin.read)
+
+asyncio.run(main())
+"""
+
+
+@pytest.mark.sampled
+def test_scheduler_without_the_harness_is_named(tmp_path: Path) -> None:
+    command = [sys.executable, "-c", SCHEDULER_WITHOUT_HARNESS]
+    with subprocess.Popen(command, cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as cluster:
+        assert cluster.stdout is not None
+        with pytest.raises(UserError, match=r"scheduler at .* cannot import the harness"):
+            DaskExecutor(cluster.stdout.readline().strip())

@@ -46,3 +46,31 @@ def test_a_signal_that_arrives_twice_interrupts_once(monkeypatch: pytest.MonkeyP
         assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
     finally:
         signal.signal(signal.SIGINT, before)
+
+
+class _SignalsWhenDeleted:
+    def __init__(self, number: int) -> None:
+        self._number = number
+
+    def __del__(self) -> None:
+        signal.raise_signal(self._number)
+
+
+class _Finalized:
+    def __del__(self) -> None:
+        pass
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
+@pytest.mark.parametrize("further_finalizers", [0, 3])
+def test_signal_in_a_finalizer_is_not_lost(number: int, further_finalizers: int) -> None:
+    went_on = []
+    before = signal.signal(number, signal.SIG_DFL)
+    try:
+        with pytest.raises(KeyboardInterrupt), interruptible():
+            objects = [*(_Finalized() for _ in range(further_finalizers)), _SignalsWhenDeleted(number)]
+            del objects
+            went_on.append(True)
+    finally:
+        signal.signal(number, before)
+    assert not went_on
