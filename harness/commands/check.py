@@ -95,7 +95,7 @@ EXAMPLES = {
     "--nothing",
     type=Choice(["strict", "unknown"]),
     help="How to interpret a read that returns no value. `strict`: the key was empty; `unknown`: the key may have held "
-    "any value.  [default: depends on the format]",
+    "any value.  [default: strict; for Jepsen's files, both must give the same verdict]",
 )
 @click.option(
     "--order",
@@ -222,6 +222,9 @@ def _details(result: CheckResult) -> Iterator[str]:
     if faults := result.stats.get("faults"):
         during = f"{faults['succeeded_meanwhile'] or 'no'} operations succeeded while a fault was active"
         yield f"faults: {faults['faults']} ({', '.join(faults['kinds'])}); {during}"
+    if choices := result.stats.get("choices"):
+        yield from choices
+        return
     guessed = " (inferred; choose another with --model)" if result.stats.get("model_guessed") else ""
     yield f"model {result.stats.get('model')}{guessed}, engine {result.stats.get('engine')}"
 

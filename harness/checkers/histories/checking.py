@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from harness.checkers.consistency.check import weaker_levels
 from harness.checkers.histories import faults
+from harness.checkers.histories.ambiguity import Ambiguous
 from harness.checkers.histories.events import Nothing
 from harness.checkers.histories.interpretation import (
     legal_interpretations,
@@ -98,7 +99,7 @@ def check_history(
     known_model: Model | None = None,
     find_weaker_levels: bool = True,
 ) -> CheckResult:
-    """``known_model`` replaces the model of the options. Raises ValueError if the model does not fit the history."""
+    """``known_model`` replaces the model of the options. Raises Ambiguous, or ValueError if the model does not fit."""
     known_model = known_model or options.instance
     requested = known_model.name if known_model else options.model
     if all(op.pending for op in history.ops):
@@ -158,7 +159,7 @@ def _check_leniently(history: History, model: Model, options: CheckOptions, *, j
 
 
 def _expect_types_irrelevant(history: History, model: Adapter, options: CheckOptions) -> None:
-    """Raise ValueError if a user's model rejects the history only because 8 is not "8", and has not declared that."""
+    """Raise Ambiguous if a user's model rejects the history only because 8 is not "8", and has not declared that."""
     if model.convention == RECORDED:
         return
     with_arguments = {op.f for op in history.ops if op.value is not None}
@@ -168,8 +169,8 @@ def _expect_types_irrelevant(history: History, model: Adapter, options: CheckOpt
     except UserError:  # the model cannot take the numbers
         return
     if is_legal:
-        what = 'the history is legal only if 8 and "8" are the same value, as they are for the bundled models'
-        raise ValueError(f"{place_of(model.model)}: {what}. {DECLARE_CONVENTION}")
+        question = 'whether 8 and "8" are the same value, as they are for the bundled models'
+        raise Ambiguous(question, f"{place_of(model.model)}: {DECLARE_CONVENTION}")
 
 
 def _expect_options_fit(options: CheckOptions, name: str, model: Model) -> None:
@@ -223,17 +224,20 @@ def _nothing_to_check(history: History, model: str | Model) -> CheckResult:
 def _retry_nil_as_unknown(
     history: History, model: Model, strict: Result, options: CheckOptions
 ) -> tuple[History, Result]:
-    """Check an illegal register or counter history again as Knossos does: a read of nil means that the value is unknown."""
+    """Check an illegal register or counter history again as Knossos does: a read of nil means that the value is unknown.
+
+    Raises Ambiguous if it is then legal.
+    """
     if type(model) not in (Register, CasRegister, Counter) or model.consistency in WEAK:
         return history, strict
-    nil_reads = sum(op.f == "read" and op.result is None and not op.pending for op in history.ops)
-    if not nil_reads:
+    if not any(op.f == "read" and op.result is None and not op.pending for op in history.ops):
         return history, strict
     relaxed = replace(history, ops=list(map(nil_read_as_unknown, history.ops)))
     result = options.check(relaxed, model)
     if result.legal:
-        relaxed.notes.append(
-            f"{nil_reads} reads returned nothing and were treated as unknown, as Knossos does. "
-            f"With --nothing strict the history is illegal: {strict.sentence}"
+        raise Ambiguous(
+            "what a read of nil means",
+            f"--nothing strict: the key was empty. The history is then illegal: {strict.sentence}",
+            "--nothing unknown: the value is unknown, as in Knossos. The history is then legal",
         )
     return relaxed, result

@@ -18,9 +18,10 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.checkers.consistency.check import HINT_OPERATIONS, weaker_levels
+from harness.checkers.histories.ambiguity import Ambiguous
 from harness.checkers.histories.checking import CheckOptions, Origin, check_history
 from harness.checkers.histories.etcd_guarantees import with_etcd_guarantees
-from harness.checkers.histories.events import Fails, Nothing
+from harness.checkers.histories.events import Fails, FormatError, Nothing
 from harness.checkers.histories.exported_runs import Export, read_export
 from harness.checkers.histories.limits import report_exhaustion
 from harness.checkers.histories.long_registers import IllegalKey, check_registers
@@ -66,8 +67,9 @@ def check_file(
     The verdict is PASS, FAIL with the operations that prove it, or INCONCLUSIVE.
 
     ``init``: the initial value of every key, or ``ANY`` if unknown. ``level``: an isolation or consistency level.
-    ``nothing``: whether a read of nil saw an empty key ("strict") or any value ("unknown"); by default as in the
-    format's own tools. ``fails``: whether a failed compare-and-set "did-not-happen", ran and "differed", or has an
+    ``nothing``: whether a read of nil saw an empty key ("strict") or any value ("unknown"). The default is
+    "strict", but a Jepsen file whose verdict depends on it is INCONCLUSIVE.
+    ``fails``: whether a failed compare-and-set "did-not-happen", ran and "differed", or has an
     "unknown" outcome. ``reader.read_history`` describes the other options for reading.
 
     Raises FormatError or OSError for an unreadable file, and ValueError for a model that is unknown or does not support
@@ -87,7 +89,10 @@ def check_file(
     options = CheckOptions(name, init, nothing, engine, steps, configurations, level, instance)
     with report_exhaustion(path), HistorySource(Path(path), encoding) as stored:
         stream = Stream(stored, given)
-        result = _try_export(stream, options) or _try_fast_path(stream, options) or _check_in_full(stream, options)
+        try:
+            result = _try_export(stream, options) or _try_fast_path(stream, options) or _check_in_full(stream, options)
+        except Ambiguous as ambiguous:
+            result = ambiguous.result()
         return with_etcd_guarantees(result, stored) if stream.given.format == "etcd-report" else result
 
 
@@ -151,7 +156,10 @@ def _explain_illegal_key(illegal: IllegalKey, stream: Stream, options: CheckOpti
     An interpretation must fit all keys, so the whole file has to be checked then.
     """
     notes_before = list(illegal.part.notes)
-    result = check_history(illegal.part, Origin.of(stream), options, find_weaker_levels=False)
+    try:
+        result = check_history(illegal.part, Origin.of(stream), options, find_weaker_levels=False)
+    except Ambiguous:  # another key may be illegal under every interpretation
+        return None
     made_assumption = result.stats.get("notes", []) != notes_before  # the check reports each one as a note
     made_suggestion = any("legal_if" in violation.details for violation in result.violations)
     if result.verdict is not Verdict.FAIL or made_assumption or made_suggestion:
@@ -164,23 +172,40 @@ def _explain_illegal_key(illegal: IllegalKey, stream: Stream, options: CheckOpti
 
 
 def _check_in_full(stream: Stream, options: CheckOptions) -> CheckResult:
-    """Raises ValueError if the verdict depends on a guess about unsuccessful compare-and-sets.
+    """Raises Ambiguous if the verdict depends on a guess about the order, or about unsuccessful compare-and-sets.
 
-    If the file does not say what they did, the reader assumes an unknown outcome, which can hide a violation. So a
+    If the file does not say what those did, the reader assumes an unknown outcome, which can hide a violation. So a
     PASS must also hold if each of them ran and found another value.
     """
     result = _read_and_check(stream, options)
     if result.verdict is Verdict.PASS and stream.task.unclear_cas:
         stricter = Stream(stream.stored, stream.given._replace(fails="differed"))
         if _read_and_check(stricter, options).verdict is Verdict.FAIL:
-            raise ValueError(
-                f"{stream.stored.name}: the verdict depends on what an unsuccessful compare-and-set means. "
-                "Choose one:\n"
-                "  --fails differed        if it ran and found another value\n"
-                "  --fails did-not-happen  if it had no effect\n"
-                "  --fails unknown         if it may have taken effect, as after a timeout"
+            raise Ambiguous(
+                "what an unsuccessful compare-and-set means",
+                "--fails differed: it ran and found another value",
+                "--fails did-not-happen: it had no effect",
+                "--fails unknown: it may have taken effect, as after a timeout",
             )
+    _expect_order_irrelevant(stream, options, result.verdict)
     return result
+
+
+def _expect_order_irrelevant(stream: Stream, options: CheckOptions, verdict: Verdict) -> None:
+    """Raises Ambiguous if the timestamps and the indexes contradict each other, and give opposite verdicts."""
+    if stream.rival_order is None or verdict not in (Verdict.PASS, Verdict.FAIL):
+        return
+    try:
+        rival = _read_and_check(Stream(stream.stored, stream.given._replace(order=stream.rival_order)), options)
+    except FormatError:  # in that order, the events are no history
+        return
+    if rival.verdict in (Verdict.PASS, Verdict.FAIL) and rival.verdict is not verdict:
+        used = "index" if stream.rival_order == "time" else "time"
+        raise Ambiguous(
+            "whether the timestamps or the indexes give the order of the events",
+            f"--order {used} gives {verdict}",
+            f"--order {stream.rival_order} gives {rival.verdict}",
+        )
 
 
 def _read_and_check(stream: Stream, options: CheckOptions) -> CheckResult:
@@ -191,7 +216,7 @@ def _read_and_check(stream: Stream, options: CheckOptions) -> CheckResult:
 
 
 def _check_with_own_model(stream: Stream, options: CheckOptions, model: Model) -> CheckResult:
-    """Raises ValueError if the verdict depends on whether a result such as "failed" is data or a status."""
+    """Raises Ambiguous if the verdict depends on whether a result such as "failed" is data or a status."""
     reading = OwnReading(stream)
     history = reading.history()
     if model.convention == RECORDED or not reading.doubtful:
@@ -206,13 +231,12 @@ def _check_with_own_model(stream: Stream, options: CheckOptions, model: Model) -
             return result
     doubtful = reading.doubtful[0].result
     if not isinstance(doubtful, str):
-        what = f"the verdict depends on whether the result {show_value(doubtful)} is an answer"
-        raise ValueError(f"{stream.stored.name}: {what}. {DECLARE_CONVENTION}")
+        raise Ambiguous(f"whether the result {show_value(doubtful)} is an answer", DECLARE_CONVENTION)
     word = doubtful.removeprefix(":")
     option = f"--names {shlex.quote(word)}"
-    raise ValueError(
-        f"{stream.stored.name}: the verdict depends on what the result {word!r} means. Choose one:\n"
-        f"  {option}=data  if it is an answer for the model to check\n"
-        f"  {option}=fail  if the operation had no effect\n"
-        f"  {option}=info  if it may have taken effect, as after a timeout"
+    raise Ambiguous(
+        f"what the result {word!r} means",
+        f"{option}=data: it is an answer for the model to check",
+        f"{option}=fail: the operation had no effect",
+        f"{option}=info: it may have taken effect, as after a timeout",
     )

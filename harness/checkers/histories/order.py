@@ -117,6 +117,16 @@ def choose_order(events: list[Event], tally: OrderTracker, order: Order, notes: 
     return "place", events
 
 
+def rival_order(events: list[Event], tracker: OrderTracker) -> Order | None:
+    """If the times and the indices both order all events, but differently: the one that "auto" does not use."""
+    if not (tracker.times.is_complete and tracker.indices.is_complete):
+        return None
+    by_index = sorted(events, key=lambda event: -1 if event.index is None else event.index)
+    if len({event.index for event in events}) < len(events) or _times_are_sorted(by_index, reverse=False):
+        return None
+    return "index" if tracker.times.ascends else "time"
+
+
 def _majority_order(by_index: list[Event], tracker: OrderTracker) -> tuple[Order, str | None]:
     """The order to use, and what confirms it: "times", "indices" or nothing."""
     # Indices that repeat, such as a counter for each client, do not order the whole file.

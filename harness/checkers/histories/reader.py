@@ -21,7 +21,7 @@ from harness.checkers.histories.events import (
 )
 from harness.checkers.histories.keys import first_events, values_have_keys
 from harness.checkers.histories.limits import report_exhaustion
-from harness.checkers.histories.order import Order, OrderTracker, choose_order
+from harness.checkers.histories.order import Order, OrderTracker, choose_order, rival_order
 from harness.checkers.histories.outcomes import BY_SPECIFICITY, DATA
 from harness.checkers.histories.pairing import Block, Clock, Reading, pair_blocks
 from harness.checkers.histories.registry import FORMATS as READERS
@@ -128,6 +128,8 @@ class Stream:
         """Whether each value is ``[key value]``. The first events may also show that."""
         self.general_reader = False
         """Whether a fast path has given up, so that further passes must use ``records``."""
+        self.rival_order: Order | None = None
+        """If the timestamps and the indexes contradict each other, and the user has not chosen: the one not used."""
         self.task = self.new_task()
 
     def new_task(self) -> ReadTask:
@@ -213,6 +215,7 @@ class Stream:
             if not tracker.line_order_wins:
                 return self.in_order(wrong=None)
             self.task.note(tracker.line_order_note())
+            self.rival_order = "index" if tracker.times.ascends else "time"
         return clock, history
 
     def paired(self, blocks: Iterable[Block], clock: Clock) -> History:
@@ -237,6 +240,8 @@ class Stream:
         events = [event for block in tracker.watch(self.blocks()) for event in block.numbered_events()]
         if wrong is not None and not tracker.contradicts:
             raise wrong
+        if self.given.order == "auto":
+            self.rival_order = rival_order(events, tracker)
         clock, events = choose_order(events, tracker, self.given.order, self.task.notes)
         try:
             return clock, self.paired([Block(events)], clock)

@@ -258,8 +258,8 @@ def test_nil_read_can_be_treated_as_unknown(tmp_path: Path) -> None:
     assert check_file(path, nothing="strict").verdict is Verdict.FAIL
     assert check_file(path, nothing="unknown").verdict is Verdict.PASS
     told = check_file(path)
-    assert told.verdict is Verdict.PASS
-    assert "--nothing strict" in told.stats["notes"][0]
+    assert told.verdict is Verdict.INCONCLUSIVE
+    assert "--nothing strict" in told.stats["choices"][0]
 
 
 def test_init_option_sets_the_initial_value(tmp_path: Path) -> None:

@@ -207,8 +207,7 @@ def test_bundled_register_may_hold_none_and_false(check, format):
 def test_timeout_is_not_silently_taken_for_an_answer(check, reply):
     step = accept_if("op.pending or op.result == 5")
     ops = [("ask", None, 5), ("ask", None, reply)]
-    with pytest.raises(UserError, match="the verdict depends on"):
-        check(step, ops)
+    assert check(step, ops).verdict == "INCONCLUSIVE"
     assert check(step, ops, BUNDLED).verdict == "PASS"
 
 
@@ -220,8 +219,9 @@ def test_user_decides_whether_a_word_is_data_if_the_verdict_depends_on_it(check,
         return op.result if state in (None, op.result) else Illegal("the decision changed")
     """
     ops = [("decision", None, "granted"), ("decision", None, word)]
-    with pytest.raises(UserError, match=f"--names {word}=data"):
-        check(step, ops)
+    undecided = check(step, ops)
+    assert undecided.verdict == "INCONCLUSIVE"
+    assert f"--names {word}=data" in undecided.stats["choices"][0]
     assert check(step, ops, names={word: "data"}).verdict == "FAIL"
     assert check(step, ops, names={word: "fail"}).verdict == "PASS"
     assert check(step, ops[1:], names={word: "data"}).coverage.checked == 1
@@ -352,8 +352,9 @@ def test_declared_convention_decides(check, step, ops, recorded, bundled):
 
 
 def test_user_is_asked_whether_a_number_equals_its_text(check):
-    with pytest.raises(UserError, match='convention = "recorded"'):
-        check(accept_if("op.value or op.result == 8"), [("write", 8, None), ("read", None, "8")])
+    undecided = check(accept_if("op.value or op.result == 8"), [("write", 8, None), ("read", None, "8")])
+    assert undecided.verdict == "INCONCLUSIVE"
+    assert 'convention = "recorded"' in undecided.stats["choices"][0]
 
 
 def test_every_recorded_result_is_data_unless_the_user_says_otherwise(check):

@@ -141,11 +141,10 @@ def test_unknown_status_word_can_be_mapped_with_names_option(save: Any) -> None:
 
 
 @pytest.mark.sampled
-def test_ambiguous_failed_cas_is_refused_only_if_it_changes_the_verdict(save: Any) -> None:
+def test_ambiguous_failed_cas_is_inconclusive_only_if_it_changes_the_verdict(save: Any) -> None:
     assert check_file(save(put("a"), cas("z", "b", success=False), get("a"))).verdict is Verdict.PASS
     path = save(put("a"), cas("a", "b", success=False), get("b"))
-    with pytest.raises(ValueError, match="--fails differed"):
-        check_file(path)
+    assert check_file(path).verdict is Verdict.INCONCLUSIVE
     assert check_file(path, fails="differed").verdict is Verdict.FAIL
     assert check_file(path, fails="unknown").verdict is Verdict.PASS
 

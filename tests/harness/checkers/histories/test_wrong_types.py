@@ -71,7 +71,7 @@ def counter_file(tmp_path, suffix, *steps):
     ("suffix", "nothing", "reads", "verdict"),
     [
         ("edn", None, [None, 1, 1], "PASS"),
-        ("edn", None, [0, None, 1], "PASS"),
+        ("edn", "unknown", [0, None, 1], "PASS"),
         ("edn", "strict", [None, 1, 1], "PASS"),
         ("edn", "strict", [0, None, 1], "FAIL"),
         ("jsonl", None, ["0", "1", 1], "PASS"),
