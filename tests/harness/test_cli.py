@@ -649,16 +649,15 @@ def test_repeated_ctrl_c_ends_a_campaign_immediately(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_matrix_warns_if_its_state_file_is_from_another_version(call: Call, tmp_path: Path) -> None:
+def test_matrix_reuses_no_trial_of_another_version(call: Call, tmp_path: Path) -> None:
     given = ["matrix", "--ids", "P01", "--strategy", "no-faults", "--budget", 1, "--trials", 1, "--jobs", 1]
     given += ["--state", "state.jsonl", "--json"]
     first = call(*given)
     assert (first.code, first.json["exit_code"]) == (0, 0)
-    assert "warning: some trials" not in first.err
     state = tmp_path / "state.jsonl"
     state.write_text(state.read_text().replace('"code":"', '"code":"not '))
-    again = call(*given)
-    assert "warning: some trials in state.jsonl" in again.err and again.code == 0
+    assert call(*given).code == 0
+    assert '"code":"not ' not in state.read_text().splitlines()[-1]
 
 
 @pytest.mark.slow

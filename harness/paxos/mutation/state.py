@@ -3,10 +3,10 @@
 Also decides which of their seeds run next.
 
 A trial's result is appended to the state file after each round, so an interrupted run can resume. A result is reused
-while the bug's source is unchanged, even if its file has moved. An unfinished trial starts over if the harness has
-changed.
+while the harness, the bug's source and the user's modules that it imports are unchanged, even if its file has moved.
 """
 
+import hashlib
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from harness.paxos.mutation.trial import Task, Trial, joined, short_code
 from harness.record import state_file
+from harness.systems.loading.imported_files import imported_files
 from paxos_impl.mutants.registry import find, hash_of
 
 Progress = Callable[[Trial, int, int], None]
@@ -36,14 +37,15 @@ class Search:
         """Maps each running part to the task that it belongs to."""
         recorded = {_key(trial): trial for trial in read_trials(state)} if state is not None else {}
         hashes = {task.mutant: hash_of(find(task.mutant)) if task.mutant else "" for task in self.tasks}
+        self._imports = {mutant: _hash_of_imports(mutant) for mutant in hashes}
         for task in self.tasks:
             earlier = recorded.get((bare(task.mutant), hashes[task.mutant], task.strategy, task.base))
-            if earlier is None:
+            if earlier is None or (earlier.code, earlier.imports) != (short_code(), self._imports[task.mutant]):
                 continue
             earlier = replace(earlier, mutant=task.mutant)
             if earlier.over or earlier.budget >= task.budget:
                 self.ended[task] = earlier
-            elif earlier.code == short_code():
+            else:
                 self.unfinished[task] = earlier
 
     def parts(self, up_to: int) -> Sequence[Task]:
@@ -63,7 +65,7 @@ class Search:
         before = [self.unfinished[task]] if task in self.unfinished else []
         # A result answers every budget up to its own. One that is over, as after a kill, answers the whole task.
         budget = task.budget if trial.over else part.skip + part.budget
-        trial = joined([*before, trial], budget)
+        trial = replace(joined([*before, trial], budget), imports=self._imports[task.mutant])
         if self._state is not None:
             state_file.append(self._state, trial)
         if trial.over or trial.budget == task.budget:
@@ -76,6 +78,17 @@ class Search:
 
     def in_order(self, trials: dict[Task, Trial]) -> list[Trial]:
         return [trials[task] for task in self.tasks if task in trials]
+
+
+def _hash_of_imports(mutant: str) -> str:
+    """The modules that the bug's file imports from its folder. Empty if there are none."""
+    files = [Path(file) for part in mutant.split("+") if (file := part.rpartition(":")[0])]
+    texts = [
+        text
+        for file in filter(Path.is_file, files)
+        for text in imported_files(file.read_text("utf-8-sig", errors="replace"), file.parent).values()
+    ]
+    return hashlib.sha256(repr(texts).encode()).hexdigest()[:12] if texts else ""
 
 
 def bare(mutant: str) -> str:

@@ -69,6 +69,8 @@ class Trial(msgspec.Struct, frozen=True):
     """The calls of the methods that the bug overrides, if they were counted."""
     unsteady: str = ""
     """How the two runs of the killing plan differed; empty if they did not."""
+    imports: str = ""
+    """A hash of the modules that the bug's file imports from its folder."""
 
     @property
     def over(self) -> bool:

@@ -592,3 +592,23 @@ def test_hanging_run_is_not_repeated_to_check_its_history(monkeypatch: pytest.Mo
         "harness.paxos.mutation.trial.client_view", lambda plan, parts: pytest.fail("it would hang once more")
     )
     assert run_trial(Task("A02", "no-faults", 0, 3)).rule == "harness/hang"
+
+
+def test_trial_is_run_again_after_an_edit_of_an_imported_module(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    Schedules(monkeypatch, broken=())
+    file = tmp_path / "own.py"
+    file.write_text(
+        "from paxos_impl.acceptor import Acceptor\n"
+        "from paxos_impl.mutants.registry import mutant\n"
+        "@mutant('OWN', 'it uses a helper', rule='-', breaks='P')\n"
+        "class Own(Acceptor):\n"
+        "    def make_promise(self, ballot):\n"
+        "        import helper\n"
+    )
+    reused = []
+    for text in ("LIMIT = 1", "LIMIT = 1", "LIMIT = 2"):
+        (tmp_path / "helper.py").write_text(text)
+        reused.append(run_matrix([f"{file}:OWN"], budget=1, bases=1, state=tmp_path / "state.jsonl").known)
+    assert reused == [0, 1, 0]
