@@ -13,7 +13,6 @@ from harness.commands.options import (
     given_flags,
     jobs_option,
     json_option,
-    only_with,
     settings_option,
     store_option,
 )
@@ -32,6 +31,7 @@ SECTIONS = {
     "System": "--build --system --set --workload --nodes",
     "Runs": "--odds --runs --jobs --restart",
 }
+NEEDS = {"--plan": "--runs", "--metric": "--workload --nodes"}
 EXAMPLES = {
     "Find the commit that introduced a finding.": "torture bisect v1.0 HEAD --plan shrunk.json --build make",
     "Find the one that made your system sync more.": "torture bisect v1.0 HEAD --metric syncs --system my_store.py",
@@ -39,7 +39,7 @@ EXAMPLES = {
 }
 
 
-@click.command(cls=Command, sections=SECTIONS, examples=EXAMPLES)
+@click.command(cls=Command, sections=SECTIONS, examples=EXAMPLES, needs=NEEDS)
 @click.argument("good")
 @click.argument("bad")
 @click.option("--plan", type=PATH, metavar="PLAN|RUN", help="The finding: a shrunk plan, its run, or a bundle.")
@@ -71,8 +71,6 @@ def command(good: str, bad: str, odds: int, restart: bool, store: Path, as_json:
 
     if (options["plan"] is None) == (options["metric"] is None):
         raise click.UsageError("say what to look for, with either --plan or --metric")
-    only_with("--plan", options["plan"] is not None, "runs")
-    only_with("--metric", options["metric"] is not None, "workload", "nodes")
     target = _finding(good, bad, options) if options["plan"] else _slowdown(good, bad, options)
     target = target._replace(max_runs=options["runs"] or target.max_runs)
     with Terminal(quiet=as_json) as terminal:

@@ -11,13 +11,14 @@ from harness.commands.progress import Terminal
 from harness.commands.wrapping import wrapped
 from reports.wording import count, shown
 
+NEEDS = {"RUN|PLAN": "--name --note"}
 EXAMPLES = {
     "Mark a finding as known.": 'torture known known.toml bug/shrunk.json --name "lost write"',
     "List the known findings.": "torture known known.toml",
 }
 
 
-@click.command(cls=Command, examples=EXAMPLES)
+@click.command(cls=Command, examples=EXAMPLES, needs=NEEDS)
 @click.argument("file", type=PATH)
 @click.argument("paths", type=PATH, nargs=-1, metavar="[RUN|PLAN]...")
 @click.option("--name", help="What to call the finding. Entries with the same name count as one.")

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import click
 
 from harness.commands.help import Command
-from harness.commands.options import Name, json_option, store_option
+from harness.commands.options import Name, given_flags, json_option, store_option
 from harness.commands.output import emit_result
 
 if TYPE_CHECKING:
@@ -61,6 +61,8 @@ def command(what: str, system: str | None, store: Path, as_json: bool) -> int:
     """
     if system is not None and what not in ("strategies", "backends"):
         raise click.UsageError("--system applies only to `list strategies` and `list backends`")
+    if what != "runs" and given_flags("store"):
+        raise click.UsageError("--store applies only to `list runs`")
     rows = {
         "runs": lambda: _runs(store),
         "strategies": lambda: _strategies(system),

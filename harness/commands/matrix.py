@@ -26,7 +26,6 @@ from harness.commands.options import (
     given_flags,
     jobs_option,
     json_option,
-    only_with,
     strategy_names,
 )
 from harness.commands.output import emit, emit_result
@@ -73,8 +72,6 @@ class Options(msgspec.Struct, frozen=True):
             raise click.UsageError(
                 "--write records only the built-in planted bugs; it cannot be combined with --mutants"
             )
-        only_with("--gate", self.as_gate, "deep")
-        only_with("--confirm", self.confirm, "tries")
 
 
 SECTIONS = {
@@ -83,13 +80,19 @@ SECTIONS = {
     "Other measurements": "--gate --deep --power --confirm --tries",
     "Known bugs of real systems": "--systems --for --again --no-shrink --releases --revision --set-aside",
 }
+NEEDS = {
+    "--systems": "--for --again --no-shrink --releases",
+    "--releases": "--revision --set-aside",
+    "--gate": "--deep",
+    "--confirm": "--tries",
+}
 EXAMPLES = {
     "Measure how fast two planted bugs are found.": "torture matrix --ids A08,P01 --trials 5",
     "Check that the planted bugs are still found.": "torture matrix --gate",
 }
 
 
-@click.command(cls=Command, sections=SECTIONS, examples=EXAMPLES)
+@click.command(cls=Command, sections=SECTIONS, examples=EXAMPLES, needs=NEEDS)
 @click.option("--ids", metavar="ID,…", help="Measure only these bugs: ids, A+B for a pair, FILE.py:ID.  [default: all]")
 @click.option("--mutants", type=FILE, help="Measure the planted bugs in this file instead of the built-in ones.")
 @click.option(
@@ -184,9 +187,7 @@ def command(**given: Any) -> int:
     from paxos_impl.mutants.registry import pinned_sources
 
     real_systems = given.pop("systems")
-    only_with("--systems", real_systems, "time_limit", "again", "no_shrink", "releases")
     releases = given.pop("releases")
-    only_with("--releases", releases, "revision", "set_aside")
     if releases:
         from harness.commands.matrix_releases import matrix_releases
 
@@ -224,7 +225,8 @@ def _systems(
         raise click.UsageError(
             f"{', '.join(refused)} cannot be combined with --systems --gate, which writes no results"
         )
-    only_with("--ids", ids is not None, "again")
+    if others["again"] and ids is None:
+        raise click.UsageError("--again: only with --ids")
     jobs = others["jobs"] if given_flags("jobs") else 1
     file = state if given_flags("state") else None
     seconds = (others["time_limit"] or math.inf) / 1e9
@@ -258,15 +260,13 @@ def _measure(options: Options, names: list[str] | None, progress: ProgressPrinte
     from harness.devtools.kill_matrix import power
     from harness.paxos.mutation import matrix
     from harness.paxos.mutation.aim import PORTFOLIO
-    from harness.paxos.mutation.summary import versions
-    from harness.paxos.mutation.trial import short_code
     from harness.workers.pool import local_executor
 
     state = options.state
     state_file.create(state)
     one_each = options.trials is None and options.mutants is not None and not options.power
     default_strategies = (PORTFOLIO, *power.RIVALS) if options.power else (PORTFOLIO,)
-    result = matrix.run_matrix(
+    return matrix.run_matrix(
         names,
         options.strategies or default_strategies,
         options.budget,
@@ -277,13 +277,6 @@ def _measure(options: Options, names: list[str] | None, progress: ProgressPrinte
         on_round=None if progress is None else progress.begin,
         make_executor=local_executor,
     )
-    if set(versions(result.trials)) - {short_code()}:
-        click.echo(
-            f"warning: some trials in {state} were run with an older version of the code; delete that file to "
-            "measure the current code",
-            err=True,
-        )
-    return result
 
 
 def _report(result: MatrixResult, options: Options) -> int:

@@ -35,13 +35,14 @@ other_system_option = click.option(
 )
 
 
+NEEDS = {"--trace": "--trace-all"}
 EXAMPLES = {
     "Repeat a failure of a campaign.": "torture replay store/campaign/latest/failure-crash-panic-7",
     "Repeat a plan, and print the system calls of one node.": "torture replay bug/shrunk.json --trace n1",
 }
 
 
-@click.command(cls=Command, examples=EXAMPLES)
+@click.command(cls=Command, examples=EXAMPLES, needs=NEEDS)
 @click.argument("path", type=PATH, metavar="PLAN|RUN")
 @backend_option("the recorded one; Paxos: simulator")
 @click.option(

@@ -128,6 +128,7 @@ SECTIONS = {
     "Campaign (many runs)": "--runs --for --jobs --known --continue --inherit-options --cluster",
     "Built-in Paxos": "--mutant --deployment --reads --value-bytes --disk",
 }
+NEEDS = {"--continue": "--inherit-options --no-inherit-options"}
 EXAMPLES = {
     "Check your setup, without faults.": "torture run --system my_store.py --faults none",
     "Kill and partition five nodes.": "torture run --system my_store.py --nodes 5 --faults kill,partition",
@@ -135,7 +136,7 @@ EXAMPLES = {
 }
 
 
-@click.command(cls=Command, sections=SECTIONS, examples=EXAMPLES)
+@click.command(cls=Command, sections=SECTIONS, examples=EXAMPLES, needs=NEEDS)
 @plan_options
 @click.option("--duration", type=Duration(), help="How long the load and the faults last.  [default: 30s; Paxos: 60s]")
 @click.option("--seed", type=int, help="Seed of the plan; in a campaign, of the first one.  [default: from the clock]")

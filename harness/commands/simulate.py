@@ -34,6 +34,7 @@ SECTIONS = {
     "Faults": "--duration --settle --faults --strategy --plan",
     "Built-in Paxos": "--mutant --deployment --reads --lockstep --hang",
 }
+NEEDS = {"--continue": "--inherit-options --no-inherit-options"}
 EXAMPLES = {
     "Search for ten minutes, and shrink what is found.": "torture simulate --system my_store.py --for 10m",
     "Continue that search overnight.": "torture simulate --continue store/campaign/latest --for 8h",
@@ -41,7 +42,7 @@ EXAMPLES = {
 }
 
 
-@click.command(cls=Command, sections=SECTIONS, examples=EXAMPLES)
+@click.command(cls=Command, sections=SECTIONS, examples=EXAMPLES, needs=NEEDS)
 @plan_options
 @click.option("--runs", type=click.IntRange(1), help="Number of runs.  [default without --for: 100; Paxos: 1000]")
 @click.option("--for", "time_limit", type=Duration(), help="End after this much real time, shrinking included.")

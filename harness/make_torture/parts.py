@@ -1,6 +1,7 @@
-"""The parts of `make torture`. Each is a `torture` command, to which a variable of the Makefile adds options."""
+"""The parts of `make torture`. Each is a `torture` command, whose options a variable of the Makefile sets."""
 
 from collections.abc import Sequence
+from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
@@ -74,7 +75,11 @@ def configured_parts(seed: int, words: Sequence[str]) -> list[Part]:
 
     parts = []
     for part, own in zip(PARTS, options, strict=True):
-        configured = part._replace(arguments=(*part.arguments, "--seed", str(seed), *own))
+        name, *defaults = part.arguments
+        defaults += ["--seed", str(seed)]
+        own_flags = {word.partition("=")[0] for word in own}
+        kept = (pair for pair in zip(defaults[::2], defaults[1::2], strict=True) if pair[0] not in own_flags)
+        configured = part._replace(arguments=(name, *chain.from_iterable(kept), *own))
         configured.parse().close()  # so that a mistake in the last part shows before the first one runs
         parts.append(configured)
     return parts
