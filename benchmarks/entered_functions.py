@@ -43,7 +43,7 @@ def main(missing: bool) -> None:
                 if missing and record.knows(test):
                     continue
                 # Each file has its own process, or it would miss what an earlier file has imported or cached.
-                answer = ask_until_certain(revision, CheckTests((test,), QUICK, str(scratch), ALLOWED_S))
+                answer = ask_until_certain(revision, CheckTests((test,), QUICK, str(scratch), ALLOWED_S), [])
                 if answer.value.sentence:
                     click.echo(f"{test}: not recorded, because {answer.value.sentence}")
                     continue

@@ -20,7 +20,6 @@ from harness.commands.options import (
     jobs_option,
     json_option,
     mutant_option,
-    only_with,
     settings_option,
     store_option,
     system_option,
@@ -43,6 +42,8 @@ SECTIONS = {
     "Baseline and plans": "--write-baseline --baseline --salts --plans --draw-plans --duration",
     "Built-in Paxos": "--mutant --calibrate --comparisons",
 }
+NEEDS = {"--calibrate": "--comparisons"}
+EXCLUDES = {"--draw-plans": "--known"}
 EXAMPLES = {
     "Judge your change to the built-in Paxos, in a minute.": "torture gate --budget 1m",
     "Judge a change to your system.": "torture gate --system my_store.py --build make",
@@ -51,7 +52,7 @@ EXAMPLES = {
 }
 
 
-@click.command(cls=Command, sections=SECTIONS, examples=EXAMPLES)
+@click.command(cls=Command, sections=SECTIONS, examples=EXAMPLES, needs=NEEDS, excludes=EXCLUDES)
 @click.option("--base", metavar="COMMIT", help="What to compare with.  [default: the merge base with the main branch]")
 @click.option("--head", metavar="COMMIT", help="Judge this commit.  [default: the working tree]")
 @click.option(
@@ -80,7 +81,7 @@ EXAMPLES = {
     help="With --system: build the change and its base with this shell command, and compare them. "
     "If there is nothing to build, use `true`.",
 )
-@click.option("--known", type=FILE, help="With --system: the search passes over the findings that this file lists.")
+@click.option("--known", type=FILE, help="With --system: pass over the findings that this file lists.")
 @settings_option
 @click.option("--write-baseline", is_flag=True, help="Measure the system and store the result as the baseline.")
 @click.option("--workload", metavar="NAME|FILE.py", help="With --system: what the clients do.")
@@ -121,7 +122,6 @@ def command(
         raise click.UsageError("use only one of --write-baseline, --draw-plans and --calibrate")
     if options["salts"] is not None and not write_baseline:
         raise click.UsageError("--salts needs --write-baseline; a comparison uses the number stored in the baseline")
-    only_with("--calibrate", calibrate, "comparisons")
     if mutant is not None and (draw_plans or calibrate):
         raise click.UsageError("--mutant cannot be combined with --draw-plans or --calibrate")
     asked, plans_path, baseline_path = _system_and_files(options)
@@ -163,7 +163,7 @@ def _refuse_with_baseline(for_baseline: list[str], *, searches: bool) -> None:
     """``for_baseline`` has the given flags that imply a stored baseline."""
     refused = given_flags("base", "head", "build")
     if not searches:
-        refused += given_flags("budget", "seed", "accept", "known")
+        refused += given_flags("budget", "seed", "accept")
     if refused:
         other = for_baseline[0] if for_baseline else "--system without --build"
         raise click.UsageError(f"{', '.join(refused)} cannot be combined with {other}, which uses a stored baseline")
@@ -211,7 +211,7 @@ def _compare_with_baseline(
     files: BaselineFiles, asked: PlanOptions | None, options: dict[str, Any], jobs: int, store: Path, as_json: bool
 ) -> int:
     from harness.commands.gate_output import finish_gate
-    from harness.commands.gate_system import with_costs_and_search
+    from harness.commands.gate_system import known_file, with_costs_and_search
     from harness.paxos.planning import plant_of
     from harness.record.store import ensure_writable
     from harness.regression import gate
@@ -219,7 +219,15 @@ def _compare_with_baseline(
     ensure_writable(store / "gate")
     mutant = options["mutant"]
     progress = Counter("runs", quiet=as_json).show
-    result = gate.gate(*files, jobs=jobs, store=store, mutant=plant_of(mutant), progress=progress, asked=asked)
+    result = gate.gate(
+        *files,
+        jobs=jobs,
+        store=store,
+        mutant=plant_of(mutant),
+        progress=progress,
+        asked=asked,
+        known=known_file(options),
+    )
     if asked is not None:
         result = with_costs_and_search(result, files.baseline, asked, options, jobs, store, as_json)
     series = f"plans {gate.hash_of_plans(files.plans)[:8]}"
@@ -247,8 +255,9 @@ def _system_and_files(options: dict[str, Any]) -> tuple[PlanOptions | None, Path
     from harness.systems.loading.find import DEFAULT_SYSTEM
 
     own = options["system"] not in (None, DEFAULT_SYSTEM)
-    only_with("--system", own, "settings", "workload", "nodes", "duration", "build", "known")
     if not own:
+        if misplaced := given_flags("settings", "workload", "nodes", "duration", "build", "known"):
+            raise click.UsageError(f"{', '.join(misplaced)}: only with --system")
         return None, options["plans"] or gate.PLANS, options["baseline"] or gate.BASELINE
     if refused := given_flags("mutant", "calibrate"):
         raise click.UsageError(
@@ -292,22 +301,31 @@ def _generate_plans(path: Path, asked: PlanOptions | None, as_json: bool) -> int
 def _write_baseline(
     files: BaselineFiles, asked: PlanOptions | None, options: dict[str, Any], jobs: int, store: Path, as_json: bool
 ) -> int:
+    from harness.commands.gate_system import known_file
     from harness.paxos.planning import plant_of
     from harness.regression import gate
     from harness.regression.system.judge import measure_for_baseline
+    from harness.regression.system.tally import Violated
     from reports.wording import count
 
     plans_path, path = files
     salts = options["salts"] or gate.SALTS
     commit = _measured_commit(asked)
     plans = gate.planted(gate.read_plans(plans_path, asked), plant_of(options["mutant"]))
+    known = known_file(options)
     measured = gate.measure_all(plans, range(salts), jobs=jobs, progress=Counter("runs", quiet=as_json).show)
+    measured, _ = gate.without_known(plans, measured, known)
     broken = gate.broken_runs(plans, measured, store)
+    of_system: tuple[Any, ...] = ()
+    if asked is not None and not broken and not measured.interrupted:
+        try:
+            of_system = measure_for_baseline(asked, jobs, store.absolute(), options["duration"], known)
+        except Violated as violated:
+            broken = violated.broken
     exit_code = 1 if broken else 0
     if measured.interrupted:
         exit_code = EXIT_INTERRUPTED
     if exit_code == 0:
-        of_system = () if asked is None else measure_for_baseline(asked, jobs, store.absolute(), options["duration"])
         name = commit.short if commit else ""
         with writing_to(path, "--baseline"):
             gate.write_baseline(path, gate.hash_of_plans(plans_path), salts, measured.figures, name, *of_system)

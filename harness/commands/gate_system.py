@@ -35,22 +35,25 @@ def with_costs_and_search(
     store: Path,
     as_json: bool,
 ) -> GateResult:
-    """Complete a comparison of stored plans. A baseline without costs gets no search either, unless one is asked for."""
+    """Complete a comparison of stored plans."""
     result = replace(result, accepted=options["accept"])
     if result.broken or result.interrupted:
         return with_commands(result, asked, store.absolute())
     baseline = read_baseline(baseline_path)
-    if not baseline.costs and options["budget"] is None and options["seed"] is None:
-        note = "the baseline has no costs; write it again to compare them, and to search for violations"
-        return replace(result, notes=(*result.notes, note))
+    if not baseline.costs:
+        result = replace(result, notes=(*result.notes, "the baseline has no costs; write it again to compare them"))
     with Terminal(quiet=as_json) as terminal:
         result = judge.judge_with_baseline(_request(asked, options, jobs, store, terminal), baseline, result)
     return with_commands(result, asked, store.absolute())
 
 
+def known_file(options: dict[str, Any]) -> Path | None:
+    """None unless it lists a finding. Raises UserError if it is invalid."""
+    file: Path | None = options["known"]
+    return file.absolute() if file is not None and read_known(file) else None
+
+
 def _request(asked: PlanOptions, options: dict[str, Any], jobs: int, store: Path, terminal: Terminal) -> judge.Request:
-    has_known = options["known"] is not None and read_known(options["known"])
-    known = options["known"].absolute() if has_known else None
     budget_s = options["budget"] / 1e9 if options["budget"] else None
-    settings = Settings(store.absolute(), budget_s, known, options["duration"], terminal.busy)
+    settings = Settings(store.absolute(), budget_s, known_file(options), options["duration"], terminal.busy)
     return judge.Request(asked, settings, jobs, options["accept"], options["seed"])

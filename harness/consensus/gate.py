@@ -205,7 +205,7 @@ class ConsensusService(Service):
         lost = {LOST: {"": 1 - len(latencies_ns) / max(1, len(requests))}}
         if not latencies_ns:  # a program that never retries may stop at the first lost message
             return lost
-        return {MEAN: {"": fmean(latencies_ns)}, LAG: {"": _mean_lag_ns(record)}} | lost
+        return {MEAN: {"": fmean(latencies_ns)}} | _mean_lag(record) | lost
 
 
 class _Learned:
@@ -240,11 +240,12 @@ def _own_requests(record: ConsensusRecord, removed_ns: int) -> list[Request]:
     return requests if decided_ns and decided_ns[-1] > removed_ns + IN_FLIGHT_NS else []
 
 
-def _mean_lag_ns(record: ConsensusRecord) -> float:
-    """How long after the first learner each learner printed an instance."""
+def _mean_lag(record: ConsensusRecord) -> Amounts:
+    """How long after the first learner each learner printed an instance. Empty if they print no instances."""
     learned_ns: dict[tuple[str, str], int] = {}
     for step in record.decisions:
         if step.instance:
             learned_ns.setdefault((step.agent, step.instance), step.time_ns)
     first = record.values.first
-    return fmean([time_ns - first[instance].evidence.time_ns for (_, instance), time_ns in learned_ns.items()] or [0])
+    lags_ns = [time_ns - first[instance].evidence.time_ns for (_, instance), time_ns in learned_ns.items()]
+    return {LAG: {"": fmean(lags_ns)}} if lags_ns else {}

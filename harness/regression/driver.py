@@ -34,11 +34,11 @@ def run_stages(
     result_so_far: Callable[[], GateResult],
     before_early_end: Stage = lambda: None,
 ) -> GateResult:
-    """Run the stages in order, and then the last search. A regression ends the gate after its stage, Ctrl-C at once."""
+    """Run the stages in order, and then the last search. A worse metric ends the gate after its stage, Ctrl-C at once."""
     try:
         for stage in stages:
             stage()
-            if result_so_far().has_regression:
+            if result_so_far().worse:
                 before_early_end()
                 result = result_so_far()
                 return replace(result, notes=(*result.notes, "the gate ended early, because of the regression"))

@@ -5,10 +5,11 @@
 * Each plan runs with several *salts*, which keep its faults but change its random numbers. Any change to the code also
   changes the random numbers, so a comparison must be robust against that.
 * The baseline holds each plan's figures and the hash of the plans. Code that behaves the same gives the same figures.
-* Every run is checked. A violation fails the gate, and is not retried.
+* Every run is checked. A violation fails the gate, unless it is a known finding.
 """
 
 import hashlib
+from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
@@ -24,6 +25,7 @@ from harness.plugins.registry import plugin_for
 from harness.record.figures import Figures, pooled
 from harness.record.store import new_run_directory, write_plan
 from harness.regression.decision import compare_virtual
+from harness.regression.known_failures import known_findings_of
 from harness.regression.measure import Measured, measure
 from harness.regression.result import Broken, GateResult
 from harness.regression.survival import Reached
@@ -221,6 +223,24 @@ def measure_all(
     return Measurement(tuple(done[index] for index in sorted(done)), interrupted)
 
 
+def without_known(plans: Sequence[Plan], measured: Measurement, known: Path | None) -> tuple[Measurement, Counter[str]]:
+    """Clear the failures that are known findings, and count their runs by name."""
+    counts: Counter[str] = Counter()
+
+    def cleared(plan: Plan, run: Measured) -> Measured:
+        names = known_findings_of(plan, run.rule, known) if run.rule else []
+        counts.update(names)
+        return Measured(run.figures) if names else run
+
+    if measured.interrupted:
+        return measured, counts  # matching takes further runs
+    runs = tuple(
+        tuple(cleared(salted(plan, salt), run) for salt, run in enumerate(runs))
+        for plan, runs in zip(plans, measured.runs, strict=True)
+    )
+    return Measurement(runs), counts
+
+
 def broken_runs(plans: Sequence[Plan], measured: Measurement, store: Path | None) -> tuple[Broken, ...]:
     """The runs that broke a rule. The first of each rule is kept in ``store``, up to ``MAX_KEPT_RUNS``."""
     broken: list[Broken] = []
@@ -263,14 +283,21 @@ def gate(
     mutant: Plant | None = None,
     progress: Progress | None = None,
     asked: PlanOptions | None = None,
+    known: Path | None = None,
 ) -> GateResult:
     """Run the stored plans with this code and compare with the baseline. A violation outranks any other result."""
     plans = planted(read_plans(plans_path, asked), mutant)
     baseline = read_baseline(baseline_path)
     measured = measure_all(plans, range(baseline.salts), jobs=jobs, progress=progress)
+    measured, known_runs = without_known(plans, measured, known)
     broken = broken_runs(plans, measured, store)
     result = GateResult(
-        "the baseline", "this code", schedules=sum(map(len, measured.runs)), broken=broken, comparisons=()
+        "the baseline",
+        "this code",
+        schedules=sum(map(len, measured.runs)),
+        broken=broken,
+        comparisons=(),
+        known=dict(known_runs),
     )
     if baseline.commit:
         result = replace(result, compared=f"this code with {baseline_path}, which was measured at {baseline.commit}")

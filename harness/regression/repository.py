@@ -120,7 +120,8 @@ class Repository:
             full = self.git("rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}")
         except UserError:
             return None
-        time_s, _, subject = self.git("log", "-1", "--format=%ct %s", full).partition(" ")
+        (entry,) = self.formatted_commits("%ct %s", "-1", full)
+        time_s, _, subject = entry.partition(" ")
         return Commit(full, subject.encode(errors="replace").decode(), int(time_s))
 
     def commit(self, name: str) -> Commit:
@@ -143,7 +144,10 @@ class Repository:
 
     def branch(self) -> str:
         """The checked-out branch; empty if HEAD is detached."""
-        return self.git("branch", "--show-current")
+        try:
+            return self.git("symbolic-ref", "--quiet", "HEAD").removeprefix("refs/heads/")
+        except UserError:
+            return ""
 
     def changed_files(self, base: Commit, head: Commit | None = None) -> list[str]:
         """The tracked files that differ between ``base`` and ``head``, which is by default the working tree."""
@@ -202,4 +206,9 @@ class Repository:
 
     def messages(self, head: Commit, without: Sequence[str]) -> str:
         """The messages in the history of ``head`` but not of the hashes ``without``, oldest first."""
-        return self.git("log", "--reverse", "--topo-order", "--format=%B", head.hash, "--not", *without, "--")
+        return "\n".join(self.formatted_commits("%B", "--reverse", "--topo-order", head.hash, "--not", *without))
+
+    def formatted_commits(self, pretty: str, *selection: str) -> list[str]:
+        """One text in the format ``pretty`` for each commit that `git rev-list` selects."""
+        listing = self.git("rev-list", f"--format=%x00{pretty}%x00", *selection, "--")
+        return listing.split("\0")[1::2]  # between them is the line "commit HASH"

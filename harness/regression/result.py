@@ -210,7 +210,7 @@ class GateResult(msgspec.Struct, frozen=True):
     base: str
     head: str
     schedules: int
-    """The number of runs that were checked."""
+    """The number of runs that were checked. ``reach`` says how many of them searched for bugs."""
     broken: tuple[Broken, ...]
     comparisons: tuple[Comparison, ...]
     unknown: tuple[str, ...] = ()
@@ -244,6 +244,8 @@ class GateResult(msgspec.Struct, frozen=True):
     """The campaign that has searched a user's system."""
     narrowed: tuple[Narrowing, ...] = ()
     """How the change has weakened the test of a user's system."""
+    known: dict[str, int] = {}
+    """The name of a known finding -> how many runs failed with it."""
 
     @property
     def judged(self) -> list[tuple[Comparison, Sequence[str]]]:
@@ -272,7 +274,7 @@ class GateResult(msgspec.Struct, frozen=True):
     @property
     def rare_situations(self) -> tuple[str, ...]:
         """Those for which the search's budget ended too early. Empty if the gate has cut the search short itself."""
-        if self.survived is None or self.broken or self.has_regression or self.interrupted:
+        if self.survived is None or self.broken or self.worse or self.interrupted:
             return ()
         return self.survived.rare
 
@@ -285,7 +287,7 @@ class GateResult(msgspec.Struct, frozen=True):
     @property
     def never_ran(self) -> tuple[str, ...]:
         """The changed functions that nothing entered. Empty if the gate has ended before it could know."""
-        if self.reach is None or self.broken or self.has_regression or self.interrupted:
+        if self.reach is None or self.broken or self.worse or self.interrupted:
             return ()
         return self.reach.never_ran
 

@@ -35,7 +35,7 @@ def lines(result: GateResult) -> Iterator[str]:
         yield from _wrapped(f"compared {result.compared}")
     if result.unaffected:
         return
-    yield f"  {runs_sentence(result)}"
+    yield from _wrapped(runs_sentence(result))
     for broken in result.broken[:MAX_VIOLATIONS]:
         yield from _violation_lines(broken)
     yield from chain.from_iterable(map(_wrapped, narrowing_sentences(result)))
@@ -238,9 +238,18 @@ def notes_of(comparison: Comparison, accepted: Sequence[str]) -> list[str]:
 
 
 def runs_sentence(result: GateResult) -> str:
-    real = f" ({result.reach.real_runs} on real processes)" if result.reach and result.reach.real_runs else ""
+    checked = f"{count(result.schedules, 'run')} checked"
+    if reach := result.reach:
+        real = f" ({reach.real_runs} on real processes)" if reach.real_runs else ""
+        checked += f", {reach.runs:,} of them by the search for bugs{real}"
+    elif result.seed is not None:
+        checked += ", none by the search for bugs"
+    broken = f"{len(result.broken)} broke a rule"
+    if result.known:
+        findings = [f"{name} ({count(runs, 'run')})" for name, runs in result.known.items()]
+        broken += f", apart from the known {'findings' if findings[1:] else 'finding'} {joined(findings)}"
     seed = "" if result.seed is None else f"; seed {result.seed}"
-    return f"{count(result.schedules, 'run')} checked{real}, {len(result.broken)} broke a rule{seed}"
+    return f"{checked}, {broken}{seed}"
 
 
 def reach_sentence(result: GateResult) -> str:
@@ -356,7 +365,7 @@ def _blocks(result: GateResult) -> Iterator[str]:
         yield f"Compared {text(result.compared, 400)}."
     if result.unaffected:
         return
-    yield f"{runs_sentence(result)}."
+    yield f"{text(runs_sentence(result), 600)}."
     yield from _violation_blocks(result)
     yield from (f"- {_with_code(sentence)}" for sentence in narrowing_sentences(result))
     if sentence := reach_sentence(result):

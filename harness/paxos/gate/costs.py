@@ -7,10 +7,10 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from harness.paxos.gate.arms import scenario_check
-from harness.paxos.gate.real_checks import REAL_TRIES
+from harness.paxos.gate.real_checks import REAL_TRIES, is_violation, may_be_stall, unrepeated
 from harness.paxos.gate.revision import Answer, Revision
 from harness.paxos.gate.scenarios import CostScenario, LibraryScenario
-from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Session
+from harness.paxos.gate.session import WAITING_RUNS_PER_JOB, Session, Violated
 from harness.paxos.meters.requests import ALLOCATED, Failed, Request, Sample
 from harness.regression.driver import confirm_costs
 from harness.regression.samples import FIRST_SEED, Cost, Scenario
@@ -98,10 +98,17 @@ class CostStage:
 
     def _ask(self, revision: Revision, request: Request) -> Answer:
         """A stalled machine can spoil a run in real time, so one that fails is repeated."""
+        failures: list[Failed] = []
         for _ in range(REAL_TRIES if self.is_real else 1):
             answer = revision.ask(request)
-            if not isinstance(answer.value, Failed):
+            if not isinstance(answer.value, Failed) or not may_be_stall(answer.value):
                 break
+            failures.append(answer.value)
+        violations = list(filter(is_violation, failures))
+        if 0 < len(violations) < REAL_TRIES and self.is_real and revision is self._session.head:
+            self._session.notes += map(unrepeated, violations)
+            if answer.value in violations:
+                return answer._replace(value=Failed("harness/unmeasured", "its tries failed in different ways"))
         return answer
 
     def sample(self, revision: Revision, name: str, seed: int) -> Sample | None:
@@ -164,6 +171,8 @@ class CostStage:
     def _explain_failure(self, pair: _Pair, failure: Failed) -> None:
         """A run with all checks shows whether the system or the measuring has failed."""
         what = f"scenario {pair.scenario.name!r}"
+        if is_violation(failure):
+            raise Violated(what, pair.scenario.request(pair.seed, self._store), failure)
         if not self._store and isinstance(pair.scenario, CostScenario):
             request = scenario_check(pair.scenario, pair.seed)
             self._session.count_run(what, request, self._session.head.ask(request).value)

@@ -214,7 +214,10 @@ class Search:
         session = self._session
         began_s = time.monotonic()
         is_real_time = run.account.arm.is_real_time
-        answer = ask_until_certain(session.probed, run.request) if is_real_time else session.probed.ask(run.request)
+        if is_real_time:
+            answer = ask_until_certain(session.probed, run.request, session.notes)
+        else:
+            answer = session.probed.ask(run.request)
         if isinstance(answer.value, Failed) and run.request.store:
             answer = answer._replace(value=blame(answer.value, run.request, session.base))
         has_probed_tests = isinstance(run.request, CheckTests) and not run.request.tree and not self._scope.harness

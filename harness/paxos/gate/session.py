@@ -13,7 +13,7 @@ import psutil
 
 from harness.api.listener import Listener, Work
 from harness.paxos.gate.revision import Revision
-from harness.paxos.meters.requests import AnyCheck, Checked, Failed
+from harness.paxos.meters.requests import AnyCheck, Checked, Failed, Request
 from harness.regression.driver import MAX_STRETCH
 from reports.wording import count
 
@@ -51,7 +51,7 @@ class Moment(NamedTuple):
 class Violated(Exception):
     """A run of the newer code broke a rule, which ends the gate."""
 
-    def __init__(self, what: str, request: AnyCheck, outcome: Checked | Failed) -> None:
+    def __init__(self, what: str, request: Request, outcome: Checked | Failed) -> None:
         super().__init__(what)
         self.what = what
         self.request = request

@@ -32,6 +32,8 @@ def measure(plan: Plan, store: Path) -> Sample | Failed:
     reports = Path(tempfile.mkdtemp(dir=store))
     os.environ[requests.COSTS_VARIABLE] = str(reports)
     done = execute(plan, store, backend="processes", report=False)
+    for first in done.results.violations:
+        return Failed(first.rule, first.sentence)
     history = list(RecordedRun(done.directory).history())
     successes_ns = [row.time_ns for row in history if row.type == "ok"]
     agents = [json.loads(file.read_text()) for file in reports.iterdir()]

@@ -32,9 +32,13 @@ def check(request: CheckServer) -> Checked | Failed:
     _mark_announced_lines(directory)
     results = json.loads((directory / "results.json").read_text())
     tracer_s = float(results["environment"].get("processor_s", 0.0))
-    for first in (violation for check in results["checks"] for violation in check.get("violations", ())):
+    for first in _violations(results):
         return Checked(first["rule"], first["sentence"], directory=str(directory), tracer_s=tracer_s)
     return Checked(sentence=printed["sentence"], undecided=printed["verdict"] != "PASS", tracer_s=tracer_s)
+
+
+def _violations(results: dict[str, Any]) -> list[dict[str, Any]]:
+    return [violation for check in results["checks"] for violation in check.get("violations", ())]
 
 
 def _mark_announced_lines(run: Path) -> None:
@@ -58,11 +62,14 @@ def measure(request: MeasureServer) -> Sample | Failed:
     file = store / "plan.json"
     file.write_bytes(request.plan)
     printed = _run(store, "--plan", str(file))
-    if printed.get("verdict") not in ("PASS", "INCONCLUSIVE"):
+    if printed.get("verdict") in (None, "ERROR"):
         return Failed("harness/unmeasured", printed.get("sentence") or printed.get("error", ""))
     directory = Path(printed["run_directory"])
     _mark_announced_lines(directory)
-    zero_ns = json.loads((directory / "results.json").read_text())["started_ns"]
+    results = json.loads((directory / "results.json").read_text())
+    for first in _violations(results):
+        return Failed(first["rule"], first["sentence"])
+    zero_ns = results["started_ns"]
     history = [
         replace(row, time_ns=row.time_ns - zero_ns, intended_ns=(row.intended_ns or row.time_ns) - zero_ns)
         for row in RecordedRun(directory).history()

@@ -153,7 +153,8 @@ class CostMeter:
         sample[requests.MEMORY] = _divided(sum(self._memory, Counter()), len(self._memory))
         sample[requests.LEAK] = growth(self._memory)
         sample[requests.DISK] = {"": fmean(self._disk_bytes)}
-        sample[requests.LAG] = {"": fmean(self._lags_ns or [0])}
+        if self._lags_ns:
+            sample[requests.LAG] = {"": fmean(self._lags_ns)}
         # Operations that are due at the very end have had no time to finish.
         last_due_ns = self._until_ns - (self._until_ns - self._from_ns) // 10
         return sample | client_costs(history, self._from_ns, last_due_ns) | wait_after_faults(history, self._plan)

@@ -19,6 +19,7 @@ from harness.regression.bisecting.metrics import Metric
 from harness.regression.bisecting.search import Conclusion, Search, Untestable
 from harness.regression.bisecting.slowdown import SlowdownQuestion
 from harness.regression.repository import Commit, Repository
+from harness.workers.transfer import code_hash
 from nemesis.plan.reproducer import Reproducer
 from reports.wording import count, shown
 
@@ -72,7 +73,7 @@ def bisect(
 ) -> BisectResult:
     """Raises UserError if the commits are no range, or BAD cannot be run."""
     graph = _graph_between(target.repository, good_name, bad_name, listener)
-    key = hashlib.sha256(msgspec.json.encode(target.identity)).hexdigest()[:12]
+    key = hashlib.sha256(msgspec.json.encode((target.identity, code_hash()))).hexdigest()[:12]
     directory = store / "bisect" / key
     ensure_writable(directory)
     if restart:

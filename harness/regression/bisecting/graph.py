@@ -36,9 +36,8 @@ class Graph:
 
 def read_graph(repository: Repository, good: Commit, bad: Commit) -> Graph:
     """``good`` must be an ancestor of ``bad``. Raises UserError if there are too many commits."""
-    options = ("--topo-order", "--reverse", "-z", "--format=%H%n%P%n%ct%n%s")
-    listing = repository.git("log", *options, f"--max-count={MAX_COMMITS + 1}", f"{good.hash}..{bad.hash}", "--")
-    entries = [entry.split("\n", 3) for entry in listing.split("\0") if entry]
+    selection = ("--topo-order", "--reverse", f"--max-count={MAX_COMMITS + 1}", f"{good.hash}..{bad.hash}")
+    entries = [entry.split("\n", 3) for entry in repository.formatted_commits("%H%n%P%n%ct%n%s", *selection)]
     if len(entries) > MAX_COMMITS:
         raise UserError(f"there are over {MAX_COMMITS:,} commits between GOOD and BAD; name a later GOOD")
     commits = [good]

@@ -40,8 +40,6 @@ from nemesis.plan import SECOND, Pace, Plan, SystemUsed
 from nemesis.plan.reproducer import Reproducer, Symptom
 
 MAX_RUNS = 200
-JOURNAL_VERSION = 3
-"""Older runs are not resumed. Nothing shows whether their faults were ended by their events, or in version 1 which code ran."""
 RunTrial = Callable[[int], Trial]
 """It is called in a worker, with the number of the trial."""
 Call = Callable[..., Any]
@@ -80,7 +78,7 @@ def _target(
     if repository is None:
         raise UserError(f"run this in the git repository that you want to bisect: {Repository.why_none(Path.cwd())}")
     open_subject = partial(SystemSubject, repository, builds, used, prepare, jobs)
-    return Target(repository, wanted, open_subject, (identity, used, builds.command, JOURNAL_VERSION), MAX_RUNS)
+    return Target(repository, wanted, open_subject, (identity, used, builds.command), MAX_RUNS)
 
 
 def _system_of_plan(file: Path, stored: SystemUsed, asked: str) -> SystemUsed:
@@ -297,11 +295,11 @@ class _Meter:
 
 def _measure(metric: Metric, bench: Bench, number: int) -> Trial:
     if metric.scenario:
-        run = costs.measure_costs(bench, None, (metric.scenario, number + 1))
+        run = costs.measure_costs(bench, (metric.scenario, number + 1))
         value = sum(run.sample[metric.name].values()) if metric.name in run.sample else None
         problem = run.sentence
     else:
-        measured = measure_plan(bench.provenance, bench.asked, number)
+        measured = measure_plan(bench, number)
         value = None if measured.rule else metric.of_figures(measured.figures)
         problem = measured.sentence
     if value is None:

@@ -14,6 +14,7 @@ from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.plugins.registry import plugin_for
 from harness.regression.provenance import Provenance
 from harness.regression.system.service import FaultLimits, Service
+from harness.regression.system.tally import Tally
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions, base_plan
 from harness.systems.loading.from_plan import system_of
@@ -57,6 +58,11 @@ class Bench(NamedTuple):
     fit: Fit = Fit()
     watched: tuple[str, ...] = ()
     """The patterns whose lines a measurement returns."""
+    known: Path | None = None
+    """The file of known findings."""
+    store: Path | None = None
+    """Set for the change, whose failures count: such a run is kept here."""
+    tally: Tally | None = None
 
     def service(self) -> Service:
         """Call this in a worker of the build."""

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple, TypeVar
 from msgspec.structs import replace
 
 from harness.api.preparing import Preparation
-from harness.errors import UserError
+from harness.errors import HarnessFault, UserError
 from harness.plugins.registry import plugin_for
 from harness.record.figures import Figures
 from harness.regression.builds import BuildWorkers
@@ -24,9 +24,11 @@ from harness.regression.system.runs import CostRun
 from harness.regression.system.scope.comparison import Scope, read_scope
 from harness.regression.system.search import Order, search
 from harness.regression.system.service import Amounts
+from harness.regression.system.tally import Tally, Violated
 from harness.runs.system_plan import PlanOptions, base_plan
 from harness.temporary import TemporaryDirectory
 
+Item = TypeVar("Item")
 Result = TypeVar("Result")
 BASE_SHARE = 0.25
 """The base is searched only to count its situations, for at most this share of the budget."""
@@ -40,10 +42,16 @@ class Build:
 
     is_usable = True
 
-    def __init__(self, provenance: Provenance | None, asked: PlanOptions, workers: BuildWorkers) -> None:
+    def __init__(
+        self, provenance: Provenance | None, asked: PlanOptions, workers: BuildWorkers, known: Path | None
+    ) -> None:
         self.provenance = provenance
         self.asked = asked
         self.workers = workers
+        self.known = known
+        self.store: Path | None = None
+        """Set it for the change. A measurement then raises Violated for a new failure, and keeps its run here."""
+        self.tally = Tally()
         self.fit = Fit()
         self.watched: tuple[str, ...] = ()
         self._bench: Bench | None = None
@@ -51,7 +59,7 @@ class Build:
     @property
     def bench(self) -> Bench:
         assert self._bench is not None
-        return self._bench._replace(fit=self.fit, watched=self.watched)
+        return self._bench._replace(fit=self.fit, watched=self.watched, known=self.known, store=self.store)
 
     def begin_preparing(self, store: Path, seed: int) -> Callable[[], None]:
         """The returned function waits for the result, and raises UserError for a mistake."""
@@ -92,36 +100,69 @@ class Build:
         (names,) = self.workers.map(scenarios_with_faults, [self.bench])
         return names
 
-    def begin_costs(self, scenario: str, seeds: Sequence[int], store: Path | None) -> Callable[[], list[CostRun]]:
-        finish = self.workers.begin(partial(measure_costs, self.bench, store), [(scenario, seed) for seed in seeds])
-        return partial(self._explaining_errors, finish)
+    def _begin(self, measure: Callable[[Bench, Item], Result], items: Sequence[Item]) -> Callable[[], list[Result]]:
+        """Every measurement goes through here."""
+        finish = self.workers.begin(partial(_tallied, measure, self.bench), items)
+
+        def results() -> list[Result]:
+            values = []
+            errors = []
+            for value, tally in finish():
+                self.tally.add(tally)
+                if isinstance(value, Exception):
+                    errors.append(value)
+                else:
+                    values.append(value)
+            if broken := [one for error in errors if isinstance(error, Violated) for one in error.broken]:
+                raise Violated(*broken)
+            if errors:
+                raise errors[0]
+            return values
+
+        return results
+
+    def begin_costs(self, scenario: str, seeds: Sequence[int]) -> Callable[[], list[CostRun]]:
+        return partial(self._explaining_errors, self._begin(measure_costs, [(scenario, seed) for seed in seeds]))
 
     def samples(self, runs: Sequence[tuple[str, int]]) -> list[Amounts | None]:
-        return [run.sample or None for run in self.workers.map(partial(measure_costs, self.bench, None), runs)]
+        return [run.sample or None for run in self._begin(measure_costs, runs)()]
 
     def begin_takeover(self, duration_ns: int | None) -> Callable[[], Fit]:
         """A node is away for at least half of ``duration_ns``."""
-        finish = self.workers.begin(partial(with_takeover, least_absence_ns=(duration_ns or 0) // 2), [self.bench])
+        finish = self._begin(with_takeover, [(duration_ns or 0) // 2])
         return lambda: finish()[0]
 
     def with_takeover(self, duration_ns: int | None) -> Fit:
         return self.begin_takeover(duration_ns)()
 
     def under_faults(self, numbers: Sequence[int], duration_ns: int) -> list[Measured]:
-        excluded = self.fit.faults.excluded
-        return self.workers.map(
-            partial(measure_plan, self.provenance, self.asked, duration_ns=duration_ns, excluded=excluded), numbers
-        )
+        measure: Callable[[Bench, int], Measured] = partial(measure_plan, duration_ns=duration_ns)
+        return self._begin(measure, numbers)()
 
     def figures(self, duration_ns: int, numbers: Sequence[int]) -> list[Figures | None]:
         return [None if run.rule else run.figures for run in self.under_faults(numbers, duration_ns)]
 
     def reached(self, seed: int, budget_s: float, max_runs: int | None) -> Reached | None:
-        """Search only to count the situations."""
+        """Search to count the situations. Raises Violated, unless this is an older build."""
+        if self.store is not None:
+            order = Order(self.bench, self.store, seed, self.workers.jobs, budget_s, max_runs=max_runs)
+            searched = search(self.workers.place, order, lambda _: None)
+            if searched.broken:
+                raise Violated(*searched.broken)
+            return searched.reached
         with TemporaryDirectory() as store:
             store.chmod(0o755)  # nodes may run as another user
             order = Order(self.bench, store, seed, self.workers.jobs, budget_s, only_counts=True, max_runs=max_runs)
             return search(self.workers.place, order, lambda _: None).reached
+
+
+def _tallied(measure: Callable[[Bench, Item], Result], bench: Bench, item: Item) -> tuple[Result | Exception, Tally]:
+    """Runs in a worker. An error is returned, so that it cannot hide the violation of another call."""
+    tally = Tally()
+    try:
+        return measure(bench._replace(tally=tally), item), tally
+    except (Violated, UserError, HarnessFault) as error:
+        return error, tally
 
 
 class Stored(NamedTuple):
@@ -140,7 +181,7 @@ class Stored(NamedTuple):
     def scenarios_with_faults(self) -> list[str]:
         return [name for name in COSTS_UNDER_FAULTS if name in self.costs]
 
-    def begin_costs(self, scenario: str, seeds: Sequence[int], _store: Path | None) -> Callable[[], list[CostRun]]:
+    def begin_costs(self, scenario: str, seeds: Sequence[int]) -> Callable[[], list[CostRun]]:
         stored = self.costs.get(scenario, ())
         return lambda: [CostRun(stored[seed - 1]) for seed in seeds if seed <= len(stored)]
 
@@ -152,14 +193,15 @@ class Stored(NamedTuple):
 
 
 def to_store(build: Build, store: Path, duration_ns: int | None) -> Stored:
-    """Measure a build for a baseline. A scenario that cannot be measured is left out."""
+    """Measure a build for a baseline. A scenario that cannot be measured is left out. Raises Violated."""
+    build.store = store
     build.begin_preparing(store, 0)()
     build.fit = build.with_takeover(duration_ns)
     names = list(SCENARIOS)
     if build.fit.takeover:
         names.append(FAILOVER)
     names += build.scenarios_with_faults()
-    runs = {name: build.begin_costs(name, range(1, USUAL_PAIRS + 1), None)() for name in names}
+    runs = {name: build.begin_costs(name, range(1, USUAL_PAIRS + 1))() for name in names}
     costs = {name: [run.sample for run in own] for name, own in runs.items() if all(run.sample for run in own)}
     fit = build.fit
     if fit.takeover and FAILOVER not in costs:

@@ -57,7 +57,7 @@ class Builder:
         built = run_build(self.command, place, self._log("working-tree"), [self.repository.common_directory])
         provenance = Provenance.of(WORKING_TREE, place, built, self.change.files, edited=self.change.files)
         with BuildWorkers(place, self.jobs) as workers:
-            yield Build(provenance, self.asked, workers)
+            yield Build(provenance, self.asked, workers, self.settings.known)
 
     @contextmanager
     def _private(self, commit: Commit, name: str, log: Path, edited: Sequence[str] = ()) -> Iterator[Build]:
@@ -69,7 +69,7 @@ class Builder:
             settings = tuple(f"{key}={value}" for key, value in used.settings.items())
             asked = replace(self.asked, system=tree.place.system(used), settings=settings)
             with BuildWorkers(tree.place, self.jobs) as workers:
-                yield Build(provenance, asked, workers)
+                yield Build(provenance, asked, workers, self.settings.known)
 
     def _log(self, name: str) -> Path:
         return self.settings.store / "gate" / f"build-{name}.log"

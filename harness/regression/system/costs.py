@@ -17,13 +17,14 @@ from harness.plugins.registry import plugin_for
 from harness.record.rows import RecordedRun
 from harness.record.scrubbing import WIRE
 from harness.regression.decision import RECOVERY
+from harness.regression.known_failures import known_findings_of
 from harness.regression.samples import Cost
 from harness.regression.system.bench import Bench
 from harness.regression.system.cost_names import AT_ENTRY, LAG, LOST, MEAN, SLOWEST
 from harness.regression.system.failover import AFTER_KILL, FAILOVER, measure_failover
 from harness.regression.system.repeated_failover import REPEATED_FAILOVER, measure_repeated_failover, removals_in_turn
 from harness.regression.system.restart import CATCH_UP, CLUSTER_RESTART, KILL, SERVES, fault_of, measure_restart
-from harness.regression.system.runs import CostRun, failed_run, recorded
+from harness.regression.system.runs import CostRun, recorded
 from harness.regression.system.scope.aspects import Seen
 from harness.regression.system.scope.comparison import watched_lines
 from harness.regression.system.service import Amounts
@@ -77,26 +78,28 @@ COSTS_UNDER_FAULTS = {
 """Faults make a cost vary, so these tolerances are wide."""
 
 
-def measure_costs(bench: Bench, store: Path | None, scenario_and_seed: tuple[str, int]) -> CostRun:
-    """Call this in a worker of the build. Raises UserError or HarnessFault.
+def measure_costs(bench: Bench, scenario_and_seed: tuple[str, int]) -> CostRun:
+    """Call this in a worker of the build. Raises Violated, UserError or HarnessFault.
 
-    A failed run is kept in ``store``. Without one, a run with faults is measured even if it breaks a rule.
+    An older build's run with faults is measured even if it breaks a rule.
     """
     scenario, seed = scenario_and_seed
     if scenario == FAILOVER:
-        return measure_failover(bench, store, seed)
+        return measure_failover(bench, seed)
     if scenario == REPEATED_FAILOVER:
-        return measure_repeated_failover(bench, store, seed)
+        return measure_repeated_failover(bench, seed)
     if scenario in (KILL, CLUSTER_RESTART):
-        return measure_restart(bench, store, scenario, seed)
+        return measure_restart(bench, scenario, seed)
     if scenario in (SHORT_FAULTS, LATE_MESSAGES):
-        return _under_short_faults(bench, store, scenario, seed)
+        return _under_short_faults(bench, scenario, seed)
     scenarios = plugin_for(bench.first_plan).cost_scenarios or SCENARIOS
     plan = bench.slowed(bench.plan(scenarios[scenario] | {"seed": seed}, f"the scenario {scenario!r}"))
     plan = replace(plan, virtual=replace(plan.virtual, lazy_leader=True))  # polls would count as the system's costs
     with recorded(bench, plan, scenario) as (directory, results):
-        if results.violations:
-            return failed_run(plan, directory, results, store)
+        if results.violations and bench.store is None:
+            first = results.violations[0]
+            if not known_findings_of(plan, first.rule, bench.known):
+                return CostRun({}, first.sentence)
         usage = results.environment.get("usage", ())
         sample = costs_of(directory, *usage) if len(usage) == 2 else {}
         if len(usage) == 2 and not results.counts["operations"]:
@@ -125,12 +128,10 @@ def _short_faults(bench: Bench, scenario: str, duration_ns: int) -> list[Fault]:
     return service.short_faults(duration_ns) if scenario == SHORT_FAULTS else service.late_messages(duration_ns)
 
 
-def _under_short_faults(bench: Bench, store: Path | None, scenario: str, seed: int) -> CostRun:
+def _under_short_faults(bench: Bench, scenario: str, seed: int) -> CostRun:
     plan = bench.slowed(bench.plan(SHORT_FAULTS_FIELDS | {"seed": seed}, f"the scenario {scenario!r}"))
     plan = replace(plan, faults=tuple(_short_faults(bench, scenario, plan.duration_ns)))
-    with recorded(bench, plan, scenario) as (directory, results):
-        if results.violations and store is not None:
-            return failed_run(plan, directory, results, store)
+    with recorded(bench, plan, scenario) as (directory, _):
         sample = bench.service().under_short_faults(Case(RecordedRun(directory), plan))
         return CostRun(sample, seen=Seen(watched_lines(directory, plan, bench.watched)))
 

@@ -6,7 +6,6 @@ because the others then see its connections close.
 """
 
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -19,7 +18,7 @@ from harness.regression.decision import RECOVERY
 from harness.regression.result import Failover
 from harness.regression.system.bench import Bench, Fit, Takeover
 from harness.regression.system.cost_names import LOST
-from harness.regression.system.runs import CostRun, failed_run, recorded
+from harness.regression.system.runs import CostRun, recorded
 from harness.regression.system.scope.aspects import Line, Seen
 from harness.regression.system.scope.comparison import watched_lines
 from harness.regression.system.service import Amounts, Request
@@ -121,22 +120,12 @@ class _Outcome(NamedTuple):
     lines: list[Line]
 
 
-class _RuleBroken(Exception):
-    def __init__(self, run: CostRun) -> None:
-        super().__init__(run.sentence)
-        self.run = run
-
-
 class _Removals:
-    """Runs with one seed. Until the removal they are identical, so the same node leads in all.
+    """Runs with one seed. Until the removal they are identical, so the same node leads in all."""
 
-    With a ``store``, a run that breaks a rule is kept there, and raises _RuleBroken.
-    """
-
-    def __init__(self, bench: Bench, seed: int, absence_ns: int, store: Path | None) -> None:
+    def __init__(self, bench: Bench, seed: int, absence_ns: int) -> None:
         self._bench = bench
         self._seed = seed
-        self._store = store
         self._service = bench.service()
         self.faults = self._service.removals()
         self._least_gap_ns = least_gap_ns(bench)
@@ -182,9 +171,7 @@ class _Removals:
         at_ns = self._service.lead_in_ns + CALM_REQUESTS * gap_ns + phase_ns + delay_ns
         fault = replace(self.faults[name], at_ns=at_ns, duration_ns=absence_ns)
         plan = plan_with_removals(self._bench, FAILOVER, self._seed, [fault], gap_ns)
-        with recorded(self._bench, plan, FAILOVER) as (directory, results):
-            if results.violations and self._store is not None:
-                raise _RuleBroken(failed_run(plan, directory, results, self._store))
+        with recorded(self._bench, plan, FAILOVER) as (directory, _):
             return self._outcome(name, Case(RecordedRun(directory), plan), delay_ns)
 
     def _outcome(self, name: str, case: Case, delay_ns: int) -> _Outcome | None:
@@ -214,7 +201,7 @@ class _Removals:
 
 def with_takeover(bench: Bench, least_absence_ns: int = 0) -> Fit:
     """Look for a takeover, and add it to the bench's fit. Call this in a worker of the build."""
-    removals = _Removals(bench, 0, max(FIRST_ABSENCE_NS, least_absence_ns), None)
+    removals = _Removals(bench, 0, max(FIRST_ABSENCE_NS, least_absence_ns))
     if not removals.faults:
         return replace(bench.fit, why_no_takeover="the system has no node that another could replace")
     why = NOTHING_SERVED
@@ -243,26 +230,23 @@ def with_new_stall(of_change: Fit) -> Fit:
 
 def _stalls_again(bench: Bench) -> bool:
     """A short stall may have been a duel between proposers, which has nothing to do with the removal."""
-    failover = measure_failover(bench, None, 1, also_kills=False).failover
+    failover = measure_failover(bench, 1, also_kills=False).failover
     return failover is not None and failover.is_takeover
 
 
-def measure_failover(bench: Bench, store: Path | None, seed: int, *, also_kills: bool = True) -> CostRun:
+def measure_failover(bench: Bench, seed: int, *, also_kills: bool = True) -> CostRun:
     """If the decisions depend on no node in this run, the longest wait counts."""
     takeover = bench.fit.takeover
     assert takeover is not None
     absence_ns = ABSENCES_PER_RECOVERY * takeover.recovery_ns
-    removals = _Removals(bench, seed, absence_ns, store)
+    removals = _Removals(bench, seed, absence_ns)
     names = sorted(removals.faults, key=lambda name: name != takeover.node)
     longest_ns = min(MAX_SLOWDOWN * takeover.recovery_ns, max(LONGEST_ABSENCE_NS, GROWTH * absence_ns))
-    try:
-        found = _longest_stall(removals, names, longest_ns)
-        if found is None:
-            return CostRun({}, NOTHING_SERVED)
-        name, outcome = found
-        killed = removals.killed(name, outcome.delay_ns, longest_ns) if also_kills else None
-    except _RuleBroken as broken:
-        return broken.run
+    found = _longest_stall(removals, names, longest_ns)
+    if found is None:
+        return CostRun({}, NOTHING_SERVED)
+    name, outcome = found
+    killed = removals.killed(name, outcome.delay_ns, longest_ns) if also_kills else None
     failover = _judged(outcome)
     sample: Amounts = {RECOVERY: {"": failover.recovery_ns}, LOST: {"": outcome.stall.lost}}
     run = CostRun(sample, failover=failover, seen=Seen(outcome.lines))

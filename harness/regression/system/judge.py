@@ -114,12 +114,15 @@ def judge_with_baseline(request: Request, baseline: Baseline, result: GateResult
         narrowings = (line for line in change.accepted if line.casefold().startswith(NARROWER))
         result = replace(result, accepted=(*result.accepted, *narrowings))
     stored = Stored(baseline.costs, baseline.fit, baseline.reached, baseline.scope)
-    with _in_place(request.asked, request.jobs) as build:
+    with _in_place(request.asked, request.jobs, request.settings.known) as build:
         return Stages(build, stored, changed, request.settings, result).run()
 
 
-def measure_for_baseline(asked: PlanOptions, jobs: int, store: Path, duration_ns: int | None) -> Stored:
-    with _in_place(asked, jobs) as build:
+def measure_for_baseline(
+    asked: PlanOptions, jobs: int, store: Path, duration_ns: int | None, known: Path | None
+) -> Stored:
+    """Raises Violated."""
+    with _in_place(asked, jobs, known) as build:
         return to_store(build, store, duration_ns)
 
 
@@ -138,6 +141,6 @@ def _change(repository: Repository, store: Path, base: str | None, head: str | N
 
 
 @contextmanager
-def _in_place(asked: PlanOptions, jobs: int) -> Iterator[Build]:
+def _in_place(asked: PlanOptions, jobs: int, known: Path | None) -> Iterator[Build]:
     with BuildWorkers(Place.here(), jobs) as workers:
-        yield Build(None, asked, workers)
+        yield Build(None, asked, workers, known)

@@ -4,7 +4,6 @@ Each node that could lead is removed in turn, twice round, so the run has severa
 """
 
 from collections.abc import Iterator, Mapping
-from pathlib import Path
 from statistics import fmean
 
 from msgspec.structs import replace
@@ -23,7 +22,7 @@ from harness.regression.system.failover import (
     plan_with_removals,
     stall_in,
 )
-from harness.regression.system.runs import CostRun, failed_run, recorded
+from harness.regression.system.runs import CostRun, recorded
 from harness.regression.system.service import Service
 from harness.runs.opened_files import planned_cluster
 from harness.systems.loading.from_plan import system_of
@@ -51,7 +50,7 @@ def removals_in_turn(bench: Bench) -> list[Fault]:
     return [rivals[turn % len(rivals)] for turn in range(count)]
 
 
-def measure_repeated_failover(bench: Bench, store: Path | None, seed: int) -> CostRun:
+def measure_repeated_failover(bench: Bench, seed: int) -> CostRun:
     """Its cost is the mean recovery time of the removals that stalled the others. If none did, the longest wait counts."""
     removals = removals_in_turn(bench)
     if not removals or bench.fit.takeover is None:
@@ -65,9 +64,7 @@ def measure_repeated_failover(bench: Bench, store: Path | None, seed: int) -> Co
         replace(fault, at_ns=first_ns + turn * turn_ns, duration_ns=absence_ns) for turn, fault in enumerate(removals)
     ]
     plan = plan_with_removals(bench, REPEATED_FAILOVER, seed, faults, gap_ns)
-    with recorded(bench, plan, REPEATED_FAILOVER) as (directory, results):
-        if results.violations and store is not None:
-            return failed_run(plan, directory, results, store)
+    with recorded(bench, plan, REPEATED_FAILOVER) as (directory, _):
         stalls = dict(_stalls(service, Case(RecordedRun(directory), plan), absence_ns))
     if not stalls:
         return CostRun({}, NOTHING_SERVED)

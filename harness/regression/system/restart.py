@@ -4,7 +4,6 @@ If a node has not recovered when the run ends, a second run waits longer.
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from pathlib import Path
 from statistics import fmean
 from typing import NamedTuple
 
@@ -15,7 +14,7 @@ from harness.checkers.recording import Recording
 from harness.record.rows import RecordedRun
 from harness.regression.system.bench import Bench
 from harness.regression.system.cost_names import LOST, MEAN
-from harness.regression.system.runs import CostRun, failed_run, recorded
+from harness.regression.system.runs import CostRun, recorded
 from harness.regression.system.scope.aspects import Seen
 from harness.regression.system.scope.comparison import watched_lines
 from harness.regression.system.service import Amounts, Return, Service, removal
@@ -57,7 +56,7 @@ def fault_of(bench: Bench, scenario: str) -> Fault | None:
     return removal("kill", named_nodes(nodes)) if nodes else None
 
 
-def measure_restart(bench: Bench, store: Path | None, scenario: str, seed: int) -> CostRun:
+def measure_restart(bench: Bench, scenario: str, seed: int) -> CostRun:
     fault = fault_of(bench, scenario)
     if fault is None:
         return CostRun({}, "the system does not claim to tolerate its fault")
@@ -66,17 +65,15 @@ def measure_restart(bench: Bench, store: Path | None, scenario: str, seed: int) 
         absence_ns = max(absence_ns, TAKEOVERS_PER_ABSENCE * bench.fit.takeover.recovery_ns)
     fault = replace(fault, duration_ns=absence_ns)
     first, second = WAITS_NS
-    run = _run(bench, store, scenario, seed, fault, first)
+    run = _run(bench, scenario, seed, fault, first)
     unfinished = [name for name, parts in run.sample.items() if UNFINISHED in parts]
     if not unfinished:
         return run
-    longer = _run(bench, store, scenario, seed, fault, second)
-    if longer.rule:
-        return longer
+    longer = _run(bench, scenario, seed, fault, second)
     return run._replace(sample=run.sample | {name: longer.sample[name] for name in unfinished if name in longer.sample})
 
 
-def _run(bench: Bench, store: Path | None, scenario: str, seed: int, fault: Fault, wait_ns: int) -> CostRun:
+def _run(bench: Bench, scenario: str, seed: int, fault: Fault, wait_ns: int) -> CostRun:
     service = bench.service()
     max_rate = bench.fit.max_rate or system_of(bench.first_plan).max_rate
     spread_ns = (fault.duration_ns + wait_ns) // MAX_REQUESTS
@@ -89,9 +86,7 @@ def _run(bench: Bench, store: Path | None, scenario: str, seed: int, fault: Faul
         "faults": [replace(fault, at_ns=calm_ns)],
     }
     plan = bench.plan(fields, f"the scenario {scenario!r}")
-    with recorded(bench, plan, scenario) as (directory, results):
-        if results.violations and store is not None:
-            return failed_run(plan, directory, results, store)
+    with recorded(bench, plan, scenario) as (directory, _):
         case = Case(RecordedRun(directory), plan)
         injected = next((one for one in Recording(case).faults if one.index == 0), None)
         if injected is None:

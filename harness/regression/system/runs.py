@@ -1,4 +1,4 @@
-"""One run in which the gate measures a build."""
+"""One run in which the gate measures a build. Each run of the change is checked here, whatever it measures."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -9,12 +9,14 @@ from harness.backends.lines.coverage import Coverage
 from harness.errors import HarnessFault
 from harness.failures.reproducing.backend_choice import deterministic_backend
 from harness.record.results import Results, Verdict
+from harness.regression.known_failures import known_findings_of
 from harness.regression.provenance import checking
-from harness.regression.result import Failover
+from harness.regression.result import Broken, Failover
 from harness.regression.system.bench import Bench
 from harness.regression.system.evidence import keep_run
 from harness.regression.system.scope.aspects import Seen
 from harness.regression.system.service import Amounts
+from harness.regression.system.tally import Violated
 from harness.runs.execute import execute
 from harness.temporary import TemporaryDirectory
 from nemesis.plan import Plan
@@ -24,9 +26,6 @@ class CostRun(NamedTuple):
     sample: Amounts
     """Empty if the run could not be measured; ``sentence`` then says why."""
     sentence: str = ""
-    rule: str = ""
-    directory: str = ""
-    """The kept run, if it broke a rule."""
     coverage: Coverage = Coverage()
     opened: Mapping[str, str] = {}
     """Path -> hash of the files that it used."""
@@ -38,7 +37,7 @@ class CostRun(NamedTuple):
 
 @contextmanager
 def recorded(bench: Bench, plan: Plan, scenario: str) -> Iterator[tuple[Path, Results]]:
-    """The run's directory exists only in the block. Raises UserError or HarnessFault."""
+    """The run's directory exists only in the block. Raises Violated, UserError or HarnessFault."""
     with TemporaryDirectory() as scratch:
         with checking(bench.provenance, plan):
             done = execute(plan, scratch, backend=deterministic_backend(plan), report=False)
@@ -46,10 +45,17 @@ def recorded(bench: Bench, plan: Plan, scenario: str) -> Iterator[tuple[Path, Re
                 raise KeyboardInterrupt
             if done.results.verdict is Verdict.ERROR:
                 raise HarnessFault(f"scenario {scenario!r}: {done.results.sentence}")
+        violations = done.results.violations
+        if store := count_run(bench, plan, violations[0].rule if violations else ""):
+            kept = keep_run(plan, done.directory, store)
+            raise Violated(Broken(f"scenario {scenario!r}", violations[0].rule, violations[0].sentence, kept))
         yield done.directory, done.results
 
 
-def failed_run(plan: Plan, directory: Path, results: Results, store: Path | None) -> CostRun:
-    """The run is kept in ``store``."""
-    first = results.violations[0]
-    return CostRun({}, first.sentence, first.rule, keep_run(plan, directory, store) if store else "")
+def count_run(bench: Bench, plan: Plan, rule: str) -> Path | None:
+    """Count a run that broke ``rule``, or none. If it fails the gate, returns the store in which to keep it."""
+    known = known_findings_of(plan, rule, bench.known) if rule and bench.store else []
+    if bench.tally is not None:
+        bench.tally.runs += 1
+        bench.tally.known.update(known)
+    return bench.store if rule and not known else None

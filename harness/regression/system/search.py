@@ -19,7 +19,7 @@ from harness.campaigns.memory import CampaignMemory
 from harness.campaigns.tally import CampaignResult, CampaignState
 from harness.campaigns.views import restore_views
 from harness.failures.reproducing.backend_choice import deterministic_backend
-from harness.findings.finding import NEW
+from harness.findings.finding import KNOWN, NEW
 from harness.record.results import Verdict
 from harness.record.situations import situation_lines
 from harness.record.store import LATEST
@@ -47,7 +47,6 @@ class Order(NamedTuple):
     jobs: int
     budget_s: float
     """The processor time of each job."""
-    known: Path | None = None
     coverage: Coverage = Coverage()
     """What the runs without faults have executed."""
     aimed: Sequence[Aimed] = ()
@@ -67,6 +66,8 @@ class Searched(NamedTuple):
     """Path -> hash of the files that the runs have used."""
     notes: list[str]
     directory: str
+    known: dict[str, int]
+    """The name of a known finding -> how many runs failed with it."""
 
 
 def search(place: Place, order: Order, show: Callable[[str], None]) -> Searched:
@@ -168,7 +169,7 @@ def _search(order: Order, status: Path) -> Searched:
         clock=budget,
         jobs=order.jobs,
         cluster=None,
-        start=Start(bench.asked.system, given, order.known, memory, None),
+        start=Start(bench.asked.system, given, None if order.only_counts else bench.known, memory, None),
         preparation=bench.preparation,
         name=FOLDER,
         fail_fast=not order.only_counts,
@@ -189,6 +190,7 @@ def _search(order: Order, status: Path) -> Searched:
         opened,
         listener.notes,
         result.directory,
+        {finding.title: finding.count for finding in result.findings if finding.status == KNOWN},
     )
 
 

@@ -1,5 +1,6 @@
 """The stages of the gate for a user's system. The base is another build, or what a baseline has stored of one."""
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from functools import partial
@@ -23,19 +24,16 @@ from harness.regression.driver import (
     cost_comparisons,
     run_stages,
 )
-from harness.regression.gate import Measurement, broken_runs
-from harness.regression.measure import Measured
 from harness.regression.provenance import OtherBuildRan
-from harness.regression.result import Broken, Failover, GateResult, Narrowing, Reach
+from harness.regression.result import Failover, GateResult, Narrowing, Reach
 from harness.regression.samples import FIRST_SEED, MIN_PAIRS, Scenario
 from harness.regression.survival import Reached, has_missed_situation, survived
-from harness.regression.system.bench import Bench, Fit
+from harness.regression.system.bench import Fit
 from harness.regression.system.build import BASE_SHARE, BASE_SHARE_FOR_DISPLAY, Build, Stored
 from harness.regression.system.changed_functions import ChangedNumbers, lines_to_aim_at
 from harness.regression.system.costs import COSTS, COSTS_UNDER_FAULTS, SCENARIOS
 from harness.regression.system.failover import AT_ONCE, FAILOVER, with_new_stall
 from harness.regression.system.loaded_files import doubt_without_lines
-from harness.regression.system.recovery import numbered_plan
 from harness.regression.system.restart import CLUSTER_RESTART, KILL
 from harness.regression.system.runs import CostRun
 from harness.regression.system.scope.aspects import Evidence, Seen
@@ -43,6 +41,7 @@ from harness.regression.system.scope.comparison import ScopeComparison, aspects_
 from harness.regression.system.search import Order, Searched, search
 from harness.regression.system.service import Amounts
 from harness.regression.system.sides import Sides
+from harness.regression.system.tally import Violated
 from harness.regression.system_plans import DURATION_NS, PLANS
 
 ROUNDS = (range(12), range(PLANS))
@@ -66,12 +65,6 @@ class Settings(NamedTuple):
     """Hears what the gate is doing."""
 
 
-class Violated(Exception):
-    def __init__(self, *broken: Broken) -> None:
-        super().__init__(broken[0].what)
-        self.broken = broken
-
-
 class Stages:
     """``result`` is what is known before any of them."""
 
@@ -86,6 +79,7 @@ class Stages:
     ) -> None:
         self._build_reference = build_reference
         self._head = head
+        head.store = settings.store
         self._base = base
         self._changed = changed
         self._settings = settings
@@ -98,7 +92,6 @@ class Stages:
         self._base_reached: Reached | None = None
         self._failovers: tuple[list[Failover], list[Failover]] = ([], [])
         """Those of the base, and those of the head."""
-        self._runs = 0
         self._plans: Mapping[int, tuple[Figures, Figures]] = {}
         self._sides: Sides | None = None
         if isinstance(base, Build) and base.provenance and head.provenance:
@@ -199,7 +192,7 @@ class Stages:
             self._note(
                 "without faults, both versions opened identical files, so their costs say nothing about the change"
             )
-        self._search(SHARE_AFTER_REGRESSION if self._result_so_far().has_regression else 1)
+        self._search(SHARE_AFTER_REGRESSION if self._result_so_far().worse else 1)
         self._settings.show("confirming costs")
         self._confirm(self._scenarios)
 
@@ -208,19 +201,15 @@ class Stages:
         return self._seed if isinstance(self._base, Build) else 0  # a baseline has stored the first seeds only
 
     def _confirm(self, scenarios: Sequence[Scenario]) -> None:
-        if not self._result_so_far().has_regression:
+        if not self._result_so_far().worse:
             confirm_costs(scenarios, self._add_pairs, self._confirming_seed, self._result.accepted)
 
     def _head_costs(self, scenario: str, seeds: Sequence[int]) -> list[CostRun]:
-        """Raises Violated. Under faults, only the search can tell a known finding from a new one."""
-        may_be_known = self._settings.known is not None and scenario in COSTS_UNDER_FAULTS
-        heads = self._head.begin_costs(scenario, seeds, None if may_be_known else self._settings.store)()
-        self._runs += len(heads)
+        """Raises Violated."""
+        heads = self._head.begin_costs(scenario, seeds)()
         for head in heads:
             self._coverage = self._coverage.merge(head.coverage)
             self._opened.update(head.opened)
-            if head.rule:
-                raise Violated(Broken(f"scenario {scenario!r}", head.rule, head.sentence, head.directory))
         return heads
 
     def _head_samples(self, scenario: str, seeds: Sequence[int]) -> list[Amounts | None]:
@@ -230,10 +219,10 @@ class Stages:
         what = f"the scenario {scenario.name!r}"
         base = self._base
         has_spare_jobs = 2 * len(seeds) <= self._head.workers.jobs
-        finish_base = base.begin_costs(scenario.name, seeds, None) if has_spare_jobs else None
+        finish_base = base.begin_costs(scenario.name, seeds) if has_spare_jobs else None
         heads = self._head_costs(scenario.name, seeds)
         try:
-            bases = (finish_base or base.begin_costs(scenario.name, seeds, None))()
+            bases = (finish_base or base.begin_costs(scenario.name, seeds))()
         except (UserError, HarnessFault) as error:
             self._give_up_base(f"{what} could not be measured on the base", error)
             return False
@@ -266,7 +255,7 @@ class Stages:
             if name in of_base:
                 self._compare_under_faults(name)
         base = self._base
-        if isinstance(base, Build) and self._head.uses_gate_plans and not self._result_so_far().has_regression:
+        if isinstance(base, Build) and self._head.uses_gate_plans and not self._result_so_far().worse:
             self._compare_plans(base)
 
     def _compare_failover(self) -> None:
@@ -277,13 +266,16 @@ class Stages:
         has_spare_job = isinstance(self._base, Build) and self._head.workers.jobs > 1
         finish_head = self._head.begin_takeover(duration_ns) if has_spare_job else None
         try:
-            fit = self._base.with_takeover(duration_ns)
+            fit: Fit | None = self._base.with_takeover(duration_ns)
         except (UserError, HarnessFault) as error:
             self._give_up_base("the failover of the base could not be measured", error)
+            fit = None
+        of_head = finish_head() if finish_head else None  # needed or not, its runs may have broken a rule
+        if fit is None:
             return
         fit = replace(fit, faults=self._head.fit.faults)  # a baseline knows only its own
         if fit.why_no_takeover == AT_ONCE:
-            fit = with_new_stall((finish_head or self._head.begin_takeover(duration_ns))())
+            fit = with_new_stall(of_head or self._head.with_takeover(duration_ns))
         self._use_fit(fit)
         if fit.takeover is None:
             self._result = replace(self._result, recovery_not_measured=fit.why_no_takeover)
@@ -297,7 +289,7 @@ class Stages:
 
     def _compare_under_faults(self, name: str) -> None:
         """Where the builds behave differently, a single pair could hide a regression."""
-        if self._result_so_far().has_regression:
+        if self._result_so_far().worse:
             return
         self._settings.show(f"measuring the scenario {name!r}")
         costs = COSTS_UNDER_FAULTS[name]
@@ -315,21 +307,15 @@ class Stages:
         rounds.run(ROUNDS)
         self._plans = rounds.pairs
         if rounds.comparison is None:
-            self._unknown.append("the base breaks a rule in every plan with faults, so recovery was not compared")
+            self._unknown.append(
+                "one of the versions breaks a rule in every plan with faults, so recovery was not compared"
+            )
         else:
             self._result = replace(self._result, comparisons=(*self._result.comparisons, rounds.comparison))
 
     def _run_plans(self, base: Build, numbers: Sequence[int], _at_least: int) -> Iterator[tuple[int, PlanPair]]:
         """The budget limits only the search, so all plans run."""
-        head = self._head
-        settings = self._settings
-        heads = head.under_faults(numbers, self._duration_ns)
-        self._runs += len(heads)
-        for number, measured in zip(numbers, heads, strict=True):
-            if measured.rule and not settings.known:  # with known findings, only the search can tell them apart
-                keep = partial(_keep_plan, head.bench, self._duration_ns, settings.store, measured)
-                (broken,) = head.workers.map(keep, [number])
-                raise Violated(broken)
+        heads = self._head.under_faults(numbers, self._duration_ns)
         bases = base.under_faults(numbers, self._duration_ns)
         for number, before, after in zip(numbers, bases, heads, strict=True):
             yield number, None if before.rule or after.rule else (before.figures, after.figures)
@@ -369,7 +355,7 @@ class Stages:
         if not aimed and self._coverage.programs:
             self._note("the search covers the whole system evenly, because the change is in none of its source lines")
         order = Order(head.bench, settings.store, self._seed, head.workers.jobs, share * self._budget_s)
-        order = order._replace(known=settings.known, coverage=self._coverage, aimed=aimed)
+        order = order._replace(coverage=self._coverage, aimed=aimed)
         searched = self._searched = search(head.workers.place, order, lambda text: settings.show(f"searching: {text}"))
         for note in searched.notes:
             self._note(note)
@@ -405,7 +391,8 @@ class Stages:
         base_failovers, head_failovers = self._failovers
         result = replace(
             self._result,
-            schedules=self._result.schedules + self._runs,
+            schedules=self._result.schedules + self._head.tally.runs,
+            known=dict(Counter(self._result.known) + self._head.tally.known),
             comparisons=(*self._result.comparisons, *cost_comparisons(self._scenarios)),
             unknown=(*self._result.unknown, *self._unknown),
             base_failovers=tuple(base_failovers),
@@ -418,13 +405,8 @@ class Stages:
         return replace(
             result,
             schedules=result.schedules + searched.reached.runs,
+            known=dict(Counter(result.known) + Counter(searched.known)),
             reach=self._reach(searched),
             survived=survived(self._base_reached, searched.reached, searched.never_happened),
             search_directory=searched.directory,
         )
-
-
-def _keep_plan(bench: Bench, duration_ns: int, store: Path, measured: Measured, number: int) -> Broken:
-    plan = numbered_plan(bench.asked, number, duration_ns, bench.fit.faults.excluded)
-    (broken,) = broken_runs([plan], Measurement(((measured,),)), store)
-    return replace(broken, what=f"plan {number + 1}")

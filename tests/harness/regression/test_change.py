@@ -216,3 +216,18 @@ def test_store_may_hold_committed_results_but_no_sources(repository):
     commit(repository, {"store/gate/lock.go": ""})
     with pytest.raises(UserError, match="--store"):
         refuse_store_among_sources(repository, store, None)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["lightweight", "annotated", "renamed", "nested"])
+def test_release_is_the_nearest_tagged_commit_whatever_the_tag_is(repository, kind):
+    git(repository, "tag", "v0.9")
+    release = commit(repository, {"src/a.py": "3"})
+    git(repository, "tag", "--annotate", "--message=A candidate", "candidate")
+    words = {"annotated": ["-am", "A release"], "nested": ["-am", "A release"]}.get(kind, [])
+    git(repository, "tag", *words, "v1.0", "candidate" if kind in ("renamed", "nested") else "HEAD")
+    git(repository, "tag", "--delete", "candidate")
+    commit(repository, {"src/b.py": "1"})
+    commit(repository, {"src/c.py": "1"})
+    reference = find_change(repository, matters).reference
+    assert (reference.commit, reference.why) == (release, "the last release (v1.0)")

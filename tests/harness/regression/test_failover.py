@@ -88,7 +88,7 @@ def silences_s(output):
 @pytest.mark.parametrize("max_rate", [None, 4])
 def test_recovery_time_agrees_with_the_printed_lines_at_any_rate(tmp_path, printed, max_rate):
     bench = bench_of(tmp_path, timeout_s=0.5, max_rate=max_rate)._replace(fit=Fit(takeover=Takeover("n1", SECOND // 2)))
-    run = measure_failover(bench, None, 1)
+    run = measure_failover(bench, 1)
     figures = {name: parts[""] for name, parts in run.sample.items()}
     assert figures == {RECOVERY: run.failover.recovery_ns, AFTER_KILL: run.after_kill.recovery_ns, LOST: 0}
     for measured, kind, output in zip((run.failover, run.after_kill), ("pause", "kill"), printed[-2:], strict=True):
@@ -106,7 +106,7 @@ def test_later_takeovers_count_in_the_repeated_failover(tmp_path, printed, back_
     """The first node leads whenever it is there, so two removals stall the others, each for at most its 1.5 s."""
     fit = Fit(takeover=Takeover("n1", SECOND // 2))
     bench = bench_of(tmp_path, timeout_s=0.5, back_off=back_off)._replace(fit=fit)
-    recovery_s = repeated_failover.measure_repeated_failover(bench, None, 1).sample[RECOVERY][""] / SECOND
+    recovery_s = repeated_failover.measure_repeated_failover(bench, 1).sample[RECOVERY][""] / SECOND
     stalls_s = sorted(silences_s(printed[-1]))[-2:]
     assert recovery_s <= fmean(stalls_s) <= recovery_s + 0.25  # a silence begins with the last value before the removal
     assert recovery_s == pytest.approx(expected_s, abs=0.1)
@@ -116,7 +116,7 @@ def test_later_takeovers_count_in_the_repeated_failover(tmp_path, printed, back_
 @needs_virtual_time
 def test_repeated_failover_has_no_figure_if_nothing_is_served(tmp_path):
     bench = bench_of(tmp_path, leads=standby.NEVER)._replace(fit=Fit(takeover=Takeover("n1", SECOND // 10)))
-    run = repeated_failover.measure_repeated_failover(bench, None, 1)
+    run = repeated_failover.measure_repeated_failover(bench, 1)
     assert (run.sample, run.sentence) == ({}, failover.NOTHING_SERVED)
 
 
@@ -124,7 +124,7 @@ def test_repeated_failover_has_no_figure_if_nothing_is_served(tmp_path):
 @needs_virtual_time
 def test_repeated_failover_without_a_stall_reports_the_longest_wait(tmp_path):
     bench = bench_of(tmp_path, leads=standby.ALWAYS)._replace(fit=Fit(takeover=Takeover("n1", SECOND // 10)))
-    wait_ns = repeated_failover.measure_repeated_failover(bench, None, 1).sample[RECOVERY][""]
+    wait_ns = repeated_failover.measure_repeated_failover(bench, 1).sample[RECOVERY][""]
     assert 0 < wait_ns < failover.LEAST_STALL_NS
 
 
@@ -143,7 +143,7 @@ def test_takeover_is_found_and_a_slower_one_is_waited_for(tmp_path, timeout_s):
     assert fit.takeover.node == "n1"
     assert fit.takeover.recovery_ns == pytest.approx(timeout_s * SECOND, rel=0.3)
     fit = replace(fit, takeover=replace(fit.takeover, node="n2"))  # another node may lead after a change
-    slower = measure_failover(bench_of(tmp_path, timeout_s=5 * timeout_s)._replace(fit=fit), None, 1).failover
+    slower = measure_failover(bench_of(tmp_path, timeout_s=5 * timeout_s)._replace(fit=fit), 1).failover
     assert slower.recovery_ns == pytest.approx(5 * timeout_s * SECOND, rel=0.3)
 
 

@@ -363,3 +363,48 @@ def test_only_its_own_line_accepts_a_narrowing(line, exit_code):
     assert POWER.name in "\n".join(text.lines(result)) and "narrower faults" in text.markdown(result)
     assert ("narrower test" in text.junit_xml(result)) == bool(exit_code)
     assert msgspec.to_builtins(result)["narrowed"][0]["name"] == POWER.name
+
+
+def with_helper(ask="return 1", other="return 2", more=""):
+    return (
+        "global Helper\n"
+        "    class Helper:\n"
+        f"        def ask(self): {ask}\n"
+        "        def inner(self): return 3\n"
+        f"        def other(self): {other}\n"
+        f"        {more}\n"
+        "    def digest(self, node, cluster): return Helper().ask()"
+    )
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "named"),
+    [
+        pytest.param({}, {"more": "def __repr__(self): return 'h'"}, None, id="new repr"),
+        pytest.param({}, {"more": "def unused(self): ..."}, None, id="new method"),
+        pytest.param({}, {"other": "return 0"}, None, id="method that it never calls"),
+        pytest.param({}, {"ask": "return 0"}, "`Helper.ask` changed", id="method that it calls"),
+        pytest.param(
+            {"ask": "return self.other()"},
+            {"ask": "return self.other()", "other": "return 0"},
+            "because `Helper.other` changed",
+            id="method that it calls indirectly",
+        ),
+        pytest.param(
+            {"ask": "return getattr(self, 'other')()"},
+            {"ask": "return getattr(self, 'other')()", "other": "return 0"},
+            "because `Helper.other` changed",
+            id="method that it looks up",
+        ),
+        pytest.param(
+            {"more": "def __repr__(self): return 'a'"},
+            {"more": "def __repr__(self): return 'b'"},
+            "`Helper.__repr__` changed",
+            id="edited repr",
+        ),
+        pytest.param({}, {"more": "def __eq__(self, other): return True"}, "its code", id="new equality"),
+    ],
+)
+def test_edited_helper_is_named_if_the_digest_can_reach_it(narrowings, before, after, named):
+    found = narrowings("Store", with_helper(**before), with_helper(**after))
+    assert [named in one.sentence for one in found] == ([True] if named else [])

@@ -60,10 +60,10 @@ def test_search_prefers_episodes_that_reach_the_change():
 
 @pytest.fixture
 def gate(tmp_path, monkeypatch, capsys):
-    def run(edits, *words, text=None):
+    def run(edits, *words, text=None, build=BUILD, budget="1ms"):
         (tmp_path / "store.c").write_text(text or source(edits))
         with pytest.raises(SystemExit):
-            main(["gate", "--system", "tiny.py", "--build", BUILD, "--budget", "1ms", "--jobs", "1", "--json", *words])
+            main(["gate", "--system", "tiny.py", "--build", build, "--budget", budget, "--jobs", "1", "--json", *words])
         return json.loads(capsys.readouterr().out)
 
     write_history(tmp_path, 0, {})
@@ -120,7 +120,7 @@ def test_two_small_increases_fail_against_the_release(gate, tmp_path):
     ],
 )
 def test_verdict_says_that_the_change_never_ran(gate, added, build):
-    result = gate([], "--build", build, text=f"{source([])}{added}\n")
+    result = gate([], build=build, text=f"{source([])}{added}\n")
     assert result["exit_code"] == 0
     assert "never ran" in result["sentence"]
 
@@ -128,7 +128,7 @@ def test_verdict_says_that_the_change_never_ran(gate, added, build):
 @pytest.mark.nightly
 @needs_programs
 def test_missing_sync_is_a_violation_and_a_harmless_change_passes(gate, tmp_path):
-    lost = gate(["no sync"], "--budget", "1m")
+    lost = gate(["no sync"], budget="1m")
     assert lost["exit_code"] == 1
     assert (tmp_path / lost["broken"][0]["run_directory"] / "explanation.json").is_file()
     (tmp_path / "notes.txt").write_text("a new file")

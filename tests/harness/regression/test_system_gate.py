@@ -36,6 +36,9 @@ def test_current_system_file_is_compared_with_its_baseline(
     monkeypatch.setattr(
         "harness.regression.system.judge.measure_for_baseline", lambda *_: ()
     )  # as in an older baseline
+    monkeypatch.setattr(
+        "harness.regression.system.judge.judge_with_baseline", lambda _request, _baseline, result: result
+    )
     monkeypatch.setattr("harness.commands.gate_output.write", lambda *_: [])
     file = Path(shutil.copy(my_store.__file__, tmp_path))
     assert "--write-baseline" in gate()["error"]

@@ -7,7 +7,9 @@ import math
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from harness.regression.system.scope.fingerprint import what_changed
 from harness.systems.system import Cluster, System
+from reports.wording import joined
 
 
 class Line(NamedTuple):
@@ -118,13 +120,18 @@ def _written(number: float) -> str:
 
 
 def code(name: str, noun: str, read: Read) -> Aspect:
-    """Code of the user that must stay as it is. ``read`` returns name -> fingerprint."""
+    """Code of the user that must stay as it is. ``read`` returns name -> detailed fingerprint."""
 
     def compare(old: Mapping[str, str], new: Mapping[str, str], _: object) -> Iterator[Loss]:
         for item, digest in old.items():
-            if digest in new.values():
+            if any(what_changed(digest, other) is None for other in new.values()):
                 continue
-            fate = "has changed, and the gate cannot tell whether it tests as much" if item in new else "is gone"
-            yield Loss(f"the {noun} `{item}` {fate}" if item else f"the {noun} {fate}", item)
+            subject = f"the {noun} `{item}`" if item else f"the {noun}"
+            if item not in new:
+                yield Loss(f"{subject} is gone", item)
+                continue
+            edited = [f"`{function}`" for function in what_changed(digest, new[item]) or ()]
+            change = f"{joined(edited)} changed" if edited else "its code or a value that it uses changed"
+            yield Loss(f"the gate cannot tell whether {subject} tests as much as before, because {change}", item)
 
     return Aspect(name, [name], read, compare)

@@ -1,6 +1,7 @@
 """Recognises a user's function or class after an edit of its names, comments, annotations or layout."""
 
 import ast
+import copy
 import functools
 import hashlib
 import inspect
@@ -17,11 +18,52 @@ from harness.runs.opened_files import is_users_file
 
 _MAX_DEPTH = 12
 _ONLY_NAMES = ("name", "about")
+_PRINTING = ("__repr__", "__str__")
+"""Adding one is harmless: no check can have relied on the default, which prints an address."""
+_REFLECTION = {"getattr", "attrgetter", "methodcaller", "vars", "__dict__", "__getattribute__"}
 
 
 def fingerprint(value: object, owner: object = None) -> str:
     """It covers the user's functions and constants that the value refers to. ``owner`` is the ``self`` of a method."""
-    return hashlib.sha256(_Reader(owner).text(value).encode()).hexdigest()[:16]
+    return _hashed(_Reader(owner).text(value))
+
+
+def detailed_fingerprint(value: object, owner: object = None) -> str:
+    """Like ``fingerprint``, with the details that ``what_changed`` needs. Words are separated by spaces.
+
+    The second word covers only what can run. Each further one is NAME=HASH, for a function among that.
+    """
+    names: set[str] = set()
+    reader = _Reader(owner, names, is_function=inspect.isroutine(value))
+    known_names = -1
+    while known_names < len(names):  # each method that is found may name further ones
+        known_names = len(names)
+        reachable = reader.text(value)
+    parts = (f"{name}={digest}" for name, digest in sorted(reader.functions.items()))
+    return " ".join([fingerprint(value, owner), _hashed(reachable), *parts])
+
+
+def what_changed(old: str, new: str) -> list[str] | None:
+    """Compare two results of ``detailed_fingerprint``. None if the code does the same.
+
+    Otherwise the names of the edited functions, which are none if a constant has changed.
+    """
+    old_whole, *old_details = old.split(" ")
+    new_whole, *new_details = new.split(" ")
+    if old_whole == new_whole:
+        return None
+    if not old_details or not new_details:  # as in an older baseline, or the name of a bundled workload
+        return []
+    old_reachable, *old_parts = old_details
+    new_reachable, *new_parts = new_details
+    edited = [part.partition("=")[0] for part in old_parts if part not in new_parts]
+    if old_reachable == new_reachable and not any(name.endswith(_PRINTING) for name in edited):
+        return None
+    return edited
+
+
+def _hashed(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
 def _is_own(definition: FunctionType | type) -> bool:
@@ -30,8 +72,14 @@ def _is_own(definition: FunctionType | type) -> bool:
 
 
 class _Reader:
-    def __init__(self, owner: object) -> None:
+    """With ``names``, it collects the names that the code mentions, and leaves out the methods that cannot run."""
+
+    def __init__(self, owner: object, names: set[str] | None = None, *, is_function: bool = False) -> None:
         self.owner = owner
+        self.names = names
+        self.functions: dict[str, str] = {}
+        """The qualified name of each function that was read -> a hash of its own code."""
+        self._is_function = is_function
         self._open: list[int] = []
 
     def text(self, value: Any) -> str:
@@ -59,7 +107,23 @@ class _Reader:
             return f"{value.__qualname__}({self.text(wrapped)})"  # an upgrade may move it to another module
         if isinstance(value, FunctionType):
             return self._of_function(value)
-        return self.text([value.__bases__, _attributes(value)])
+        return self.text([value.__bases__, self._members(value)])
+
+    def _members(self, class_: type) -> dict[str, object]:
+        members = _attributes(class_)
+        if self.names is None:
+            return members
+        for name in members.keys() & _PRINTING:
+            self.functions[f"{class_.__qualname__}.{name}"] = fingerprint(members.pop(name), self.owner)
+        # The harness may call any method of a checker or a workload, and a library any method of its subclass.
+        has_other_callers = not self._is_function or not all(map(_is_own, class_.__mro__[:-1]))
+        if has_other_callers or self.names & _REFLECTION:
+            return members
+        return {
+            name: member
+            for name, member in members.items()
+            if name in self.names or name.startswith("__") or not isinstance(member, FunctionType)
+        }
 
     def _of_data(self, value: Any) -> str:
         if isinstance(value, PurePath):
@@ -85,6 +149,11 @@ class _Reader:
             return self.text([code.co_code, code.co_names, code.co_consts])
         if function.__name__ == "<lambda>":
             tree = ast.Module([ast.Expr(one) for one in ast.walk(tree) if isinstance(one, ast.Lambda)], [])
+        if self.names is not None:
+            self.names.update(node.attr for node in ast.walk(tree) if isinstance(node, ast.Attribute))
+            self.names.update(node.id for node in ast.walk(tree) if isinstance(node, ast.Name))
+            own_code = _Anonymous(None, function, tree).visit(copy.deepcopy(tree))
+            self.functions[function.__qualname__] = _hashed(ast.unparse(own_code))
         return ast.unparse(_Anonymous(self, function, tree).visit(tree))
 
 
@@ -98,9 +167,9 @@ def _attributes(value: object) -> dict[str, object]:
 
 
 class _Anonymous(ast.NodeTransformer):
-    """Numbers the local names, and replaces each other name by what it stands for."""
+    """Numbers the local names, and with a ``reader`` replaces each other name by what it stands for."""
 
-    def __init__(self, reader: _Reader, function: FunctionType, tree: ast.AST) -> None:
+    def __init__(self, reader: _Reader | None, function: FunctionType, tree: ast.AST) -> None:
         self._reader = reader
         self._outer = {**function.__globals__, **inspect.getclosurevars(function).nonlocals}
         parameters = [node.arg for node in ast.walk(tree) if isinstance(node, ast.arg)]
@@ -120,7 +189,7 @@ class _Anonymous(ast.NodeTransformer):
         return ast.arg(self._local[node.arg])
 
     def visit_Attribute(self, node: ast.Attribute) -> ast.AST:
-        if isinstance(node.value, ast.Name):
+        if self._reader is not None and isinstance(node.value, ast.Name):
             holder = self._reader.owner if node.value.id == "self" else self._outer.get(node.value.id)
             is_own_module = isinstance(holder, ModuleType) and is_users_file(
                 getattr(holder, "__file__", None) or "/usr/"
@@ -132,6 +201,6 @@ class _Anonymous(ast.NodeTransformer):
     def visit_Name(self, node: ast.Name) -> ast.AST:
         if node.id in self._local:
             return ast.Name(self._local[node.id], node.ctx)
-        if node.id in self._outer and not node.id.startswith("__"):
+        if self._reader is not None and node.id in self._outer and not node.id.startswith("__"):
             return ast.Constant(self._reader.text(self._outer[node.id]))
         return node

@@ -12,7 +12,7 @@ from harness.own_files import is_own_file
 from harness.plugins.registry import base_class_of
 from harness.regression.system.scope import aspects, patterns
 from harness.regression.system.scope.aspects import Aspect, Evidence, Loss, names_in
-from harness.regression.system.scope.fingerprint import fingerprint
+from harness.regression.system.scope.fingerprint import detailed_fingerprint, fingerprint
 from harness.regression.system.scope.roles import per_role
 from harness.systems.loading import hooks
 from harness.systems.loading.declared import checker_name, quorums_of
@@ -142,23 +142,23 @@ def _workload(system: System, _: Cluster) -> dict[str, str]:
     if is_state_machine(getattr(system, "machine", None)):
         return {}
     declared = [system.workload] if isinstance(system.workload, type) else hooks.specifications_of(system)
-    return {"": fingerprint([declared or find_workload(file), options])}
+    return {"": detailed_fingerprint([declared or find_workload(file), options])}
 
 
 def _checkers(system: System, _: Cluster) -> dict[str, str]:
     checkers: dict[str, str] = {}
     for number, checker in enumerate(system.checkers, 1):
         name = checker_name(checker)
-        checkers[f"{name} {number}" if name in checkers else name] = fingerprint(checker)
+        checkers[f"{name} {number}" if name in checkers else name] = detailed_fingerprint(checker)
     return checkers
 
 
 def _actions(system: System, _: Cluster) -> dict[str, str]:
-    return {name: fingerprint(getattr(system, name, None), system) for name in names_in(system.actions)}
+    return {name: detailed_fingerprint(getattr(system, name, None), system) for name in names_in(system.actions)}
 
 
 def _digest(system: System, _: Cluster) -> dict[str, str]:
-    return {"": fingerprint(system.digest, system)} if defines_digest(system) else {}
+    return {"": detailed_fingerprint(system.digest, system)} if defines_digest(system) else {}
 
 
 def _fault_hooks(system: System, _: Cluster) -> list[str]:
