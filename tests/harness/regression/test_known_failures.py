@@ -27,8 +27,10 @@ UNRELATED = Known("unrelated", (Symptom("crash/panic", "crash"),), (Step("sync_e
 @pytest.fixture
 def change(tmp_path, monkeypatch):
     """A program whose learners disagree in every run, and a file with an unrelated finding."""
-    monkeypatch.setenv("TORTURE_PICTURES", "0")
+    for slow_step in ("explain_run", "render"):
+        monkeypatch.setattr(f"harness.regression.system.evidence.{slow_step}", lambda *_: None)
     system = standby.write(tmp_path)
+    system.write_text(f"{system.read_text()}\nStandby.restarts = True\n")
     agent = tmp_path / "agent.py"
     agent.write_text(agent.read_text().replace("% 100_000", "% 2"))
     add_known(tmp_path / "known.toml", UNRELATED)

@@ -86,7 +86,7 @@ SHARED = [
     ("never_decreases", f"never_decreases = {TERM}", f"never_decreases_until_restart = {TERM}"),
     ("never_decreases_until_restart", f"never_decreases_until_restart = {TERM}", ""),
     ("log_events", "log_events = {'elected': 'leads|won'}", "log_events = {'elected': 'leads'}"),
-    ("bug_line", "bug_line = re.compile('BUG', re.IGNORECASE)", "bug_line = 'BUG'"),
+    ("bug_line", "bug_line = '(?i)BUG'", "bug_line = 'BUG'"),
     ("expected_errors", "expected_errors = 'port in use'", "expected_errors = 'port in use|AssertionError'"),
     ("expected_errors", "expected_errors = '^closed'", "expected_errors = 'closed'"),
     ("exclude_code", "", "exclude_code = '/wal/'"),

@@ -6,6 +6,7 @@ import traceback
 
 import pytest
 
+from harness.checkers.histories.ambiguity import Ambiguous
 from harness.checkers.histories.checking import CheckOptions, Origin, check_history
 from harness.checkers.histories.files import check_file
 from harness.checkers.linearizability.history import NEVER, UNKNOWN, History, Op
@@ -51,7 +52,7 @@ def test_no_value_crashes_a_model(model):
         history = random_history(sorted(MODELS[model].functions), dice)
         try:
             checked(history, model if number % 4 else "auto")
-        except ValueError as error:
+        except (ValueError, Ambiguous) as error:
             assert traceback.extract_tb(error.__traceback__)[-1].line.startswith("raise"), history
 
 

@@ -105,13 +105,13 @@ def test_incomplete_last_line_is_removed_before_appending(tmp_path: Path, monkey
     assert len(read_trials(state)) == 2
 
 
-def test_a_trial_of_an_older_version_is_read(tmp_path: Path) -> None:
+def test_a_trial_of_an_older_version_is_read_but_not_reused(tmp_path: Path) -> None:
     state = tmp_path / "state.jsonl"
     older = matrix.msgspec.to_builtins(trial("A02"))
     del older["calls"], older["code"]
     state.write_bytes(matrix.msgspec.json.encode(older) + b"\n")
-    result = run_matrix(["A02"], ("portfolio",), 10, bases=1, state=state)
-    assert result.known == 1 and not result.trials[0].calls
+    assert read_trials(state) == [trial("A02")]
+    assert run_matrix(["A02"], ("portfolio",), 1, bases=1, state=state).known == 0
 
 
 OWN = """
@@ -145,7 +145,7 @@ class Own:
 
     def _run(self, task: Task) -> Trial:
         self.ran.append(f"{bare(task.mutant)} {task.base}")
-        return trial(task.mutant, task.base, killed=bare(task.mutant) == "ONE")
+        return trial(task.mutant, task.base, killed=bare(task.mutant) == "ONE", code=short_code())
 
     def measure(self, *ids: str, **options: Any) -> tuple[matrix.MatrixResult, list[str]]:
         self.ran = []
