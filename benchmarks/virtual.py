@@ -21,7 +21,8 @@ from harness.backends.virtual.tracer_handle import Tracer
 from harness.errors import UserError
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
-from nemesis.plan import SECOND, load_plan
+from harness.stored.plans import load_plan
+from nemesis.plan import SECOND
 
 SYSTEMS = ("raft_kv", "etcd", "redis", "nats", "pysyncobj", "antietcd", "postgresql", "zookeeper")
 SEEDS = int(os.environ.get("SEEDS", "4"))

@@ -30,6 +30,7 @@ from harness.record.rows import (
     with_final_restart,
 )
 from harness.record.service_level import service_level
+from harness.stored.plans import migrate
 from harness.workloads.specified.calls import is_call
 from nemesis.faults.evidence import took_effect
 from reports.model import OUTCOMES, ProtocolEvent, RunModel
@@ -62,7 +63,7 @@ def load(directory: Path) -> RunModel:
     warnings: list[str] = []
     results = _read_or_warn(lambda: read_results(directory), None, "results.json", warnings)
     nothing: dict[str, Any] = {}
-    plan = _read_or_warn(lambda: _read_json_object(directory / "plan.json"), nothing, "plan.json", warnings)
+    plan = _read_or_warn(lambda: migrate(_read_json_object(directory / "plan.json")), nothing, "plan.json", warnings)
     environment = _read_or_warn(lambda: _read_json_object(directory / "env.json"), nothing, "env.json", warnings)
     history = _rows(directory, "history", Operation, warnings)
     recorded_faults = with_final_restart(list(_rows(directory, "faults", FaultEvent, warnings)))

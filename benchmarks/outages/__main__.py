@@ -25,8 +25,9 @@ from harness.errors import UserError
 from harness.record import outage_causes
 from harness.record.rows import RecordedRun
 from harness.regression.repository import Repository
+from harness.stored.plans import load_plan
 from harness.temporary import TemporaryDirectory
-from nemesis.plan import Plan, load_plan
+from nemesis.plan import Plan
 
 CACHE = ROOT / "build" / "outages"
 RECORDER = Path(__file__).with_name("record.py")

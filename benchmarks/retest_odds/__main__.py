@@ -27,10 +27,11 @@ from harness.failures.reproducing.shrinking.tactics import BlackBoxTactics
 from harness.failures.reproducing.trials import Trials
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions
-from nemesis.plan import Plan, encode_plan, load_plan
+from harness.stored.plans import load_plan
+from nemesis.plan import Plan, encode_plan
 
 RUNNER = runner_for("virtual")
-AS_GENERATED = {"virtual": {"lazy_leader": True, "end_early": True, "lazy_threads": True}, "durable_first_boot": True}
+AS_GENERATED = {"virtual": {"lazy_leader": True, "end_early": True}, "durable_first_boot": True}
 SEEDS_TO_FAIL = 15
 SEEDS_APART = 1000
 TIMED_COMMAND = """
@@ -119,7 +120,6 @@ def _remove_newer_fields(written: dict[str, Any]) -> None:
     for symptom in reproducer["symptoms"]:
         symptom.pop("version", None)
         symptom.pop("former", None)
-    written["virtual"].pop("java_lines", None)
 
 
 def rates_text(plan: Plan) -> str:

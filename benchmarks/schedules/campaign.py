@@ -59,7 +59,7 @@ def _plan(subject: Subject, seed: int, progress: Progress) -> Plan:
         faults=search.search_faults(run),
         duration_ns=load.duration_ns,
         workload=Workload(rate=load.rate, operations=load.values),
-        virtual=Virtual(max_calls=RUN_CALLS, follows_absences=True),
+        virtual=Virtual(max_calls=RUN_CALLS),
     )
 
 

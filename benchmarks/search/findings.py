@@ -13,7 +13,7 @@ from harness.devtools.known_bugs.state import Trial
 from harness.devtools.known_bugs.trial import installed_version, search
 from harness.runs.execute import execute
 from harness.runs.system_plan import plan_for
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 
 ANY_FAILURE = ("durability", "linearizability", "agreement", "crashes", "recovery", "assertions")
 BLIND_SYSTEM = ROOT / "tests" / "blind_bugs" / "raft.py"

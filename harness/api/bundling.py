@@ -16,9 +16,10 @@ from harness.record.store import find_run
 from harness.runs.bundle_file import PLANS, SUFFIX, is_bundle
 from harness.runs.execute import execute
 from harness.runs.stored_code import announce_code_of_run
+from harness.stored.plans import load_plan
 from harness.temporary import TemporaryDirectory
 from harness.workers.interrupt import interruptible
-from nemesis.plan import PlanError, load_plan
+from nemesis.plan import PlanError
 
 
 def bundle(

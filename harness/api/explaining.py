@@ -19,11 +19,12 @@ from harness.record.store import find_run, new_run_directory
 from harness.runs.checking import render
 from harness.runs.execute import execute
 from harness.runs.result import RunResult
+from harness.stored.plans import load_plan
 from harness.temporary import TemporaryDirectory
 from harness.workers.deadline import OutOfTime, deadline
 from harness.workers.interrupt import interruptible
 from harness.workers.pool import call_within_deadline
-from nemesis.plan import Plan, load_plan
+from nemesis.plan import Plan
 from reports.text.failure import is_explicable, is_traced
 
 TRACED_RUN_S = 30.0

@@ -22,7 +22,7 @@ from harness.errors import UserError
 from harness.own_files import name_of
 from harness.plugins.registry import plugin_for, plugin_named
 from harness.runs.plan_file import complete_plan, read_plan, stale_copy_note, without_defaults
-from harness.runs.system_plan import LOAD_GENERATION, PlanOptions, plan_for, system_used
+from harness.runs.system_plan import PlanOptions, plan_for, system_used
 from harness.systems.loading.find import DEFAULT_SYSTEM
 from harness.systems.loading.from_plan import named_system
 from harness.systems.loading.pickling import stored
@@ -88,8 +88,8 @@ def steady_black_box_plan(named: str | SystemUsed, given: dict[str, Any]) -> Pla
     options = _plan_options(named, given)
     with loading("the system file"):
         plan = complete_plan(b"{}", "the plan", options)
-    load = replace(plan.workload, generation=LOAD_GENERATION, audit=False)
-    virtual = replace(plan.virtual, lazy_leader=True, lazy_threads=True, typical_speeds=True)
+    load = replace(plan.workload, quick_ending=True)
+    virtual = replace(plan.virtual, lazy_leader=True, typical_speeds=True)
     return replace(plan, workload=load, virtual=virtual)
 
 

@@ -38,10 +38,11 @@ from harness.record.store import ensure_writable, new_run_directory
 from harness.runs.bundle_file import SUFFIX
 from harness.runs.checking import render
 from harness.runs.plan_file import plan_path
+from harness.stored.plans import load_plan
 from harness.temporary import TemporaryDirectory
 from harness.workers.interrupt import interruptible
 from nemesis.faults.verify import count_faults
-from nemesis.plan import Plan, load_plan
+from nemesis.plan import Plan
 
 
 def retest(

@@ -12,8 +12,7 @@ class LoggedLeader:
 
     def __init__(self, plan: Plan, system: System, incarnation_of: Callable[[int], int | None]) -> None:
         """``incarnation_of`` returns None for a node that is down."""
-        is_used = plan.leader_from_logs and not defines_leader(system)
-        self._events = winner_events(system.log_events) if is_used else {}
+        self._events = {} if defines_leader(system) else winner_events(system.log_events)
         self._nodes = range(plan.cluster.nodes)
         self._incarnation_of = incarnation_of
         self._latest: tuple[int, int] | None = None

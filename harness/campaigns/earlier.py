@@ -13,7 +13,8 @@ from harness.campaigns.memory import CampaignMemory
 from harness.campaigns.views import restore_views
 from harness.findings.finding import NEW, Finding, moved_to
 from harness.record.campaign_database import DATABASE, RESULT, read_document, why_database_is_unreadable
-from nemesis.plan import PlanError, load_plan
+from harness.stored.plans import load_plan
+from nemesis.plan import PlanError
 
 
 class _Findings(msgspec.Struct):

@@ -16,12 +16,12 @@ from harness.failures.reproducing.runner import Attempt, Runner
 from harness.ipc import processor_time
 from harness.plugins.registry import plugin_for
 from harness.record.explanation import Explanation
+from harness.stored.plans import load_plan
 from harness.temporary import PREFIX, TemporaryDirectory
 from harness.workers.deadline import OutOfTime, deadline_in
 from harness.workers.own_process import call_in_own_process
 from harness.workers.pool import call_within_deadline
 from harness.workers.transfer import archived, extracted
-from nemesis.plan import load_plan
 from nemesis.plan.reproducer import Symptom
 
 

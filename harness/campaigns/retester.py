@@ -19,10 +19,11 @@ from harness.files import write_atomically
 from harness.findings.finding import BEST_PLAN, FIXED, Finding
 from harness.findings.signature import Signature
 from harness.record.results import SHRUNK_PLAN, Verdict
+from harness.stored.plans import encode_recorded, load_plan
 from harness.systems.loading.from_plan import named_system, system_of
 from harness.systems.settings import allows, drawn_settings
 from harness.workers.deadline import OutOfTime, deadline
-from nemesis.plan import Plan, PlanError, encode_plan, load_plan
+from nemesis.plan import Plan, PlanError
 from nemesis.plan.data import with_system_of
 from nemesis.plan.reproducer import Reproducer
 
@@ -138,5 +139,7 @@ def _keep_for_shrinking(finding: Finding, plan: Plan, attempt: Attempt) -> str:
     """A finding that is not shrunk yet needs a plan that fails on this build."""
     if not finding.plan and attempt.showing(finding.symptoms[0]):
         with suppress(OSError):
-            write_atomically(Path(finding.directory, BEST_PLAN), encode_plan(replace(plan, reproducer=None)), sync=True)
+            write_atomically(
+                Path(finding.directory, BEST_PLAN), encode_recorded(replace(plan, reproducer=None)), sync=True
+            )
     return ""

@@ -26,12 +26,13 @@ from harness.files import write_atomically
 from harness.findings.signature import Cause, Signature
 from harness.ipc import processor_time
 from harness.record.safety import is_safety_rule
+from harness.stored.plans import encode_recorded, load_plan
 from harness.temporary import PREFIX, TemporaryDirectory
 from harness.workers.deadline import OutOfTime, deadline_in
 from harness.workers.own_process import call_in_own_process
 from harness.workers.pool import call_within_deadline
 from harness.workers.transfer import archived
-from nemesis.plan import Plan, PlanError, encode_plan, load_plan
+from nemesis.plan import Plan, PlanError
 from nemesis.plan.reproducer import Symptom
 
 
@@ -147,4 +148,4 @@ def _starting_point(job: ShrinkJob, runner: Runner, scratch: Path) -> tuple[Plan
 def _save_best(job: ShrinkJob, plan: Plan, runs: int) -> None:
     if job.best_plan:
         with suppress(OSError):
-            write_atomically(Path(job.best_plan), encode_plan(plan), sync=True)
+            write_atomically(Path(job.best_plan), encode_recorded(plan), sync=True)

@@ -26,7 +26,8 @@ from harness.findings.signature import Signature
 from harness.findings.symptoms import Failure, is_damage, is_same, is_specific
 from harness.record.results import Verdict
 from harness.record.safety import is_safety_rule
-from nemesis.plan import Plan, load_plan
+from harness.stored.plans import load_plan
+from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
 
 SPARE_RECORDS = 10

@@ -23,7 +23,7 @@ from harness.record.results import CheckResult, Verdict, Violation
 _WAYS_TO_COMMUNICATE = {
     "IPv6 multicast": r"IPv6 multicast",
     "source-specific multicast": r"source-specific multicast",
-    # These two are refused in older plans, and in boxes on a kernel without packet sockets.
+    # These two are refused in boxes on a kernel without packet sockets.
     "multicast": r"(^|\()multicast",
     "broadcast": r"broadcast",
     "a shared localhost": r"shared localhost",

@@ -17,7 +17,6 @@
 
 ``mark`` is called when the faults have ended: every roaming client must succeed once more after it. A node's *position*
 is its index in ``nodes``, which lacks the nodes that serve no clients; its *number* is its index in the cluster.
-``workload.generation`` is the plan's version of the load generator, which keeps stored plans sending the same requests.
 """
 
 import math
@@ -72,11 +71,9 @@ class BlackBoxClients:
         """Position -> the node's number in the history."""
         self.cluster = cluster
         self.workload = workload
-        workload.generation = plan.workload.generation
         if isinstance(workload, SpecifiedWorkload):
             workload.stored_examples = plan.workload.examples
-            workload.reads_everything = plan.workload.audit
-            workload.converts_decimals = plan.workload.patient
+            workload.reads_everything = not plan.workload.quick_ending
         self.side_loads = {
             key: side(stream(f"{plan.seed}/side load/{key}"), "s") for key, side in side_loads_of(workload).items()
         }
@@ -99,13 +96,15 @@ class BlackBoxClients:
         rate = plan.workload.rate
         read_share = workload.delegate_reads() if self._pinned else 0.0
         interval_ns = 1e9 / (rate * (1 - read_share)) if rate > 0 else 0.0
-        wait_ns = plan.timing.operation_timeout_ns if plan.workload.waits else 0
-        self._schedule = Schedule(interval_ns, self._roaming_count, draw, self.lock, wait_ns)
+        max_overdue = plan.workload.max_waiting * self._roaming_count
+        if interval_ns and not max_overdue:
+            max_overdue = int(plan.timing.operation_timeout_ns / interval_ns)
+        self._schedule = Schedule(interval_ns, max_overdue, draw, self.lock)
         self._reader_rate = 0.0
         if read_share:
             self._reader_rate = rate * read_share / len(self.nodes) or READS_WITHOUT_RATE
-        self._retries = RetryPolicy(rate, workload.generation)
-        self._routing = Routing(len(self.numbers), workload.generation)
+        self._retries = RetryPolicy(rate)
+        self._routing = Routing(len(self.numbers))
         self._timeout_ns = plan.timing.operation_timeout_ns
         self.surges = Surges(workload, draw)
 

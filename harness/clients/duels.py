@@ -94,7 +94,7 @@ class Duels:
                 if not self._clients.running:
                     return
                 counts[fault] = counts.get(fault, 0) + 1
-                if request is self._latest and self._clients.plan.workload.patient:
+                if request is self._latest:
                     self._solo_position = courier.position  # a failed call has moved it on
                 courier.ask(request)
                 if is_pinned:

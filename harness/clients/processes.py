@@ -200,7 +200,7 @@ class _Load:
             **self._clients.progress(),
             **(self._script.report() if self._script else {}),
             **reads,
-            **(self._audit_report() if self._clients.plan.workload.audit else {}),
+            **({} if self._clients.plan.workload.quick_ending else self._audit_report()),
             **self._size_trials.report(),
             **({FINALE_IS_OVER: True} if self._finale.is_over else {}),
             "actions": dict(self._actions.outcomes),

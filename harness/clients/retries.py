@@ -25,10 +25,9 @@ PATIENCE_LATENCIES = 8
 
 
 class RetryPolicy:
-    """``rate``: the load's operations per second. ``generation``: the plan's version of the load generator."""
+    """``rate``: the load's operations per second."""
 
-    def __init__(self, rate: float, generation: int) -> None:
-        self._generation = generation
+    def __init__(self, rate: float) -> None:
         self._retry_s = min(SLOWEST_RETRY_S, 1.5 / rate) if rate > 0 else 0.0
         """The shortest pause before a retry, so that retries cannot turn a light load into a heavy one."""
 
@@ -45,7 +44,7 @@ class RetryPolicy:
         """True after an unknown outcome, and after 8, 16, 32 … refusals in a row."""
         rounds, rest = divmod(client.refusals, REFUSALS_PER_CONNECTION)
         is_zero_or_power_of_two = rounds.bit_count() <= 1  # an unknown outcome resets ``refusals`` to 0
-        return rest == 0 and (self._generation == 1 or is_zero_or_power_of_two)
+        return rest == 0 and is_zero_or_power_of_two
 
     def needs_successor(self, client: Client, waited_ns: int, mean_latency_ns: float) -> bool:
         """Whether a new client should take over from one whose operation has been in flight for ``waited_ns``."""
@@ -58,7 +57,5 @@ class RetryPolicy:
 
     def _extra_patience_ns(self, client: Client) -> float:
         """Each replacement opens a connection, so they back off at a node that stays silent."""
-        if self._generation == 1:
-            return 0
         share = READER_BACKOFF if client.role == "reader" else BACKOFF
         return min(share * client.blocked_ns, LONGEST_BACKOFF_S * 1e9)

@@ -5,8 +5,6 @@ import time
 from harness.clients.caller import close
 from harness.clients.client import Client
 
-FIRST_GENERATION = 6
-"""Plans with an older ``workload.generation`` replay without these rules."""
 SUCCESSES_PER_REFUSAL = 8
 """For each node of the cluster."""
 OPERATIONS_ELSEWHERE = 20
@@ -14,9 +12,9 @@ OPERATIONS_ELSEWHERE = 20
 
 
 class Routing:
-    def __init__(self, nodes: int, generation: int) -> None:
+    def __init__(self, nodes: int) -> None:
         self._nodes = nodes
-        self._is_on = nodes > 1 and generation >= FIRST_GENERATION
+        self._is_on = nodes > 1
         self._successes = 0
         self._writable: int | None = None
         """The position of the node that has last accepted a change."""

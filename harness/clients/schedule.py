@@ -5,23 +5,16 @@ from contextlib import AbstractContextManager
 from harness.record.unstarted import Unstarted
 from nemesis.draws import Draw
 
-WAITING_PER_CLIENT = 10
-"""Overdue operations beyond this many for each client are shed."""
-
 
 class Schedule:
     """``interval_ns`` is the mean time between operations, or 0 for no limit. ``lock`` also guards ``draw``.
 
-    With ``timeout_ns``, an operation is shed once it is overdue by that time, however many are waiting.
+    Overdue operations beyond ``max_overdue`` are shed, the oldest first.
     """
 
-    def __init__(
-        self, interval_ns: float, clients: int, draw: Draw, lock: AbstractContextManager[object], timeout_ns: int = 0
-    ) -> None:
+    def __init__(self, interval_ns: float, max_overdue: int, draw: Draw, lock: AbstractContextManager[object]) -> None:
         self._interval_ns = interval_ns
-        self._max_overdue = WAITING_PER_CLIENT * clients
-        if timeout_ns and interval_ns:
-            self._max_overdue = int(timeout_ns / interval_ns)
+        self._max_overdue = max_overdue
         self._draw = draw
         self._lock = lock
         self._next_due_ns = 0

@@ -52,7 +52,6 @@ class Surges:
         if not surge.reads:
             return False
         # If writes block, the last free client keeps reading, because such a node may serve stale data.
-        # Stored plans of generation 1 lack this rule, and must replay with the same requests.
-        if surge.is_exhausted and self._workload.generation > 1:
+        if surge.is_exhausted:
             return True
         return self._draw() < surge.reads

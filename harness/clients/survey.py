@@ -19,8 +19,7 @@ STEERING_STEPS = 15
 
 
 def start_survey(clients: BlackBoxClients) -> None:
-    """Plans of the first generation were stored without a survey, and must keep their requests."""
-    if clients.workload.generation == 1 or len(clients.numbers) == 1:
+    if not clients.plan.workload.surveys_nodes or len(clients.numbers) == 1:
         return
     if clients.workload.can_probe():
         threading.Thread(target=_survey, args=(clients,), name="survey", daemon=True).start()

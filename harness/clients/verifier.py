@@ -103,8 +103,6 @@ class Verifier:
         return nodes
 
     def _has_written_after(self, fault_kind: str, node: int) -> bool:
-        if not self._order.excuses_end:
-            return False
         ended_ns = self._clients.started_ns + self._order.ended_ns[fault_kind]
         return self._clients.ledger.service.last_write_ns(node) >= ended_ns + READ_ONLY_WITHIN_NS
 
@@ -165,7 +163,7 @@ class Verifier:
         intact = [node for node in clients.numbers if node in self._order.nodes and node not in self._order.damaged]
         # Without probes, it is enough that any node serves each kind.
         nodes = intact if clients.workload.can_probe() else []
-        like_peers = self._order.excuses_end and len({node.role for node in clients.nodes}) == 1
+        like_peers = len({node.role for node in clients.nodes}) == 1
         with clients.lock:
             self._update_served_again()
             may_decline = clients.ledger.shards.handed_over(healthy_until_ns)
@@ -244,7 +242,7 @@ class Verifier:
         """Report each round of digests, until they agree or the verification with this number has ended."""
         reads_sent = False
         required = set(self._order.nodes) - self._read_only_nodes()
-        limit_s = (self._order.limit_ns or 0) / SECOND
+        limit_s = self._order.limit_ns / SECOND
         for agreed, evidence in digests.rounds(required, limit_s):
             with self._lock:
                 if self.report.number != number:

@@ -11,7 +11,7 @@ from harness.maelstrom.command_line import command_at, node_names
 from harness.maelstrom.setting import Setting
 from nemesis.draws import choice, stream
 from nemesis.faults import KINDS, Fault
-from nemesis.plan import SECOND, Cluster, Plan, SystemUsed, Workload, validate
+from nemesis.plan import SECOND, SHORT_BACKLOG, Cluster, Plan, SystemUsed, Workload, validate
 from nemesis.suggest import did_you_mean
 
 LEVELS = ("read-uncommitted", "read-committed", "snapshot-isolation", "serializable", "strict-serializable")
@@ -69,7 +69,13 @@ def maelstrom_plan(options: dict[str, Any], note: Callable[[str], None]) -> Plan
         final_power_cut=False,
         cluster=Cluster("maelstrom", nodes, names=names if has_own_names else ()),
         timing=replace(TIMING, operation_timeout_ns=int(Maelstrom.operation_timeout_s * SECOND)),
-        workload=Workload(clients=clients, rate=options["rate"] or SINGLE_REQUEST_RATE),
+        workload=Workload(
+            clients=clients,
+            rate=options["rate"] or SINGLE_REQUEST_RATE,
+            max_waiting=SHORT_BACKLOG,
+            surveys_nodes=False,
+            quick_ending=True,
+        ),
         system=SystemUsed("maelstrom", setting.words(), workload=_workload_spec(WORKLOADS[workload], options, note)),
         faults=faults,
     )

@@ -45,7 +45,7 @@ def simulated_tasks(given: Given) -> TaskMaker:
         nodes=given.get("nodes"),
         duration_ns=given.get("duration_ns"),
         settle_ns=given.get("settle_ns"),
-        workload=load and replace(load, settle_rate=settle_share(load.rate), waits=True),
+        workload=load and replace(load, settle_rate=settle_share(load.rate)),
         reads=given.get("reads"),
     )
     return lambda seed: Task(given.get("strategy", "portfolio"), seed or 0, frame)
@@ -76,11 +76,11 @@ def real_time_tasks(given: Given) -> TaskMaker:
 
 
 def steady_plan(named: object, given: Given) -> Plan:
-    """The plan of ``torture run`` without its faults. In the simulator, its nodes block and slow down as processes do."""
+    """The plan of ``torture run`` without its faults. In the simulator, its nodes block as processes do."""
     if "workload" not in given:
         given = {"mix": "write=1"} | given
     plan = tasks(named, given | {"kinds": ()}, None, simulated=False)(0).make_plan()
-    return replace(plan, strategy="", disk=replace(plan.disk, sync_blocks=True), exact_slowdowns=True)
+    return replace(plan, strategy="", disk=replace(plan.disk, sync_blocks=True))
 
 
 def _real_time_plan(strategy: str, seed: int | None, frame: Frame, kinds: tuple[str, ...] | None) -> Plan:
@@ -88,7 +88,6 @@ def _real_time_plan(strategy: str, seed: int | None, frame: Frame, kinds: tuple[
     first = int(time.time()) % 1_000_000 if seed is None else seed
     for candidate in range(first, first + (SEEDS_TRIED if seed is None else 1)):
         plan = generate(strategy, candidate, frame)
-        plan = replace(plan, workload=replace(plan.workload, waits=True))
         if base.workload.keys * base.workload.value_bytes > LARGE_STATE_BYTES:
             page_bytes = max(plan.limits.page_bytes, base.limits.page_bytes)
             plan = replace(plan, limits=replace(plan.limits, page_bytes=page_bytes))

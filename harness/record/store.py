@@ -21,7 +21,8 @@ from harness.record.profile import is_profile
 from harness.record.rows import DECIDED_KINDS, AgentEvent, FaultEvent, Operation, RowWriter
 from harness.redaction.masking import concealed_arguments
 from harness.stored.backend_names import migrated_environment
-from nemesis.plan import Plan, encode_plan, load_plan
+from harness.stored.plans import encode_recorded, load_plan, running_version
+from nemesis.plan import Plan
 
 LATEST = "latest"
 NETWORK = "network"
@@ -70,7 +71,7 @@ def link_latest(store: Path, directory: Path) -> None:
 def write_plan(directory: Path, plan: Plan) -> Path:
     """A run replaces its plan by what it has executed. If the disk is full then, the first one must stay readable."""
     path = directory / "plan.json"
-    write_atomically(path, encode_plan(plan))
+    write_atomically(path, encode_recorded(plan))
     return path
 
 
@@ -103,7 +104,7 @@ def environment() -> dict[str, Any]:
 @cache
 def _versions() -> dict[str, Any]:
     packages = {name: _version(name) for name in PACKAGES}
-    return {"version": _version("paxos-torture"), "commit": own_commit(), "packages": packages}
+    return {"version": running_version(), "commit": own_commit(), "packages": packages}
 
 
 def find_run(path: Path) -> Path:

@@ -90,17 +90,12 @@ class Measurement(msgspec.Struct, frozen=True):
 def generate_plans() -> list[Plan]:
     """Generate the plans of the built-in Paxos. The result changes only if the strategies do."""
     plans = (generate(strategy, FIRST_SEED + number) for strategy, count in FAMILIES for number in range(count))
-    return list(map(_as_released, plans))
-
-
-def _as_released(plan: Plan) -> Plan:
-    """The gate measures the code as its users get it."""
-    return replace(plan, timing=replace(plan.timing, adaptive=True))
+    return [replace(plan, timing=replace(plan.timing, adaptive=True)) for plan in plans]  # as users get it
 
 
 def write_plans(plans: Sequence[Plan], path: Path) -> None:
     """One plan per line, omitting defaults."""
-    default = msgspec.to_builtins(_as_released(Plan()))
+    default = msgspec.to_builtins(Plan())
     lines = [msgspec.json.encode(without_defaults(msgspec.to_builtins(plan), default)) for plan in plans]
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(b"\n".join(lines) + b"\n")
@@ -116,23 +111,8 @@ def read_plans(path: Path, asked: PlanOptions | None = None) -> list[Plan]:
         ) from error
     if not lines:
         raise UserError(f"{path} holds no plan; generate plans with `torture gate --draw-plans`")
-    return [_read_plan(line, f"{path}, line {number}", asked) for number, line in enumerate(lines, 1)]
-
-
-def _read_plan(line: bytes, where: str, asked: PlanOptions | None) -> Plan:
-    """A plan of an earlier release must hit the same nodes as when its baseline was measured."""
-    plan = complete_plan(line, where, asked)
-    if asked is None and b'"adaptive"' not in line:
-        plan = _as_released(plan)
-    if b'"audit"' not in line:
-        plan = replace(plan, workload=replace(plan.workload, audit=False))
-    if b'"patient"' not in line:
-        plan = replace(plan, workload=replace(plan.workload, patient=False))
-    if b'"paced"' not in line:
-        plan = replace(plan, workload=replace(plan.workload, paced=False))
-    if b'"waits"' not in line:
-        plan = replace(plan, workload=replace(plan.workload, waits=False))
-    return plan if b'"leader_from_logs"' in line else replace(plan, leader_from_logs=False)
+    plans = [complete_plan(line, f"{path}, line {number}", asked) for number, line in enumerate(lines, 1)]
+    return [replace(plan, workload=replace(plan.workload, quick_ending=asked is not None)) for plan in plans]
 
 
 def hash_of_plans(path: Path) -> str:

@@ -50,7 +50,6 @@ def system_plan(seed: int, base: Plan, duration_ns: int, excluded: Collection[st
         "seed": seed,
         "duration": f"{duration_ms}ms",
         "final_power_cut": False,
-        "leader_from_logs": True,
         "workload": {"rate": RATE, "pinned": True},  # unpinned, recovery would measure how long clients block
         "faults": [_fault(kinds[seed % len(kinds)], seed, duration_ms)] if kinds else [],
     }

@@ -1,4 +1,4 @@
-"""The steps that ``workload.audit`` adds to the end of a black-box run.
+"""The audit at the end of a black-box run. ``workload.quick_ending`` leaves it out.
 
 The final power cut restarts every node, which cures a hung worker or a stuck key. So lagging reads must become right
 before it, and keys that kept failing must take a change. All old keys are changed only after the final reads, because
@@ -34,7 +34,7 @@ class Audit:
     def adopt(self, workload: type[Workload], *, may_lag: bool) -> None:
         """Maelstrom's workloads keep Maelstrom's rules."""
         plan = self._run.plan
-        if not plan.workload.audit or plan.cluster.deployment == "maelstrom":
+        if plan.workload.quick_ending or plan.cluster.deployment == "maelstrom":
             return
         self._has_old_keys = workload.old_keys is not Workload.old_keys and not plan.calls
         has_final_reads = plan.has_final_calls or not plan.calls

@@ -28,7 +28,7 @@ class Backlog:
         """Whether the latest round has an answer that its read never had, apart from what the specification ignores."""
         self.changes = sum(call.type != "fail" and not part.is_read(call) for call in part.calls)
         reads = read_series.last_round(part)
-        if part.plan.workload.paced and not self._answers:
+        if not self._answers:
             self._visible = VisibleChanges.of(part)
             if self._visible is not None:
                 self.allowed_ns = max(map(_allowed_ns, self._visible.paces(reads)), default=math.inf)

@@ -100,18 +100,8 @@ class BlackBoxProcedure:
         """How long the workload lets a healthy system refuse all requests."""
         self._has_finale = False
         run.scheduler.verification.default_limit_ns += int(self._system.quiet_s * SECOND)
-        run.scheduler.verification.removed.undoes = undoing_actions(self._system, with_cycles=True)
-        run.scheduler.verification.is_strict = run.plan.workload.generation >= 4
-        run.scheduler.verification.backs_off = run.plan.workload.generation >= 5
-        run.scheduler.verification.ends_without_nodes = run.plan.workload.generation >= 6
-        if run.plan.workload.generation >= 5:
-            run.scheduler.restarts_halted_nodes = NEEDS_RESTART in self._system.log_events
-            self._let_excuses_end()
-
-    def _let_excuses_end(self) -> None:
-        verification = self._run.scheduler.verification
-        verification.excuses_end = True
-        verification.removed.undoes = undoing_actions(self._system)
+        run.scheduler.verification.removed.undoes = undoing_actions(self._system)
+        run.scheduler.restarts_halted_nodes = NEEDS_RESTART in self._system.log_events
 
     @staticmethod
     def validate(plan: Plan) -> None:
@@ -141,7 +131,7 @@ class BlackBoxProcedure:
         """Apply their restart policies and grace periods."""
         trusted = trusted_programs(self._system, self._backend.cluster)
         has_policy = any(service.restart for service in services_of(self._system))
-        if self._run.plan.workload.patient and (trusted or has_policy):
+        if trusted or has_policy:
             self._run.supervisor = Supervisor(self._run, self._backend)
         for node in self._backend.cluster.nodes:
             if (grace_s := service_of(self._system, node).stop_grace_s) is not None:
@@ -216,9 +206,8 @@ class BlackBoxProcedure:
         """Set the time that the workload's final reads get to converge, and record what the checkers need to know."""
         system = self._system
         workload = find_workload(name)
-        if self._run.plan.workload.generation >= 3:  # older plans replay as they ran
-            check_workload_settings(system, workload, is_bundled=is_bundled(self._run.plan))
-            self._has_finale = workload.has_finale
+        check_workload_settings(system, workload, is_bundled=is_bundled(self._run.plan))
+        self._has_finale = workload.has_finale
         self._extra_recovery_s = workload.extra_recovery_s()
         if isinstance(scheduler := self._run.scheduler, StormScheduler):
             self._describe_clients(scheduler, workload)
@@ -305,7 +294,6 @@ class BlackBoxProcedure:
         if run.plan.calls:  # probes would add calls to the script's
             return True
         if not verification.failed and not run.scheduler.active() and isinstance(run.backend, ClientHost):
-            self._let_excuses_end()
             verification.start(range(len(run.names)))
             while (evidence := verification.poll()) is None:
                 run.sleep(GRID_NS)

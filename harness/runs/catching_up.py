@@ -21,9 +21,9 @@ from nemesis.recovery.deadline import Deadline
 from nemesis.strategies.storm.scheduler import StormScheduler
 
 MAX_PERIODS = 5
-"""While the results keep changing, the time for recovery is granted up to this often."""
+"""While a backlog shrinks, the time for recovery is granted up to this often."""
 MAX_BACKLOG_PERIODS = 500
-"""With ``workload.patient``, a shrinking backlog gets that time twice for each change of the run, up to this often."""
+"""A shrinking backlog gets that time twice for each change of the run, up to this often."""
 MIN_PAUSE_NS = SECOND
 LAST_JOBS_NS = 2 * SECOND
 FLUSH_NS = int(2 * CHECK_S * SECOND)
@@ -37,7 +37,7 @@ class CatchingUp:
         self._run = run
         self._reads_once = system.final_reads_once
         self._is_early = is_early
-        self._is_application = run.plan.workload.patient and bool(trusted_names(system))
+        self._is_application = bool(trusted_names(system))
         """Its reads cost far more than waiting does, so it gets fewer rounds."""
         self._limit_ns = max(run.plan.settle_ns, int(system.quiet_s * SECOND))
         self._limit_ns += run.scheduler.verification.retransmission_wait_ns()
@@ -47,9 +47,7 @@ class CatchingUp:
         self._is_overdue = False
         """Whether the current round began after the deadline."""
         self._answers: dict[object, object] = {}
-        self._changed_ns: int | None = None
-        """When a round last differed from the one before it."""
-        self._backlog = Backlog() if run.plan.workload.patient else None
+        self._backlog = Backlog()
         self._advanced_ns: int | None = None
         """When a round last showed that the backlog had shrunk."""
         self.outcome: read_series.Outcome = "unknown"
@@ -81,7 +79,7 @@ class CatchingUp:
         )
         starvation = self._deadline.starvation() if self.outcome == "wrong" else {}
         self._run.note(read_series.NOTE, (), msgspec.to_builtins(series) | starvation)
-        if series.is_extended and series.outcome == "right" and self._backlog:
+        if series.is_extended and series.outcome == "right":
             self._fit_later_runs(self._backlog.changes)
         return True
 
@@ -98,20 +96,18 @@ class CatchingUp:
             part = read_series.ending_with(Case(RecordedRun(run.directory), run.plan), self._began_ns, now_ns)
             reads = read_series.last_round(part)
             answers = {(read.node, read.f, read.key, repr(read.value)): comparable(read.result) for read in reads}
-            if any(self._answers.get(read, answer) != answer for read, answer in answers.items()):
-                self._changed_ns = now_ns
             is_same = answers == self._answers
             self._answers.update(answers.items())
             if is_same and previous in ("wrong", "doubtful"):
                 self.outcome = previous
             elif asks_model and reads:
                 self.outcome = read_series.examine(part, self._began_ns).outcome
-            if self._backlog and self.outcome != "right" and self._backlog.has_advanced(part):
+            if self.outcome != "right" and self._backlog.has_advanced(part):
                 self._advanced_ns = now_ns
 
     def _is_changing(self) -> bool:
-        changed_ns = self._advanced_ns if self._backlog and self._run.plan.workload.paced else self._changed_ns
-        return changed_ns is not None and self._run.backend.record_ns() - changed_ns < self._limit_ns // 2
+        advanced_ns = self._advanced_ns
+        return advanced_ns is not None and self._run.backend.record_ns() - advanced_ns < self._limit_ns // 2
 
     def _should_wait(self) -> bool:
         if self._reads_once or self.outcome in ("right", "unknown"):
@@ -127,8 +123,6 @@ class CatchingUp:
 
     def _extension_ns(self) -> int:
         """A backlog may stand still for the time for recovery. A long one gets more, which keeps the rounds few."""
-        if self._backlog is None:
-            return self._limit_ns if self._periods < MAX_PERIODS and self._is_changing() else 0
         now_ns = self._run.backend.record_ns()
         periods = max(MAX_PERIODS, min(2 * self._backlog.changes, MAX_BACKLOG_PERIODS))
         if self._advanced_ns is None or now_ns - self._began_ns >= periods * self._limit_ns:

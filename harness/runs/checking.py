@@ -28,7 +28,7 @@ from harness.record.rows import RecordedRun
 from harness.record.store import read_environment
 from harness.runs import early_end
 from harness.runs.disturbances import blames_full_disk
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 
 PICTURES_VARIABLE = "TORTURE_PICTURES"
 """If this environment variable is 0, reports have no PNG files, which take most of the time to write one."""

@@ -33,8 +33,8 @@ from harness.maelstrom.messages import BAD_LINES
 from harness.maelstrom.setting import read_setting
 from harness.record.results import Results, Verdict
 from harness.record.rows import RecordedRun
+from harness.stored.plans import load_plan
 from harness.systems.loading.from_plan import system_used
-from nemesis.plan import load_plan
 
 # Maelstrom's exit codes.
 VALID = 0

@@ -24,10 +24,11 @@ from harness.record import assertions
 from harness.record.rows import RowWriter
 from harness.record.store import write_plan
 from harness.runs.run import Run
+from harness.stored.plans import load_plan
 from harness.systems.loading.from_plan import system_used
 from harness.systems.programs import search_path
 from harness.temporary import TemporaryDirectory, keep_temporary_directories_in
-from nemesis.plan import SECOND, Plan, decode_plan, encode_plan, load_plan
+from nemesis.plan import SECOND, Plan, decode_plan, encode_plan
 from paxos_impl.ipc.seq_queue import SeqQueue
 
 PRELOADED = (__name__, "harness.runs.black_box", "harness.backends.maelstrom.host")

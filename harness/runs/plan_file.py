@@ -8,7 +8,6 @@
 """
 
 import json
-import re
 import shlex
 import sys
 from collections.abc import Callable, Iterator
@@ -25,11 +24,12 @@ from harness.own_files import file_of, is_own_file, name_of
 from harness.runs.bundle_file import is_bundle, unpack_bundle
 from harness.runs.stored_code import announce_code
 from harness.runs.system_plan import PlanOptions, base_plan, processor_counts, system_used
+from harness.stored.plans import open_plan
 from harness.systems.loading.find import defines_machine, load, named
 from harness.systems.loading.from_plan import system_used as with_located_workload
 from harness.systems.settings import allows
 from harness.workloads.specified.loading import is_state_machine
-from nemesis.plan import SECOND, Plan, PlanError, SystemUsed, decode_plan, read_plan_bytes
+from nemesis.plan import SECOND, Plan, PlanError, SystemUsed, read_plan_bytes
 from nemesis.suggest import did_you_mean
 from nemesis.triggers import ENDED, FAULT, event_of
 
@@ -40,8 +40,6 @@ WITH_TRIGGERS_NS = 30 * SECOND
 """The shortest default duration of a plan whose faults wait for triggers."""
 NO_ARGUMENTS = ("--",)
 """``--system "FILE --"`` runs a plan without the arguments that it has stored."""
-_ALWAYS_STORED_LOAD = {"clients", "rate", "settle_rate", "keys", "mix", "lists_apart", "value_bytes", "operations"}
-"""Every release writes these fields of ``workload``, so a plan that lacks one is handwritten."""
 
 
 class PlanField(NamedTuple):
@@ -86,7 +84,7 @@ def read_plan(path: Path, asked: PlanOptions | None = None) -> Plan:
 
 def _decoded(data: bytes, where: str, complete: Callable[[PlanJson], PlanJson]) -> Plan:
     """Stored and shrunk plans may wait for a fault that is gone, and must still replay."""
-    plan = decode_plan(data, where, complete)
+    plan = open_plan(data, where, complete)
     mistakes = list(_unknown_fault_names(plan))
     is_generated = plan.strategy or plan.storm or plan.reproducer
     if mistakes and not is_generated and not _is_recorded(json.loads(data)):
@@ -153,7 +151,7 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
     """Lay the ``written`` plan over the defaults of its system. It is not validated yet, so it may have any shape."""
     stored = written.get("system")
     if stored is None and not asked.system:
-        return _completed_for_paxos(written)
+        return written
     _refuse_contradictions(written, asked, where)
     try:
         used = _system(stored, asked, folder)
@@ -164,38 +162,9 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
         "seed": asked.seed or 0,
         "duration_ns": asked.duration_ns or _duration_ns(written.get("faults"), written.get("calls")),
     }
-    if _is_recorded(written):
-        # A plan that lacks one of these fields must replay as it ran.
-        for newer_field in (
-            "java_lines",
-            "cached_failed_pages",
-            "go_statements",
-            "whole_requests",
-            "mysql_names",
-            "exact_steps",
-            "python_bytecode",
-            "ready_loops",
-            "late_threads",
-            "keeps_held_datagrams",
-        ):
-            base["virtual"].pop(newer_field, None)
-        base["virtual"].pop("multicast", None)
-        base["virtual"].pop("busy_waits", None)
-        base["cluster"].pop("shared_unix_sockets", None)
-        base.pop("leader_from_logs", None)
-        base.pop("spares_parents", None)
-        base.pop("spares_helpers", None)
-        base.pop("waits_for_gaps", None)
-        base["workload"].pop("audit", None)
-        base["workload"].pop("warms_up", None)
-        base["workload"].pop("patient", None)
-        base["workload"].pop("paced", None)
-        base["workload"].pop("keeps_rate", None)
-        base["workload"].pop("offers_again", None)
-    elif _has_stall(written.get("faults")):  # on one processor, Go and tokio run nothing else during a stall
+    if _has_stall(written.get("faults")) and not _is_recorded(written):
+        # On one processor, Go and tokio run nothing else during a stall.
         base["virtual"]["processors"] = max(processor_counts(load(used)))
-    if re.search(r"request \S+ to ", str(written.get("faults"))):
-        base["virtual"].pop("mysql_names", None)
     if used.name == "maelstrom":
         base["cluster"]["deployment"] = "maelstrom"
     for name, value in written.items():
@@ -203,17 +172,6 @@ def _completed(written: PlanJson, *, asked: PlanOptions, folder: Path, where: st
             are_tables = isinstance(base.get(name), dict) and isinstance(value, dict)
             base[name] = base[name] | value if are_tables else value
     return base
-
-
-def _completed_for_paxos(written: PlanJson) -> PlanJson:
-    """The defaults are those of ``Plan``, which are what a stored plan ran with. A handwritten one gets today's protocol."""
-    load = written.get("workload", {})
-    if isinstance(load, dict) and not load.keys() >= _ALWAYS_STORED_LOAD:
-        written = written | {"workload": {"waits": True} | load}
-    timing = written.get("timing", {})
-    if "version" in written or not isinstance(timing, dict):
-        return written
-    return written | {"timing": {"adaptive": True} | timing}
 
 
 def _has_stall(faults: object) -> bool:

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 from harness.record.explanation import Explanation, find_explanation
 from harness.record.results import Results, Verdict, Violation, read_results
 from harness.record.rows import RecordedRun, client_name
-from nemesis.plan import Plan, load_plan, members
+from harness.stored.plans import load_plan
+from nemesis.plan import Plan, members
 
 if TYPE_CHECKING:
     import pandas as pd

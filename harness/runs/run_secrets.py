@@ -14,8 +14,9 @@ from harness.record.unmasked_checks import keep_differences, note_unchecked
 from harness.record.unmasked_logs import forget_unmasked_logs
 from harness.redaction.masking import Mask, shell_secrets
 from harness.runs.opened_files import OPENED, opened_in
+from harness.stored.plans import load_plan
 from harness.systems.loading.secret_values import secrets_of
-from nemesis.plan import Plan, load_plan
+from nemesis.plan import Plan
 
 
 def secrets_of_run(plan: Plan, directory: Path, files: Iterable[Path] = ()) -> dict[str, str]:

@@ -5,7 +5,8 @@ from pathlib import Path
 from typing import Any
 
 from harness.own_files import is_own_file
-from nemesis.plan import decode_plan, read_plan_bytes
+from harness.stored.plans import open_plan
+from nemesis.plan import read_plan_bytes
 
 
 def announce_code(written: dict[str, Any], path: Path | str, *, own_system: bool = False) -> dict[str, Any]:
@@ -35,4 +36,4 @@ def announce_code(written: dict[str, Any], path: Path | str, *, own_system: bool
 def announce_code_of_run(directory: Path) -> None:
     """Call this before a stored run is checked again, which loads its checkers and its workload."""
     path = directory / "plan.json"
-    decode_plan(read_plan_bytes(path), str(path), lambda written: announce_code(written, path))
+    open_plan(read_plan_bytes(path), str(path), lambda written: announce_code(written, path))

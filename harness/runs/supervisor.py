@@ -66,7 +66,6 @@ class _Fault:
 class _Node:
     number: int
     service: Service
-    follows_docker: bool
     dependencies: set[str]
     """The nodes that its service declares."""
     started_ns: int = 0
@@ -103,19 +102,18 @@ class Supervisor:
             service = service_of(backend.system, node)
             declared = {other.name for other in backend.cluster.nodes if other.service in service.depends_on}
             if self._trusted or service.restart:
-                follows_docker = bool(service.restart) and run.plan.workload.paced
-                self._nodes[node.name] = _Node(node.number, service, follows_docker, declared)
+                self._nodes[node.name] = _Node(node.number, service, declared)
 
     def retries_first_boot(self, process: str, evidence: Evidence) -> bool:
         """Take an exit before the load, when the dependencies are starting too. Returns whether it will be restarted."""
         node = self._supervised(process)
         if node is None or node.forbids_restart(evidence.get("code")):
             return False
-        if not (self._trusted or node.dependencies or node.follows_docker):
+        if not (self._trusted or node.dependencies or node.service.restart):
             return False
         now_ns = self._backend.record_ns()
         self._first_exit_ns = self._first_exit_ns or now_ns
-        if not node.follows_docker and all(self._backend.listening(node_of(program)) for program in self._trusted):
+        if not node.service.restart and all(self._backend.listening(node_of(program)) for program in self._trusted):
             node.first_boot_retries += 1
         is_late = now_ns + self._delay_ns(node) - self._first_exit_ns > self._backend.system.start_timeout_s * SECOND
         if is_late or node.first_boot_retries > FIRST_BOOT_RETRIES:
@@ -231,7 +229,7 @@ class Supervisor:
         node.restarts += 1
 
     def _delay_ns(self, node: _Node) -> int:
-        if not node.follows_docker:
+        if not node.service.restart:
             return min(FIRST_DELAY_NS << node.failed_starts, self._longest_delay_ns)
         delay_ns = restart_delay_ns(node.service, node.failed_starts)
         return delay_ns if node.keeps_delays else min(delay_ns, self._longest_delay_ns)

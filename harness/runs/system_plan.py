@@ -23,14 +23,14 @@ from harness.systems.loading.find import load, must_have_packages, named, parse_
 from harness.systems.loading.hooks import default_nodes, default_workload, node_roles, other_sizes, trusted_names
 from harness.systems.planned_load import PlannedLoad
 from harness.systems.settings import drawn_settings
-from harness.systems.system import System, defines_leader, offers, set_planned_load
+from harness.systems.system import System, offers, set_planned_load
 from harness.workloads.catalogue import WORKLOADS, find_workload, likely_workload, specified_workload, with_options
 from harness.workloads.extras import drawn_extras
 from harness.workloads.specified.examples import Examples, examples_for
 from harness.workloads.specified.keys import PROVABLE_UNANSWERED, keys_retire
 from nemesis.draws import choice, stream
 from nemesis.faults.clock_dates import fixed_date
-from nemesis.plan import SECOND, Cluster, Pace, Plan, Storm, SystemUsed, Virtual, Workload, validate
+from nemesis.plan import SECOND, SHORT_BACKLOG, Cluster, Pace, Plan, Storm, SystemUsed, Virtual, Workload, validate
 from nemesis.plan.validation import PROCESSOR_S_TEXT, SIZES_MB, SIZES_MB_TEXT, is_name
 from nemesis.strategies import generate
 from nemesis.strategies.explored import Progress
@@ -44,8 +44,6 @@ DEFAULT_STRATEGY = "storm"
 RATE = 200.0
 APPLICATION_LOAD = Workload(clients=2, rate=2.0)
 """Its episodes bring their own calls. A heavier load would queue up at slow workers, and take the aimed faults."""
-LOAD_GENERATION = 6
-"""The ``Workload.generation`` of new plans."""
 VIRTUAL_NS = 10 * SECOND
 """Default length of a ``storm`` run in virtual time, where many short runs find more bugs than a few long ones."""
 SHORTEST_NS = SECOND
@@ -110,7 +108,7 @@ def base_plan(asked: PlanOptions) -> Plan:
     used = replace(used, workload=_workload_spec(asked, used, system) or used.workload)
     set_planned_load(system, PlannedLoad(used.workload))  # the faults that it excludes may depend on the workload
     rate = min(RATE, system.max_rate) if asked.rate is None else asked.rate
-    workload = Workload(clients=asked.clients or Workload().clients, rate=rate, audit=True, patient=True, paced=True)
+    workload = Workload(clients=asked.clients or Workload().clients, rate=rate, max_waiting=SHORT_BACKLOG)
     nodes = asked.nodes or default_nodes(system)
     must_have_quorums(system, node_roles(system, nodes))
     plan = Plan(
@@ -123,22 +121,12 @@ def base_plan(asked: PlanOptions) -> Plan:
         spares_parents="kill" in system.excluded_faults and "kill" not in (asked.kinds or ()),
         system=replace(used, plugin=""),
         durable_first_boot=not system.test_first_boot,
-        leader_from_logs=not defines_leader(system),
         virtual=Virtual(
             start_date=_start_date(system, used),
             memory_mb=_size(system, used, "memory_mb"),
             disk_mb=_size(system, used, "disk_mb"),
             processor_s=_processor_s(system, used),
-            java_lines=True,
-            go_statements=True,
             busy_waits=system.busy_waits is True,  # an older system may use the name for something else
-            ready_loops=system.busy_waits is True,
-            late_threads=True,
-            exact_steps=True,
-            python_bytecode=True,
-            multicast=True,
-            whole_requests=bool(trusted_names(system)),
-            mysql_names=bool(trusted_names(system)),
             cached_failed_pages=storage_promises.DROPS_FAILED_PAGES not in system.storage_promises,
         ),
     )
@@ -218,10 +206,9 @@ def _virtual(plan: Plan, system: System) -> Virtual:
         )
     if stream(f"{plan.seed}/virtual/page cache")() < EVICTION_SHARE:
         virtual = replace(virtual, cached_failed_pages=False)
-    # These shortcuts, which ``Virtual`` describes, are off by default so that older plans replay as they ran.
     is_search = plan.storm is not None
     lazy_leader = is_search or not plan.faults
-    return replace(virtual, lazy_leader=lazy_leader, end_early=True, lazy_threads=True, limits_bursts=is_search)
+    return replace(virtual, lazy_leader=lazy_leader, end_early=True, limits_bursts=is_search)
 
 
 def _with_varied_size(base: Plan, seed: int) -> Plan:
@@ -256,7 +243,7 @@ def plan_for(asked: PlanOptions) -> Plan:
     plan = generate(asked.strategy, seed, frame)
     tests_first_boot = not base.durable_first_boot and stream(f"{seed}/first boot")() < FIRST_BOOT_SHARE
     plan = replace(plan, durable_first_boot=not tests_first_boot)
-    plan = replace(plan, workload=replace(plan.workload, generation=LOAD_GENERATION, examples=_examples(base, seed)))
+    plan = replace(plan, workload=replace(plan.workload, examples=_examples(base, seed)))
     if plan.storm is not None:
         plan = _storm(plan, asked)
     elif asked.kinds is not None:

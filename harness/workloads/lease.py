@@ -98,8 +98,6 @@ class Leases(Workload):
             return Request("renew", KEY)
         if self.draw() >= ABANDONED_SHARE:
             return Request("release", KEY)
-        if self.generation < 3:
-            return Request("acquire", KEY)
         if (
             self.is_verifying or self._faults_are_over
         ):  # the system is being timed, and an expiry would count against it

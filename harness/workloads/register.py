@@ -111,7 +111,7 @@ class Registers(ResumableWorkload):
         return Request("cas", key, (self._seen.get(key), self.unique()))
 
     def _retire_key(self, slot: int) -> None:
-        if self.generation >= 6 and self._deleted and self.draw() < REUSED_SHARE:
+        if self._deleted and self.draw() < REUSED_SHARE:
             key = self._deleted.pop(int(self.draw() * len(self._deleted)))
             self._seen.pop(key, None)
             self._start_key(slot, int(key.removeprefix("r")))

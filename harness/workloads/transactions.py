@@ -122,8 +122,7 @@ class RegisterTransactions(_Transactions):
         Under weak isolation, any other lost write looks as if it was overwritten.
         """
         keys = self._write_once_keys
-        is_enabled = self.generation > 1  # stored plans of generation 1 must replay with the same requests
-        if is_enabled and len(keys) < MAX_WRITE_ONCE_KEYS and self.draw() < WRITE_ONCE_SHARE:
+        if len(keys) < MAX_WRITE_ONCE_KEYS and self.draw() < WRITE_ONCE_SHARE:
             unused_slot = len(self._rotations) + len(keys)
             keys.append(self._key(unused_slot, rotations=0))
             return ["w", keys[-1], self.unique()]

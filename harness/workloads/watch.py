@@ -60,7 +60,7 @@ class Watches(Versions):
 
     @property
     def has_streams(self) -> bool:
-        return self.generation >= 3 and bool(self.weights.get(WATCH))
+        return bool(self.weights.get(WATCH))
 
     def stream_changes(self) -> list[str]:
         """The functions that update ``STREAM_KEY``, delete it and create it again, if the mix has them."""

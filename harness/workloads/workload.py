@@ -130,8 +130,6 @@ class Workload:
     """Whether it defines ``finale``."""
     extra_names: ClassVar[tuple[str, ...]] = ()
     """Set by options such as ``register@+delete``; see ``extras.py``."""
-    generation = 1
-    """The plan's ``workload.generation``."""
     padded_bytes = 0
     """While a surge asks for a request: the size that it wants the values to have. Only registers use it."""
     is_verifying = False
@@ -279,8 +277,7 @@ class Workload:
     def unique(self) -> str:
         """A value that is written once in the whole run."""
         self._count += 1
-        digits = 4 if self.generation > 2 else 1  # `torture explain` can find v0017 in binary data, but not v17
-        return f"{self.writer}{self._count:0{digits}}"
+        return f"{self.writer}{self._count:04}"  # `torture explain` can find v0017 in binary data, but not v17
 
     def choose(self, *options: Any) -> Any:
         return options[min(int(self.draw() * len(options)), len(options) - 1)]

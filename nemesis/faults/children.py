@@ -26,7 +26,7 @@ def _host(nodes: Nodes) -> ChildHost:
 
 def children_of(nodes: Nodes, node: int) -> list[Child]:
     """The children that a fault may hit, oldest first."""
-    return [child for child in _host(nodes).children(node) if not (child.is_helper and nodes.spares_helpers)]
+    return [child for child in _host(nodes).children(node) if not child.is_helper]
 
 
 def _release(active: Active, nodes: Nodes) -> Evidence:

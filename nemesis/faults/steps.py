@@ -76,8 +76,6 @@ class Nodes:
         """The nodes that declare how long their shutdown may take."""
         self.spares_parents = False
         """See ``Plan.spares_parents``."""
-        self.spares_helpers = False
-        """See ``Plan.spares_helpers``."""
         self.has_lost_child = False
         """Whether a spared node has not replaced a killed child."""
         self._restarting = restarting

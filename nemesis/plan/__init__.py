@@ -28,33 +28,31 @@ MAX_FAULTS = 100_000
 MAX_PLAN_BYTES = 64 << 20
 MAX_PROBLEMS = 20
 _OMITTED_IF_UNUSED = (
-    *("system", "costs", "storm", "reproducer", "virtual", "cluster.reads", "cluster.spares", "cluster.names"),
-    *("limits.checksum_every", "workload.bound", "workload.malformed", "workload.pinned", "workload.generation"),
-    "leader_from_logs",
-    "spares_parents",
+    "recorded_by",
+    "system",
+    "costs",
+    "storm",
+    "reproducer",
+    "virtual",
     "pace",
-    "spares_helpers",
-    "waits_for_gaps",
-    "cluster.shared_localhost",
+    "steps",
+    "calls",
+    "cluster.reads",
+    "cluster.spares",
+    "cluster.names",
     "cluster.roles",
+    "cluster.shared_localhost",
     "cluster.shared_unix_sockets",
-    "workload.warms_up",
+    "limits.checksum_every",
+    "workload.bound",
+    "workload.malformed",
+    "workload.pinned",
     "workload.extras",
     "workload.examples",
-    "workload.audit",
-    "workload.patient",
-    "workload.paced",
-    "workload.keeps_rate",
-    "workload.offers_again",
+    "workload.quick_ending",
     "workload.slows_down",
-    "workload.waits",
-    "timing.adaptive",
-    "timing.waits_for_room",
-    "steps",
-    "exact_slowdowns",
-    "calls",
 )
-_UNUSED_VALUES = {"cluster.reads": "log", "workload.generation": 1}
+_UNUSED_VALUES = {"cluster.reads": "log"}
 """Any other field is unused while it is empty."""
 
 
@@ -83,11 +81,6 @@ def validate(plan: Plan, where: str = "the plan") -> None:
         raise PlanError(where, mistakes)
 
 
-def load_plan(path: Path) -> Plan:
-    """Read and validate a plan. Raises PlanError, or OSError if the file cannot be read."""
-    return decode_plan(read_plan_bytes(path), str(path))
-
-
 def read_plan_bytes(path: Path) -> bytes:
     """Read a plan file, up to one byte over the size limit, so that ``decode_plan`` can reject an oversized one."""
     with path.open("rb") as file:
@@ -97,7 +90,10 @@ def read_plan_bytes(path: Path) -> bytes:
 def decode_plan(
     data: bytes, where: str = "the plan", complete: Callable[[dict[str, Any]], dict[str, Any]] | None = None
 ) -> Plan:
-    """Decode and validate a plan, or raise PlanError. ``where`` names it in errors; ``complete`` fills in omissions."""
+    """Decode and validate a plan, or raise PlanError. ``where`` names it in errors; ``complete`` fills in omissions.
+
+    It reads only today's format. Stored plans are read through ``harness.stored.plans``.
+    """
     if len(data) > MAX_PLAN_BYTES:
         limits = f"{MAX_PLAN_BYTES >> 20} MB (and {MAX_FAULTS:,} faults)"
         raise PlanError(where, [f"the file is larger than the limit of {limits}; split it into shorter plans"])
@@ -211,7 +207,7 @@ def _json_problem(text: str, data: bytes) -> str:
 
 def longest_operation_ns(plan: Plan) -> int:
     """How long operations can go on after the load stops. One may wait for a client, and then for its answer."""
-    timeouts = 2 if plan.workload.waits else 1
+    timeouts = 1 if plan.workload.max_waiting else 2
     return timeouts * plan.timing.operation_timeout_ns
 
 
@@ -265,8 +261,8 @@ def _scaled_fault(fault: Fault, factor: float) -> Fault:
 def encode_plan(plan: Plan) -> bytes:
     """Encode a plan for ``decode_plan``.
 
-    Defaults are written out, so that the plan keeps its meaning if they change. Newer fields are omitted while they are
-    unused, so that older releases can read the plan.
+    Defaults are written out, so that the plan keeps its meaning if they change. The fields of optional features are
+    omitted while they are unused.
     """
     fields = msgspec.to_builtins(plan)
     for path in _OMITTED_IF_UNUSED:

@@ -16,12 +16,14 @@ from nemesis.plan.clockless_steps import Step
 from nemesis.plan.reproducer import Reproducer
 from paxos_impl import defaults
 
-PLAN_VERSION = 1
+PLAN_VERSION = 2
 MILLISECOND = 1_000_000
 SECOND = 1_000_000_000
 DEFAULT_MIX = {"read": 0.35, "local-read": 0.05, "write": 0.3, "cas": 0.15, "delete": 0.05, "append": 0.1}
 FUNCTIONS = (*DEFAULT_MIX, "txn", "txn-register", "bank", "counter", "unique-ids", "queue", "fifo-queue", "guarded")
 """The operations that a mix may contain: the store's functions, transactions, transfers, counters and unique ids."""
+SHORT_BACKLOG = 10
+"""A ``Workload.max_waiting`` with which an outage leaves little work behind."""
 
 Deployment = Literal["collapsed", "classic", "system", "maelstrom"]
 Heal = Literal["all", "majority"]
@@ -138,13 +140,11 @@ class Timing(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How long a client waits for a reply before it retries at another node."""
     operation_timeout_ns: int = defaults.OPERATION_TIMEOUT_NS
     """How long a client waits before it gives up and records the operation as ``info``."""
-    adaptive: bool = False
+    adaptive: bool = True
     """The built-in Paxos adapts its elections to slow links and disks, and replaces a slow leader.
 
-    It is on in a handwritten plan, which has no ``version``. Without it, the protocol behaves as before 0.5.
+    If false, its timeouts are fixed.
     """
-    waits_for_room: bool = False
-    """Clients of the built-in Paxos ask a leader with a full queue again, even without ``adaptive``."""
 
 
 class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -178,7 +178,7 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     clients: int = 8
     """The number of clients.
 
-    Each has one operation in flight. Operations queue for a free client; see `waits`.
+    Each has one operation in flight. Operations queue for a free client; see `max_waiting`.
     """
     rate: float = 200.0
     """Operations per second, over all clients. 0: each client sends its next request as soon as it has a reply."""
@@ -211,48 +211,24 @@ class Workload(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     That way, both sides of a partition get requests.
     """
-    generation: int = 1
-    """With `system`: the version of the load generator, so that a stored plan keeps its requests.
-
-    From 2 on, every node is probed when the load begins, clients reconnect less often to a node that keeps failing, and
-    `txn-register` also uses keys that are written only once. From 3 on, each node has a watch that stays open, lease
-    holders also act after expiry, a bank is audited after the last fault, and written values have at least four digits.
-    From 4 on, verifications also probe a node that a slow operator action has brought back. From 5 on, those
-    between faults also probe a replaced node, and one that refuses what its peers serve; the final ones always do.
-    From 6 on, deleted keys are used again.
-    """
     extras: tuple[Literal["delete", "watch", "lease"], ...] = ()
     """With `system`: what the load adds to a register workload without options, if the client supports it."""
     examples: dict[str, list[Any]] = {}
     """With a specification: for each `operation.parameter`, the values that were drawn from its strategy."""
-    audit: bool = False
-    """With `system`: wait for lagging reads before the final power cut, read back every change, and write old keys again.
+    max_waiting: int = 0
+    """The most operations that may wait for each client. 0: each waits for a free client until its timeout.
 
-    It is set for you, except in plans that an older release has stored.
+    It is 10 with `system`, and in the loads that the simulator's search generates. That bounds the work after an outage.
     """
-    patient: bool = False
-    """With `system`: restart a process that exits while its dependency is faulty, and wait while a backlog shrinks.
+    surveys_nodes: bool = True
+    """With `system`: when the load begins, further clients try each kind of request on every node."""
+    quick_ending: bool = False
+    """With `system`: leave out the audit at the end of the run. Measurements set it.
 
-    It is set for you, as `audit` is. Without it, `trusted` is ignored if a method reads it, and a client's `Decimal`
-    is always recorded as text.
-    """
-    waits: bool = False
-    """An operation waits for a free client until its timeout. If false, at most ten wait for each client.
-
-    For the built-in Paxos it is set for you, except in stored plans and for the loads that the simulator's search generates.
+    The audit waits for lagging reads before the final power cut, reads back every change, and writes old keys again.
     """
     warms_up: bool = False
     """With a ``Consensus``: before the run begins, submit values until one is learned. A search leaves that out."""
-    paced: bool = False
-    """With `patient`: a backlog must shrink at about its earlier pace, and a service restarts after Docker's delays.
-
-    It is set for you, as `audit` is.
-    """
-    keeps_rate: bool = False
-    """With a ``Consensus``: the warm-up and the final probes keep to `rate`, and every phase to the file's `max_rate`.
-
-    It is set for you, as `audit` is.
-    """
     offers_again: bool = False
     """With a ``Consensus``: a refused value goes to the next node. It is set for you, except in a search."""
     slows_down: float = 0.0
@@ -370,39 +346,17 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     end_early: bool = False
     """With `storm`, generate no more episodes once the run has a violation.
 
-    With any plan, do not wait for the final reads of a node that has exited.
-    """
-    lazy_threads: bool = False
-    """Let the idle threads and the monitor of Go programs wake up to 10 ms late, which saves system calls."""
-    java_lines: bool = False
-    """Put probes into the classes of JVM programs, for coverage and for `line:` and `function:` triggers.
-
-    New plans set it. A run with probes has another schedule than one without.
+    With any plan, do not wait for the final reads of a node that has exited. Generated plans set it.
     """
     check_after_verify: bool = False
     """Check the record after each `verify` step, and skip the remaining faults once it has a violation."""
-    cached_failed_pages: bool = False
+    cached_failed_pages: bool = True
     """The data of a failed sync stays readable until a power cut, even for a restarted program.
 
-    New plans usually set it. Without it, that data is dropped when the file's last descriptor is closed.
+    If false, that data is dropped when the file's last descriptor is closed, as under memory pressure.
     """
     typical_speeds: bool = False
     """The disks and the network have their typical mean delays. Without it, the seed chooses fast or slow ones."""
-    go_statements: bool = False
-    """A line of a Go program begins at its first instruction that does more than restore registers.
-
-    New plans set it. Without it, a line begins at its lowest address, which may be in a branch that does not run.
-    """
-    whole_requests: bool = False
-    """An application's request is answered only after its last message, and its arguments show whose it is.
-
-    New plans for applications set it. Without it, a go-ahead counts as the reply.
-    """
-    mysql_names: bool = False
-    """Requests to MySQL are named after their statements.
-
-    New plans for applications set it, unless you have written a trigger with the number of a request.
-    """
     processor_s: float = 0.0
     """The real processor time after which the run ends without a verdict. 0: a limit that grows with virtual time."""
     limits_bursts: bool = False
@@ -413,34 +367,12 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     busy_waits: bool = False
     """A thread that polls without sleeping takes naps of up to 20 ms, and a spin on memory is no endless loop.
 
-    New plans take it from the system's attribute of this name.
-    """
-    python_bytecode: bool = False
-    """The harness compiles the modules that Python programs import.
-
-    New plans set it. Without it, a node compiles its project's modules at every start.
-    """
-    multicast: bool = False
-    """The network carries IPv4 multicast and broadcast. New plans set it. Without it, such calls are refused."""
-    exact_steps: bool = False
-    """`fallocate` is never a `truncate`, `SET STATEMENT` is a request, and PostgreSQL's reply is its ReadyForQuery.
-
-    New plans set it.
+    Its default is the system's attribute of this name.
     """
     reseeds: dict[str, int] = {}
     """The name of a fault -> the seed of the programs' random numbers and of their timing, once that fault has begun.
 
     Crash tests use it to try other recoveries from the same crash.
-    """
-    ready_loops: bool = False
-    """With ``busy_waits``, an event loop also naps if its descriptors are always ready and it does nothing with them.
-
-    New plans set it.
-    """
-    late_threads: bool = False
-    """A link fault with `"way": "within"` also acts between the threads of one process.
-
-    New plans set it.
     """
     poll_ns: int = 0
     """With a `Consensus`: how often the harness looks at an idle run, whose load then sleeps between values. 0: 50 ms."""
@@ -451,10 +383,6 @@ class Virtual(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     """
     outlasts_episodes: bool = False
     """The load goes on when the plan's episodes are over. A search sets it if you give `--duration`."""
-    follows_absences: bool = False
-    """Episodes take into account which agents are away, also across stages. The plans of a search set it."""
-    keeps_held_datagrams: bool = False
-    """The datagrams that a partition has held do not overflow the receiver's buffer. It is set for a `Consensus`."""
 
 
 class Pace(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -472,8 +400,6 @@ class Pace(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     """How long a program that makes its own values takes for its first 20 instances."""
     forked: int = 0
     """How many agents a single node has forked."""
-    calls_per_s: int = 0
-    """How many system calls a second of virtual time has cost. Only older plans have it."""
     renames: bool = False
     """Whether the program has renamed a file under load, as it may when it compacts its log."""
     reaction_ns: int = 0
@@ -491,6 +417,8 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     version: int = PLAN_VERSION
     """The version of the plan format."""
+    recorded_by: str = ""
+    """The version of the harness that ran the plan and stored it. Only that version is sure to repeat the run exactly."""
     name: str = "torture"
     """The name of the run's directory in the store."""
     seed: int = 0
@@ -544,29 +472,14 @@ class Plan(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     reproducer: Reproducer | None = None
     """In a shrunk plan: how it fails, and how often."""
-    leader_from_logs: bool = False
-    """With a `system` that has no `leader`: the leader is the node that last logged the event `elected`.
-
-    It is set for you, except in plans that an older release has stored.
-    """
     steps: tuple[Step, ...] = ()
     """Simulator: run these steps instead of a load and ``faults``, without a clock. Only safety is checked."""
-    exact_slowdowns: bool = False
-    """Simulator: slow down nodes as the other backends do.
-
-    `stutter` then pauses the node in each period, and `slow_sync` delays each of the calls that a node makes in a row.
-    Otherwise `stutter` makes each message cost time, and such calls share one delay.
-    """
     calls: tuple[Call, ...] = ()
     """With a specification: the clients make these calls and no others, instead of the load that `workload` describes."""
     spares_parents: bool = False
     """With `system`: a node is not restarted because a `kill` has hit its child. It is set if `kill` is excluded."""
-    spares_helpers: bool = False
-    """The resource tracker and the fork server of `multiprocessing` are no children. It is set for a `Consensus`."""
     pace: Pace | None = None
     """With a ``Consensus``: the measurements from which this plan was generated. Changing them has no effect."""
-    waits_for_gaps: bool = False
-    """With a `Consensus`: the run waits for an instance that nobody has learned, and fails if the gap stays."""
 
     @property
     def built_in(self) -> bool:

@@ -61,7 +61,7 @@ KINDS_WHILE_FORMING = kinds_with(Trait.CRASHES | Trait.ISOLATES)
 
 _MAY_BE_ZERO = (
     *("settle_ns", "cluster.spares", "limits.snapshot_every", "limits.keep_slots", "limits.checksum_every"),
-    *("workload.operations", "workload.rate", "network.", "disk."),
+    *("workload.operations", "workload.rate", "workload.max_waiting", "network.", "disk."),
 )
 """Prefixes of the settings that may be 0. Other numbers must be positive."""
 _FRACTIONS = ("workload.slows_down", "workload.bound", "workload.malformed", "virtual.split_share")

@@ -45,11 +45,10 @@ class RemovedNodes:
             self._calls.append(_Call(action_key(active.index, node), action, node, active.begun_ns, outcome))
         self._calls.sort(key=lambda call: call.begun_ns)
 
-    def note_outcomes(self, outcomes: Mapping[str, str], *, late_undos: bool) -> None:
-        """Take in the clients' report. Without ``late_undos``, an undo counts only if it ended within its fault."""
+    def note_outcomes(self, outcomes: Mapping[str, str]) -> None:
+        """Take in the clients' report."""
         for call in self._calls:
-            if late_undos or call.action not in self.undoes:
-                call.outcome = outcomes.get(call.key, call.outcome)
+            call.outcome = outcomes.get(call.key, call.outcome)
 
     def note_verified(self, now_ns: int) -> None:
         """Call this when a verification has passed, and ``note_outcomes`` when it began."""

@@ -56,10 +56,8 @@ class Order(msgspec.Struct, frozen=True):
     """Node -> the end of the latest fault that may have broken the connections of its clients."""
     ended_ns: dict[str, int] = {}
     """Fault kind -> when the latest such fault ended."""
-    excuses_end: bool = False
-    """See ``Verification.excuses_end``."""
-    limit_ns: int | msgspec.UnsetType = msgspec.UNSET
-    """The timeout of each stage. With it, the clients poll less often while the digests do not change."""
+    limit_ns: int = 0
+    """The timeout of each stage. The clients poll less often while the digests do not change."""
 
 
 class Report(msgspec.Struct, frozen=True):
@@ -95,17 +93,6 @@ class Verification:
     def __init__(self, nodes: Nodes, limit_ns: int) -> None:
         self.default_limit_ns = limit_ns
         self.removed = RemovedNodes()
-        self.is_strict = False
-        """Whether late undos count, and faults without effect do not. Older plans replay without that."""
-        self.excuses_end = False
-        """Whether a node must serve once it was replaced, if its peers do, and if it has left its read-only mode.
-
-        The further probes would change the replay of an older plan, which therefore gets them only after its faults.
-        """
-        self.backs_off = False
-        """Whether the clients learn the timeout; see ``Order.limit_ns``. Older plans replay without that."""
-        self.ends_without_nodes = False
-        """Whether it ends as soon as all nodes have exited. Older plans replay with a wait for the timeout."""
         self.running = False
         self.failed = False
         """Whether a verification has timed out.
@@ -163,7 +150,7 @@ class Verification:
     def note_fault(self, active: Active) -> None:
         """Call this when a fault has ended. It affects which nodes must serve, and how soon."""
         kind = active.fault.kind
-        if not self.is_strict or took_effect(kind, active.names, active.evidence):
+        if took_effect(kind, active.names, active.evidence):
             self._hit[kind] = sorted({*self._hit.get(kind, ()), *active.targets})
         if self._first_fault_ns is None or active.begun_ns < self._first_fault_ns:
             self._first_fault_ns = active.begun_ns
@@ -201,7 +188,7 @@ class Verification:
         return any(kind in self._hit for kind in kinds)
 
     def _damaged(self) -> set[int]:
-        return self._nodes.damaged - self._replaced if self.excuses_end else self._nodes.damaged
+        return self._nodes.damaged - self._replaced
 
     def _disconnected_by(self, active: Active) -> list[int]:
         """The nodes whose clients may have lost their connections."""
@@ -217,7 +204,7 @@ class Verification:
         return [node for node in self._in_service(up=False) if node not in self._damaged()]
 
     def _note_outcomes(self) -> None:
-        self.removed.note_outcomes(self._host.client_report().get("actions", {}), late_undos=self.is_strict)
+        self.removed.note_outcomes(self._host.client_report().get("actions", {}))
 
     def _in_service(self, *, up: bool) -> list[int]:
         removed = self.removed.current()
@@ -248,8 +235,7 @@ class Verification:
             first_fault_ns=self._first_fault_ns,
             cut_ns=self._cut_ns,
             ended_ns=self._ended_ns,
-            excuses_end=self.excuses_end,
-            limit_ns=self._limit_ns if self.backs_off else msgspec.UNSET,
+            limit_ns=self._limit_ns,
         )
         self._host.send_to_clients(f"verify {msgspec.json.encode(self._order).decode()}")
 
@@ -269,7 +255,7 @@ class Verification:
             self._stage = (report.stage, report.progress)
             self._deadline = Deadline(self._nodes.backend, self._limit_ns)
         self._is_late |= self._deadline.left_ns() < self._backoff_ns
-        is_hopeless = self.ends_without_nodes and bool(down) and not self._in_service(up=True)
+        is_hopeless = bool(down) and not self._in_service(up=True)
         if self._deadline.left_ns() > 0 and not is_hopeless:
             return None
         return self._time_out(report, down)

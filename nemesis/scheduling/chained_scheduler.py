@@ -218,7 +218,7 @@ class ChainedScheduler(Scheduler):
                 self._end_finished_episode()
 
     def _is_ignored(self, agent: int, kind: str) -> bool:
-        if self.stages is None or not self.plan.virtual.follows_absences or not operation_of(kind):
+        if self.stages is None or not operation_of(kind):
             return False
         return self.stages.is_away(Party(agent), self._active)
 

@@ -99,7 +99,6 @@ class Scheduler:
         )
         self.nodes = Nodes(backend, plan.client_links_faulty, self._triggers.on_restart)
         self.nodes.spares_parents = plan.spares_parents
-        self.nodes.spares_helpers = plan.spares_helpers
         for index, fault in self._own_faults():
             if fault.at_ns is not None:
                 self._due.add(fault.at_ns, BEGIN, index)

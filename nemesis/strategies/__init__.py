@@ -12,13 +12,11 @@ from pathlib import Path
 import msgspec
 
 from harness.plugins.registry import PLUGINS
-from nemesis.draws import Draw, stream, weighted
-from nemesis.plan import Plan, Timing, validate
+from nemesis.draws import Draw, weighted
+from nemesis.plan import SHORT_BACKLOG, Plan, validate
 from nemesis.strategies.frame import Frame, servable_load, sufficient_limits
 from nemesis.strategies.read_modes import with_reads
 from nemesis.suggest import did_you_mean
-
-ADAPTIVE_SHARE = 0.75
 
 
 class Strategy(msgspec.Struct, frozen=True):
@@ -84,20 +82,11 @@ def generate(name: str, seed: int, frame: Frame | None = None) -> Plan:
     plan: Plan = import_module(strategy.module).generate(seed, frame)
     if frame.reads is not None:
         plan = with_reads(plan, frame.reads)
-    if frame.base.timing == Timing() and _is_adaptive(plan, frame):
-        plan = msgspec.structs.replace(plan, timing=msgspec.structs.replace(plan.timing, adaptive=True))
     if frame.limits is None and not plan.steps:  # a plan with steps promises no progress
         plan = msgspec.structs.replace(plan, limits=sufficient_limits(plan.workload, plan.limits))
     if frame.workload is None and not plan.steps:
         plan = msgspec.structs.replace(plan, workload=servable_load(plan))
+    if frame.workload is None and not frame.real_time:
+        plan = frame.with_load(plan, max_waiting=SHORT_BACKLOG)
     validate(plan, f"the plan of strategy {name!r}, seed {seed}")
     return plan
-
-
-def _is_adaptive(plan: Plan, frame: Frame) -> bool:
-    """Whether the built-in Paxos runs with adaptive elections, as its users get it. Other systems have their own timing.
-
-    Some simulated plans keep the fixed timeouts. Users may choose those, and their slower reactions leave more time
-    for the situations that scripted strategies aim at.
-    """
-    return frame.real_time or stream(f"{plan.seed}/adaptive")() < ADAPTIVE_SHARE

@@ -19,6 +19,7 @@ from nemesis.plan.validation import MAX_MESSAGE_BYTES
 STEP_NS = 100_000
 """Generated times are multiples of this."""
 
+_ADAPTIVE_SHARE = 0.75
 _DEPLOYMENTS: tuple[Deployment, ...] = ("collapsed", "collapsed", "classic")
 _MIXES: tuple[dict[str, float], ...] = (
     DEFAULT_MIX,
@@ -121,6 +122,7 @@ def framed(seed: int, strategy: str, frame: Frame) -> Plan:
         seed=seed,
         strategy=strategy,
         cluster=cluster,
+        timing=Timing(adaptive=is_adaptive(seed, frame)) if base.timing == Timing() else base.timing,
         duration_ns=frame.duration_ns or stepped(between(stream_for("duration"), *_DURATIONS_MS) * MILLISECOND),
         settle_ns=frame.settle_ns or choice(stream_for("settle"), _SETTLES_MS) * MILLISECOND,
         workload=frame.workload or _workload(stream_for("workload")),
@@ -131,6 +133,15 @@ def framed(seed: int, strategy: str, frame: Frame) -> Plan:
         heal=heal,
         faults=(),
     )
+
+
+def is_adaptive(seed: int, frame: Frame) -> bool:
+    """Whether the built-in Paxos runs with adaptive elections, as it does by default.
+
+    Some simulated plans get fixed timeouts, whose slower reactions leave more time for the situations that scripted
+    strategies aim at.
+    """
+    return frame.real_time or stream(f"{seed}/adaptive")() < _ADAPTIVE_SHARE
 
 
 def cluster_of(deployment: Deployment, nodes: int) -> Cluster:

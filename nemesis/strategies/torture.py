@@ -17,7 +17,7 @@ from nemesis.draws import Draw, between, choice, sample, stream
 from nemesis.faults import KINDS, Fault, Parameter
 from nemesis.faults.throttle import fewer_than_heartbeats
 from nemesis.plan import MILLISECOND, SECOND, Plan, Timing
-from nemesis.strategies.frame import Frame, cluster_of, spread, stepped
+from nemesis.strategies.frame import Frame, cluster_of, is_adaptive, spread, stepped
 from nemesis.strategies.moves import random_params
 from paxos_impl import defaults
 
@@ -109,7 +109,7 @@ def real_time_plan(seed: int, strategy: str, frame: Frame, duration_ns: int, set
         cluster=cluster_of(frame.deployment or base.cluster.deployment, frame.nodes or base.cluster.nodes),
         duration_ns=frame.duration_ns or duration_ns,
         settle_ns=frame.settle_ns or max(base.settle_ns, settle_ns),
-        timing=TIMING if base.timing == Timing() else base.timing,
+        timing=replace(TIMING, adaptive=is_adaptive(seed, frame)) if base.timing == Timing() else base.timing,
         workload=frame.workload or base.workload,
         limits=frame.limits or base.limits,
     )

@@ -5,7 +5,7 @@
 * ``child:TEXT``: a random one whose name is TEXT, or else whose name or command line contains it.
 
 Python's ``multiprocessing`` may start two *helpers*: the resource tracker and the fork server. They are no part of the
-program, so a plan with ``spares_helpers`` does not count them as children.
+program, so they do not count as children.
 """
 
 import re

@@ -113,11 +113,6 @@ class ClientConfig(msgspec.Struct, frozen=True):
     """How long to wait before asking the next server, after a refusal that does not name a leader."""
     links_may_duplicate: bool = False
     adaptive: bool = False
-    waits_for_room: bool = False
-
-    @property
-    def asks_busy_leader_again(self) -> bool:
-        return self.adaptive or self.waits_for_room
 
     @property
     def ignores_silent_readers(self) -> bool:

@@ -12,8 +12,9 @@ from harness.checkers.case import Case
 from harness.files import write_atomically
 from harness.record.results import Results
 from harness.record.rows import NO_NODE, RecordedRun
+from harness.stored.plans import load_plan
 from harness.workloads.specified.calls import is_call, show_call, show_result
-from nemesis.plan import load_plan, members
+from nemesis.plan import members
 from reports.pages.templating import asset, json_for_page
 from reports.wording import shown
 

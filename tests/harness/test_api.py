@@ -74,7 +74,7 @@ def test_an_object_of_a_local_class_keeps_its_state_in_another_process(tmp_path:
     program = """
 from pathlib import Path
 from harness.systems.loading.from_plan import system_of
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 print(*system_of(load_plan(Path("plan.json"))).command(None, None))
 """
     assert python(program, tmp_path).split() == ["--port=77", "off"]

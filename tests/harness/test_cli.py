@@ -26,8 +26,9 @@ from harness.paxos.mutation.summary import summarise
 from harness.paxos.simulated_run import write_simulated_run
 from harness.regression.gate import BASELINE
 from harness.runs.run import RunOutcome
+from harness.stored.plans import load_plan
 from nemesis.faults import Fault
-from nemesis.plan import MILLISECOND, Plan, Plant, Workload, encode_plan, load_plan
+from nemesis.plan import MILLISECOND, Plan, Plant, Workload, encode_plan
 from paxos_impl.mutants.registry import find, hash_of
 from tests.processes import wait_for_end, wait_until
 from tests.screen import without_progress
@@ -250,8 +251,8 @@ def test_errors_are_printed_as_json_with_the_json_option(
         ),
         ('{"seeed": 1}', "'seed'"),
         ("", "the file is empty"),
-        ('{"version": 2}', "reads version 1"),
-        ('{"version": 2, "crystal_balls": 3}', "reads version 1"),
+        ('{"version": 3}', "reads version 2"),
+        ('{"version": 3, "crystal_balls": 3}', "reads version 2"),
         ('{"faults": [{"kind": "kill", "trigger": "first leaderr"}]}', "leaderr"),
         ('{"workload": {"clients": "many"}}', "workload.clients: expected int, got str"),
         ('{"duration_ns": 1e400}', "duration_ns: expected int, got float"),

@@ -15,7 +15,7 @@ import pytest
 from harness.paxos.backends.simulated.disk import SimulatedDisk
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.paxos.system import agents_playing, make_config
-from nemesis.plan import Cluster, Plan
+from nemesis.plan import Cluster, Plan, Timing
 from paxos_impl.messages import FIRST_CLIENT_ADDRESS, AnyMessage, Command, MembersReply, Reply, Request
 from paxos_impl.node import Node
 from paxos_impl.parts import CORRECT, Parts
@@ -35,10 +35,10 @@ class Packet(NamedTuple):
 
 
 class HandCluster:
-    """Agents 0, 1, … with a disk each. The lower its number, the shorter an agent's election timeouts."""
+    """Agents 0, 1, … with a disk each. The lower its number, the shorter an agent's fixed election timeouts."""
 
     def __init__(self, shape: Cluster | None = None, *, parts: Parts = CORRECT, **settings: Any) -> None:
-        plan = Plan(cluster=shape or Cluster())
+        plan = Plan(cluster=shape or Cluster(), timing=Timing(adaptive=False))
         count = len(make_config(plan, 0).names)
         self.configs: list[Config] = [msgspec.structs.replace(make_config(plan, i), **settings) for i in range(count)]
         self.parts = parts

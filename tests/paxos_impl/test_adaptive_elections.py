@@ -7,7 +7,7 @@ import pytest
 
 from harness.paxos.backends.simulated.simulation import simulate
 from harness.runs.plan_file import complete_plan
-from nemesis.plan import MILLISECOND, encode_plan
+from nemesis.plan import MILLISECOND
 from paxos_impl.parts import Parts
 from paxos_impl.timing.takeover import Takeover
 
@@ -26,7 +26,6 @@ def plan_of(*faults, timeouts=12, **fields):
         "duration_ns": BEGIN_NS + timeouts * TIMEOUT_NS,
         "settle": "1200ms",
         "final_power_cut": False,
-        "exact_slowdowns": True,
         "network": {"latency": "300us", "jitter": "300us"},
         "disk": {"sync": "200us", "jitter": "200us", "sync_blocks": True},
         "workload": {"rate": 60, "settle_rate": 0.25, "clients": 4, "mix": {"write": 1}},
@@ -85,11 +84,10 @@ def test_leader_whose_slow_syncs_hold_back_its_heartbeats_but_not_its_proposals_
     assert Run(slow, disk={"sync_blocks": False}, workload={"clients": 16, "rate": 60}).is_normal_after(5)
 
 
-def test_stored_plan_keeps_its_slow_leader():
+def test_fixed_timeouts_keep_a_slow_leader():
     kind, params = SLOW["links"]
-    stored = json.loads(encode_plan(plan_of(fault(kind, "leader", **params))))
-    del stored["timing"]["adaptive"]
-    assert not Run(plan=complete_plan(json.dumps(stored).encode(), "the stored plan")).events("leader")
+    plan = plan_of(fault(kind, "leader", **params), timing={"adaptive": False})
+    assert not Run(plan=plan).events("leader")
 
 
 @pytest.mark.parametrize("cluster", [{"deployment": "classic"}, {"reads": "lease"}], ids=["separate roles", "leases"])

@@ -8,7 +8,7 @@ from types import CodeType
 
 import msgspec
 
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 
 FOLDER = Path(__file__).parent
 

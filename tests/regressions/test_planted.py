@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from harness.paxos.backends.simulated.simulation import Simulation, simulate
-from nemesis.plan import Plan, load_plan
+from harness.stored.plans import load_plan
+from nemesis.plan import Plan
 from paxos_impl.mutants.registry import find, plant
 
 PLANS = sorted((Path(__file__).parent / "planted").glob("*.json"))

@@ -40,10 +40,9 @@ import pytest
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.backends.registry import BACKENDS
 from harness.cli import main
-from harness.paxos.gate.sources import PACKAGES
-from harness.record.own_commit import PACKAGE_ROOT
 from harness.record.results import read_results
-from nemesis.plan import encode_plan, load_plan
+from harness.stored.plans import REMOVED_FIELDS, load_plan
+from nemesis.plan import encode_plan
 
 ARCHIVES = sorted(Path(__file__).with_name("stored").glob("*.tar.xz"))
 REAL_RUN = "store/latest"
@@ -54,6 +53,7 @@ CONSENSUS_FAILURE = "failed/campaign/latest/failure-promise-broken-0"
 CONSENSUS_CAMPAIGN = "searched/campaign/latest"
 EPISODES_RUN = "episodes/latest"
 LOST_WRITE = "durability/lost-write"
+SWITCHES = [f".{section}.{name}".replace("..", ".") for section, names in REMOVED_FIELDS.items() for name in names]
 
 needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason=why_no_virtual_time() or "")
 
@@ -126,7 +126,8 @@ def test_plans_and_results_keep_every_value(stored):
     results = list(stored.rglob("results.json"))
     assert plans and results
     for path in plans:
-        assert lost(json.loads(path.read_bytes()), json.loads(encode_plan(load_plan(path)))) == [], path
+        reread = encode_plan(load_plan(path))
+        assert set(lost(json.loads(path.read_bytes()), json.loads(reread))) <= {".version", *SWITCHES}, path
     for path in results:
         reread = msgspec.json.encode(read_results(path.parent))
         migrated = {".schema_version", ".world", ".environment.world"}
@@ -213,35 +214,3 @@ def test_shrunk_episode_is_retested(stored, torture):
     plan = f"{CONSENSUS_FAILURE}/shrunk.json"
     assert any(fault.until for fault in load_plan(stored / plan).faults if fault.episode)
     assert torture("retest", plan, "--system", "broken/my_paxos.py", "--jobs", "1")["verdict"] == "FAIL"
-
-
-@pytest.mark.slow
-@needs_virtual_time
-@pytest.mark.parametrize(
-    ("stored", "commit", "runs"),
-    [
-        (archive_of("ddf44876"), "ddf44876", [CONSENSUS_RUN, CONSENSUS_FAILURE]),
-        (archive_of("b5b8071f"), "b5b8071f", [EPISODES_RUN, CONSENSUS_FAILURE, f"{CONSENSUS_FAILURE}/shrunk"]),
-    ],
-    ids=["ddf44876", "b5b8071f"],
-    indirect=["stored"],
-)
-def test_consensus_plans_make_the_same_system_calls_as_in_their_release(commit, runs, torture, tmp_path, monkeypatch):
-    """The stored digest holds only for one interpreter and processor, so the release itself replays the plans here."""
-    archive = subprocess.run(["git", "archive", commit, *PACKAGES], cwd=PACKAGE_ROOT, capture_output=True)
-    if archive.returncode:
-        pytest.skip("this clone has no history")
-    release = tmp_path / "release"
-    release.mkdir()
-    subprocess.run(["tar", "x"], input=archive.stdout, cwd=release, check=True)
-    code = tmp_path / "code"
-    monkeypatch.setenv("PYTHONPATH", str(code))  # the nodes inherit it, so it must not differ
-
-    def digests(tree):
-        code.unlink(missing_ok=True)
-        code.symlink_to(tree)
-        return [torture("replay", f"{run}/plan.json")["digest"] for run in runs]
-
-    released = digests(release)
-    assert all(released)
-    assert digests(PACKAGE_ROOT) == released

@@ -42,15 +42,12 @@ class _Elf(ELFFile):
             return Section(self._get_section_header(n), "", self)
 
 
-def read_table(
-    file: Path, path: str, root: Path, own: OwnCode, needs_debug: bool = False, go_statements: bool = True
-) -> LineTable:
+def read_table(file: Path, path: str, root: Path, own: OwnCode, needs_debug: bool = False) -> LineTable:
     """The line table of ``file``, which the process sees at ``path`` inside its root directory ``root``.
 
     Raises OSError.
 
     The table is empty if the file cannot be parsed, or if ``needs_debug`` and it has no debug information.
-    ``go_statements`` is the field of a plan's ``virtual``.
     """
     image = file.read_bytes()
     name = "_".join(Path(path).name.split())
@@ -59,11 +56,11 @@ def read_table(
         debug = _debug_file(elf, path, root)
         if elf.elfclass != 64 or (needs_debug and debug is None):
             return EMPTY
-        key = table_key(image, name, own, debug is None, go_statements)
+        key = table_key(image, name, own, debug is None)
         cached = load_cached(key, LineTable)
         if cached is not None:
             return cached
-        own_routines = go_routines(image, own, at_statements=go_statements)
+        own_routines = go_routines(image, own)
         if own_routines is None:
             own_routines = _native_routines(elf, image, debug, name, own)
         table = build_table(key, name, own_routines, elf, image)

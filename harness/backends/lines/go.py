@@ -18,11 +18,8 @@ _BUILD_INFORMATION = re.compile(rb"\xe6\xd6\x18\xe6path\t(?P<package>\S+)\n(?:mo
 _GENERATED_FUNCTION = re.compile(r"(type|go)[.:]+(eq|hash|itab|struct|\()")
 
 
-def go_routines(image: bytes, own: OwnCode, *, at_statements: bool = True) -> list[Routine] | None:
-    """The functions that ``own`` selects, with their lines; None if the binary has no Go table.
-
-    Without ``at_statements``, a line begins at its lowest address; see ``go_statements.py``.
-    """
+def go_routines(image: bytes, own: OwnCode) -> list[Routine] | None:
+    """The functions that ``own`` selects, with their lines; None if the binary has no Go table."""
     elf = Elf(image)
     table = find_go_table(elf) if is_go(elf) else None
     if table is None:
@@ -36,8 +33,7 @@ def go_routines(image: bytes, own: OwnCode, *, at_statements: bool = True) -> li
         for address, file, line in line_table:
             if selection.has_file(file):
                 routine.lines.setdefault((file, line), address)
-        if at_statements:
-            routine.lines |= statement_addresses(routine, line_table, elf)
+        routine.lines |= statement_addresses(routine, line_table, elf)
         if routine.lines:
             routines.append(routine)
     # Mark the lines at which goroutines can meet, such as those that take a lock.

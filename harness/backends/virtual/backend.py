@@ -116,7 +116,7 @@ class VirtualBackend:
         self._stack_reader: StackReader | None = None
 
         self._own_code = OwnCode(self.system.include_code, self.system.exclude_code)
-        self._code = CodeSites(self._own_code, simulation.breakpoints, plan.virtual.go_statements)
+        self._code = CodeSites(self._own_code, simulation.breakpoints)
         self._code.follow(plan.reproducer.lines if plan.reproducer else ())
 
         # The parts below implement most methods of the contract.

@@ -65,9 +65,8 @@ def forget_line_tables() -> None:
 class CodeSites:
     """``breakpoints`` is a proxy (``remote.py``) for the ``Breakpoints`` object in the tracer process."""
 
-    def __init__(self, own: OwnCode, breakpoints: RemoteBreakpoints, go_statements: bool = True) -> None:
+    def __init__(self, own: OwnCode, breakpoints: RemoteBreakpoints) -> None:
         self._own = own
-        self._go_statements = go_statements
         self._breakpoints = breakpoints
         self._known = _KNOWN.get()
         self._java_libraries = LibraryFinder(own)
@@ -83,12 +82,12 @@ class CodeSites:
 
     def offsets_for(self, binary: Binary, tracer_root: Path) -> BreakpointOffsets | None:
         """Answer the tracer's question about a new binary. None means that it gets no breakpoints."""
-        key = (self._own, self._go_statements, binary.path, binary.program, binary.size, binary.changed_ns)
+        key = (self._own, binary.path, binary.program, binary.size, binary.changed_ns)
         if key not in _table_cache:
             if len(_table_cache) >= MAX_TABLES:
                 _table_cache.clear()
             self.reading = True
-            _table_cache[key] = _read(binary, tracer_root, self._own, self._go_statements)
+            _table_cache[key] = _read(binary, tracer_root, self._own)
             self.reading = False
         table = _table_cache[key]
         return None if table is None else self._add_table(table)
@@ -167,13 +166,12 @@ class CodeSites:
         if any(fault.kind == "upgrade" for fault in plan.faults):
             return  # the line may be in the upgraded program, which has not started yet
         tables = list(self._tables.values())
-        hint = "" if plan.virtual.java_lines else ". For a JVM, set virtual.java_lines to true in the plan"
         for index, fault in enumerate(plan.faults):
             for field, kind in _named_sites(fault):
                 if kind in self._followed or fault.scenario or not kind.startswith(CODE):
                     continue
                 if why := site_error(kind, tables):
-                    raise UserError(f"faults[{index}].{field}: {why}{hint}")
+                    raise UserError(f"faults[{index}].{field}: {why}")
 
     def describe(self, place: CoverageHit) -> dict[str, str]:
         """The ``function`` and ``line`` at this place, as far as they are known."""
@@ -259,7 +257,7 @@ def _sample(table: LineTable, share: float, random: Random) -> list[str]:
     return [table.sites[line] for line in (*meetings, *others)]
 
 
-def _read(binary: Binary, tracer_root: Path, own: OwnCode, go_statements: bool) -> LineTable | None:
+def _read(binary: Binary, tracer_root: Path, own: OwnCode) -> LineTable | None:
     """Read a binary's line table.
 
     Returns None if neither the binary nor its libraries count as the system's own code.
@@ -273,15 +271,13 @@ def _read(binary: Binary, tracer_root: Path, own: OwnCode, go_statements: bool) 
     with suppress(OSError):  # a program may be executable and yet not readable
         if binary.path == binary.program:
             if own.has_program(program):
-                return binaries.read_table(file, binary.path, root, own, go_statements=go_statements)
+                return binaries.read_table(file, binary.path, root, own)
             return EMPTY
         if re.match(r"ld-.*\.so", Path(binary.path).name):
             return binaries.loader_table(file)
         wanted = own.has_library(binary.path, program)
         if wanted is not False:
-            return binaries.read_table(
-                file, binary.path, root, own, needs_debug=wanted is None, go_statements=go_statements
-            )
+            return binaries.read_table(file, binary.path, root, own, needs_debug=wanted is None)
     return None
 
 

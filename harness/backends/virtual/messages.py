@@ -56,7 +56,7 @@ class Setup(NamedTuple):
     """That of the clients."""
     trace: tuple[str, ...]
     """Machines whose system calls are printed."""
-    virtual: Virtual = Virtual(split_share=0.05, multicast=True)
+    virtual: Virtual = Virtual(split_share=0.05)
     """The plan's settings. The default is for programs that run without a plan."""
     roots: dict[str, Root] = {}  # noqa: RUF012
     """Node name -> its root directory, for the nodes that run in an image."""

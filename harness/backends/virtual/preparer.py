@@ -76,9 +76,7 @@ class Preparer:
             memory_mb=run.virtual.memory_mb,
             disk_mb=run.virtual.disk_mb,
             processor_s=run.virtual.processor_s,
-            multicast=run.virtual.multicast,
             typical_speeds=True,
-            lazy_threads=True,
         )
         return Setup(
             seed=0,

@@ -106,5 +106,14 @@ def _plan_for_clients(plan: Plan) -> bytes:
     That way, the clients' memory layout stays the same.
     """
     return encode_plan(
-        replace(plan, faults=(), storm=None, reproducer=None, duration_ns=SECOND, name="run", virtual=Virtual())
+        replace(
+            plan,
+            faults=(),
+            storm=None,
+            reproducer=None,
+            recorded_by="",
+            duration_ns=SECOND,
+            name="run",
+            virtual=Virtual(),
+        )
     )

@@ -29,10 +29,11 @@ from harness.runs.crash_images.earlier_record import Record
 from harness.runs.crash_images.plans import Variant, plan_for, reseeded_plan
 from harness.runs.crash_images.resumed import run_from_image
 from harness.runs.crash_images.taking import Found, Harvest, taking_images
+from harness.stored.plans import load_plan
 from harness.temporary import TemporaryDirectory
 from harness.workers.own_process import call_in_own_process
 from harness.workers.transfer import archived, must_have_code
-from nemesis.plan import Plan, load_plan
+from nemesis.plan import Plan
 from nemesis.plan.reproducer import Symptom
 from nemesis.strategies.storm.table.cells import State
 

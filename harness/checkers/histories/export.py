@@ -14,7 +14,7 @@ from harness.checkers.model import LOCAL_READ
 from harness.errors import UserError
 from harness.plugins.registry import plugin_for
 from harness.record.rows import NO_NODE, Operation, RecordedRun
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 
 Metadata = dict[str, Any]
 """Fields of the first event that say how the run was checked: ``model``, ``level``, ``init`` and ``final_reads_ns``."""

@@ -85,12 +85,10 @@ class MissedTargets:
             return "use the shape isolate or one_way, or leave out the target"
         if plan.cluster.deployment == "maelstrom":
             return "Maelstrom nodes do not report a leader, so use the target one or agent:NAME"
-        if plugin_for(plan).traces_protocol or self._polled or (self._logged and plan.leader_from_logs):
+        if plugin_for(plan).traces_protocol or self._polled or (self._logged and plugin_for(plan).checks_printed_lines):
             return 'start it later, or give it "trigger": "leader" and "target": "it"'
-        if self._logged and plugin_for(plan).checks_printed_lines:
-            return 'set "leader_from_logs": true in the plan'
         if self._logged:
-            return 'check leader(); if the system has none, set "leader_from_logs": true in the plan'
+            return 'start it later, or give it "trigger": "leader" and "target": "it"; if the system has leader(), check it'
         if self._patterns:
             return "no node logged an election, so check the pattern in log_events"
         if plugin_for(plan).checks_printed_lines:

@@ -71,8 +71,6 @@ class Debt(NamedTuple):
 
 def probing_ns(plan: Plan, takers: int) -> int:
     """How long the rate may hold back the values that show a stall: the pause after the last burst, and the probes."""
-    if not plan.workload.keeps_rate:
-        return 0
     values = plan.workload.clients + PROBES_FOR_EACH_NODE * takers
     longest_interval_s = 1.5 * probe_interval_s(plan.workload)
     return int(values * longest_interval_s * SECOND)
@@ -87,7 +85,6 @@ class Liveness:
         self._alive = note(case, ALIVE_NOTE)
         self._finished = finished_nodes(case)
         self.late_requests = [request for request in self.record.requests if request.time_ns > self._healed_ns]
-        self._probes_keep_rate = case.plan.workload.keeps_rate and self.record.declared.has_load
 
     def is_overdue(self, debt: Debt) -> bool:
         due_ns = max(debt.since_ns, self._first_probe_ns()) + self._case.plan.settle_ns
@@ -95,7 +92,7 @@ class Liveness:
 
     def _first_probe_ns(self) -> int:
         """The recovery time counts from here, because an agent may notice what it lacks only from a new value."""
-        if not self._probes_keep_rate:
+        if not self.record.declared.has_load:
             return 0
         return self.late_requests[0].time_ns if self.late_requests else self._seen_ns()
 
@@ -288,7 +285,7 @@ class Liveness:
         )
         violation = self._run.violation(text, first.line, rule=BEHIND_RULE, anomaly="Learner left behind")
         since_ns = self._last_payment_ns(learner, first.time_ns)
-        if self._probes_keep_rate:  # a follower may hear of a decision only with the next value
+        if self.record.declared.has_load:  # a follower may hear of a decision only with the next value
             later_ns = (request.time_ns for request in self.late_requests if request.time_ns > first.time_ns)
             since_ns = max(since_ns, next(later_ns, self._seen_ns()))
         return Debt(replace(violation, details={"instance": first.instance}), since_ns)
@@ -316,8 +313,7 @@ class Liveness:
         return Gaps(self._case, recovered_ns, seen_ns)
 
     def _unlearned_instances(self) -> Iterator[Debt]:
-        """A plan from before this rule does not wait for a gap to be filled."""
-        if GAPS in self.record.declared.waived or not self._case.plan.waits_for_gaps or not self._gaps.suspects:
+        if GAPS in self.record.declared.waived or not self._gaps.suspects:
             return
         first, *others = self._gaps.suspects
         text = first.in_words + (f" ({len(others) + 1} gaps)" if others else "")
@@ -365,7 +361,7 @@ class Liveness:
     def _probed_since_ns(self) -> int:
         """A stall that counts from here is overdue only once each node has had time to serve its probes."""
         plan = self._case.plan
-        if not self._probes_keep_rate:
+        if not self.record.declared.has_load:
             return 0
         needed = PROBES_FOR_EACH_NODE * len(self.record.declared.takers)
         if len(self.late_requests) < needed:

@@ -242,7 +242,7 @@ class _Load:
 
 def _rate_limit(workload: Workload, system: Consensus) -> RateLimit:
     """A higher rate in the plan is the user's own choice, and overrides ``max_rate``."""
-    if workload.keeps_rate and workload.rate <= system.max_rate:
+    if workload.rate <= system.max_rate:
         return RateLimit(system.max_rate)
     return RateLimit()
 

@@ -32,9 +32,9 @@ from harness.record.own_commit import own_version
 from harness.record.results import Results, Violation, read_results, times_ns
 from harness.runs.execute import execute
 from harness.runs.system_plan import DEFAULT_STRATEGY, plan_for
+from harness.stored.plans import load_plan
 from harness.systems.loading.find import load, must_have_packages, named
 from nemesis.faults.verify import count_faults
-from nemesis.plan import load_plan
 from reports.wording import count
 
 REAL_TIME_RUNS = 10

@@ -38,11 +38,12 @@ from harness.runs.bundle_file import FILES, MANIFEST, PLANS, VERSION, Manifest
 from harness.runs.opened_files import opened_in
 from harness.runs.run_secrets import secrets_of_run
 from harness.runs.variables import HIDDEN, VARIABLES
+from harness.stored.plans import encode_copy, load_plan
 from harness.systems.containers.compose.variables import BUNDLED_VALUES, Usage
 from harness.systems.loading.find import folder_of, load
 from harness.systems.loading.from_plan import named_system
 from harness.systems.loading.secret_values import setting_secrets, variables_used
-from nemesis.plan import Plan, SystemUsed, encode_plan, load_plan
+from nemesis.plan import Plan, SystemUsed
 
 
 class Bundle(msgspec.Struct, frozen=True):
@@ -180,7 +181,7 @@ class BundleWriter:
 
     def _add_record(self, archive: ZipFile) -> None:
         for name, plan in self._plans.items():
-            archive.writestr(name, encode_plan(self._portable(plan)))
+            archive.writestr(name, encode_copy(self._portable(plan)))
         for name in ("env.json", "results.json"):
             if (self._run / name).is_file():
                 document = self.mask.nested(msgspec.json.decode((self._run / name).read_bytes()))

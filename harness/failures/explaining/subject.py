@@ -19,8 +19,9 @@ from harness.plugins.registry import plugin_for
 from harness.record.observations import Moment, Watch
 from harness.record.results import Results, Violation, leading_violation, read_results
 from harness.record.rows import RecordedRun
+from harness.stored.plans import load_plan
 from harness.workloads.specified.calls import is_call
-from nemesis.plan import MILLISECOND, SECOND, Plan, load_plan
+from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.plan.reproducer import Symptom
 
 MAX_VALUES = 2

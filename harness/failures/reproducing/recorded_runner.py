@@ -29,11 +29,12 @@ from harness.runs.checking import move_run
 from harness.runs.disturbances import blames_full_disk
 from harness.runs.execute import execute
 from harness.runs.opened_files import opened_in
+from harness.stored.plans import load_plan
 from harness.temporary import TemporaryDirectory
 from harness.workloads.specified.workload import SPECIFICATION_ATTRIBUTE
 from nemesis.backend_interface import UNPLANNED
 from nemesis.faults.interleave import INTERLEAVE, places_held
-from nemesis.plan import Plan, load_plan
+from nemesis.plan import Plan
 from nemesis.plan.reproducer import SourceLine, Symptom
 from nemesis.scheduling.missed_events import MISSED_UNTIL
 

@@ -19,8 +19,9 @@ from harness.record.results import RERUNS, Reruns, Results, Verdict, read_result
 from harness.record.rows import RecordedRun
 from harness.record.search_files import write_json
 from harness.runs.checking import check_run
+from harness.stored.plans import load_plan
 from nemesis.backend_interface import UNPLANNED
-from nemesis.plan import Plan, PlanError, load_plan
+from nemesis.plan import Plan, PlanError
 from reports.wording import count
 
 FINAL_CUT = -1

@@ -27,8 +27,6 @@ from paxos_impl.client import LOCAL_READ, ClientSession, Finished
 from paxos_impl.messages import CLIENT_SERIAL_BITS, AnyMessage, LocalValue, Reply
 from paxos_impl.runtime.config import ClientConfig
 
-BACKLOG_PER_CLIENT = 10
-"""Without ``workload.waits``."""
 _ANSWERS = (Reply, LocalValue)
 
 
@@ -61,7 +59,7 @@ class OpenLoop:
 
     def __post_init__(self) -> None:
         self.outbox: list[tuple[int, AnyMessage]] = []
-        self.unstarted = Unstarted(max_bursts=None if self.workload.waits else MAX_BURSTS)
+        self.unstarted = Unstarted(max_bursts=MAX_BURSTS if self.workload.max_waiting else None)
         self.started = 0
         self.in_flight = 0
         self._serial = self.first_serial
@@ -105,10 +103,10 @@ class OpenLoop:
         self._interval_ns /= share
 
     def stop(self) -> None:
-        """No further operation becomes due. Those in flight continue, and with ``workload.waits`` those that wait."""
+        """No further operation becomes due. Those in flight continue, and those that wait for their timeout."""
         self._next_ns = None
         self._closed_loop = False
-        if not self.workload.waits:
+        if self.workload.max_waiting:
             self._backlog.abandon()
 
     def read_back(self, now_ns: int) -> None:
@@ -189,13 +187,13 @@ class OpenLoop:
     # -- internals -----------------------------------------------------------------------------------------------------
 
     def _limit_reached(self) -> bool:
-        waiting = len(self._backlog.due_ns) if self.workload.waits else 0
+        waiting = 0 if self.workload.max_waiting else len(self._backlog.due_ns)
         return 0 < self.workload.operations <= self.started + waiting
 
     def _new_backlog(self) -> Backlog:
-        if self.workload.waits:
+        if not self.workload.max_waiting:
             return TimedBacklog(self.unstarted, self.config.timeout_ns)
-        return BoundedBacklog(self.unstarted, BACKLOG_PER_CLIENT * self.workload.clients)
+        return BoundedBacklog(self.unstarted, self.workload.max_waiting * self.workload.clients)
 
     def _new_session(self) -> ClientSession:
         self._serial += 1

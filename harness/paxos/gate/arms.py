@@ -78,7 +78,7 @@ class Arm(NamedTuple):
 
 
 def scenario_check(scenario: CostScenario, seed: int, salt: int = 0) -> Check:
-    return Check(plan=scenario.encoded(seed), salt=salt, as_released=True, real_timeouts=scenario.real_timeouts)
+    return Check(plan=scenario.encoded(seed), salt=salt, real_timeouts=scenario.real_timeouts)
 
 
 def _simulated(choice: Choice, _store: str) -> Check:
@@ -106,7 +106,7 @@ def variations_of(arm: Arm, parents: Iterator[bytes], seed: int) -> requests.Che
 
 def _on_processes(choice: Choice, store: str) -> Check:
     plan = REAL_CHECKS[choice.source] | {"seed": _seed_of(choice)}
-    return Check(plan=msgspec.json.encode(plan), store=store, as_released=True)
+    return Check(plan=msgspec.json.encode(plan), store=store)
 
 
 def _on_files(choice: Choice, store: str) -> requests.CheckFiles:

@@ -132,7 +132,7 @@ def _measure_cost(metric: Metric, revision: Revision, number: int) -> Trial:
 
 def _measure_under_faults(metric: Metric, revision: Revision, number: int) -> Trial:
     plan = PLANS.read_bytes().splitlines()[number]
-    outcome = revision.ask(Check(plan=plan, observe=True, as_released=True)).value
+    outcome = revision.ask(Check(plan=plan, observe=True)).value
     if outcome.rule:
         return Trial(obstacle=f"its runs fail: {outcome.sentence}")
     value = metric.of_figures(figures_from(decode_plan(plan), outcome.observed))

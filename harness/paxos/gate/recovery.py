@@ -58,7 +58,7 @@ class RecoveryStage:
         return _figures([run]) if _notes_unstarted(run) else None
 
     def _request(self, index: int) -> Check:
-        return Check(plan=self._plans[index], observe=True, as_released=True)
+        return Check(plan=self._plans[index], observe=True)
 
     def _run_plans(self, indexes: Sequence[int], at_least: int) -> Iterator[tuple[int, PlanPair]]:
         session = self._session

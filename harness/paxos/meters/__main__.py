@@ -162,7 +162,7 @@ def _plan_of(request: Check) -> Plan:
     if request.strategy:
         plan = generate(request.strategy, request.seed)
     else:
-        plan = plan_from(request.plan, as_released=request.as_released, real_timeouts=request.real_timeouts)
+        plan = plan_from(request.plan, real_timeouts=request.real_timeouts)
     if request.variation:
         plan = varied(plan, request.variation)
     return replace(plan, name="gate", seed=plan.seed + request.salt)
@@ -173,7 +173,7 @@ def _measure(request: Measure | requests.MeasureLibrary | requests.MeasureServer
         return library_costs.measure(request)
     if isinstance(request, requests.MeasureServer):
         return server.measure(request)
-    plan = plan_from(request.plan, as_released=True, real_timeouts=request.real_timeouts)
+    plan = plan_from(request.plan, real_timeouts=request.real_timeouts)
     if request.store:
         return real.measure(plan, Path(request.store))
     return simulated.CostMeter(plan, request).run()

@@ -90,8 +90,6 @@ class Check(msgspec.Struct, frozen=True):
     """Whether the answer has ``observed``."""
     only_plan: bool = False
     """Return the plan without running it."""
-    as_released: bool = False
-    """Switch on what the revision's users get, but a stored plan lacks."""
     real_timeouts: bool = False
     """Use the revision's timeouts for real processes."""
     variation: int = 0

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from harness.paxos.meters import hits, requests
 from harness.paxos.meters.latency import client_costs, wait_after_faults
+from harness.paxos.meters.plans import server_plan_from
 from harness.paxos.meters.requests import Checked, CheckServer, Failed, MeasureServer, Sample
 from harness.record.rows import RecordedRun
 from nemesis.plan import decode_plan
@@ -60,7 +61,7 @@ def _run(store: Path, *options: str) -> dict[str, Any]:
 def measure(request: MeasureServer) -> Sample | Failed:
     store = Path(tempfile.mkdtemp(dir=request.store))
     file = store / "plan.json"
-    file.write_bytes(request.plan)
+    file.write_bytes(server_plan_from(request.plan))
     printed = _run(store, "--plan", str(file))
     if printed.get("verdict") in (None, "ERROR"):
         return Failed("harness/unmeasured", printed.get("sentence") or printed.get("error", ""))

@@ -12,7 +12,7 @@ from nemesis.draws import Draw, choice, stream
 from nemesis.plan import DEFAULT_MIX, MILLISECOND, SECOND, Disk, Limits, Network, Plan, Timing, Workload
 from nemesis.strategies import choose_by_weight
 from nemesis.strategies import generate as generate_by_name
-from nemesis.strategies.frame import Frame
+from nemesis.strategies.frame import Frame, is_adaptive
 
 _NODES = (None, None, None, None, 4, 4, 4, 4, 4, 6)
 """None keeps the other strategy's size. Two nodes are left out, because such a cluster tolerates no failure."""
@@ -34,7 +34,7 @@ def generate(seed: int, frame: Frame) -> Plan:
     left_out = ("extreme-sizes", "no-faults")
     name = choose_by_weight(draw, left_out)
     nodes = choice(draw, _NODES)
-    timing = _timing(draw)
+    timing = replace(_timing(draw), adaptive=is_adaptive(seed, frame))
     full_list = draw() < _FULL_LIST and not (frame.limits or frame.workload)
     base = frame.base if frame.base.timing != Timing() else replace(frame.base, timing=timing)
     if full_list:
@@ -53,8 +53,6 @@ def generate(seed: int, frame: Frame) -> Plan:
     plan = replace(plan, strategy="extreme-sizes", limits=frame.limits or limits, workload=frame.workload or workload)
     if full_list:
         return _with_full_list(plan)
-    if plan.limits.queue_commands < _SHORT_QUEUE:
-        return replace(plan, timing=replace(plan.timing, waits_for_room=True))
     return plan
 
 

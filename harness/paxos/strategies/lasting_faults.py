@@ -32,7 +32,7 @@ def is_drawn(seed: int, frame: Frame) -> bool:
 def generate(seed: int, frame: Frame) -> Plan:
     plan, draw = begin(seed, NAME, frame)
     if frame.base.timing == Timing():
-        timing = choice(draw, (Timing(adaptive=True), LIBRARY_TIMING))
+        timing = choice(draw, (Timing(), LIBRARY_TIMING))
         patience_ns = _PATIENCE_TIMEOUTS * timing.election_timeout_ns
         plan = replace(plan, timing=replace(timing, operation_timeout_ns=patience_ns))
     rate = choice(draw, (0.6, 1.5, 3.0)) * SECOND / timeout_ns(plan)
@@ -44,7 +44,6 @@ def generate(seed: int, frame: Frame) -> Plan:
         disk=replace(plan.disk, sync_blocks=draw() < 0.7),
         client_links_faulty=bool(frame.client_links_faulty),
         heal="all",
-        exact_slowdowns=True,
     )
     makers = choice(draw, ([_slowdown], [_slowdown, _slowdown], [_outage, _slowdown], [_outage, _slowdown]))
     return replace(plan, faults=tuple(make(plan, draw) for make in makers))

@@ -29,7 +29,6 @@ LIBRARY_TIMING = Timing(
     retransmit_ns=defaults.REAL_RETRANSMIT_NS,
     client_retry_ns=defaults.REAL_CLIENT_RETRY_NS,
     operation_timeout_ns=5 * SECOND,
-    adaptive=True,
 )
 _READS: tuple[Reads, ...] = ("log", "log", "index", "lease")
 _FAULTS = KINDS_AND_WEIGHTS | {"drop": 6.0}
@@ -65,7 +64,7 @@ def resource_of(seed: int) -> str:
 def _steady_cluster(seed: int, frame: Frame, draw: Draw) -> Plan:
     nodes = choice(draw, (3, 3, 5, 5, 7))
     plan = framed(seed, "slow-everything", replace(frame, nodes=frame.nodes or nodes))
-    timing = choice(draw, (Timing(adaptive=True), LIBRARY_TIMING))
+    timing = choice(draw, (Timing(), LIBRARY_TIMING))
     reads = choice(draw, _READS)
     if plan.cluster.deployment == "collapsed":
         plan = replace(plan, cluster=replace(plan.cluster, reads=frame.reads or reads))

@@ -122,7 +122,7 @@ def run_from_image(found: Found, variant: Variant, record: Record, directory: Pa
 
 def _run_and_check(found: Found, variant: Variant, record: Record, directory: Path) -> tuple[list[CheckResult], int]:
     plan = replace(reseeded_plan(found.moment, variant), duration_ns=found.moment.time_ns + LEAST_NS)
-    plan = replace(plan, virtual=replace(plan.virtual, split_share=0.0, socket_buffer_bytes=0, lazy_threads=True))
+    plan = replace(plan, virtual=replace(plan.virtual, split_share=0.0, socket_buffer_bytes=0))
     write_past(record, found.situation, found.moment, directory)
     faults = RowWriter(directory / "faults" / "nemesis.rows")
     try:

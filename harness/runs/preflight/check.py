@@ -37,8 +37,6 @@ DURATION_NS = 1500 * MILLISECOND
 RATE = 300.0
 APPLICATION_RATE = 25.0
 """For each operation. A call of an application passes through several programs, and so costs far more."""
-WITHOUT_SURVEY = 1
-"""The generation of the load in which no further clients try each node at the start."""
 Note = Callable[[str], None]
 
 
@@ -76,7 +74,9 @@ def _with_one_client(description: Description, plan: Plan) -> Plan:
     if trusted_names(system):
         rate = min(rate, APPLICATION_RATE * len(description.operations))
     uses_final_reads = bool(description.history_invariants)
-    load = replace(plan.workload, clients=1, rate=rate, pinned=False, generation=WITHOUT_SURVEY, audit=uses_final_reads)
+    load = replace(
+        plan.workload, clients=1, rate=rate, pinned=False, surveys_nodes=False, quick_ending=not uses_final_reads
+    )
     used = system_used(plan)
     if not find_workload(used.workload).mix:  # otherwise the seed would make some operations rare
         mix = ",".join(f"{name}={operation.weight}" for name, operation in description.operations.items())

@@ -123,13 +123,12 @@ class Etcd(System):
         ttl_ms = self.workload_setting("ttl_ms")
         load = self._planned_load
         has_side_watches = "watch" in load.extras or "+watch" in load.workload
-        watchers_stay = has_side_watches or load.generation < 3  # older plans must send the same bytes
         return Client(
             node.address,
             serializable=self.setting("reads") == "serializable",
             padding=int(self.setting("padding")),
             ttl_s=math.ceil(ttl_ms / 1000) if ttl_ms else LEASE_TTL_S,
-            watches_require_leader=not watchers_stay,
+            watches_require_leader=not has_side_watches,
         )
 
     def replace(self, node: Node, cluster: Cluster) -> None:

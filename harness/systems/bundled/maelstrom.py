@@ -113,10 +113,10 @@ def number(value: str) -> int:
 
 
 def value_of(answer: Any) -> Any:
-    """Convert a number in a reply to a workload value (12 -> ``v12``). Some languages print every number as a float."""
+    """Convert a number in a reply to a workload value (12 -> ``v0012``). Some languages print every number as a float."""
     if isinstance(answer, float) and answer.is_integer():
         answer = int(answer)
-    return f"v{answer}" if isinstance(answer, int) else answer
+    return f"v{answer:04}" if isinstance(answer, int) else answer
 
 
 class Echo(Client):

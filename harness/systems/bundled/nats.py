@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from typing import Any, ClassVar, NamedTuple
 
 from harness.systems.bundled.tcp_client import TcpClient
-from harness.systems.planned_load import operator_hook
 from harness.systems.system import Cluster, Node, Refused, System
 
 CLIENTS = 4222
@@ -67,8 +66,7 @@ class Nats(System):
         ]
         if len(cluster.nodes) > 1:
             config.append(f'cluster {{ name: "c", listen: "{node.address}:{PEERS}", routes: [ {routes} ] }}')
-        if self._planned_load.has_operator:
-            config.append(f'http: "{node.address}:{MONITOR}"')
+        config.append(f'http: "{node.address}:{MONITOR}"')
         return {"nats.conf": "\n".join(config) + "\n"}
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
@@ -87,7 +85,6 @@ class Nats(System):
         with closing(self.connect(node, cluster)) as client:
             client._request(f"$JS.API.STREAM.LEADER.STEPDOWN.{STREAM}", {})
 
-    @operator_hook
     def leader(self, cluster: Cluster) -> str | None:
         """The leader of the stream that the workload uses."""
         for node in cluster.nodes:
@@ -98,7 +95,6 @@ class Nats(System):
                     return node.name
         return None
 
-    @operator_hook
     def digest(self, node: Node, cluster: Cluster) -> object:
         """Count the node's own messages. Only a stream's leader would return their contents."""
         states = {name: stream["state"] for name, stream in sorted(_streams_at(node).items())}

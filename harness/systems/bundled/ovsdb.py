@@ -8,7 +8,6 @@ import zlib
 from contextlib import closing, suppress
 from typing import Any, ClassVar
 
-from harness.systems.planned_load import operator_hook
 from harness.systems.system import Cluster, Node, System, leading_node
 
 CLIENTS = 6640
@@ -41,21 +40,19 @@ class Ovsdb(System):
 
     def prepare(self, node: Node, cluster: Cluster) -> list[list[str]]:
         join = ["ovsdb-tool", "join-cluster", "db", "db", _peer_address(node)]
-        if node.replaces and self._planned_load.has_operator:
+        if node.replaces:
             return [join + [_peer_address(other) for other in cluster.nodes if other != node]]
         if node.number == 0:
             return [["ovsdb-tool", "create-cluster", "db", "schema", _peer_address(node)]]
         return [[*join, _peer_address(cluster.nodes[0])]]
 
     def command(self, node: Node, cluster: Cluster) -> list[str]:
-        control = CONTROL if self._planned_load.has_operator else "none"
-        return ["ovsdb-server", "-vsyslog:off", f"--unixctl={control}", f"--remote=ptcp:{CLIENTS}", "./db"]
+        return ["ovsdb-server", "-vsyslog:off", f"--unixctl={CONTROL}", f"--remote=ptcp:{CLIENTS}", "./db"]
 
     def connect(self, node: Node, cluster: Cluster) -> Client:
         connection = socket.create_connection((node.address, CLIENTS), 5)
-        return Client(connection, self.setting("reads") == "writing", reassembles=self._planned_load.has_operator)
+        return Client(connection, self.setting("reads") == "writing")
 
-    @operator_hook
     def leader(self, cluster: Cluster) -> str | None:
         query = {"op": "select", "table": "Database", "where": [["name", "==", "db"]], "columns": ["leader"]}
         for node in cluster.nodes:
@@ -65,14 +62,12 @@ class Ovsdb(System):
                     return node.name
         return None
 
-    @operator_hook
     def digest(self, node: Node, cluster: Cluster) -> object:
         query = {"op": "select", "table": "kv", "where": [], "columns": ["_uuid", "k", "v"]}
         (selected,) = _call(node, "transact", "db", query)
         rows = sorted((row["k"], row["v"], row["_uuid"]) for row in selected["rows"])
         return f"{len(rows)} rows, {zlib.crc32(repr(rows).encode()):08x}"
 
-    @operator_hook
     def replace(self, node: Node, cluster: Cluster) -> None:
         """Remove the old server. The new one asks to join when it starts."""
         leader = leading_node(self, cluster)
@@ -98,7 +93,6 @@ class Ovsdb(System):
         self._control(node, "cluster/failure-test", "transfer-leadership")
 
     def _control(self, node: Node, *command: str) -> str:
-        self._planned_load.require_operator()
         done = node.exec(["ovs-appctl", f"--target={CONTROL}", *command], timeout_s=5.0)
         if done.returncode:
             raise OSError(done.stderr.strip() or f"ovs-appctl exited with code {done.returncode}")
@@ -106,11 +100,9 @@ class Ovsdb(System):
 
 
 class Client:
-    def __init__(self, connection: socket.socket, writing: bool, *, reassembles: bool = True) -> None:
-        """Without ``reassembles``, an answer that arrives in pieces is an error, as older plans expect."""
+    def __init__(self, connection: socket.socket, writing: bool) -> None:
         self._connection = connection
         self._reads_write = writing
-        self._reassembles = reassembles
         self._received = ""
 
     def close(self) -> None:
@@ -140,8 +132,6 @@ class Client:
 
     def _call(self, method: str, *params: object) -> Any:
         self._send({"id": 1, "method": method, "params": params})
-        if not self._reassembles:
-            return json.loads(self._connection.recv(65536))["result"]
         message = self._receive()
         while message.get("method") == "echo":  # the server probes idle connections
             self._send({"id": message["id"], "result": message["params"], "error": None})

@@ -153,7 +153,6 @@ else:
     from contextlib import closing, suppress
 
     from harness.systems.bundled.tcp_client import TcpClient
-    from harness.systems.planned_load import operator_hook
     from harness.systems.settings import Between, OneOf
     from harness.systems.system import Cluster, Node, System, leading_node
 
@@ -170,27 +169,19 @@ else:
             "batch_bytes": Between(1024, 65_536),
             "fork": OneOf("true", "false"),
         }
-
-        @property
-        def log_events(self) -> dict[str, str]:  # type: ignore[override]
-            return {"elected": "became leader"} if self._planned_load.has_operator else {}
-
-        @property
-        def never_decreases_until_restart(self) -> dict[str, str]:  # type: ignore[override]
-            return {"commit index": r"^commit index (?P<value>\d+)"} if self._planned_load.has_operator else {}
+        log_events: ClassVar[dict[str, str]] = {"elected": "became leader"}
+        never_decreases_until_restart: ClassVar[dict[str, str]] = {"commit index": r"^commit index (?P<value>\d+)"}
 
         def command(self, node: Node, cluster: Cluster) -> list[str]:
             everyone = [one.address for one in cluster.nodes]
             command = [sys.executable, __file__, node.address, str(node.folder / "journal"), *everyone]
             options = {option: json.loads(self.setting(name)) for name, option in TUNING.items() if name in self.chosen}
-            if self._planned_load.has_operator:
-                options["dynamicMembershipChange"] = True
-            return [*command, OPTIONS + json.dumps(options)] if options else command
+            options["dynamicMembershipChange"] = True
+            return [*command, OPTIONS + json.dumps(options)]
 
         def connect(self, node: Node, cluster: Cluster) -> Client:
             return Client(node.address)
 
-        @operator_hook
         def leader(self, cluster: Cluster) -> str | None:
             """A leader that is cut off keeps its role for 30 s, so the highest term counts."""
             terms = {}
@@ -200,11 +191,9 @@ else:
             leaders = [name for name, term in terms.items() if term]
             return max(leaders, key=terms.__getitem__, default=None)
 
-        @operator_hook
         def digest(self, node: Node, cluster: Cluster) -> object:
             return _ask(node, "digest")
 
-        @operator_hook
         def replace(self, node: Node, cluster: Cluster) -> None:
             self.remove_member(node, cluster)
             self.add_member(node, cluster)
@@ -219,7 +208,6 @@ else:
             self._set_member(node, cluster, is_member=True)
 
         def _set_member(self, node: Node, cluster: Cluster, *, is_member: bool) -> None:
-            self._planned_load.require_operator()
             _ask(leading_node(self, cluster), "set_member", f"{node.address}:{PEERS}", is_member)
 
     def _ask(node: Node, *request: Any, timeout_s: float = 2 * PATIENCE_S) -> Any:

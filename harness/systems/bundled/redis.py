@@ -7,7 +7,6 @@ from contextlib import closing, suppress
 from typing import Any, ClassVar
 
 from harness.systems.bundled.tcp_client import TcpClient
-from harness.systems.planned_load import operator_hook
 from harness.systems.settings import Between, OneOf
 from harness.systems.system import Cluster, Node, Refused, System
 
@@ -96,8 +95,7 @@ class Redis(System):
         if log != "no":
             server += ["appendonly yes", f"appendfsync {log}"]
         server += [f"{directive} {self.setting(name)}" for name, directive in TUNING.items() if name in self.chosen]
-        if self._planned_load.has_operator:
-            server += OPERATED
+        server += OPERATED
         sentinel = [
             f"bind {node.address}",
             f"port {SENTINEL}",
@@ -134,7 +132,6 @@ class Redis(System):
     def compact_log(self, node: Node, cluster: Cluster) -> None:
         _ask(node, "bgrewriteaof")
 
-    @operator_hook
     def digest(self, node: Node, cluster: Cluster) -> object:
         if "master_link_status:down" in _ask(node, "info", "replication"):
             raise ConnectionError("the replica has no link to its master")

@@ -45,8 +45,7 @@ def system_of(plan: Plan) -> System:
     used = system_used(plan)
     system = load(used)
     timeout_s = plan.timing.operation_timeout_ns / 1e9
-    planned = plan.workload
-    set_planned_load(system, PlannedLoad(used.workload, planned.generation, planned.extras, timeout_s, planned.patient))
+    set_planned_load(system, PlannedLoad(used.workload, plan.workload.extras, timeout_s))
     return system
 
 

@@ -193,11 +193,11 @@ def has_hook_signature(class_: type[System], name: str) -> bool:
     return True
 
 
-def undoing_actions(system: System, *, with_cycles: bool = False) -> dict[str, str]:
+def undoing_actions(system: System) -> dict[str, str]:
     """Map each action to the action that it undoes.
 
     The pairs are declared, or guessed from names like ``add_x`` and ``remove_x``. A declared pair overrules the
-    guess of its reverse, except ``with_cycles``, which the replay of older plans needs.
+    guess of its reverse.
     """
     guessed = {}
     for undo in system.actions:
@@ -207,6 +207,5 @@ def undoing_actions(system: System, *, with_cycles: bool = False) -> dict[str, s
             if undo_object == done_object and (undo_verb, done_verb) in OPPOSITES:
                 guessed[undo] = done
     declared = {undo: done for undo, done in system.undoes.items() if {undo, done} <= set(system.actions)}
-    if not with_cycles:
-        guessed = {undo: done for undo, done in guessed.items() if declared.get(done) != undo}
+    guessed = {undo: done for undo, done in guessed.items() if declared.get(done) != undo}
     return guessed | declared

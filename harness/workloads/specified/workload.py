@@ -37,9 +37,7 @@ class SpecifiedWorkload(ResumableWorkload):
     stored_examples: Examples | None = None
     """The plan's ``workload.examples``."""
     reads_everything = False
-    """The plan's ``workload.audit``. Otherwise the final reads are a sample."""
-    converts_decimals = True
-    """The plan's ``workload.patient``."""
+    """If false, the final reads are a sample; see the plan's ``workload.quick_ending``."""
 
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
@@ -146,7 +144,7 @@ class SpecifiedWorkload(ResumableWorkload):
         if not self.description.operations[request.f].has_result and self.description.linearizable:
             return None
         try:
-            return plain(returned, partial(self._recorded_decimal, request.f) if self.converts_decimals else str)
+            return plain(returned, partial(self._recorded_decimal, request.f))
         except TypeError as error:
             raise UnreadableAnswer(f"the client's {request.f} must return plain values, but {error}") from None
 

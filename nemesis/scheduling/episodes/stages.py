@@ -9,9 +9,6 @@ Rules
 * The steps of an agent that a stage has taken away, by its name or by a step's target, are no events.
 * An episode is over when none of its faults is active or due, apart from those that last until the end. It is given up
   if all that it waits for concerns its instance, and the others have gone on to learn newer ones.
-
-With ``Virtual.follows_absences``
----------------------------------
 * A rival's quorum that an absent agent completes is an event at that ballot's next step.
 * A stage at ``step:decided`` chooses no instance. Until one is chosen, the episode waits for all that its trigger counts.
 """
@@ -80,7 +77,6 @@ class Stages:
         self._ballots = Ballots(declared)
         self._targets = StepTargets(declared, self._ballots, plan.seed)
         self._away: dict[int, list[Party]] = {}
-        self._follows_absences = plan.virtual.follows_absences
         self._postponed: dict[tuple[str, str, str], list[str]] = {}
         """(kind of step, instance, ballot) -> the events that absent agents have caused."""
         self.aimed: dict[int, Fault] = {}
@@ -133,7 +129,7 @@ class Stages:
 
     def _postpone(self, step: PrintedStep, events: list[str], is_away: bool) -> list[str]:
         """An agent that only cannot send still takes part in a rival's ballot, and may complete its quorum."""
-        if not self._follows_absences or step.kind not in (printed_steps.PROMISED, printed_steps.ACCEPTED):
+        if step.kind not in (printed_steps.PROMISED, printed_steps.ACCEPTED):
             return events
         key = (step.kind, step.instance, step.ballot)
         if is_away and not self.is_away(self._ballots.proposer_of(step.ballot), self._still_away()):
@@ -169,7 +165,7 @@ class Stages:
         episode.stages.popleft()
         episode.has_begun = True
         awaited = event_of(self._plan.faults[stage[0]].trigger)
-        if not self._follows_absences or awaited != STEP + printed_steps.DECIDED:
+        if awaited != STEP + printed_steps.DECIDED:
             episode.instance = episode.instance or step.instance
         episode.ballots.add(step.ballot)
         episode.newer_instances = 0
@@ -183,17 +179,14 @@ class Stages:
             self._note_absence(index, self._named_by(fault.target))
             return True
         draw = stream(f"{self._plan.seed}/episode/{fault.episode}/{fault.stage}")  # the faults of a stage choose alike
-        if self._follows_absences:
-            earlier = [one for one in episode.faults if self._plan.faults[one].stage < fault.stage]
-            waiting = self._still_away()
-            past = Past(
-                episode.returning,
-                absent=[party for one in earlier if one in waiting for party in self._away.get(one, ())],
-                taken=[party for one in earlier for party in self._away.get(one, ())],
-            )
-            parties = self._targets.resolve_after(past, fault, step, self._nodes.gone(), draw)
-        else:
-            parties = self._targets.resolve(fault, step, episode.returning, self._nodes.gone(), draw)
+        earlier = [one for one in episode.faults if self._plan.faults[one].stage < fault.stage]
+        waiting = self._still_away()
+        past = Past(
+            episode.returning,
+            absent=[party for one in earlier if one in waiting for party in self._away.get(one, ())],
+            taken=[party for one in earlier for party in self._away.get(one, ())],
+        )
+        parties = self._targets.resolve(past, fault, step, self._nodes.gone(), draw)
         aimed = self._with_names(fault, parties) if parties else None
         if aimed is None:
             self.on_skipped(
@@ -244,7 +237,7 @@ class Stages:
 
     def _is_left_behind(self, episode: _Episode, passing: list[int]) -> bool:
         limit = NEWER_INSTANCES if episode.has_begun else INSTANCES_BEFORE_START
-        if self._follows_absences and not episode.instance:
+        if not episode.instance:
             limit += max(
                 (parse_trigger(str(self._plan.faults[one].trigger)).nth for one in self._next_stage()), default=0
             )

@@ -5,15 +5,14 @@ Rules
 * The words are taken in order, and each adds agents while that leaves a quorum of their role.
 * A crash hits only agents that may crash in this run. If it lasts, they must be spare, and otherwise they must restart.
   Unless it waits for an event, it need not leave a quorum.
-* A random choice prefers the agents that the previous stage has not taken away.
-* With ``Virtual.follows_absences``, it prefers those that no stage has, and the agents that are still away count too.
+* A random choice prefers the agents that no earlier stage has taken away. Those that are still away count too.
 * Without printed votes, the messages stand in: the step's senders lead back to the proposer, through a voter.
 """
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import NamedTuple
 
-from nemesis.draws import Draw, sample, stream
+from nemesis.draws import Draw, stream
 from nemesis.faults import Fault, Trait, has_trait
 from nemesis.faults.fault import UNTIL_THE_END
 from nemesis.scheduling.episodes.ballots import Ballots, Declared
@@ -27,9 +26,9 @@ class Past(NamedTuple):
 
     returning: list[Party]
     """By the latest stage."""
-    absent: Sequence[Party] = ()
+    absent: Sequence[Party]
     """Those that stay away."""
-    taken: Sequence[Party] = ()
+    taken: Sequence[Party]
     """All of them, in order."""
 
 
@@ -39,20 +38,8 @@ class StepTargets:
         self._ballots = ballots
         self._crashable = declared.model.crashable(seed)
 
-    def resolve(
-        self, fault: Fault, step: PrintedStep, returning: list[Party], gone: Collection[int], draw: Draw
-    ) -> list[Party]:
-        """``gone``: the nodes that are down for good."""
-
-        def by_preference(parties: list[Party]) -> list[Party]:
-            return sorted(sample(draw, parties, len(parties)), key=lambda party: party in returning)
-
-        return self._choose(Past(returning), fault, step, gone, by_preference)
-
-    def resolve_after(
-        self, past: Past, fault: Fault, step: PrintedStep, gone: Collection[int], draw: Draw
-    ) -> list[Party]:
-        """For plans with ``follows_absences``. Equal draws prefer the same agents, whatever the words are."""
+    def resolve(self, past: Past, fault: Fault, step: PrintedStep, gone: Collection[int], draw: Draw) -> list[Party]:
+        """Equal draws prefer the same agents, whatever the words are. ``gone``: the nodes that are down for good."""
         salt = draw()
         last_taken = {party: position for position, party in enumerate(past.taken)}
 

@@ -120,13 +120,6 @@ def test_a_restarted_store_must_not_trust_the_cache_after_a_failed_sync(habits, 
     assert ("durability/lost-write" in rules(results)) == (verdict == "FAIL")
 
 
-def test_a_stored_plan_keeps_its_model_of_failed_syncs():
-    stored = json.loads(encode_plan(written("log", [FAILED_SYNC])))
-    assert complete_plan(json.dumps(stored).encode(), "new").virtual.cached_failed_pages
-    del stored["virtual"]["cached_failed_pages"]
-    assert not complete_plan(json.dumps(stored).encode(), "old").virtual.cached_failed_pages
-
-
 @pytest.mark.slow
 @pytest.mark.sampled
 @pytest.mark.parametrize("layout", ["mapped", "nameless"])

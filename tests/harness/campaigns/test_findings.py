@@ -23,9 +23,10 @@ from harness.findings.grouping import Grouping, Member
 from harness.findings.known import Known, read_known
 from harness.findings.signature import Signature, Step
 from harness.findings.symptoms import Failure
+from harness.stored.plans import load_plan
 from harness.workers.pool import local_executor
 from nemesis.faults import Fault
-from nemesis.plan import MILLISECOND, SECOND, Plan, Workload, load_plan
+from nemesis.plan import MILLISECOND, SECOND, Plan, Workload
 from nemesis.plan.reproducer import Reproducer
 from reports.pages.campaign import write_campaign_page
 from tests.harness.failures.reproducing.bug_model import LOST, LUCKY_SEED, PANIC, SITE, BugModel, plan_of

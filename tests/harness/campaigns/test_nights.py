@@ -25,7 +25,7 @@ from harness.campaigns.views import write_all_reports
 from harness.errors import Disturbed, UserError
 from harness.record.campaign_database import CampaignDatabase, is_campaign, is_running
 from harness.record.results import Verdict
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 from tests.harness.failures.reproducing.bug_model import BugModel, plan_of
 
 pytestmark = pytest.mark.usefixtures("unwatched_source")

@@ -26,7 +26,7 @@ from harness.findings.signature import Step
 from harness.findings.symptoms import failures_in
 from harness.make_torture.outcome import leading_outcome, outcome_of_campaign, outcome_of_run
 from harness.record.results import write_results
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 from nemesis.plan.reproducer import Reproducer
 from reports.formats.junit import junit_xml
 from reports.formats.summary import github_annotations

@@ -14,7 +14,7 @@ from harness.errors import UserError
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions, plan_for
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 
 SERVER = """
 import os, socket, sys

@@ -17,7 +17,6 @@ def values_in(requests):
 @pytest.mark.parametrize("name", [name for name in WORKLOADS if can_resume(find_workload(name))])
 def test_final_reads_cover_the_earlier_requests(name):
     earlier, later = (find_workload(name)(stream(seed), "v") for seed in "ab")
-    earlier.generation = later.generation = 6
     requests = [earlier.next(0) for _ in range(400)]
     later.skip_to(5000)
     assert [later.recall(one.function, one.key or "", one.value) for one in requests] == requests

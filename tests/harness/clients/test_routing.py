@@ -4,7 +4,7 @@ import pytest
 
 from harness.clients import routing
 from harness.clients.client import Client, Surge
-from harness.clients.routing import FIRST_GENERATION, OPERATIONS_ELSEWHERE, Routing
+from harness.clients.routing import OPERATIONS_ELSEWHERE, Routing
 from harness.clients.surges import Surges
 
 AT_LEADER = Client(2, 0)
@@ -16,11 +16,9 @@ def declined(role):
     return client
 
 
-@pytest.mark.parametrize(
-    ("generation", "successes", "pauses"), [(FIRST_GENERATION, 1000, 24), (FIRST_GENERATION, 2, 3), (5, 1000, 1)]
-)
-def test_declined_client_waits_a_while_but_only_as_long_as_others_serve(generation, successes, pauses, monkeypatch):
-    rules = Routing(3, generation)
+@pytest.mark.parametrize(("successes", "pauses"), [(1000, 24), (2, 3)])
+def test_declined_client_waits_a_while_but_only_as_long_as_others_serve(successes, pauses, monkeypatch):
+    rules = Routing(3)
     slept = []
 
     def sleep(seconds):
@@ -36,7 +34,7 @@ def test_declined_client_waits_a_while_but_only_as_long_as_others_serve(generati
 
 @pytest.mark.parametrize(("reads", "position"), [(0, 2), (0.5, 0)])
 def test_declined_surge_moves_to_the_leader_unless_it_reads(reads, position):
-    rules = Routing(3, FIRST_GENERATION)
+    rules = Routing(3)
     rules.note_success(AT_LEADER, is_change=True)
     client = declined("surge")
     client.surge = Surge("1", position=0, max_clients=4, rate=100, reads=reads, due_ns=0, reads_first=False)
@@ -52,5 +50,5 @@ def test_declined_surge_moves_to_the_leader_unless_it_reads(reads, position):
 def test_roaming_client_returns_to_its_node_after_a_while(operations, position):
     client = Client(0, 0)
     client.node_index, client.seq = 1, operations
-    Routing(2, FIRST_GENERATION).bring_home(client)
+    Routing(2).bring_home(client)
     assert client.node_index == position

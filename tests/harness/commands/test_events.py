@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from harness.cli import torture
 from harness.errors import UserError
 from harness.paxos.simulated_run import write_simulated_run
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 
 SAMPLE = Path(__file__).parents[3] / "docs" / "sample"
 

@@ -1,18 +1,13 @@
 """The edges of the rules that the sabotage and innocence tests sample."""
 
-import json
-
 import pytest
 
 from harness import Specification, invariant, operation
 from harness.clients import rewrites
-from harness.runs.plan_file import complete_plan
-from harness.runs.system_plan import PlanOptions
 from harness.workloads.catalogue import find_workload
 from harness.workloads.specified import read_plan, requests
 from harness.workloads.specified.description import describe
 from nemesis.draws import stream
-from nemesis.plan import encode_plan
 from reports.text.caveats import caveats_of
 from tests.guilty_twins import guilty_twin
 from tests.harness.conformance.generated import SHAPES, Cell, Service, excused, results_of, rules_of, specified
@@ -181,10 +176,8 @@ def test_overriding_method_replaces_the_invariant():
     assert describe(Derived).state_invariants == (Derived.holds,)
 
 
-@pytest.mark.parametrize(("generation", "reuses"), [(5, False), (6, True)])
-def test_deleted_keys_are_written_again(generation, reuses):
+def test_deleted_keys_are_written_again():
     workload = find_workload("plain-register@+delete")(stream("reuse"), "v")
-    workload.generation = generation
     deleted = set()
     written_again = set()
     for _ in range(1000):
@@ -194,11 +187,5 @@ def test_deleted_keys_are_written_again(generation, reuses):
             deleted.add(request.key)
         elif request.f == "write" and request.key in deleted:
             written_again.add(request.key)
-    assert bool(written_again) == reuses
+    assert written_again
     assert deleted - written_again
-
-
-def test_only_plans_of_older_releases_lack_the_audit():
-    stored = json.loads(encode_plan(complete_plan(b"{}", "new", PlanOptions("raft_kv"))))
-    assert stored["workload"].pop("audit")
-    assert not complete_plan(json.dumps(stored).encode(), "old").workload.audit

@@ -15,12 +15,7 @@ HELD = {"kind": "partition", "target": "agent:n3", "duration": "2s", "params": {
 PLAN = {"duration": "2s", "workload": {"rate": 150}, "faults": [HELD | {"episode": 1, "trigger": "step:decided"}]}
 
 
-@pytest.mark.parametrize(
-    ("virtual", "expected"),
-    [({}, []), ({"keeps_held_datagrams": False}, ["catch-up/learner-behind"])],
-    ids=["today", "as in an older plan"],
-)
-def test_learner_gets_all_that_was_held(tmp_path, virtual, expected):
-    (tmp_path / "plan.json").write_text(json.dumps(PLAN | {"virtual": virtual}))
+def test_learner_gets_all_that_was_held(tmp_path):
+    (tmp_path / "plan.json").write_text(json.dumps(PLAN))
     result = harness.run(str(SYSTEM), plan=tmp_path / "plan.json", backend="virtual", seed=0, store=tmp_path / "store")
-    assert [violation.rule for violation in result.violations] == expected
+    assert [violation.rule for violation in result.violations] == []

@@ -13,7 +13,7 @@ from harness.checkers.case import Case
 from harness.cli import torture
 from harness.commands.maelstrom import WORKLOADS
 from harness.record.rows import RecordedRun
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 from reports.pages.messages import page_data
 
 NODE = str(Path(__file__).parent / "nodes" / "node.py")

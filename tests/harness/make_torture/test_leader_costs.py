@@ -14,12 +14,13 @@ from harness.record.periods import total_ns
 from harness.record.rows import RecordedRun
 from harness.record.unstarted import count_unstarted
 from nemesis.faults import Fault
-from nemesis.plan import MILLISECOND, Plan, Workload
+from nemesis.plan import MILLISECOND, Plan, Timing, Workload
 from reports.loading import load
 
 PLAN = Plan(
     duration_ns=2400 * MILLISECOND,
-    workload=Workload(clients=1, rate=100),
+    timing=Timing(adaptive=False),
+    workload=Workload(clients=1, rate=100, max_waiting=10),
     faults=(
         Fault("kill", "leader", at_ns=400 * MILLISECOND, duration_ns=400 * MILLISECOND),
         Fault("pause", "leader", at_ns=1100 * MILLISECOND, duration_ns=400 * MILLISECOND),

@@ -44,20 +44,20 @@ def test_only_operations_that_have_waited_for_their_timeout_never_start():
     assert max(times_ns) == pytest.approx(1.5e9, abs=0.2e9)
 
 
-def test_without_waits_the_backlog_is_bounded():
-    assert paused(700, clients=2, waits=False).service_level.unstarted > 70
+def test_with_max_waiting_the_backlog_is_bounded():
+    assert paused(700, clients=2, max_waiting=10).service_level.unstarted > 70
 
 
 def test_waiting_operations_count_towards_the_limit():
     assert len(paused(700, clients=2, operations=100).calls) == 100
 
 
-@pytest.mark.parametrize("waits", [False, True])
-def test_stored_plan_keeps_its_load(waits):
-    plan = Plan(workload=replace(Plan().workload, waits=waits))
+@pytest.mark.parametrize("max_waiting", [0, 10])
+def test_stored_plan_keeps_its_load(max_waiting):
+    plan = Plan(workload=replace(Plan().workload, max_waiting=max_waiting))
     assert complete_plan(encode_plan(plan), "the plan") == plan
 
 
 def test_operations_wait_in_the_runs_that_a_user_asks_for():
-    assert real_time_tasks({})(1).make_plan().workload.waits
-    assert simulated_tasks({"clients": 8})(1).make_plan().workload.waits
+    assert real_time_tasks({})(1).make_plan().workload.max_waiting == 0
+    assert simulated_tasks({"clients": 8})(1).make_plan().workload.max_waiting == 0

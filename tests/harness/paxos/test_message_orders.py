@@ -41,6 +41,7 @@ CONFLICT = (
 
 
 def plan_of(*steps: Step, **settings: Any) -> Plan:
+    settings.setdefault("timing", Timing(adaptive=False))
     plan = Plan(steps=steps, workload=Workload(clients=2, mix={"write": 1.0}), final_power_cut=False, **settings)
     validate(plan)
     return plan

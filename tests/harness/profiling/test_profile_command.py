@@ -12,12 +12,12 @@ import pytest
 import harness
 from harness import cli
 from harness.backends.probe.abilities import why_no_virtual_time
-from harness.clients.schedule import WAITING_PER_CLIENT
 from harness.profiling.catalogue import selected_cells
 from harness.profiling.profiler import Profiler
 from harness.record.profile import HEALTHY, QUEUED_PER_CLIENT, Cell
 from harness.record.results import read_results
 from harness.record.rows import RecordedRun
+from nemesis.plan import SHORT_BACKLOG
 
 needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason=why_no_virtual_time() or "")
 SHORT = "--jobs 1 --hold 2s --timeout 500ms"
@@ -148,7 +148,7 @@ def test_output_says_how_long_the_fault_lasts(paused, tmp_path):
 
 
 def test_fault_outlasts_the_queue_of_the_clients():
-    assert QUEUED_PER_CLIENT >= WAITING_PER_CLIENT
+    assert QUEUED_PER_CLIENT >= SHORT_BACKLOG
 
 
 @pytest.mark.slow

@@ -27,8 +27,9 @@ from harness.regression.gate import (
     write_plans,
 )
 from harness.regression.measure import Measured
+from harness.stored.plans import load_plan
 from nemesis.faults import Fault
-from nemesis.plan import MILLISECOND, SECOND, Plan, PlanError, Plant, Workload, load_plan
+from nemesis.plan import MILLISECOND, SECOND, Plan, PlanError, Plant, Workload
 from paxos_impl.mutants.registry import find, hash_of
 
 MS = MILLISECOND

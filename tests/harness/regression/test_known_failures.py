@@ -16,7 +16,8 @@ from harness.regression.system.build import Build
 from harness.regression.system.costs import COSTS_UNDER_FAULTS, SCENARIOS
 from harness.regression.system.tally import Violated
 from harness.runs.system_plan import PlanOptions
-from nemesis.plan import SECOND, load_plan
+from harness.stored.plans import load_plan
+from nemesis.plan import SECOND
 from nemesis.plan.reproducer import Symptom
 from tests.harness.regression import standby
 

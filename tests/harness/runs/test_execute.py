@@ -30,7 +30,7 @@ PLAN = Plan(
     cluster=Cluster("system", 3),
     system=named("memcached"),
     duration_ns=3 * SECOND,
-    workload=Workload(clients=1),
+    workload=Workload(clients=1, quick_ending=True),
     faults=(Fault("kill", at_ns=SECOND, duration_ns=SECOND),),
 )
 Run = Callable[..., Execution]

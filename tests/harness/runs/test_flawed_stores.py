@@ -10,7 +10,7 @@ from harness.backends.probe.abilities import abilities, why_no_virtual_time
 from harness.runs.execute import execute
 from harness.runs.plan_file import read_plan
 from harness.runs.system_plan import PlanOptions
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 
 pytestmark = pytest.mark.skipif(bool(why_no_virtual_time()), reason="virtual time")
 STORE = Path(__file__).with_name("flawed_store.py")

@@ -10,7 +10,6 @@ from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions
-from nemesis.plan import encode_plan
 from tests.harness.runs.test_children import BOXES, VIRTUAL, needs_virtual_time
 
 SYSTEM = """
@@ -91,9 +90,3 @@ def test_run_says_that_it_could_not_aim(tmp_path, body, faults, duration, nodes,
     assert results.verdict is Verdict.INCONCLUSIVE, results.sentence
     assert reason in results.sentence
     assert [fault.index for fault in results.faults if "missed" in fault.evidence] == [len(faults) - 1]
-
-
-def test_plan_of_an_older_release_keeps_its_random_targets(tmp_path):
-    stored = json.loads(encode_plan(plan_of(tmp_path, ONLY_LOGS)))
-    assert stored.pop("leader_from_logs")
-    assert not complete_plan(json.dumps(stored).encode(), "old").leader_from_logs

@@ -21,8 +21,9 @@ from harness.record.rows import FaultEvent, RecordedRun
 from harness.runs.checking import check_run
 from harness.runs.progress import Status
 from harness.runs.run import RunOutcome, ServedDuringFaults, record_run, with_time_to_settle
+from harness.stored.plans import load_plan
 from nemesis.faults import Fault
-from nemesis.plan import Cluster, Disk, Plan, PlanError, Timing, Workload, encode_plan, load_plan
+from nemesis.plan import Cluster, Disk, Plan, PlanError, Timing, Workload, encode_plan
 from tests.processes import descendants, wait_for_end
 
 MS = 1_000_000

@@ -17,12 +17,13 @@ from harness.record.rows import RecordedRun
 from harness.record.search_files import SITES
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
+from harness.stored.plans import load_plan
 from harness.workloads.specified.description import describe
 from harness.workloads.specified.keys import IN_FLIGHT_MAX, RACING_PAIR
 from harness.workloads.specified.workload import SpecifiedWorkload, workload_of
 from harness.workloads.workload import Request
 from nemesis.draws import stream
-from nemesis.plan import MILLISECOND, SECOND, Fault, Plan, load_plan
+from nemesis.plan import MILLISECOND, SECOND, Fault, Plan
 from nemesis.strategies.storm.memory import Memory
 
 needs_virtual_time = pytest.mark.skipif(bool(why_no_virtual_time()), reason="needs virtual time")

@@ -11,7 +11,6 @@ from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions
 from harness.systems.service import Service
-from nemesis.plan import encode_plan
 
 pytestmark = pytest.mark.slow
 SERVER = """
@@ -84,7 +83,7 @@ SEEDS = [pytest.param(seed, marks=pytest.mark.nightly if seed >= 2 else ()) for 
 
 @pytest.fixture
 def run(tmp_path):
-    def results(fault, *, seed=0, uses="db", backend="virtual", is_old=False, **habits):
+    def results(fault, *, seed=0, uses="db", backend="virtual", **habits):
         if why := why_no_virtual_time() if backend == "virtual" else why_no_boxes():
             pytest.skip(why)
         rng = random.Random(seed)
@@ -94,10 +93,6 @@ def run(tmp_path):
         path.write_text(SYSTEM.format(worker=worker, server=server, uses=uses, has_sidecar=rng.random() < 0.5))
         written = {"duration": "3s", "faults": [fault], "final_power_cut": rng.random() < 0.5}
         plan = complete_plan(json.dumps(written).encode(), "the plan", PlanOptions(str(path), rate=10.0, clients=1))
-        if is_old:
-            stored = json.loads(encode_plan(plan))
-            del stored["workload"]["patient"]
-            plan = complete_plan(json.dumps(stored).encode(), "the plan")
         return execute(plan, tmp_path / "store", backend=backend, report=False).results
 
     return results
@@ -139,11 +134,6 @@ def test_tested_service_that_the_worker_uses_is_a_dependency(run):
 @pytest.mark.nightly
 def test_programming_error_in_an_outage_fails(run):
     assert has_crashed(run(RESTART, at_error="None.close()"))
-
-
-@pytest.mark.nightly
-def test_older_plan_replays_without_a_supervisor(run):
-    assert has_crashed(run(RESTART, is_old=True, at_start="time.sleep(1)"))
 
 
 @pytest.mark.nightly

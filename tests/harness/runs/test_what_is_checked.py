@@ -8,8 +8,9 @@ from harness.checkers.histories.files import check_file
 from harness.errors import UserError
 from harness.record.rows import RecordedRun
 from harness.runs.execute import execute
+from harness.stored.plans import load_plan
 from harness.systems.loading.find import load, named
-from nemesis.plan import MILLISECOND, Fault, load_plan
+from nemesis.plan import MILLISECOND, Fault
 from tests.harness.runs.habits import BACKENDS, plan_with, results_of, violations
 
 pytestmark = list(BACKENDS[0].marks)

@@ -86,8 +86,7 @@ def test_writes_resume_while_every_earlier_request_is_still_stuck() -> None:
     assert {row.node for row in rows if row.type == "invoke"} == {0, 1, 2}
 
 
-@pytest.mark.parametrize(("generation", "expected"), [(1, 8), (2, 4)])
-def test_a_client_reconnects_ever_less_often_to_a_node_that_refuses(generation, expected):
+def test_a_client_reconnects_ever_less_often_to_a_node_that_refuses():
     connections = []
 
     def refuse(node):
@@ -99,12 +98,12 @@ def test_a_client_reconnects_ever_less_often_to_a_node_that_refuses(generation, 
             return super().connect(node, cluster)
 
     workload = find_workload("plain-register")(random.Random(1).random, "v", 3)
-    plan = Plan(workload=Workload(generation=generation))
+    plan = Plan()
     clients = BlackBoxClients(plan, Counting(refuse), CLUSTER, workload, lambda row: None)
     client = clients.extra_client(0)
     for _ in range(64):
         clients.ask(client, workload.next(0), 0)
-    assert len(connections) == expected
+    assert len(connections) == 4
 
 
 def test_a_client_that_fails_halfway_through_connecting_is_freed_at_once():

@@ -19,10 +19,8 @@ def clock(monkeypatch):
     return clock
 
 
-def leases(generation=3):
-    workload = lease.Leases(random.Random(1).random, "v", 3)
-    workload.generation = generation
-    return workload
+def leases():
+    return lease.Leases(random.Random(1).random, "v", 3)
 
 
 def with_sleeping_holder():
@@ -65,9 +63,3 @@ def test_no_lease_is_left_to_expire_while_recovery_is_timed(clock):
     workload = leases()
     workload.is_verifying = True
     assert holders_requests(workload) == {RELEASE}
-
-
-def test_holders_of_older_plans_never_sleep(clock):
-    workload = leases(generation=2)
-    workload.is_verifying = True
-    assert holders_requests(workload) == {RELEASE, ACQUIRE}

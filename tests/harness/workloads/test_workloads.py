@@ -71,7 +71,7 @@ def test_workload_is_loaded_from_a_user_file(tmp_path: Path) -> None:
     for name in (str(file), f"{file}:Votes"):
         found = find_workload(name)
         assert issubclass(found, Workload)
-        assert found(random.random, "x").next(0) == Request("add", "votes", ("x1",))
+        assert found(random.random, "x").next(0) == Request("add", "votes", ("x0001",))
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from harness.stored.plans import load_plan
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import (
     MILLISECOND,
@@ -20,7 +21,6 @@ from nemesis.plan import (
     decode_plan,
     encode_plan,
     fault_key,
-    load_plan,
     members,
     scaled,
     validate,
@@ -104,7 +104,7 @@ def test_plan_round_trips_through_json(tmp_path: Path) -> None:
         ({"workload": {"mix": {"read": 0.0}}}, "is empty"),
         ({"workload": {"clints": 3}}, r"workload: unknown field 'clints' \(did you mean 'clients'"),
         ({"timing": {"heartbeat_ns": 200_000_000}}, "timing.heartbeat_ns: .* less than election_timeout_ns"),
-        ({"version": 2}, "version: .*version 2"),
+        ({"version": 3}, "version: .*version 3"),
         ({"durations_ns": 5}, r"top level: unknown field 'durations_ns' \(did you mean 'duration_ns'"),
     ],
 )  # fmt: skip
@@ -131,7 +131,7 @@ def test_invalid_json_is_reported_with_line_and_column() -> None:
 
 def test_encoded_plan_includes_its_default_values() -> None:
     written = msgspec.json.decode(encode_plan(Plan()))
-    assert written["version"] == 1
+    assert written["version"] == 2
     assert written["timing"]["election_timeout_ns"] == Timing().election_timeout_ns
     assert written["workload"]["mix"] == Plan().workload.mix
 

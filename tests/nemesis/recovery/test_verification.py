@@ -57,7 +57,6 @@ class Cluster:
             backend=self, damaged=set(damaged), client_links=False, returning=set(), names=lambda _: ["n"]
         )
         self.verification = Verification(nodes, SECOND)
-        self.verification.is_strict = True
         self.verification.removed.undoes = {"add": "remove"}
 
     def now_ns(self):
@@ -140,7 +139,6 @@ def test_only_a_fault_that_took_effect_lets_a_node_stay_read_only(failed_calls, 
 )
 def test_replaced_node_must_serve_until_it_is_damaged_again(start, later, damaged):
     cluster = Cluster(damaged=[2])
-    cluster.verification.excuses_end = True
     cluster.fault("wipe", {"n3": start})
     cluster.fault(later, {"n3": {}})
     cluster.verification.start(range(3))
@@ -152,8 +150,9 @@ def test_tcp_backoff_ends_with_the_connections(restarts, has_backoff):
     cluster = Cluster()
     cluster.time_ns = 60 * SECOND
     partition = SimpleNamespace(kind="partition")
-    cluster.verification.is_strict = False
-    cluster.verification.note_fault(SimpleNamespace(fault=partition, targets=[2], begun_ns=0, evidence={}))
+    cluster.verification.note_fault(
+        SimpleNamespace(fault=partition, targets=[2], names=["n3"], begun_ns=0, evidence={})
+    )
     if restarts:
         cluster.verification.note_full_restart()
     cluster.verification.start(range(3))

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from nemesis.backend_interface import AgentView
 from nemesis.faults import Fault
-from nemesis.plan import SECOND, Cluster, Plan, PlanError, SystemUsed, Virtual, validate
+from nemesis.plan import SECOND, Cluster, Plan, PlanError, SystemUsed, validate
 from nemesis.scheduling.chained_scheduler import ChainedScheduler
 from nemesis.scheduling.episodes.ballots import Ballots, Declared
 from nemesis.triggers import printed_steps
@@ -58,8 +58,8 @@ class Backend:
 
 
 class Player:
-    def __init__(self, faults, model=THREE_REPLICAS, seed=0, follows_absences=False):
-        self.plan = replace(plan_with(faults, model, seed), virtual=Virtual(follows_absences=follows_absences))
+    def __init__(self, faults, model=THREE_REPLICAS, seed=0):
+        self.plan = plan_with(faults, model, seed)
         self.backend = Backend(model)
         self.begun = []
         self.skipped = []
@@ -195,29 +195,27 @@ def mute(fault):
     return replace(fault, params={"shape": "one_way", "direction": "mute", "in_flight": "held"})
 
 
-@pytest.mark.parametrize(("follows_absences", "away"), [(True, ["n2"]), (False, ["n1"])])
-def test_quorum_that_a_mute_agent_completes_is_an_event_at_the_next_vote(follows_absences, away):
-    player = Player([mute(cut(1, 1, "step:vote")), cut(1, 2, "step:rival-quorum")], follows_absences=follows_absences)
+def test_quorum_that_a_mute_agent_completes_is_an_event_at_the_next_vote():
+    player = Player([mute(cut(1, 1, "step:vote")), cut(1, 2, "step:rival-quorum")])
     player.prints("accepted", N1, 0, 1)
     player.prints("accepted", N2, 0, 2)
     player.prints("accepted", N1, 0, 2, sender=N2)
     assert player.away == ["n1"]
     player.prints("accepted", N3, 0, 2, sender=N2)
-    assert player.away == away
+    assert player.away == ["n2"]
 
 
-@pytest.mark.parametrize(("follows_absences", "away"), [(True, ["n1"]), (False, [])])
-def test_file_of_an_absent_agent_is_no_step(follows_absences, away):
-    player = Player([cut(1, 1, "step:vote", until="file:rename *")], follows_absences=follows_absences)
+def test_file_of_an_absent_agent_is_no_step():
+    player = Player([cut(1, 1, "step:vote", until="file:rename *")])
     player.prints("accepted", N1, 0, 1)
     player.scheduler.observe(N1.node, "replica", "file:rename *", 0, 0)
-    assert player.away == away
+    assert player.away == ["n1"]
     player.scheduler.observe(N2.node, "replica", "file:rename *", 0, 0)
     assert player.away == []
 
 
 def test_later_stage_leaves_a_quorum_beside_those_still_away():
-    player = Player([cut(1, 1, "step:vote", until="step:decided"), cut(1, 2, "step:rival-vote")], follows_absences=True)
+    player = Player([cut(1, 1, "step:vote", until="step:decided"), cut(1, 2, "step:rival-vote")])
     player.prints("accepted", N1, 0, 1)
     player.prints("accepted", N2, 0, 2)
     assert player.away == ["n1"]
@@ -225,7 +223,7 @@ def test_later_stage_leaves_a_quorum_beside_those_still_away():
 
 def test_decision_chooses_no_instance_so_a_lag_can_precede_the_first_stop():
     lag = cut(1, 1, "step:decided", until="5th step:vote", target="step:author")
-    player = Player([lag, cut(1, 2, "5th step:vote")], follows_absences=True)
+    player = Player([lag, cut(1, 2, "5th step:vote")])
     player.prints("learned", N3, 0)
     for instance in range(1, 5):
         player.prints("accepted", N1, instance, 1)
@@ -247,7 +245,7 @@ def test_stage_that_waits_ignores_earlier_steps():
 
 def test_stage_that_is_given_up_while_it_waits_is_never_armed():
     player = Player([replace(cut(1, 1, "step:vote"), wait_ns=SECOND)])
-    for instance in range(12):
+    for instance in range(13):
         player.prints("learned", N1, instance)
     player.waits(SECOND)
     player.prints("accepted", N1, 20, 1)
@@ -281,7 +279,7 @@ def test_generated_episodes_keep_to_generated_models():
         faults = [fault for fault in faults_of(model, generated_scale(rng), seed) if fault.episode]
         if not faults or model.is_one_program:
             continue
-        player = Player(faults, model, seed, follows_absences=True)
+        player = Player(faults, model, seed)
         take_random_steps(player, rng)
         crashed = {node for fault, names in player.begun if fault.kind in ("kill", "power") for node in names}
         for role, nodes in model.roles.items():

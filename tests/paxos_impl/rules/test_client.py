@@ -227,11 +227,10 @@ def test_refusal_without_a_redirect_leads_to_the_next_server_after_a_pause(adapt
     assert client.asked == [(0, 0), (PAUSE, 1)]
 
 
-@pytest.mark.parametrize(
-    ("settings", "attempts"), [({}, 1), ({"adaptive": True}, BUSY_ATTEMPTS), ({"waits_for_room": True}, BUSY_ATTEMPTS)]
-)
-def test_busy_leader_is_asked_again_before_the_next_server(settings, attempts):
-    client = Client(**settings).invoke()
+@pytest.mark.parametrize("adaptive", [False, True])
+def test_busy_leader_is_asked_again_before_the_next_server(adaptive):
+    attempts = BUSY_ATTEMPTS
+    client = Client(adaptive=adaptive).invoke()
     for _ in range(attempts):
         client.reply(0, BUSY, leader=2)
         client.tick()
@@ -239,7 +238,7 @@ def test_busy_leader_is_asked_again_before_the_next_server(settings, attempts):
 
 
 def test_each_operation_has_its_own_attempts_at_a_busy_leader():
-    client = Client(waits_for_room=True)
+    client = Client()
     for _ in range(BUSY_ATTEMPTS):
         client.invoke().reply(0, BUSY)
         client.tick()
@@ -248,7 +247,7 @@ def test_each_operation_has_its_own_attempts_at_a_busy_leader():
 
 
 def test_lost_attempt_does_not_delay_the_next_one_at_a_busy_leader():
-    client = Client(waits_for_room=True).invoke()
+    client = Client().invoke()
     client.tick()
     client.reply(1, BUSY)
     client.tick()

@@ -25,7 +25,6 @@ from harness.backends.virtual.kernel.descriptors import UNLOGGED, Result
 from harness.backends.virtual.kernel.seccomp import When
 from harness.backends.virtual.kernel.tracee import Thread, Waiting, signed
 from harness.backends.virtual.kernel.x86_64 import NUMBERS
-from nemesis.triggers.single_call import AFTER
 
 _PUNCH_HOLE = 2  # FALLOC_FL_PUNCH_HOLE
 _ZERO_RANGE = 16  # FALLOC_FL_ZERO_RANGE
@@ -93,12 +92,7 @@ def allocate(thread: Thread, fd: int, mode: int, offset: int, length: int, *_: i
 
     def execute() -> Result:
         result = _allocate(disk, inode, mode, offset, length)
-        machine = thread.machine
-        if machine.virtual.exact_steps:
-            disk.report_sites(call.operation, *call.paths, call=call)
-        else:
-            sites = machine.scheduler.sites.file_call(machine.number, [AFTER], call.operation, call.paths)
-            disk.steps.report(call, sites)
+        disk.report_sites(call.operation, *call.paths, call=call)
         return result
 
     return disk.run(thread, call, execute)
@@ -114,7 +108,7 @@ def _allocate(disk: Disk, inode: Inode | None, mode: int, offset: int, length: i
         return None
     zeroed_end = offset + length if mode & (_PUNCH_HOLE | _ZERO_RANGE) else 0  # other modes change no bytes
     with disk.mappings.changing(inode, offset, zeroed_end):
-        disk.volume.allocate(inode, offset, length, signed(mode), as_truncation=not disk.machine.virtual.exact_steps)
+        disk.volume.allocate(inode, offset, length, signed(mode), as_truncation=False)
     if mode & _PUNCH_HOLE:
         return None  # the model has only written zeros; the kernel frees the pages
     return 0  # the space is reserved in the model alone, so that it takes none of the host's memory

@@ -32,7 +32,7 @@ def replacement(thread: Thread, directory: int, path: bytes, flags: int) -> byte
     uncompiled = HIDDEN if is_node and not is_installed else None
     package, _, name = path.rpartition(b"/__pycache__/")
     match = _CACHE_NAME.fullmatch(name)
-    if not thread.machine.virtual.python_bytecode or not match or flags & os.O_ACCMODE != os.O_RDONLY:
+    if not match or flags & os.O_ACCMODE != os.O_RDONLY:
         return uncompiled
 
     source = b"%s/%s.py" % (package, match["module"])

@@ -22,7 +22,6 @@ from harness.backends.virtual.requests.tally import Tally
 from harness.backends.virtual.requests.work import Operation, Work, Works
 from harness.record.observations import ServiceRequest
 from nemesis.backend_interface import Evidence
-from nemesis.plan import Virtual
 from nemesis.triggers.request_steps import RequestStep, is_request
 from nemesis.triggers.single_call import AFTER
 from nemesis.triggers.sites import BEFORE, moment_of
@@ -42,11 +41,10 @@ class Request(NamedTuple):
 class Requests:
     """The requests of all nodes."""
 
-    def __init__(self, network: Network, virtual: Virtual) -> None:
-        self.virtual = virtual
+    def __init__(self, network: Network) -> None:
         self._network = network
         self._count = 0
-        self.works = Works(follows_arguments=virtual.whole_requests)
+        self.works = Works()
         self.subjects = Subjects(network.mask)
         self.tally = Tally()
         self.services: dict[str, set[str]] = defaultdict(set)
@@ -198,10 +196,7 @@ class _ClientEnd(_End):
         super().__init__(requests, sock)
         self.operation: Operation | None = None
         """The one for which it has last sent something."""
-        virtual = requests.virtual
-        self._reader = RequestReader(
-            whole_requests=virtual.whole_requests, mysql_names=virtual.mysql_names, exact_steps=virtual.exact_steps
-        )
+        self._reader = RequestReader()
         self._are_replies: deque[bool] = deque()
         """For each waiting segment with data."""
         self._unsent_bytes = 0

@@ -34,8 +34,7 @@ def is_compressed(login: re.Match[bytes]) -> bool:
 
 
 class MySql(Reader):
-    def __init__(self, *, exact_steps: bool = True) -> None:
-        self._exact_steps = exact_steps
+    def __init__(self) -> None:
         self._buffer = bytearray()
         self._prepared: dict[bytes, list[Command]] = {}
         self._awaiting_ids: deque[list[Command]] = deque()
@@ -93,4 +92,4 @@ class MySql(Reader):
         self._answer = answer[-_PREPARED_BYTES:]
 
     def _named(self, text: str) -> list[Command]:
-        return [Command(verb, table) for verb, table in statements_in(text, MYSQL, unwraps=self._exact_steps)]
+        return [Command(verb, table) for verb, table in statements_in(text, MYSQL, unwraps=True)]

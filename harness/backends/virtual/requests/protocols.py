@@ -25,12 +25,7 @@ _HTTP_STATUS_BYTES = len("HTTP/1.1 200")
 
 
 class RequestReader:
-    """The arguments are the fields of a plan's ``virtual``."""
-
-    def __init__(self, *, whole_requests: bool = True, mysql_names: bool = True, exact_steps: bool = True) -> None:
-        self._exact_steps = exact_steps
-        self._whole_requests = whole_requests
-        self._mysql_names = mysql_names
+    def __init__(self) -> None:
         self._reader: Reader | None = None
 
     @property
@@ -40,7 +35,7 @@ class RequestReader:
     def feed(self, data: bytes) -> list[Command]:
         """The commands that these bytes complete. With TLS or an unknown protocol, each send is ``UNREADABLE``."""
         if self._reader is None:
-            login = mysql.LOGIN.match(data) if self._mysql_names else None
+            login = mysql.LOGIN.match(data)
             if login and mysql.uses_tls(login):
                 data = data[mysql.TLS_REQUEST_BYTES :]
             if not data or data in _POSTGRES_ENCRYPTION:  # the next bytes show whether the server has agreed
@@ -54,19 +49,19 @@ class RequestReader:
 
     def is_reply(self, data: bytes) -> bool:
         """See ``Reader.is_reply``."""
-        return self._reader is None or self._reader.is_reply(data) or not self._whole_requests
+        return self._reader is None or self._reader.is_reply(data)
 
     def _reader_for(self, start: bytes) -> Reader:
         if _POSTGRES_START.match(start):
-            return _Postgres(exact_steps=self._exact_steps)
+            return _Postgres()
         if _REDIS_START.match(start):
             return _Redis()
         if _HTTP_START.match(start):
             return _Http()
-        if self._mysql_names and (login := mysql.LOGIN.match(start)) and not mysql.is_compressed(login):
-            return mysql.MySql(exact_steps=self._exact_steps)
+        if (login := mysql.LOGIN.match(start)) and not mysql.is_compressed(login):
+            return mysql.MySql()
         if start.startswith(tls.HANDSHAKE_STARTS):
-            return tls.Tls() if self._whole_requests else tls.TlsByFirstRecord()
+            return tls.Tls()
         return Reader()
 
 
@@ -106,11 +101,8 @@ class _Postgres(Reader):
 
     _FINAL = frozenset("EZ")
     """An error, and ReadyForQuery."""
-    _PRELIMINARY = frozenset("GNAS123nt")
-    """The go-ahead for a COPY, notices and notifications, and the answers to Parse, Bind, Close and Describe."""
 
-    def __init__(self, *, exact_steps: bool) -> None:
-        self._exact_steps = exact_steps
+    def __init__(self) -> None:
         self._has_request = False
         """Whether the client has sent a part of a request since its last Query or Sync."""
         self._has_executed = False
@@ -120,16 +112,11 @@ class _Postgres(Reader):
         self._buffer = bytearray(b" ")
         self._prepared: dict[bytes, list[Command]] = {}
         self._portals: dict[bytes, list[Command]] = {}
-        self._awaits_sync = False
-        """Whether the client has executed a statement that only its Sync will commit."""
         self._answer_header = b""
         self._answer_bytes_left = 0
 
     def is_reply(self, data: bytes) -> bool:
-        if self._exact_steps:
-            return sum(map(self._ends_request, self._answer_kinds(data))) > 0
-        kinds = set(self._answer_kinds(data))
-        return bool(kinds & self._FINAL if self._awaits_sync else kinds - self._PRELIMINARY)
+        return sum(map(self._ends_request, self._answer_kinds(data))) > 0
 
     def _ends_request(self, kind: str) -> bool:
         if kind == "Z" and self._unanswered_set_ups:
@@ -176,8 +163,6 @@ class _Postgres(Reader):
     def _commands(self, kind: str, body: bytes) -> list[Command]:
         first, _, rest = body.partition(b"\0")
         second, _, _ = rest.partition(b"\0")
-        if kind in "ESQ":  # Execute, Sync or Query
-            self._awaits_sync = kind == "E"
         match kind:
             case "Q":  # Query
                 return _sql_commands(first)

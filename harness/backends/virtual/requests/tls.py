@@ -43,11 +43,3 @@ class Tls(Reader):
         elif kind == _ENCRYPTED:
             return len(body) != _ALERT_BYTES
         return False
-
-
-class TlsByFirstRecord(Reader):
-    """For plans without ``virtual.whole_requests``."""
-
-    def feed(self, data: bytes) -> Iterator[Command]:
-        if not data.startswith(HANDSHAKE_STARTS):
-            yield UNREADABLE

@@ -69,8 +69,7 @@ class Work:
 
 
 class Works:
-    def __init__(self, *, follows_arguments: bool = True) -> None:
-        self._follows_arguments = follows_arguments
+    def __init__(self) -> None:
         self._announced: dict[Thread, Operation] = {}
         self._serving: dict[Machine, dict[TcpSocket, Work]] = defaultdict(dict)
         """Keyed by the accepted end of the connection that has brought the operation."""
@@ -112,7 +111,7 @@ class Works:
     def replies(self, accepted: TcpSocket, data: bytes) -> None:
         """With TLS or HTTP/2, the bytes need not be the reply, so the work lasts until the client has its answer."""
         serving = self._serving[accepted.machine]
-        if self._follows_arguments and data.startswith(b"HTTP/1.1 100"):  # only a go-ahead
+        if data.startswith(b"HTTP/1.1 100"):  # only a go-ahead
             return
         if data.startswith(b"HTTP/1."):
             serving.pop(accepted, None)
@@ -127,7 +126,7 @@ class Works:
         possible = [work for work in begun if work.thread is sender] or [one for one in begun if not one.awaits_reply]
         if not possible:
             return self._background.setdefault(sender, Work(None))
-        if self._follows_arguments and data and len(begun) > 1:
+        if data and len(begun) > 1:
             return _likeliest([work for work in begun if work.reader is sender] or begun, sender, data)
         return min(possible, key=lambda work: (work.has_replied, work.awaits_reply, -work.active_ns))
 

@@ -1,4 +1,4 @@
-"""Lets the idle threads of a Go program wake up late when they would find no work (``virtual.lazy_threads``).
+"""Lets the idle threads of a Go program wake up late when they would find no work.
 
 With several processors, the Go runtime wakes an idle thread whenever a goroutine becomes runnable. Here the waker
 usually does all the work itself first, and then waits for the network. The woken thread finds nothing, interrupts that
@@ -27,7 +27,7 @@ def monitor_misses(thread: Thread, blocked_ns: int) -> bool:
     traced calls. A real monitor sleeps for up to 10 ms, so it misses many syncs too. It notices all slow ones.
     """
     machine = thread.machine
-    if thread.process.monitor is None or not machine.virtual.lazy_threads:
+    if thread.process.monitor is None:
         return False
     return blocked_ns <= LONGEST_MISSED_NS and machine.draw() < MISSED_SHARE
 

@@ -54,12 +54,7 @@ def prepare(thread: Thread, wait: Callable[[Thread], int], runtimes: Runtimes) -
         entry = dict(struct.iter_unpack("QQ", thread.proc_file("auxv")))[_AT_ENTRY]
         for offset, code in program.patches:
             thread.write(entry + offset, code)
-        thread.process.handlers = _LAZY_HANDLERS if _has_lazy_threads(thread) else _GO_HANDLERS
-
-
-def _has_lazy_threads(thread: Thread) -> bool:
-    virtual = thread.machine.virtual
-    return virtual.lazy_threads and virtual.processors > 1
+        thread.process.handlers = _LAZY_HANDLERS if thread.machine.virtual.processors > 1 else _GO_HANDLERS
 
 
 # -- system calls
@@ -90,7 +85,7 @@ def _monitor_sleep(thread: Thread) -> Waiting:
     if thread.short_sleeps == 1 or (thread.signalled and takes_signal(thread)):
         return 0
     # With several processors, the second sleep is short, so that the monitor looks again soon after those 10 ms.
-    has_looked_again = machine.virtual.lazy_threads and thread.short_sleeps > 2
+    has_looked_again = thread.short_sleeps > 2
     sleep_ns = MONITOR_SLEEP_NS if machine.virtual.processors == 1 or has_looked_again else SHORT_MONITOR_SLEEP_NS
     machine.scheduler.block(thread, machine.monotonic() + sleep_ns)
     yield

@@ -81,7 +81,7 @@ class JavaAgent:
             return
         machine = process.machine
         runtime = self._runtimes.add(process.pid, Runtime(JVM, _java_version(process)))
-        if not machine.is_node or not machine.virtual.java_lines or process.program in machine.trust.trusted:
+        if not machine.is_node or process.program in machine.trust.trusted:
             return
         if not _INSTALLED.exists():
             _INSTALLED.write_bytes(_LIBRARY_BYTES)

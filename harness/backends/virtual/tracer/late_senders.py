@@ -139,13 +139,10 @@ def _is_feeder(thread: Thread, sender: _Sender) -> bool:
 
 
 def _pipe_to_other_agent(thread: Thread, fd: int) -> Description | None:
-    """The pipe or Unix socket behind the descriptor, unless it can lead only to the thread itself.
-
-    Without ``virtual.late_threads``, the other threads of its process count as itself.
-    """
+    """The pipe or Unix socket behind the descriptor, unless it can lead only to the thread itself."""
     process = thread.process
     processes = thread.machine.processes
-    has_siblings = thread.machine.virtual.late_threads and len(process.threads) > 1
+    has_siblings = len(process.threads) > 1
     is_alone = len(processes) == 1 and not has_siblings
     if is_alone or process.from_hook or not (fd in process.files or process.is_open(fd)):
         return None

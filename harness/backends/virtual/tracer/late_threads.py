@@ -1,4 +1,4 @@
-"""Makes the messages between the threads of one process late (``virtual.late_threads``).
+"""Makes the messages between the threads of one process late.
 
 A queue in memory shows only as futex calls: its receiver waits, and its sender wakes it. Under a link fault with
 ``way = "within"``, either can be held, as a busy scheduler might do at any moment:

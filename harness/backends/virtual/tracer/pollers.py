@@ -2,7 +2,7 @@
 
 A *poll* is a call that returns at once with nothing: a read without data, a ``select`` without events, or the yield of
 a thread that keeps reading the clock. ``spin_traps.py`` reports the rounds of loops that make no call at all.
-With ``virtual.ready_loops``, so is a call that reports the same events again, as for a socket that is always writable.
+So is a call that reports the same events again, as for a socket that is always writable.
 
 A thread that has only polled for a long time is a *poller*. It naps whenever it repeats a poll, each time for longer.
 A nap ends early when a polled descriptor becomes ready or another thread of the process acts, so the poller reacts to
@@ -95,7 +95,7 @@ class Pollers:
         follows_nap = thread.process.monitor is not None and thread.syscall in _GO_IDLING
         if not (watch and watch.is_poller) and not follows_nap:
             self._end_naps(thread.process)
-        if watch and _is_event_wait(thread):
+        if watch and thread.syscall in _EVENT_WAITS:
             watch.awaited = {}
             with suppress(OSError):
                 watch.awaited = awaited_events(thread, *arguments)
@@ -116,7 +116,7 @@ class Pollers:
             _note_print(thread, watch)
         elif has_slept:
             self._note_work(thread, watch)
-        elif _is_event_wait(thread):
+        elif thread.syscall in _EVENT_WAITS:
             yield from self._after_event_wait(thread, watch, result)
         elif not _changes_nothing(thread, result):
             yield from self._after_other_call(thread, watch, arguments, result)
@@ -185,14 +185,10 @@ class Pollers:
         watch.nap_ns = min(2 * watch.nap_ns, LONGEST_NAP_NS)
 
 
-def _is_event_wait(thread: Thread) -> bool:
-    return thread.syscall in _EVENT_WAITS and thread.machine.virtual.ready_loops
-
-
 def _changes_nothing(thread: Thread, result: int | None) -> bool:
     """In each round, some loops ask who a socket's peer is, or send their buffer even if it is empty."""
     is_empty_send = result == 0 and thread.syscall in _SENDS
-    return (is_empty_send or thread.syscall in _QUESTIONS) and thread.machine.virtual.ready_loops
+    return is_empty_send or thread.syscall in _QUESTIONS
 
 
 def _ready_events(thread: Thread, descriptors: dict[int, int]) -> dict[int, int]:
@@ -245,7 +241,6 @@ def _wake_when_ready(thread: Thread, fd: int, events: int, undo: ExitStack) -> N
     scheduler = thread.machine.scheduler
     own_fd = undo.enter_context(thread.process.borrowed(fd))
     happened = _events_of(own_fd, events)
-    may_get_more = thread.machine.virtual.ready_loops and not happened & _FINAL_EVENTS
-    if not happened or may_get_more:
+    if not happened & _FINAL_EVENTS:
         scheduler.watch_descriptor(own_fd, events & ~happened | select.EPOLLET, lambda _: scheduler.wake(thread))
         undo.callback(scheduler.unwatch_descriptor, own_fd)

@@ -24,7 +24,7 @@ BURST_FACTOR = 4
 """A burst may cost ``BURST_S`` plus this many starts. Work that is less than this much slower than usual is no burst."""
 BUSY_CALLS = 1_000_000
 BUSY_CALLS_OF_CALM_RUN = 100_000
-"""With ``virtual.ready_loops``, the limit for a load without faults. No recovery will end such a loop."""
+"""With ``virtual.busy_waits``, the limit for a load without faults. No recovery will end such a loop."""
 BUSY_CALLS_PER_VIRTUAL_SECOND = 20_000
 INSPECTED_FACTOR = 10
 """A run that is observed or traced may cost this many times as much."""
@@ -70,7 +70,7 @@ class ProcessorLimit:
 
     def on_load_begins(self) -> None:
         virtual = self._setup.virtual
-        if virtual.ready_loops and not self._setup.has_faults:
+        if virtual.busy_waits and not self._setup.has_faults:
             self._busy_allowance = min(BUSY_CALLS, self._busy_calls.total() + BUSY_CALLS_OF_CALM_RUN)
         if virtual.limits_bursts and not virtual.processor_s and not self._is_inspected():
             self._bursts = BurstLimit(self._total_s(), self._virtual_s())

@@ -261,8 +261,7 @@ class ThreadRunner:
             if faulted_links and own_link in faulted_links:
                 has_waited = thread.wait_count != wait_count
                 yield from self._late_senders.after_call(thread, (a, b, c, d), result, has_waited)
-                if machine.virtual.late_threads:
-                    yield from self._late_threads.after_call(thread, b, result, has_waited)
+                yield from self._late_threads.after_call(thread, b, result, has_waited)
             if machine.interleaving is not None and result is not None and result >= 0:  # the call is complete
                 yield from machine.interleaving.at_call(thread, number, a, returns=True, result=result)
 

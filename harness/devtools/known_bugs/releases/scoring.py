@@ -16,7 +16,8 @@ from harness.failures.reproducing.retest import PlanRetest
 from harness.findings.symptoms import failures_in, title
 from harness.record.results import Results, Violation, read_results
 from harness.record.rows import RecordedRun
-from nemesis.plan import Plan, load_plan
+from harness.stored.plans import load_plan
+from nemesis.plan import Plan
 
 MAX_REFUTED = 3
 """If the fixed release has shown a symptom this often, a retest that does not show it would only be luck."""

@@ -9,14 +9,15 @@ from harness.failures.reproducing.runner import Attempt, runner_for
 from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.files import write_atomically
 from harness.record.results import SHRINK_FACTS, SHRUNK_PLAN, SHRUNK_RUN, ShrinkFacts
-from nemesis.plan import Plan, encode_plan
+from harness.stored.plans import encode_recorded
+from nemesis.plan import Plan
 
 SHRUNK_TEST = "test_shrunk.py"
 
 
 def write_shrunk_plan(plan: Plan, directory: Path) -> Path:
     """Write the plan atomically, since it is rewritten after every improvement."""
-    write_atomically(path := directory / SHRUNK_PLAN, encode_plan(plan), sync=True)
+    write_atomically(path := directory / SHRUNK_PLAN, encode_recorded(plan), sync=True)
     return path
 
 

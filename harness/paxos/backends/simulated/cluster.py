@@ -369,7 +369,7 @@ class SimulatedCluster:
         disk = self.plan.disk
         latency_ns = disk.sync_ns + floor(process.disk_draw() * disk.jitter_ns)
         if process.sync_extras_ns:
-            delays = process.disk.sync_calls - earlier_calls if self.plan.exact_slowdowns else 1
+            delays = process.disk.sync_calls - earlier_calls
             latency_ns += delays * sum(process.sync_extras_ns.values())
         process.blocked = disk.sync_blocks
         now_ns = self.loop.now_ns

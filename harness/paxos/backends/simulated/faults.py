@@ -124,7 +124,7 @@ class SimulatedNemesis:
 
     def slow(self, fault: int, kind: str, agents: list[int], params: dict[str, Parameter]) -> Evidence:
         share = steps_as(kind, Slowdown).share(params)
-        if kind == "stutter" and self.cluster.plan.exact_slowdowns:
+        if kind == "stutter":
             self.stutters.begin(fault, agents, share, int(params["period_ns"]))
             return {"stutters": True}
         cost_ns = int(USUAL_STEP_NS * (1.0 - share) / share)  # the wait per step, if it runs only ``share`` of the time

@@ -1,4 +1,4 @@
-"""The fault ``stutter`` in plans with ``exact_slowdowns``: an agent is paused for a part of every period."""
+"""The fault ``stutter``: an agent is paused for a part of every period."""
 
 from typing import Any, NamedTuple
 

@@ -24,7 +24,7 @@ import json
 from pathlib import Path
 from harness.backends.real_time import RealTimeBackend
 from harness.runs.execute import execute
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 RealTimeBackend.death_s = 5
 results = execute(load_plan(Path("plan.json")), Path("store"), report=False).results
 print(json.dumps([results.verdict, [fault.landed for fault in results.faults], [one.summary for one in results.checks]]))

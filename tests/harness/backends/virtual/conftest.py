@@ -99,10 +99,8 @@ def virtual_time():
 def new_cluster(virtual_time, tmp_path):
     made = []
 
-    def make(
-        seed=1, sees_reads=False, shared_localhost=False, nodes=2, multicast=True, shared_unix_sockets=False, **virtual
-    ):
-        settings = Virtual(multicast=multicast, **virtual)
+    def make(seed=1, sees_reads=False, shared_localhost=False, nodes=2, shared_unix_sockets=False, **virtual):
+        settings = Virtual(**virtual)
         made.append(
             Cluster(
                 tmp_path / str(len(made)),

@@ -26,12 +26,11 @@ class Grower(System):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("exact_steps", [True, pytest.param(False, marks=pytest.mark.nightly)])
-def test_only_an_older_plan_takes_it_for_a_truncation(tmp_path, exact_steps):
+def test_allocation_is_no_truncation(tmp_path):
     (tmp_path / "grower.py").write_text(SYSTEM)
     pause = {"kind": "pause", "target": "it", "duration": "10ms"}
     faults = [pause | {"trigger": f"file:{operation} data"} for operation in ("allocate", "truncate")]
     plan = tmp_path / "plan.json"
-    plan.write_text(json.dumps({"duration": "1s", "faults": faults, "virtual": {"exact_steps": exact_steps}}))
+    plan.write_text(json.dumps({"duration": "1s", "faults": faults}))
     run = harness.run(str(tmp_path / "grower.py"), plan=plan, backend="virtual", rate=5, store=tmp_path)
-    assert [fault.begin_ns is not None for fault in read_results(run.directory).faults] == [True, not exact_steps]
+    assert [fault.begin_ns is not None for fault in read_results(run.directory).faults] == [True, False]

@@ -9,7 +9,8 @@ from msgspec.structs import replace
 
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
-from nemesis.plan import SECOND, load_plan
+from harness.stored.plans import load_plan
+from nemesis.plan import SECOND
 
 pytestmark = pytest.mark.usefixtures("virtual_time")
 SERVER = """

@@ -23,9 +23,9 @@ except SyntaxError as error:
 
 @pytest.fixture
 def run_import(new_cluster):
-    def run(source, *options, python_bytecode=True):
+    def run(source, *options):
         """Returns the output of a node that imports the file, and the run's digest."""
-        cluster = new_cluster(python_bytecode=python_bytecode)
+        cluster = new_cluster()
         cluster.start_command(0, (sys.executable, "-S", *options, "-c", IMPORT, str(source.parent)))
         output = cluster.finish(0)
         return output, cluster.simulation.finish("")["digest"]
@@ -43,7 +43,6 @@ def test_module_is_compiled_once_and_by_no_node(run_import, tmp_path, monkeypatc
     assert output == [str(source)]
     monkeypatch.delattr(python_compiler, "_start_server")
     assert run_import(source) == (output, digest)
-    assert run_import(source, python_bytecode=False)[0] == ["compiled", str(source)]
 
 
 @pytest.mark.slow

@@ -15,8 +15,9 @@ from harness.backends.virtual.inspection import Frozen, Inspection, inspecting
 from harness.errors import UserError
 from harness.runs.execute import execute
 from harness.runs.system_plan import PlanOptions, plan_for
+from harness.stored.plans import load_plan
 from nemesis.faults import Fault
-from nemesis.plan import SECOND, load_plan
+from nemesis.plan import SECOND
 from tests.harness.runs.habits import plan_with
 
 pytestmark = pytest.mark.usefixtures("virtual_time")

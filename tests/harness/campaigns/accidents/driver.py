@@ -24,7 +24,7 @@ from harness.cli import main
 from harness.failures.reproducing.backend_choice import search_backend
 from harness.failures.reproducing.runner import runner_for
 from harness.record.campaign_database import RESULT, read_document
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 from tests.harness.campaigns.accidents import kinds
 from tests.harness.campaigns.accidents.night import LATEST, STORE, Night, descendants
 from tests.processes import wait_until

@@ -20,8 +20,9 @@ from harness.failures.reproducing.runner import runner_for
 from harness.record.results import read_results
 from harness.runs.crash_images.plans import plan_for
 from harness.runs.crash_images.taking import Harvest, taking_images
+from harness.stored.plans import load_plan
 from nemesis.faults import Fault
-from nemesis.plan import MILLISECOND, SECOND, load_plan
+from nemesis.plan import MILLISECOND, SECOND
 from nemesis.strategies.storm.table.cells import State
 from nemesis.strategies.storm.table.situations import FIRST_START, REPLAYED, all_cells
 from nemesis.strategies.storm.table.summary import summarize

@@ -11,8 +11,9 @@ from harness.backends.virtual.disk.situations import LARGE_VALUES, LATER_WRITES
 from harness.failures.reproducing.runner import runner_for
 from harness.runs.crash_images.plans import Moment, Variant, plan_for
 from harness.runs.crash_images.taking import Harvest, taking_images
+from harness.stored.plans import load_plan
 from nemesis.faults import Fault
-from nemesis.plan import MILLISECOND, SECOND, Plan, load_plan
+from nemesis.plan import MILLISECOND, SECOND, Plan
 
 SERVER = """
 import _socket, os

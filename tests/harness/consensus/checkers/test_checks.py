@@ -44,7 +44,6 @@ class Record:
         self.faults = []
         self.alive = NODES
         self.ended_s = 16
-        self.waits_for_gaps = False
         (directory / "logs").mkdir()
 
     def log(self, at, text, nodes=("n1",), incarnation=1):
@@ -76,7 +75,6 @@ class Record:
         write_rows(self.directory, [], sorted(rows, key=lambda row: row.time_ns), {})
         system = SystemUsed("mine.py", plugin="consensus")
         plan = Plan(cluster=Cluster("system"), system=system, faults=tuple(self.faults), settle_ns=5 * SECOND)
-        plan = msgspec.structs.replace(plan, waits_for_gaps=self.waits_for_gaps)
         return Case(RecordedRun(self.directory), plan)
 
     def check(self, name):

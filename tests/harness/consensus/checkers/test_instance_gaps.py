@@ -25,7 +25,6 @@ LATE = range(6, 26)
 @pytest.fixture
 def record(tmp_path):
     record = Record(tmp_path)
-    record.waits_for_gaps = True
     record.declared["no_op"] = "NOOP"
     record.ended_s = 18
     record.fault("partition", "n1", 0.5, 8)
@@ -147,12 +146,6 @@ def test_restart_of_all_learners_may_cost_the_line(record):
     for number in range(HOLE + 1, LATE[-1]):
         record.log(10 + number / 4, f"submitting v{number}", incarnation=2)
         record.log(10.1 + number / 4, f"learned {number} v{number}", NODES, incarnation=2)
-    assert outcome(record) == WARNED
-
-
-def test_plan_of_an_earlier_release_only_warns(record):
-    record.waits_for_gaps = False
-    decide_all(record)
     assert outcome(record) == WARNED
 
 

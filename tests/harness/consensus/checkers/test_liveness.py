@@ -18,7 +18,7 @@ from tests.harness.consensus.checkers.test_printed_record import submit
 PROGRESS, CATCH_UP = liveness.check_progress, liveness.check_catch_up
 RECOVERY_S = 5
 NOT_DEMANDED = "not demanded"
-SLOW_LOAD = Workload(clients=1, rate=0.1, keeps_rate=True)
+SLOW_LOAD = Workload(clients=1, rate=0.1)
 
 
 class Run(Record):
@@ -97,7 +97,6 @@ def test_backlog_of_old_requests_delays_a_stall(stuck):
 @pytest.mark.parametrize(
     ("has_load", "workload", "probes_s", "stalled_s", "behind_s"),
     [
-        (True, None, [12, 22], 15, 15),
         (False, SLOW_LOAD, [12, 22], 15, 15),
         (True, SLOW_LOAD, [12, 22], 22, 17),
         (True, SLOW_LOAD, [12, 22, 23], 22, 17),
@@ -117,7 +116,6 @@ def test_slow_load_gets_the_time_for_its_probes(run, has_load, workload, probes_
 
 def test_run_allows_the_longest_interval_for_each_client_and_probe(run):
     plan = run.case().plan
-    assert liveness.probing_ns(plan, takers=3) == 0
     assert liveness.probing_ns(replace(plan, workload=SLOW_LOAD), takers=3) == (1 + 2 * 3) * 15 * SECOND
 
 
@@ -228,6 +226,9 @@ def test_stall_needs_a_value_that_a_living_node_has_got(run, declared, dead, is_
     run.decide(1, 77, "a")
     if is_submitted:
         run.log(11, "submitting b")
+    if declared.get("has_load"):
+        submit(run, [(11, value, "ok", None) for value in "bcde"])  # a stall needs two probes for each taker
+        run.ended_s = 20
     result = PROGRESS(run.case())
     assert bool(result.violations) == is_stalled
     if is_stalled:

@@ -10,7 +10,7 @@ from harness.record.rows import SUBMISSIONS, Operation, RowWriter
 from nemesis.plan import SECOND, Workload
 from tests.harness.consensus.checkers.test_checks import HEALED_S, NODES, Record, ns
 
-SLOW = Workload(clients=1, rate=0.1, keeps_rate=True)
+SLOW = Workload(clients=1, rate=0.1)
 
 
 def slow_run(directory, ended_s):

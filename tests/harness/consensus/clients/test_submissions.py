@@ -50,7 +50,7 @@ class Loaded(Consensus):
             raise self.errors[node.name]
 
     def run(self, phases, **fields):
-        workload = Workload(**{"clients": 1, "rate": 1, "keeps_rate": True, "offers_again": True} | fields)
+        workload = Workload(**{"clients": 1, "rate": 1, "offers_again": True} | fields)
         writer = RowWriter(self.directory / SUBMISSIONS)
         submitter = submissions.Submitter(self, CLUSTER, writer, submissions._rate_limit(workload, self))
         load = submissions._Load(Plan(seed=0, workload=workload), self, CLUSTER, submitter)
@@ -101,10 +101,10 @@ def test_every_phase_keeps_to_max_rate(system, max_rate, clients, refusing):
         assert sent <= (bursts[-1][0] - at_s) * max_rate + (clients if refusing else 0) + 0.001
 
 
-@pytest.mark.parametrize(("keeps_rate", "max_rate", "expected"), [(True, math.inf, 1), (True, 0.1, 1), (False, 1, 4)])
-def test_probes_follow_the_rate_of_new_plans_even_above_max_rate(system, keeps_rate, max_rate, expected):
+@pytest.mark.parametrize("max_rate", [math.inf, 0.1])
+def test_probes_follow_the_rate_even_above_max_rate(system, max_rate):
     system.max_rate = max_rate
-    assert len(system.run([("probe", 50)], keeps_rate=keeps_rate)) == pytest.approx(50 * expected, rel=0.2)
+    assert len(system.run([("probe", 50)])) == pytest.approx(50, rel=0.2)
 
 
 def test_refused_value_goes_to_the_next_node_and_then_straight_to_the_one_that_took_it(system):

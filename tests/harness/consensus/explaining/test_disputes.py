@@ -14,7 +14,8 @@ from harness.failures.reproducing.shrinking.runs import ShrinkRuns
 from harness.failures.reproducing.shrinking.shrinker import Shrinker
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions, plan_for
-from nemesis.plan import SECOND, encode_plan, load_plan
+from harness.stored.plans import load_plan
+from nemesis.plan import SECOND, encode_plan
 from reports.figures.explanation_drawing import Drawing
 from reports.figures.spacetime_plot import drawing_png
 from reports.loading import load

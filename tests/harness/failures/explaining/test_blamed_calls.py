@@ -13,7 +13,7 @@ pytestmark = pytest.mark.slow
 
 def write_plan(folder, *faults, rate=100):
     plan = folder / "plan.json"
-    workload = {"rate": rate, "clients": 2, "generation": 3}
+    workload = {"rate": rate, "clients": 2}
     plan.write_text(json.dumps({"duration": "1s", "workload": workload, "faults": faults}))
     return plan
 

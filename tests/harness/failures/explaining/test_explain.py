@@ -25,7 +25,7 @@ TOKEN = "s3cr3t-9f8e7d6c5b4a"
 
 def write_plan(folder, faults):
     plan = folder / "plan.json"
-    workload = {"rate": 20, "clients": 2, "generation": 3}
+    workload = {"rate": 20, "clients": 2}
     plan.write_text(json.dumps({"duration": "1500ms", "workload": workload, "faults": faults}))
     return plan
 

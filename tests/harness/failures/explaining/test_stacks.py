@@ -17,7 +17,7 @@ from harness.backends.virtual.stacks import tools
 from harness.failures.explaining import replayer
 from harness.record.observations import Watch
 from harness.record.store import read_environment
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 from reports.text.explanation import explanation_text
 from tests.harness.failures.explaining.recording import record
 from tests.harness.systems.containers.images.building import docker_archive, entry, tar
@@ -50,7 +50,7 @@ def build(tmp_path, source, command):
 def run(tmp_path, command, faults=(SYNC_ERROR,), duration="1s"):
     shutil.copy(SERVERS / "system.py", tmp_path)
     plan = tmp_path / "plan.json"
-    workload = {"rate": 20, "clients": 3, "generation": 3}
+    workload = {"rate": 20, "clients": 3}
     plan.write_text(json.dumps({"duration": duration, "workload": workload, "faults": faults}))
     (tmp_path / "command.json").write_text(json.dumps(command, default=str))
     return record(str(tmp_path / "system.py"), tmp_path / "store", plan=plan)

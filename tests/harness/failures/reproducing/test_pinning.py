@@ -24,7 +24,7 @@ from harness.failures.reproducing.runner import Attempt
 from harness.record.results import Verdict
 from harness.redaction.secret_files import likely_secret_files, secrets_in_files
 from harness.runs.opened_files import SOUGHT, opened_files
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 from tests.harness.failures.reproducing.bug_model import BugModel, plan_of
 
 SERVER = """

@@ -18,9 +18,10 @@ from harness.failures.reproducing.shrinking.result import ShrinkResult
 from harness.failures.reproducing.shrinking.shrinker import shrink
 from harness.paxos.backends.simulated.simulation import SimulatedRun, Simulation, simulate
 from harness.paxos.shrinking import SimulatorTactics, _trigger_candidates
+from harness.stored.plans import load_plan
 from harness.workers.time_limit import Hang
 from nemesis.faults import Fault
-from nemesis.plan import MILLISECOND, Cluster, Plan, Plant, Workload, load_plan
+from nemesis.plan import MILLISECOND, Cluster, Plan, Plant, Workload
 from paxos_impl.mutants.registry import find, hash_of
 from paxos_impl.parts import CORRECT
 

@@ -13,7 +13,7 @@ from harness.api.planning import given_plan
 from harness.backends.probe.abilities import why_no_virtual_time
 from harness.examples import tickets
 from harness.failures.reproducing.runner import runner_for
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 
 
 @pytest.fixture(autouse=True)

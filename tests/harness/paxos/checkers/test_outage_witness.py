@@ -1,6 +1,7 @@
 """The causes of the built-in Paxos's outages, in simulated runs with one fault."""
 
 import pytest
+from msgspec.structs import replace
 
 from harness.checkers.case import Case
 from harness.checkers.recorded.availability import service_level_of
@@ -25,7 +26,7 @@ class Recorded:
         self.directory = directory
         self.plan = Plan(
             cluster=Cluster(deployment),
-            timing=TIMING,
+            timing=replace(TIMING, adaptive=False),
             duration_ns=3 * SECOND,
             settle_ns=SECOND // 10,
             final_power_cut=False,

@@ -4,6 +4,7 @@ import json
 import subprocess
 import sys
 
+import msgspec
 import pytest
 
 from harness.paxos.gate import arms
@@ -67,15 +68,22 @@ def test_revision_without_message_orders_makes_no_run(monkeypatch):
     assert orders.check(CheckOrders(0, 2)).runs == 0
 
 
-def test_switch_that_a_revision_lacks_is_dropped(monkeypatch):
-    monkeypatch.setattr(plans, "SWITCHES", ("of_a_later_release",))
-    encoded = json.dumps({"timing": {"of_a_later_release": True, "heartbeat_ns": 7_000_000}}).encode()
-    assert plans.plan_from(encoded, as_released=True).timing.heartbeat_ns == 7_000_000
-
-
 @pytest.mark.parametrize(
-    ("encoded", "as_released", "adaptive"),
-    [(b"{}", True, True), (b"{}", False, False), (b'{"timing": {"adaptive": false}}', True, False)],
+    ("written", "adaptive", "waits"),
+    [
+        pytest.param({}, True, True, id="defaults"),
+        pytest.param({"timing": {"adaptive": False}, "workload": {"max_waiting": 10}}, False, False, id="search"),
+    ],
 )
-def test_only_measured_plans_get_the_switches_that_users_get(encoded, as_released, adaptive):
-    assert plans.plan_from(encoded, as_released=as_released).timing.adaptive == adaptive
+def test_revision_with_plan_format_1_gets_todays_behaviour(monkeypatch, written, adaptive, waits):
+    timing = msgspec.defstruct("Timing", [("adaptive", bool, False), ("waits_for_room", bool, False)], frozen=True)
+    load = msgspec.defstruct("Workload", [("waits", bool, False)], frozen=True, forbid_unknown_fields=True)
+    fields = [("version", int, 1), ("timing", timing, timing()), ("workload", load, load())]
+    old_plan = msgspec.defstruct("Plan", [*fields, ("exact_slowdowns", bool, False)], forbid_unknown_fields=True)
+    monkeypatch.setattr(plans, "PLAN_VERSION", 1)
+    monkeypatch.setattr(plans, "Plan", old_plan)
+    monkeypatch.setattr(plans, "decode_plan", lambda data: msgspec.json.decode(data, type=old_plan))
+
+    plan = plans.plan_from(json.dumps(written | {"version": 2, "spares_parents": False}).encode())
+
+    assert plan == old_plan(1, timing(adaptive, waits_for_room=True), load(waits), exact_slowdowns=True)

@@ -9,7 +9,7 @@ import pytest
 from harness.paxos.backends.simulated.simulation import simulate
 from harness.paxos.oracles.all_oracles import OnlineOracles
 from harness.paxos.oracles.events import Unused
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 
 PLANS = Path(__file__).parents[3] / "regressions"
 FIELDS = ("ballot", "slot", "value", "extra")

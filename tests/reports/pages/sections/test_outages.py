@@ -20,7 +20,7 @@ PLAN = Plan(
     duration_ns=2 * SECOND,
     settle_ns=SECOND // 2,
     final_power_cut=False,
-    workload=Workload(clients=2, rate=RATE, mix={"write": 1.0}),
+    workload=Workload(clients=2, rate=RATE, mix={"write": 1.0}, max_waiting=10),
     faults=(PAUSE,),
 )
 

@@ -72,10 +72,3 @@ def test_ipv6_is_shared_but_a_numeric_node_address_is_not(new_cluster):
     to_loopback = "socket.socket(socket.AF_INET6).connect(('::1', PORT))"
     assert cluster.run(0, "execute", to_itself, to_loopback) == ["ECONNREFUSED"]
     assert cluster.finish(1) == ["::1"]
-
-
-def test_older_plan_still_refuses_multicast(new_cluster):
-    cluster = new_cluster(multicast=False)
-    cluster.start_command(0, (*COMMAND, "groups"))
-    cluster.advance(5)
-    assert cluster.refused == ["setsockopt (multicast)"]

@@ -7,7 +7,7 @@ import pytest
 
 from harness import cli
 from harness.record.explanation import find_explanation
-from nemesis.plan import load_plan
+from harness.stored.plans import load_plan
 
 pytestmark = pytest.mark.slow
 STACK = Path(__file__).with_name("counter_stack.py")

@@ -56,8 +56,3 @@ def misfiled(works, style, seed):
 @pytest.mark.parametrize("style", ["threads", "pool", "shared sender", "event loop"])
 def test_each_request_belongs_to_its_operation(style):
     assert not [seed for seed in range(100) if misfiled(Works(), style, seed)]
-
-
-@pytest.mark.parametrize("style", ["shared sender", "event loop"])
-def test_older_plans_keep_their_rule(style):
-    assert any(misfiled(Works(follows_arguments=False), style, seed) for seed in range(100))

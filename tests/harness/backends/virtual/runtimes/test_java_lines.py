@@ -14,9 +14,6 @@ from harness.backends.lines.coverage import read_coverage
 from harness.backends.lines.own_code import OwnCode
 from harness.backends.virtual.code_sites import CodeSites, known_coverage
 from harness.runs.execute import execute
-from harness.runs.plan_file import complete_plan
-from harness.runs.system_plan import PlanOptions
-from nemesis.plan import encode_plan
 from tests.harness.backends.virtual.test_code_sites import SYSTEM, broken, reached, stall
 
 pytestmark = [
@@ -58,7 +55,7 @@ def run(classes, tmp_path):
 
 @pytest.mark.slow
 def test_lines_and_functions_are_events_and_the_program_sees_nothing(new_cluster, classes):
-    cluster = new_cluster(java_lines=True)
+    cluster = new_cluster()
     code = CodeSites(OwnCode(), cluster.simulation.breakpoints)
     cluster.tracer.answer_java = code.probes_for
     sites = ["function:Counter.warmUp", f"line:Counter.java:{line('ARGUMENTS')}"]
@@ -70,13 +67,6 @@ def test_lines_and_functions_are_events_and_the_program_sees_nothing(new_cluster
         assert cluster.finish(node) == ["a,b"]
     assert cluster.events == [(node, site) for node in (0, 1) for site in sites]
     assert [node for _, node, site in code.hits() if site == sites[1]] == [0, 1]
-
-
-def test_a_recorded_plan_without_probes_stays_without():
-    plan = complete_plan(b"{}", "new", PlanOptions("raft_kv"))
-    recorded = json.loads(encode_plan(plan))
-    assert recorded["virtual"].pop("java_lines")
-    assert not complete_plan(json.dumps(recorded).encode(), "old").virtual.java_lines
 
 
 @pytest.mark.slow

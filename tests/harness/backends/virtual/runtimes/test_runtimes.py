@@ -154,7 +154,7 @@ def test_java_program_has_lines_and_replays_exactly(new_cluster, tmp_path):
     java = Path(shutil.which("java"))
     command = [java, "-cp", tmp_path, "example.Counter", "a", "b"]
 
-    facts, printed = check_lines_and_replay(new_cluster, command, COUNTER, "ARGUMENTS", java_lines=True, processors=2)
+    facts, printed = check_lines_and_replay(new_cluster, command, COUNTER, "ARGUMENTS", processors=2)
 
     assert printed == ["a,b"]
     version = re.search(r"\d[\d.]*", output_of(java, "--version"))[0]
@@ -164,6 +164,6 @@ def test_java_program_has_lines_and_replays_exactly(new_cluster, tmp_path):
 
 @needs_java
 def test_jvm_that_runs_no_classes_needs_no_patch(new_cluster):
-    facts = run_to_end(new_cluster(java_lines=True), [shutil.which("java"), "-version"])
+    facts = run_to_end(new_cluster(), [shutil.which("java"), "-version"])
     (record,) = facts["runtimes"].values()
     assert record["patches_not_applied"] == []

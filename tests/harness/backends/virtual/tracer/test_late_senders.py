@@ -117,14 +117,9 @@ def test_loopback_datagrams_are_lost_and_repeated(cluster, kind, copies):
 @pytest.mark.parametrize("transport", ["Queue", "SimpleQueue", "unix"])
 @pytest.mark.sampled
 def test_broadcasts_of_threads_overtake_each_other(new_cluster, transport):
-    lines = run(new_cluster(late_threads=True), (THREADS, transport), "reorder", **NOISE)
+    lines = run(new_cluster(), (THREADS, transport), "reorder", **NOISE)
     assert_senders_keep_order(lines)
     assert lines[0] != lines[1]
-
-
-def test_threads_of_an_older_plan_are_not_late(cluster):
-    assert run(cluster, (THREADS, "Queue"), "reorder", **NOISE) == [" ".join(IN_ORDER)] * 2
-    assert "untouched" in cluster.simulation.network.remove_links(0)
 
 
 @pytest.mark.slow

@@ -75,7 +75,7 @@ def test_server_that_never_sleeps(new_cluster, tmp_path, language, loop, latency
     command = command_for(language, tmp_path)
     digests = set()
     for _ in range(2):
-        cluster = new_cluster(busy_waits=True, ready_loops=True, typical_speeds=True, processor_s=20)
+        cluster = new_cluster(busy_waits=True, typical_speeds=True, processor_s=20)
         cluster.start_command(0, (*command, loop))
         cluster.start_command(1, (sys.executable, "-S", "-c", CLIENT))
         assert max(map(float, cluster.finish(1))) < latency_ms  # of virtual time

@@ -1,4 +1,4 @@
-"""With ``exact_slowdowns``, the simulator slows down a node as the real backends do."""
+"""The simulator slows down a node as the real backends do."""
 
 from itertools import pairwise
 
@@ -15,7 +15,6 @@ ONE_NODE = Plan(
     workload=Workload(rate=100, mix={"write": 1}),
     disk=Disk(sync_blocks=True),
     final_power_cut=False,
-    exact_slowdowns=True,
 )
 STUTTER = Fault("stutter", "all", SECOND // 2, duration_ns=SECOND, params={"running": 0.2, "period_ns": SECOND // 10})
 
@@ -47,4 +46,4 @@ def test_each_sync_of_a_checkpoint_is_delayed(tmp_path):
     def longest_gap_ms(plan):
         return max(later - earlier for earlier, later in pairwise(successes_ms(plan, tmp_path)))
 
-    assert longest_gap_ms(plan) > longest_gap_ms(replace(plan, exact_slowdowns=False)) + 25
+    assert longest_gap_ms(plan) > longest_gap_ms(replace(plan, limits=Limits(snapshot_every=0))) + 25

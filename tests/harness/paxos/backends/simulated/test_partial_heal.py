@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 from harness.paxos.backends.simulated.simulation import Simulation
+from harness.stored.plans import load_plan
 from nemesis.faults import Fault, Parameter
-from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, Workload, load_plan
+from nemesis.plan import MILLISECOND, SECOND, Cluster, Plan, Workload
 from paxos_impl.learner import Learner
 from paxos_impl.messages import Learn
 from paxos_impl.mutants.registry import find, plant

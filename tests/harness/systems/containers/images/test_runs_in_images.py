@@ -12,10 +12,10 @@ from harness.errors import UserError
 from harness.runs.execute import execute
 from harness.runs.plan_file import complete_plan
 from harness.runs.system_plan import PlanOptions
+from harness.stored.plans import load_plan
 from harness.systems.launching.container import _note_change, containers, image_digests
 from harness.systems.launching.node_command import incarnation, make_cluster
 from harness.systems.loading.from_plan import system_of
-from nemesis.plan import load_plan
 from reports.pages.sections.line_coverage import summary_line
 from tests.harness.systems.containers.images.building import docker_archive, entry, tar
 from tests.harness.systems.containers.images.shell import ShellNode, write_image
