@@ -4,6 +4,7 @@ import contextlib
 import errno
 import gc
 import importlib
+import io
 import os
 import signal
 import sys
@@ -13,7 +14,6 @@ from typing import Any
 
 import click
 
-from harness.commands.ascii_fallback import install_ascii_fallback
 from harness.commands.control_characters import escaped_output
 from harness.commands.display import DISPLAY, can_redraw
 from harness.commands.progress_views import BusyView
@@ -144,7 +144,8 @@ def main(args: list[str] | None = None) -> None:
 @escaped_output(DISPLAY.write_above)
 def run_and_exit(command: click.Command, name: str, args: list[str] | None = None) -> None:
     """Run a click command as the program ``name``, with the progress display and our exit codes."""
-    install_ascii_fallback()
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(errors="backslashreplace")  # as standard error does for symbols that its encoding lacks
     if os.name != "posix":
         click.echo("torture: Windows is not supported; install it inside WSL 2 or a Linux container", err=True)
         sys.exit(EXIT_USAGE)
