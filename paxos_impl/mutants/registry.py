@@ -38,6 +38,7 @@ from typing import TypeVar
 
 from paxos_impl.mutants.source import OWN, text_of
 from paxos_impl.parts import CORRECT, PARTS_OF_ROLES, Parts
+from paxos_impl.source_modules import line_of, run_as_module
 
 PAPERS = {"PTP": "The Part-Time Parliament", "PMS": "Paxos Made Simple", "PML": "Paxos Made Live"}
 DEPLOYMENTS = ("collapsed", "classic")
@@ -359,26 +360,15 @@ def _text_of(path: Path) -> str:
 
 
 def _import_text(path: Path, text: str, name: str) -> ModuleType:
-    module = ModuleType(name)
-    module.__file__ = f"<{name}>"
-    # ``inspect`` finds a class's module by name, and its text through linecache.
-    sys.modules[name] = module
-    linecache.cache[module.__file__] = (len(text), None, text.splitlines(keepends=True), module.__file__)
+    file = f"<{name}>"
+    linecache.cache[file] = (len(text), None, text.splitlines(keepends=True), file)  # for ``inspect``
     try:
-        exec(compile(text, str(path), "exec"), vars(module))
+        return run_as_module(name, text, str(path), __file__=file)
     except (Exception, SystemExit) as error:
-        del sys.modules[name]
-        where = f"{path}{_line_of(error, path)}"
+        where = f"{path}{line_of(error, str(path))}"
         if isinstance(error, MutantError):
             raise MutantError(f"{where}: {error}") from error
         raise MutantError(f"{where} cannot be loaded: {type(error).__name__}: {error}") from error
-    return module
-
-
-def _line_of(error: BaseException, path: Path) -> str:
-    """The line of the file that raised the error; empty for a syntax error, whose message has the line."""
-    lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(path)]
-    return f", line {lines[-1]}" if lines else ""
 
 
 def find(name: str, source_hash: str = "") -> list[Mutant]:

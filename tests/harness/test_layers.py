@@ -47,8 +47,8 @@ LAYERS = (
 """From the top down. Packages in one layer do not import each other."""
 LAYER_OF = {package: layer for layer, packages in enumerate(LAYERS) for package in packages}
 PAXOS = ("harness.paxos", "paxos_impl")
-SHARED_BY_PAXOS = ("paxos_impl.ipc", "paxos_impl.defaults")
-"""Every backend uses these queues and timeouts."""
+SHARED_BY_PAXOS = ("paxos_impl.ipc", "paxos_impl.defaults", "paxos_impl.source_modules")
+"""Every backend uses these queues and timeouts, and a user's file is loaded as the library loads it."""
 CONSENSUS_EXAMPLE = "harness.examples.own_paxos"
 VIRTUAL = "harness.backends.virtual"
 OWN_MODULES = "the parts that are not listed"

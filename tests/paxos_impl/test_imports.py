@@ -18,7 +18,7 @@ FORBIDDEN = {
     "threading", "time", "uuid", "psutil",
 }  # fmt: skip
 OUTSIDERS = {"harness", "nemesis", "reports"}
-TOOLING = {"mutants/registry.py": {"pathlib"}}
+TOOLING = {"mutants/registry.py": {"pathlib"}, "source_modules.py": {"sys"}}
 """Modules no agent imports, and what they may use to find and load files."""
 PASSIVE = {
     "library/arguments.py": {"datetime"},
@@ -77,9 +77,8 @@ def test_import_check_detects_a_clock() -> None:
     assert imported(ast.parse("def f():\n    from time import monotonic_ns\n    import os.path\n")) == {"time", "os"}
 
 
-@pytest.mark.parametrize("tool", ["registry.py"])
+@pytest.mark.parametrize("tool", ["mutants.registry", "source_modules"])
 def test_no_agent_imports_the_tooling(tool: str) -> None:
-    stem = tool.removesuffix(".py")
     for path in MODULES:
         if path.parent == PACKAGE:
-            assert f"mutants.{stem}" not in path.read_text(), path
+            assert tool not in path.read_text(), path

@@ -1,7 +1,6 @@
 """Loads the state machine that the command line names."""
 
 import importlib
-import importlib.util
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -9,6 +8,7 @@ from types import ModuleType
 
 from paxos_impl.errors import SetupError
 from paxos_impl.library.failures import is_from_signal
+from paxos_impl.source_modules import run_as_module
 from paxos_impl.state_machine import StateMachine
 
 
@@ -34,15 +34,6 @@ def _import_file(path: Path) -> ModuleType:
     name = path.stem
     while name in sys.modules:  # such as queue.py, which must not replace the module that the library uses
         name += "_"
-    # Cached bytecode is ignored, because it hides an edit that keeps the file's size and second.
-    code = compile(path.read_bytes(), path, "exec")
-    spec = importlib.util.spec_from_file_location(name, path)
-    assert spec is not None
-    module = sys.modules[name] = importlib.util.module_from_spec(spec)
-    sys.path.insert(0, str(path.parent))
-    try:
-        exec(code, vars(module))
-    except BaseException:
-        del sys.modules[name]
-        raise
-    return module
+    source = path.read_bytes()
+    sys.path.insert(0, str(path.parent))  # for good, because a method may import a neighbour later
+    return run_as_module(name, source, str(path), __file__=str(path))
