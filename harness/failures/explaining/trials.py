@@ -1,7 +1,6 @@
-"""Tests which faults a failure needs, by running its plan without them.
+"""Weighs the suspects of an explanation by running the plan without them.
 
-A failure that recurs proves that the omitted faults are not needed. One that does not recur proves less, because every
-fault shifts the timing of what follows. So such a fault is shown, but never called necessary.
+A fault without which the failure does not recur is shown, but never called necessary; ``needed_faults.py`` says why.
 """
 
 from collections.abc import Collection, Sequence
@@ -16,6 +15,7 @@ from harness.failures.explaining.faults import Suspect
 from harness.failures.explaining.replayer import Replayer
 from harness.failures.explaining.selection import SHOWN_WEIGHT
 from harness.failures.explaining.subject import Subject
+from harness.failures.reproducing.needed_faults import FaultTrials
 from harness.failures.reproducing.shrinking.excerpt import start_ns
 from harness.record.results import RERUNS, SHRUNK_RUN, Reruns
 from harness.record.rows import UNPLANNED
@@ -41,7 +41,7 @@ def tested(subject: Subject, suspects: Sequence[Suspect], replayer: Replayer) ->
     calls = count_rows(subject.run.directory) * _trial_ns(subject) // max(1, subject.plan.duration_ns)
     affordable = min(MAX_TRIALS, BUDGET_CALLS // max(1, calls))
     if not needed and not harmless and affordable > 1:  # one trial seldom settles anything
-        needed, harmless = _Trials(subject, replayer, affordable).run(suspects)
+        needed, harmless = _run_trials(subject, suspects, replayer, affordable)
     result = []
     for suspect in suspects:
         if suspect.fault.index in needed:
@@ -68,39 +68,23 @@ def _earlier_reruns(subject: Subject) -> tuple[set[int], set[int]]:
     return set(), set()
 
 
-class _Trials:
-    def __init__(self, subject: Subject, replayer: Replayer, most: int) -> None:
-        self._subject = subject
-        self._replayer = replayer
-        self._left = most
-        self._needed: set[int] = set()
-        self._harmless: set[int] = set()
+def _run_trials(
+    subject: Subject, suspects: Sequence[Suspect], replayer: Replayer, most: int
+) -> tuple[set[int], set[int]]:
+    """The indexes of the faults without which the failure did not recur, and of those without which it did."""
+    doubtful = [one for one in suspects if not one.has_effect]
+    if any(fault.scenario for fault in subject.plan.faults):
+        # A generated run is so long that it takes another course without any of its earlier faults.
+        doubtful = [one for one in doubtful if one.fault.end_ns >= subject.since_ns]
+    unlikely = [one.fault.index for one in doubtful if one.weight < SHOWN_WEIGHT]
+    likely = [one.fault.index for one in reversed(doubtful) if one.weight >= SHOWN_WEIGHT]
 
-    def run(self, suspects: Sequence[Suspect]) -> tuple[set[int], set[int]]:
-        """The indexes of the faults without which the failure did not recur, and of those without which it did."""
-        doubtful = [one for one in suspects if not one.has_effect]
-        if any(fault.scenario for fault in self._subject.plan.faults):
-            # A generated run is so long that it takes another course without any of its earlier faults.
-            doubtful = [one for one in doubtful if one.fault.end_ns >= self._subject.since_ns]
-        unlikely = [one.fault.index for one in doubtful if one.weight < SHOWN_WEIGHT]
-        likely = [one.fault.index for one in reversed(doubtful) if one.weight >= SHOWN_WEIGHT]
-        for group in (likely, unlikely):
-            self._test(group)
-        return self._needed, self._harmless
+    def recurs_without(group: Sequence[int]) -> bool | None:
+        return replayer.fails_again(plan_without(subject, {*trials.harmless, *group}), subject, SAME_TIME_NS)
 
-    def _test(self, group: list[int]) -> None:
-        if not group or not self._left:
-            return
-        self._left -= 1
-        plan = plan_without(self._subject, self._harmless.union(group))
-        recurs = self._replayer.fails_again(plan, self._subject, SAME_TIME_NS)
-        if recurs:
-            self._harmless.update(group)
-        elif len(group) > 1:
-            self._test(group[: len(group) // 2])
-            self._test(group[len(group) // 2 :])
-        elif recurs is not None:
-            self._needed.update(group)
+    trials = FaultTrials(recurs_without, most)
+    trials.run([likely, unlikely])
+    return set(trials.needed), set(trials.harmless)
 
 
 def plan_without(subject: Subject, indexes: Collection[int]) -> Plan:

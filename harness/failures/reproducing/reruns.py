@@ -6,13 +6,14 @@ any plan.
 
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from harness.errors import HarnessFault, UserError
+from harness.failures.reproducing.needed_faults import FaultTrials
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Runner
 from harness.record.results import RERUNS, Reruns, Results, Verdict, read_results
@@ -59,14 +60,16 @@ def find_causes(runner: Runner, directory: Path, announce: Callable[[str], None]
     if announce is not None:
         announce(f"rerunning without each fault, to find the cause (up to {count(len(candidates), 'run')})")
     until_s = time.monotonic() + BUDGET_S
-    recurs: dict[int, bool | None] = {}
+
+    def recurs_without(group: Sequence[int]) -> bool | None:
+        [index] = group
+        return _recurs(runner, candidates[index], failure.rule) if time.monotonic() < until_s else None
+
+    trials = FaultTrials(recurs_without, MAX_RERUNS)
     with suppress(KeyboardInterrupt):  # the verdict is already known
-        for index, candidate in candidates.items():
-            recurs[index] = _recurs(runner, candidate, failure.rule) if time.monotonic() < until_s else None
-    needed = tuple(index for index in recurs if recurs[index] is False)
-    not_needed = tuple(index for index in recurs if recurs[index] is True)
+        trials.run([index] for index in candidates)
     with suppress(OSError):
-        write_json(directory / RERUNS, Reruns(failure.rule, needed, not_needed))
+        write_json(directory / RERUNS, Reruns(failure.rule, tuple(trials.needed), tuple(trials.harmless)))
         return check_run(directory)
     return None
 
