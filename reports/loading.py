@@ -31,10 +31,11 @@ from harness.record.rows import (
 )
 from harness.record.service_level import service_level
 from harness.stored.plans import migrate
+from harness.text.lists import joined
 from harness.workloads.specified.calls import is_call
 from nemesis.faults.evidence import took_effect
 from reports.model import OUTCOMES, ProtocolEvent, RunModel
-from reports.wording import joined, shown
+from reports.wording import shown
 
 if TYPE_CHECKING:
     import pandas as pd  # slow to import, and the report of a campaign does not need it

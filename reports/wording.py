@@ -1,4 +1,4 @@
-"""Formats times, counts and untrusted values for reports.
+"""Formats counts and untrusted values for reports.
 
 Keys, values and error texts are whatever a client or a faulty system wrote: markup, control characters, text that runs
 from right to left, megabytes. ``shown`` makes any of them one harmless line; callers must still escape it for HTML, XML
@@ -18,7 +18,6 @@ VALUE_LIMIT = 80
 
 _HIDDEN = frozenset({"Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp"})
 """Unicode categories that are invisible or affect the surrounding text. They are written as escapes."""
-_STEPS = ((1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "µs"))
 _ASCII = str.maketrans({"…": "...", "µ": "u", "→": "->", "≠": "!=", "—": "-"})
 
 
@@ -63,35 +62,6 @@ def _visible(character: str) -> str:
     return character
 
 
-def span(ns: float | None) -> str:
-    """A duration with three significant digits: ``1.24 s``, ``50 ms``, ``0 s``; None = ``never``."""
-    if ns is None or ns != ns or ns == float("inf"):
-        return "never"
-    for unit, name in _STEPS:
-        if abs(ns) >= 0.9995 * unit:
-            number = ns / unit
-            if number == int(number):
-                return f"{number:,.0f} {name}"
-            return f"{_three_digits(number)} {name}"
-    return f"{ns:.0f} ns" if ns else "0 s"
-
-
-def _three_digits(number: float) -> str:
-    if abs(number) >= 99.95:
-        return f"{number:,.0f}"
-    return f"{number:.1f}" if abs(number) >= 9.995 else f"{number:.2f}"
-
-
-def instant(ns: int | None) -> str:
-    """A time since the run began, in seconds with milliseconds: ``12.340 s``."""
-    return "—" if ns is None else f"{ns / 1e9:.3f} s"
-
-
-def exact_instant(ns: int) -> str:
-    """As ``instant``, with microseconds."""
-    return f"{ns / 1e9:.6f} s"
-
-
 def count(number: float | None, noun: str = "") -> str:
     """``1,024 operations``, ``1 operation``; the noun is given in the singular."""
     text = "—" if number is None else f"{number:,.0f}"
@@ -108,13 +78,6 @@ def share(number: float | None) -> str:
     if percent < 100.0 <= round(percent, 1):
         percent = 99.9
     return f"{percent:.1f} %" if percent not in (0.0, 100.0) else f"{percent:.0f} %"
-
-
-def joined(names: Sequence[str], last: str = "and") -> str:
-    """``a``, ``a and b``, ``a, b and c``."""
-    if len(names) < 2:
-        return "".join(names)
-    return f"{', '.join(names[:-1])} {last} {names[-1]}"
 
 
 def ballot_name(ballot: Sequence[int] | None) -> str:

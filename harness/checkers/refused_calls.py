@@ -16,9 +16,9 @@ from harness.checkers.anomalies.causes import without_faults
 from harness.checkers.blackbox.facts import note
 from harness.checkers.blackbox.lost_writes import written_value
 from harness.checkers.case import Case
-from harness.checkers.recording import listed
 from harness.record.excuses import Excuse, in_one_run
 from harness.record.results import CheckResult, Verdict, Violation
+from harness.text.lists import joined
 
 _WAYS_TO_COMMUNICATE = {
     "IPv6 multicast": r"IPv6 multicast",
@@ -77,7 +77,7 @@ def without_consequences(case: Case, checks: Sequence[CheckResult], refused: Seq
         if kept:
             check = replace(check, violations=kept, summary=kept[0].sentence)
         elif check.verdict is Verdict.FAIL and (check.violations or only_echoes_others):
-            check = _inconclusive(check, listed(calls))
+            check = _inconclusive(check, joined(calls))
         results.append(check)
     return results
 
@@ -105,4 +105,4 @@ def _inconclusive(check: CheckResult, ways: str) -> CheckResult:
 def mention(refused: Sequence[str]) -> str:
     """The opening of the summary of a run that has failed nevertheless; "" if no call matters."""
     calls = _communication(refused)
-    return f"The harness does not support {listed(calls)}, which may have led to this. " if calls else ""
+    return f"The harness does not support {joined(calls)}, which may have led to this. " if calls else ""

@@ -12,8 +12,9 @@ from harness.regression.change import Change
 from harness.regression.changed_lines import Line
 from harness.regression.survival import Situation, Survived
 from harness.regression.units import Unit
+from harness.text.lists import first_few, joined
 from reports.statistics import RatioInterval
-from reports.wording import count, joined
+from reports.wording import count
 
 Decision = Literal["same", "better", "worse", "unknown"]
 DECISION_WORDS: dict[str, str] = {
@@ -379,7 +380,7 @@ class GateResult(msgspec.Struct, frozen=True):
             more = f", and {len(narrowings) - 1} more" if narrowings[1:] else ""
             sentences.append(f"The change weakens its own test: {narrowings[0].sentence}{more}.")
         if self.worse:
-            sentences.append(f"Worse than {self._exceeded} in {_listed(self.worse)}.")
+            sentences.append(f"Worse than {self._exceeded} in {first_few(self.worse, MAX_NAMED_METRICS)}.")
         return " ".join(sentences)
 
     @property
@@ -401,15 +402,9 @@ class GateResult(msgspec.Struct, frozen=True):
         grown = [finding for finding in findings if finding.decision in ("worse", "unknown")]
         accepted = [finding.metric for finding in grown if finding.is_accepted_by(self.accepted)]
         if accepted := [*accepted, *(one.name for one in self.narrowed)]:
-            return f"Worse than {self.base} only in what was accepted: {_listed(accepted)}."
+            return f"Worse than {self.base} only in what was accepted: {first_few(accepted, MAX_NAMED_METRICS)}."
         if noisy := self._within_noise:
             return f"No regression from {self.base} was found; noise leaves {count(len(noisy), 'metric')} undecided."
         if self.skipped:
             return f"No regression from {self.base} was found."
         return f"Not worse than {self.base}."
-
-
-def _listed(metrics: Sequence[str]) -> str:
-    named = ", ".join(metrics[:MAX_NAMED_METRICS])
-    more = len(metrics) - MAX_NAMED_METRICS
-    return f"{named} and {more} more" if more > 0 else named

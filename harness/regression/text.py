@@ -11,10 +11,11 @@ from harness.regression.proposals import proposed_lines
 from harness.regression.result import DECISION_WORDS, Broken, Comparison, Finding, GateResult
 from harness.regression.survival import RARE
 from harness.regression.units import written
+from harness.text.lists import joined
 from reports.figures.palette import VERDICT_SIGNS
 from reports.formats.junit_document import Case, CaseOutcome, junit_document
 from reports.formats.summary import code, table, text
-from reports.wording import count, joined, shown
+from reports.wording import count, shown
 
 DECISION_SIGNS = {"same": "✓", "better": "✓", "worse": "✕", "unknown": "?"}
 MAX_VIOLATIONS = 20

@@ -2,22 +2,13 @@
 
 from collections.abc import Sequence
 
+from harness.text.times import planned_span
 from nemesis.faults import KINDS, Fault, Parameter, fault_params, ignores_target
-from nemesis.faults.clock_dates import DAY_NS, YEAR_NS
 from nemesis.faults.disk_full import SHORT_WRITE, THIS_CALL
 from nemesis.faults.messages import WITHIN
 from nemesis.faults.verify import VERIFY
 from nemesis.targets.child_processes import process_in_words
 
-_UNITS = (
-    (YEAR_NS, "y"),
-    (DAY_NS, "d"),
-    (DAY_NS // 24, "h"),
-    (1_000_000_000, "s"),
-    (1_000_000, "ms"),
-    (1_000, "µs"),
-    (1, "ns"),
-)
 _TARGETS = {
     "one": "one node",
     "minority": "a minority",
@@ -47,15 +38,6 @@ _PARAMETER_PHRASES = {
 }
 
 
-def human_ns(time_ns: int) -> str:
-    """Format a time with four significant digits, such as ``120 ms``."""
-    for size, unit in _UNITS:
-        if abs(time_ns) >= size:
-            rounded = float(f"{time_ns / size:.4g}")
-            return f"{rounded:g} {unit}"
-    return "0 s"
-
-
 def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
     """One sentence: ``#3 at 120 ms: pause r1 for 250 ms``.
 
@@ -70,7 +52,7 @@ def describe(fault: Fault, index: int, targets: Sequence[str] = ()) -> str:
         nodes = f"{process_in_words(fault.process)} of {nodes}"
     shown = {}
     for name, value in fault_params(fault).items():
-        shown[name] = human_ns(int(value)) if name.endswith("_ns") else value
+        shown[name] = planned_span(int(value)) if name.endswith("_ns") else value
     parts = [kind.sentence.format(targets=nodes, **shown).strip()]
     if how_long := _how_long(fault):
         parts.append(how_long)
@@ -97,7 +79,7 @@ def _parameter_in_words(name: str, value: Parameter) -> str:
     if name in ("limit", "operations") and not value:
         return ""
     if name == "offset_ns":
-        return f"{human_ns(abs(int(value)))} {'back' if int(value) < 0 else 'ahead'}"
+        return f"{planned_span(abs(int(value)))} {'back' if int(value) < 0 else 'ahead'}"
     if name == "calls":
         return {THIS_CALL: "for one call", SHORT_WRITE: "as a short write"}.get(str(value), "")
     if name == "in_flight":
@@ -105,18 +87,18 @@ def _parameter_in_words(name: str, value: Parameter) -> str:
     if name == "way":
         return {"in": "only incoming", "out": "only outgoing", WITHIN: "between its own processes"}[str(value)]
     template = _PARAMETER_PHRASES.get(name, name.removesuffix("_ns").replace("_", " ") + " {}")
-    return template.format(human_ns(int(value)) if name.endswith("_ns") else value)
+    return template.format(planned_span(int(value)) if name.endswith("_ns") else value)
 
 
 def _when(fault: Fault) -> str:
     if fault.after_ns:
-        when = f"{human_ns(fault.after_ns)} after {fault.trigger}"
+        when = f"{planned_span(fault.after_ns)} after {fault.trigger}"
     elif fault.at_ns is not None:
-        when = f"at {human_ns(fault.at_ns)}"
+        when = f"at {planned_span(fault.at_ns)}"
     else:
         when = f"when {fault.trigger}"
     if fault.trigger is not None and fault.from_ns:
-        when += f" (counted from {human_ns(fault.from_ns + fault.wait_ns)})"
+        when += f" (counted from {planned_span(fault.from_ns + fault.wait_ns)})"
     if fault.episode:
         when += f" in episode {fault.episode}" + (f" ({fault.scenario})" if fault.scenario else "")
     if fault.while_forming:
@@ -125,13 +107,13 @@ def _when(fault: Fault) -> str:
 
 
 def _how_long(fault: Fault) -> str:
-    duration = human_ns(fault.duration_ns)
+    duration = planned_span(fault.duration_ns)
     if fault.kind == VERIFY:
         return f"within {duration}" if fault.duration_ns > 0 else ""
     if fault.until is not None:
-        linger = f"{human_ns(fault.linger_ns)} after " if fault.linger_ns else ""
+        linger = f"{planned_span(fault.linger_ns)} after " if fault.linger_ns else ""
         limit = f", at most {duration}" if fault.duration_ns > 0 else ""
-        least = f" (counted after {human_ns(fault.least_ns)})" if fault.least_ns else ""
+        least = f" (counted after {planned_span(fault.least_ns)})" if fault.least_ns else ""
         return f"until {linger}{fault.until}{least}{limit}"
     if fault.duration_ns > 0:
         return f"for {duration}"

@@ -14,12 +14,12 @@ from harness.checkers.blackbox.facts import declared, note, verifications
 from harness.checkers.blackbox.lasting_outages import LEAST_SERVING_PEERS, absences, serving
 from harness.checkers.calls import Call
 from harness.checkers.case import Case
-from harness.checkers.recording import InjectedFault, Recording, seconds
+from harness.checkers.recording import InjectedFault, Recording
 from harness.record.periods import Period, merged, split
 from harness.record.results import Violation
+from harness.text.times import instant, planned_span, span
 from nemesis.faults import Trait, aftermath_ns, has_trait
 from nemesis.faults.verify import VERIFY
-from nemesis.plan import SECOND
 from nemesis.recovery.verification import DEAD_CONNECTIONS, MAX_TCP_BACKOFF_NS, PASSED
 
 RULE = "recovery/no-progress"
@@ -47,8 +47,8 @@ def first_stall(case: Case, healed_ns: int) -> list[Violation]:
         return []
     begin_ns, end_ns = stall.period
     text = (
-        f"{stall.what} for {(end_ns - begin_ns) / SECOND:.0f} s from {seconds(begin_ns - case.started_ns)}, although no "
-        f"fault was active and {len(stall.attempts):,} were tried; the system has {limit_ns / SECOND:g} s to recover"
+        f"{stall.what} for {span(end_ns - begin_ns)} from {instant(begin_ns - case.started_ns)}, although no "
+        f"fault was active and {len(stall.attempts):,} were tried; the system has {planned_span(limit_ns)} to recover"
     )
     return [Violation(RULE, text, begin_ns + limit_ns, agents=stall.agents, operations=(stall.attempts[0].as_dict(),))]
 

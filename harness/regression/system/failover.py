@@ -23,11 +23,11 @@ from harness.regression.system.scope.aspects import Line, Seen
 from harness.regression.system.scope.comparison import watched_lines
 from harness.regression.system.service import Amounts, Request
 from harness.systems.loading.from_plan import system_of
+from harness.text.times import span
 from nemesis.draws import between, stream
 from nemesis.faults import Fault
 from nemesis.plan import MILLISECOND, SECOND, Plan
 from nemesis.scheduling.chained_scheduler import GRID_NS
-from reports.wording import span
 
 FAILOVER = "failover"
 AFTER_KILL = "takeover after a kill"

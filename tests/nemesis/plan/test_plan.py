@@ -9,6 +9,7 @@ import msgspec
 import pytest
 
 from harness.stored.plans import load_plan
+from harness.text.times import planned_span
 from nemesis.faults import KINDS, Fault
 from nemesis.plan import (
     MILLISECOND,
@@ -25,7 +26,7 @@ from nemesis.plan import (
     scaled,
     validate,
 )
-from nemesis.wording.planned_faults import describe, human_ns
+from nemesis.wording.planned_faults import describe
 from paxos_impl.state.kv import MAX_TEXT_BYTES
 
 MS = MILLISECOND
@@ -213,7 +214,7 @@ def test_every_fault_description_template_matches_its_parameters() -> None:
 
 
 def test_times_are_formatted_in_a_suitable_unit() -> None:
-    assert [human_ns(time) for time in (0, 7, 1_500, 120_000_000, 1_234_567_890, -2_000_000)] == [
+    assert [planned_span(time) for time in (0, 7, 1_500, 120_000_000, 1_234_567_890, -2_000_000)] == [
         "0 s", "7 ns", "1.5 µs", "120 ms", "1.235 s", "-2 ms"
     ]  # fmt: skip
 

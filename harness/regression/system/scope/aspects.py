@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from harness.regression.system.scope.fingerprint import what_changed
 from harness.systems.system import Cluster, System
-from reports.wording import joined
+from harness.text.lists import joined
 
 
 class Line(NamedTuple):
