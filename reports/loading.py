@@ -116,7 +116,7 @@ def load(directory: Path) -> RunModel:
 
 
 def _with_recovery_times(model: RunModel) -> RunModel:
-    """Like the outages, they come from the history, so that the two agree even if an earlier release checked the run."""
+    """Like the outages, they come from the history, so that the two agree whatever results.json holds."""
     if not model.all_faults or model.operations.empty:
         return model
     starts_ns = fault_starts_ns(model.fault_rows, model.started_ns)

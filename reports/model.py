@@ -318,7 +318,7 @@ class RunModel:
         return msgspec.structs.replace(level, causes=self._outage_causes(level)) if level.all_outages() else level
 
     def _outage_causes(self, level: ServiceLevel) -> dict[Cause, list[Period]]:
-        """They are in results.json, unless an earlier release found other outages. Without that file, they are unknown."""
+        """They are in results.json, unless it has other outages. Without that file, they are unknown."""
         if self.results is None or self._case is None:
             return {}
         with suppress(*DAMAGE_ERRORS):

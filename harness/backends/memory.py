@@ -8,10 +8,7 @@ from harness.temporary import TemporaryDirectory
 MEMORY = Path("/dev/shm")
 PREFIX = "paxos-torture-"
 LOCKED = f"{PREFIX}locked-"
-"""The prefix of directories that are locked while in use.
-
-Others are not swept, since the first release did not lock them.
-"""
+"""The prefix of directories that are locked while in use. Only these are swept."""
 
 
 def memory_directory() -> TemporaryDirectory:

@@ -54,7 +54,7 @@ def load_earlier(directory: Path) -> EarlierCampaign:
 def _findings(directory: Path, losses: list[str]) -> list[Finding]:
     try:
         stored = msgspec.json.decode(read_document(directory, RESULT), type=_Findings)
-    except FileNotFoundError:  # an earlier release was killed
+    except FileNotFoundError:  # it was killed before it had stored any
         return []
     except (OSError, msgspec.DecodeError) as error:
         losses.append(

@@ -16,7 +16,7 @@ class RateLimit:
 
     def admits(self, values: int) -> bool:
         """Whether these values may pass now. If so, they are counted."""
-        if self._rate == math.inf:  # reading the clock takes virtual time, which would change older plans' runs
+        if self._rate == math.inf:  # reading the clock takes virtual time
             return True
         with self._lock:
             now_s = time.monotonic()

@@ -1,7 +1,7 @@
 """The durable state of a campaign: an SQLite database, of which the JSON files beside it are views.
 
 It holds *documents*, which a commit replaces, and *logs*, to which a commit appends. Each is named after its view, such
-as campaign.json or rows.jsonl. Campaigns of earlier releases have only the views.
+as campaign.json or rows.jsonl. A campaign without a database is read from its views.
 
 The campaign holds a lock on its directory while it runs. That is how readers tell a running campaign from a killed one.
 """

@@ -24,10 +24,10 @@ class Figures(msgspec.Struct, frozen=True, array_like=True):
     messages: int
     decisions: int
     wanted: int
-    """The number of operations scheduled before the final heal, as older baselines counted them."""
+    """The number of operations scheduled before the final heal."""
     succeeded: int
     due: int = 0
-    """The operations that were due by the final heal, started or not (``service_level.py``). 0 in older baselines."""
+    """The operations that were due by the final heal, started or not (``service_level.py``)."""
     served: int = 0
     outage_ns: int = 0
     definition: int = 0

@@ -83,7 +83,7 @@ def situation_lines(counts: Counts) -> list[SituationLine]:
 
 
 def _listed(counts: Counts) -> list[str]:
-    """Results from before 0.10.0 have only the wider counts."""
+    """The most telling group of which there are counts."""
     for names in ((*MISTAKES, VOTE_BELOW_PROMISE), _WIDER, _OF_LEARNERS):
         if listed := [name for name in names if name in counts]:
             return listed

@@ -3,7 +3,7 @@
 * `work per command +15%` raises the ceiling of each metric with those words in its name. Such lines compound, so the
   lines of several commits accept those commits together, whichever earlier commit they are compared with.
 * `memory growth <= 4 kB` sets it. This is for a cost that was near zero.
-* Words alone, the form of version 0.5, have no ceiling.
+* Words alone have no ceiling.
 """
 
 import math

@@ -43,7 +43,7 @@ SOUGHT: ContextVar[set[str] | None] = ContextVar("sought", default=None)
 
 
 def opened_files(run: Path) -> dict[str, str]:
-    """Path -> SHA-256 of the files that a stored run executed or read. Runs of earlier releases list fewer, or none."""
+    """Path -> SHA-256 of the files that a stored run executed or read."""
     return opened_in(read_environment(run))
 
 

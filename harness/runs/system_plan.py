@@ -126,7 +126,7 @@ def base_plan(asked: PlanOptions) -> Plan:
             memory_mb=_size(system, used, "memory_mb"),
             disk_mb=_size(system, used, "disk_mb"),
             processor_s=_processor_s(system, used),
-            busy_waits=system.busy_waits is True,  # an older system may use the name for something else
+            busy_waits=system.busy_waits,
             cached_failed_pages=storage_promises.DROPS_FAILED_PAGES not in system.storage_promises,
         ),
     )

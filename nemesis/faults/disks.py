@@ -39,7 +39,7 @@ class DiskCondition(DiskSteps):
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
         """The fault took effect only if it affected a disk call.
 
-        The built-in simulator and earlier releases do not count affected calls, so the default rule applies to them.
+        If affected calls were not counted, as in the built-in simulator, the default rule applies.
         """
         if AFFECTED_CALLS in evidence:
             return any(evidence[AFFECTED_CALLS].values())

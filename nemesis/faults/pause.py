@@ -33,7 +33,7 @@ class Pause(Steps):
         return evidence | {key: names for key, names in others.items() if names}
 
     def took_effect(self, targets: Sequence[str], evidence: Mapping[str, Any]) -> bool:
-        """Older runs had no observer, but show if a process slept on, which SIGSTOP does not allow."""
+        """It had none if the processes slept on, which SIGSTOP does not allow."""
         states = [evidence.get(name, {}) for name in targets]
         if all(seen.get("confirmed") is False and seen.get("state") == "sleeping" for seen in states):
             return False

@@ -38,7 +38,7 @@ class Symptom(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
     version: int = 1
     """The version of the rules that extracted the message and the place. 2 skips generic lines and error helpers."""
     former: Spelling | None = None
-    """How version 1 spells them, if that differs. Older files are compared with this."""
+    """How version 1 spells them, if that differs. Symptoms of that version are compared with this."""
 
 
 class SourceLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -127,7 +127,7 @@ def is_in_verdict(violation: Violation, results: Results) -> bool:
 
 
 def fault_note(violation: Violation) -> str:
-    """What the violation's events do not say about the faults. Earlier releases stored only the whole list."""
+    """What the violation's events do not say about the faults. Without such a note, the whole list."""
     whole_list = violation.sentence.removeprefix(statement(violation)).strip()
     return str(violation.details.get(FAULT_NOTE, whole_list))
 

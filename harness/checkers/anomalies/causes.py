@@ -33,7 +33,7 @@ _OPENING = re.compile(
     r"(?<=\.) (No fault had been injected yet\.|The violation disappears in a rerun |Not needed[,:] "
     r"|Faults at that time: |No fault was active\. |Earlier: |A fault had ended only |A fault had ended, but )"
 )
-"""The ways in which ``Causes.text`` begins, here and in earlier releases."""
+"""The ways in which the text of ``Causes`` begins in a stored sentence."""
 
 
 class Causes(NamedTuple):

@@ -138,7 +138,7 @@ def final_reads_end_ns(case: Case) -> float:
 
 
 def ready_ns(case: Case) -> int:
-    """When the nodes had started. Older records show only the start of the load."""
+    """When the nodes had started. Without that note, when the load began."""
     return min((row.time_ns for row in notes(case, READY_NOTE)), default=case.started_ns)
 
 

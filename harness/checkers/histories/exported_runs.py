@@ -1,8 +1,7 @@
-"""Read what ``torture check RUN --export`` wrote, in any release, and interpret it exactly as the run's checker did.
+"""Read what ``torture check RUN --export`` wrote, and interpret it exactly as the run's checker did.
 
 For other files, the reader must guess what each field means. An export is recognised by its 13-digit client numbers and
-its exact set of fields. Its first event names the model, except in exports from older releases, where the model is
-inferred.
+its exact set of fields. Its first event names the model; if it does not, the model is inferred.
 """
 
 import re

@@ -8,8 +8,8 @@
 Times use the record's clock, except in the arguments and results of ``attribute``.
 
 The slowing faults are `delay`, `drop`, `reorder`, `throttle`, `slow_sync`, `stutter` and `hog`. Even a healthy request
-takes time, so a phase `unknown` or `finding_leader` of under 20 ms joins its avoidable neighbour. Real processes of
-earlier releases did not record their pre-votes, so there `noticing` lasts until phase 1.
+takes time, so a phase `unknown` or `finding_leader` of under 20 ms joins its avoidable neighbour. If a trace
+has no pre-votes, `noticing` lasts until phase 1.
 
 The evidence for a stall of the host:
 

@@ -123,7 +123,7 @@ def dispute_of(subject: Subject) -> Dispute:
 
 
 def _headline(subject: Subject, breaches: list[Breach], proof: list[Print]) -> str:
-    """A broken rule of the votes is put into words again, because an earlier release may have stored the violation."""
+    """A broken rule of the votes is put into words again, so that the headline agrees with the proof below it."""
     steps = {one.step for one in proof}
     for breach in breaches:
         if breach.rule == subject.violation.rule and breach.steps[-1] in steps:

@@ -1,6 +1,6 @@
 """Finds the files for a bundle: those of the project that the run opened.
 
-That list lacks what the hooks read, what nodes opened briefly in real time, and most files in runs of earlier releases.
+That list lacks what the hooks read, and what nodes opened briefly in real time.
 So the system's modules, its workload, its mounts, and the files that its code names are added.
 """
 

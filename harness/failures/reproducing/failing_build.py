@@ -28,7 +28,7 @@ class RecordedBuild(NamedTuple):
     recorded_s: float
     """When its record was written."""
     has_variables: bool = True
-    """Earlier releases did not record them."""
+    """Whether its record lists them."""
 
 
 def build_of(plan: Plan, files: Mapping[str, str]) -> FailingBuild:

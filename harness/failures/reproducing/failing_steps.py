@@ -64,7 +64,7 @@ def _unedited(plan: Plan, results: Results) -> set[int]:
 
 
 def _why_ended(fault: Fault, begun: Begun, results: Results) -> str:
-    """Older records do not say whether an event was missed, but their times do."""
+    """If the evidence does not say whether an event was missed, the times do."""
     if begun.end_ns is None:
         return LOAD_ENDED
     if 0 < fault.duration_ns <= begun.end_ns - begun.time_ns:

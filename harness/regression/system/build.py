@@ -34,7 +34,7 @@ BASE_SHARE = 0.25
 """The base is searched only to count its situations, for at most this share of the budget."""
 BASE_SHARE_FOR_DISPLAY = 0.1
 """If the change has reached every situation, the base's counts cannot alter the verdict."""
-OLD_BASELINE = "the baseline is from before 0.10.0; write it again"
+OLD_BASELINE = "the baseline has no measurement of it; write it again"
 
 
 class Build:

@@ -25,6 +25,7 @@ from typing import Any
 import msgspec
 
 from harness.errors import UserError
+from harness.hidden_packages import SIBLINGS
 from harness.redaction.masking import concealed_arguments, reveal
 from harness.systems.loading.declared import invalid_declarations, invalid_settings
 from harness.systems.loading.pickling import unpickled
@@ -238,16 +239,26 @@ def _module(file: Path, text: str, path_here: Path) -> ModuleType:
         exec(compile(text, str(file), "exec"), vars(module))
     except (Exception, SystemExit) as error:
         del sys.modules[name]
-        package = (error.name or "").partition(".")[0] if isinstance(error, ModuleNotFoundError) else ""
-        package = INSTALLED_AS.get(package, package)
-        advice = f"; install it where torture runs: {sys.executable} -m pip install {package}" if package else ""
-        if package and (Path(package).is_dir() or Path(f"{package}.py").is_file()):
-            advice = "; to import it from the current directory, put PYTHONPATH=$PWD before the command"
-        raise SystemMistake(f"{_where(error, file)}: {_summary(error)}{advice}") from error
+        raise SystemMistake(f"{_where(error, file)}: {_summary(error)}{_import_advice(error)}") from error
     finally:
         if directory in sys.path:
             sys.path.remove(directory)
     return module
+
+
+def _import_advice(error: BaseException) -> str:
+    package = (error.name or "").partition(".")[0] if isinstance(error, ImportError) else ""
+    if package in ("harness", *SIBLINGS):
+        return (
+            "; only the names in the manual are stable, so import one of those. "
+            "For a stored plan, pass the corrected file with --system"
+        )
+    if not package or not isinstance(error, ModuleNotFoundError):
+        return ""
+    package = INSTALLED_AS.get(package, package)
+    if Path(package).is_dir() or Path(f"{package}.py").is_file():
+        return "; to import it from the current directory, put PYTHONPATH=$PWD before the command"
+    return f"; install it where torture runs: {sys.executable} -m pip install {package}"
 
 
 def _where(error: BaseException, file: Path) -> str:

@@ -1,4 +1,4 @@
-"""The uncertainty about a run whose order was not observed: one in real time, or one that an earlier release has stored.
+"""The uncertainty about a run whose order was not observed, such as one in real time.
 
 Each line may be a *margin* of running time apart from its step. An agent's own lines are in order, unless it has a disk
 and they are so close that their syncs may have overlapped.

@@ -52,7 +52,7 @@ def what_changed(old: str, new: str) -> list[str] | None:
     new_whole, *new_details = new.split(" ")
     if old_whole == new_whole:
         return None
-    if not old_details or not new_details:  # as in an older baseline, or the name of a bundled workload
+    if not old_details or not new_details:  # as for the name of a bundled workload
         return []
     old_reachable, *old_parts = old_details
     new_reachable, *new_parts = new_details

@@ -122,7 +122,7 @@ def _fetched(name: str, folder: Path, cache: Path) -> Unpacked:
 def _unpack(path: Path, tag: str, incoming: Path) -> Unpacked:
     with open_image(path, tag) as source:
         known = cached(source.digest)
-        if known is not None:  # an earlier release may have stored fewer fields
+        if known is not None:  # the source is the authority on the configuration
             write_atomically(known.root.with_name("config.json"), msgspec.json.encode(source.config))
             return known._replace(config=source.config)
         entry = incoming / "entry"

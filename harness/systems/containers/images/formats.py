@@ -274,7 +274,7 @@ def _directory(root: Path) -> Source:
         config = _bundle_config(msgspec.json.decode(settings.read_bytes()))
         root = files
     entries = list(walk(root))
-    # Stored plans hold this digest, so it leaves out what earlier releases ignored: the stop signal and FIFOs.
+    # Stored plans hold this digest, so its definition is fixed. It leaves out the stop signal and FIFOs.
     digest = hashlib.sha256(msgspec.json.encode(msgspec.structs.replace(config, stop_signal=msgspec.UNSET)))
     for path, status in entries:
         if not stat.S_ISFIFO(status.st_mode):

@@ -142,3 +142,9 @@ def test_settings_are_chosen_by_name_and_checked() -> None:
         with pytest.raises(UserError) as caught:
             load(named("redis", [given]))
         assert told in str(caught.value)
+
+
+@pytest.mark.parametrize("line", ["import harness.gone", "from harness.systems import gone", "import nemesis.gone"])
+def test_stored_file_that_imports_an_internal_name_is_refused_with_the_upgrade_step(line: str) -> None:
+    with pytest.raises(UserError, match=r"mine.py, line 1: .*gone.*pass the corrected file with --system"):
+        load(SystemUsed("mine.py", text=line))
