@@ -13,6 +13,7 @@ _NETWORK_FILE_SYSTEM = re.compile(
     r"nfs4?|cifs|smb\w*|9p|virtiofs|vboxsf|ceph|afs|lustre|gpfs|beegfs|gfs2|ocfs2"
     r"|fuse\.(sshfs|glusterfs|ceph-fuse|s3fs|gcsfuse|rclone|juicefs|grpcfuse)"
 )
+_UNFINISHED_WRITE = re.compile(r".+\.\d+\.tmp")
 _SHARED = ("/tmp", "/var/tmp", "/home", "/opt", "/srv", "/mnt", "/usr/local", "/usr/src")
 
 
@@ -23,6 +24,7 @@ def write_atomically(path: Path, data: bytes, *, sync: bool = False) -> None:
     """
     scratch = path.with_name(f"{path.name}.{os.getpid()}.tmp")
     try:
+        scratch.unlink(missing_ok=True)  # a link of that name must not be followed
         scratch.write_bytes(data)
         if sync:
             sync_path(scratch)
@@ -31,6 +33,15 @@ def write_atomically(path: Path, data: bytes, *, sync: bool = False) -> None:
             sync_path(path.parent)
     finally:
         scratch.unlink(missing_ok=True)
+
+
+def remove_unfinished_writes(directory: Path) -> None:
+    """Remove what ``write_atomically`` has left in killed processes. No process may be writing there."""
+    if directory.is_symlink():
+        return
+    for path in directory.glob("*.tmp"):
+        if _UNFINISHED_WRITE.fullmatch(path.name):
+            path.unlink(missing_ok=True)
 
 
 def sync_path(path: Path) -> None:

@@ -84,7 +84,7 @@ def draw_all(model: RunModel, names: Iterable[str] = PICTURES) -> tuple[list[Pat
             if picture is None:
                 path.unlink(missing_ok=True)
             else:
-                path.write_bytes(picture)
+                write_atomically(path, picture)
                 written.append(path)
         except Exception as error:
             cause = f"{type(error).__name__}: {error}"

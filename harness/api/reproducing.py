@@ -31,6 +31,7 @@ from harness.failures.reproducing.shrinking.checkpoint import ShrinkCheckpoint
 from harness.failures.reproducing.shrinking.clock import ShrinkClock
 from harness.failures.reproducing.shrinking.goal import Goal
 from harness.failures.reproducing.shrinking.output import (
+    claim_shrunk_files,
     write_shrink_facts,
     write_shrunk,
     write_shrunk_plan,
@@ -165,6 +166,8 @@ def shrink(
     _must_be_runnable(plan, run, runner)
     directory = _output_directory(out, target, plan_directory)
     ensure_writable(directory, "--out")
+    for warning in claim_shrunk_files(directory, plan_directory):
+        listener.warning(warning)
     limits = _limits(runner, budget, clock, jobs)
 
     with interruptible(), deadline(clock.work_left_s):

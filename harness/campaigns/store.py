@@ -17,6 +17,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from harness import ownership
 from harness.campaigns.tasks import RunRow, Task, unpack
 from harness.campaigns.views import SCRATCH
 from harness.errors import HarnessFault, UserError, writing_to
@@ -42,7 +43,7 @@ NEW_PARENTS = 3
 """A campaign may have added names to store/campaign, to the store, and to the directory that holds it."""
 DISKS = "data"
 """The nodes' disks in a run. They can be large, and a replay makes them again, so they are neither synced nor copied."""
-FILES_OF_FINDING = (SHRUNK_RUN, SHRUNK_PLAN, BEST_PLAN, SYMPTOM_FILE, SHRUNK_TEST, explanation.FILE)
+FILES_OF_FINDING = (SHRUNK_RUN, SHRUNK_PLAN, BEST_PLAN, SYMPTOM_FILE, SHRUNK_TEST, explanation.FILE, ownership.LIST)
 
 
 class CampaignStore:

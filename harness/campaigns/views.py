@@ -9,6 +9,7 @@ import msgspec
 
 from harness.campaigns.clock import CampaignClock
 from harness.campaigns.tally import CampaignResult
+from harness.files import remove_unfinished_writes
 from harness.record.campaign_database import DATABASE, RESULT, export_views, is_running, read_document
 from harness.record.campaign_verdict import KILLED, RUNNING
 from harness.record.explanation import FILE as EXPLANATION
@@ -114,9 +115,8 @@ def restore_views(directory: Path) -> None:
         result["phase"] = KILLED
         shutil.rmtree(directory / SCRATCH, ignore_errors=True)
         remove_leftovers()
-        for pattern in ("*.tmp", "*/*.tmp", f"*/{SHRUNK_RUN}/*.tmp"):
-            for path in directory.glob(pattern):
-                path.unlink(missing_ok=True)
+        for folder in (directory, *directory.glob("*/"), *directory.glob(f"*/{SHRUNK_RUN}")):
+            remove_unfinished_writes(folder)
     export_views(directory, {RESULT: formatted(result)})
 
 

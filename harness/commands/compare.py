@@ -1,10 +1,13 @@
 """`torture compare`: compare two revisions of the code, or two sets of recorded runs."""
 
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import click
 
+from harness.ownership import claim_outputs, list_outputs
+from harness.commands.output import print_warnings
 from harness.commands.help import Command
 from harness.commands.options import DIRECTORY, FILE, Duration, comparisons_option, jobs_option, json_option, only_with
 from harness.commands.output import emit_result
@@ -15,6 +18,7 @@ SECTIONS = {
     "Real time": "--wall --pairs --duration --hard-wall",
     "Calibration": "--calibrate --runs-file --comparisons",
 }
+OUTPUTS = ("gate.json", "summary.md", "junit.xml", "compare.png", "report.html", "report.css")
 EXAMPLES = {
     "Compare the working tree with the branch main.": "torture compare main .",
 }
@@ -89,6 +93,7 @@ def command(
         raise click.UsageError("name BASE and HEAD: two revisions, baselines, or directories of runs")
     if not options["virtual"] and not options["wall"]:
         raise click.UsageError("--no-virtual and --no-wall leave nothing to compare")
+    print_warnings(claim_outputs(out, OUTPUTS, "--out", holds_results=(out / "gate.json").is_file()))
     base_record = recorded(Path(base))
     head_record = recorded(Path(head))
     if base_record is not None and head_record is not None:
@@ -96,4 +101,7 @@ def command(
     else:
         options["plans"] = options["plans"] or PLANS
         result = compare_revisions(base, head, Path.cwd(), duration_ns=duration_ns, say=progress, **options)
-    return finish(result, out, as_json, "--out")
+    exit_code = finish(result, out, as_json, "--out")
+    with suppress(OSError):  # ``finish`` has reported a full disk
+        list_outputs(out, OUTPUTS)
+    return exit_code

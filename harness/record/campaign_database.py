@@ -19,6 +19,8 @@ from harness.files import is_on_network, write_atomically
 DATABASE = "campaign.sqlite"
 RESULT = "campaign.json"
 ROWS = "rows.jsonl"
+_DIRECTORY_NAME = f"{'[0-9]' * 8}T{'[0-9]' * 6}-*"
+"""Matches the names that ``new_run_directory`` gives."""
 STARTING = "starting"
 """An empty file in a campaign that has not committed its inheritance yet. Such a directory holds only copies."""
 FORMAT_VERSION = 1
@@ -122,7 +124,7 @@ def is_campaign(directory: Path) -> bool:
 
 def remove_false_starts(parent: Path) -> None:
     """Remove the campaigns in ``parent`` that ended while they were starting."""
-    for marker in parent.glob(f"*/{STARTING}"):
+    for marker in parent.glob(f"{_DIRECTORY_NAME}/{STARTING}"):
         with suppress(OSError):  # it is still starting
             descriptor = os.open(marker.parent, os.O_RDONLY | os.O_NOFOLLOW)
             try:

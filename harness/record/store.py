@@ -57,8 +57,10 @@ def ensure_writable(directory: Path, option: str = "--store") -> None:
 
 
 def link_latest(store: Path, directory: Path) -> None:
-    """Point ``store/latest`` at ``directory``, if the file system supports symbolic links."""
+    """Point ``store/latest`` at ``directory``, if the file system supports symbolic links and no file has that name."""
     link = store / LATEST
+    if link.exists() and not link.is_symlink():
+        return
     scratch = store / f".{LATEST}.{os.getpid()}"
     try:
         scratch.unlink(missing_ok=True)

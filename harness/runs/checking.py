@@ -30,6 +30,7 @@ from harness.runs import early_end
 from harness.runs.disturbances import blames_full_disk
 from harness.stored.plans import load_plan
 
+_INDEX_TITLE = b"<title>Runs in "
 PICTURES_VARIABLE = "TORTURE_PICTURES"
 """If this environment variable is 0, reports have no PNG files, which take most of the time to write one."""
 
@@ -156,6 +157,9 @@ def index_store(store: Path) -> list[str]:
     try:
         from reports.pages.index import write_index
 
+        page = store / "index.html"
+        if page.exists() and _INDEX_TITLE not in page.read_bytes():
+            return [f"{page} was not replaced, because torture did not write it; choose another place with --store"]
         write_index(store)
     except Exception as error:
         return [f"{store / 'index.html'} could not be written: {type(error).__name__}: {error}"]

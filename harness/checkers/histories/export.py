@@ -12,6 +12,7 @@ from harness.checkers.case import Case
 from harness.checkers.histories.native import NativeEvent
 from harness.checkers.model import LOCAL_READ
 from harness.errors import UserError
+from harness.ownership import claim_outputs, write_output
 from harness.plugins.registry import plugin_for
 from harness.record.rows import NO_NODE, Operation, RecordedRun
 from harness.stored.plans import load_plan
@@ -110,11 +111,15 @@ def export_run(directory: Path, target: Path) -> None:
         if op.f != LOCAL_READ
     ]
     metadata = _metadata(case)
-    writer = {".edn": write_edn, ".jsonl": write_native}.get(target.suffix)
-    if writer is None:
+    if target.suffix == ".edn":
+        lines: Iterable[bytes] = map(str.encode, edn_lines(history, metadata=metadata))
+    elif target.suffix == ".jsonl":
+        lines = native_lines(history, metadata)
+    else:
         raise UserError(f"--export {target}: the name must end in .edn (for Jepsen's tools) or .jsonl (native)")
     try:
-        writer(target, history, metadata=metadata)
+        claim_outputs(target.parent, [target.name], "--export")
+        write_output(target, b"".join(line + b"\n" for line in lines))
     except OSError as error:
         raise UserError(f"cannot write {target}: {error.strerror}") from error
 

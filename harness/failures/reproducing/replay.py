@@ -5,7 +5,6 @@ tries.
 """
 
 import os
-import shutil
 import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -17,6 +16,7 @@ from harness.failures.reproducing.backend_choice import search_backend
 from harness.failures.reproducing.recorded_runner import RecordedRunner
 from harness.failures.reproducing.runner import Attempt, runner_for
 from harness.failures.reproducing.runner import Runner as BackendRunner
+from harness.record.replacing import can_hold_run, replacing_run
 from harness.record.results import Verdict, Violation, read_results
 from harness.record.store import environment, load_plan_or_run, read_environment
 from nemesis.plan import Plan
@@ -110,7 +110,7 @@ def replay_plan(
     changed: tuple[str, ...] = ()
     kept = ""
     mismatch = ""
-    keep_record = run is not None and not plan_runner.in_memory and os.access(run, os.W_OK)
+    keep_record = run is not None and not plan_runner.in_memory and os.access(run, os.W_OK) and can_hold_run(run / REPLAY)
     with tempfile.TemporaryDirectory(prefix=".replay-", dir=run if keep_record else None) as scratch:
         attempts = list(_attempts(plan_runner, plan, Path(scratch), rule, tries))
         last = attempts[-1]
@@ -119,8 +119,8 @@ def replay_plan(
             if digest and last.digest not in ("", digest) and isinstance(plan_runner, RecordedRunner):
                 mismatch = plan_runner.difference(run, Path(last.directory))
         if run is not None and keep_record:
-            shutil.rmtree(run / REPLAY, ignore_errors=True)
-            plan_runner.keep(plan, last, run / REPLAY)
+            with replacing_run(run / REPLAY):
+                plan_runner.keep(plan, last, run / REPLAY)
             kept = str(run / REPLAY)
     results = tuple(map(_try, attempts))
     repeatable = len({one.digest for one in results}) == 1

@@ -1,13 +1,14 @@
 """Writes the results of shrinking: the plan, a pytest test that fails while the bug exists, and the plan's run."""
 
-import shutil
 from pathlib import Path
 
 import msgspec
 
+from harness.errors import UserError
 from harness.failures.reproducing.runner import Attempt, runner_for
 from harness.failures.reproducing.shrinking.result import ShrinkResult
-from harness.files import write_atomically
+from harness.ownership import claim_outputs, not_replaced, write_output
+from harness.record.replacing import can_hold_run, is_recorded_run, replacing_run
 from harness.record.results import SHRINK_FACTS, SHRUNK_PLAN, SHRUNK_RUN, ShrinkFacts
 from harness.stored.plans import encode_recorded
 from nemesis.plan import Plan
@@ -15,9 +16,20 @@ from nemesis.plan import Plan
 SHRUNK_TEST = "test_shrunk.py"
 
 
+def claim_shrunk_files(directory: Path, source: Path | None) -> list[str]:
+    """Raises UserError if the results would replace a file of the user's, or the input ``source``. Returns warnings."""
+    run = directory / SHRUNK_RUN
+    if not can_hold_run(run):
+        raise not_replaced(run, "--out")
+    if source is not None and source.resolve().is_relative_to(run.resolve()):
+        raise UserError(f"the result would replace {run}, which holds the input; choose another place with --out")
+    holds_results = is_recorded_run(directory) or is_recorded_run(run)
+    return claim_outputs(directory, (SHRUNK_PLAN, SHRUNK_TEST), "--out", holds_results=holds_results)
+
+
 def write_shrunk_plan(plan: Plan, directory: Path) -> Path:
     """Write the plan atomically, since it is rewritten after every improvement."""
-    write_atomically(path := directory / SHRUNK_PLAN, encode_recorded(plan), sync=True)
+    write_output(path := directory / SHRUNK_PLAN, encode_recorded(plan), sync=True)
     return path
 
 
@@ -25,7 +37,7 @@ def write_shrunk(result: ShrinkResult, directory: Path) -> tuple[Path, Path]:
     """Store the plan and the test in ``directory``; returns their paths."""
     plan_path = write_shrunk_plan(result.plan, directory)
     test_path = directory / SHRUNK_TEST
-    test_path.write_text(regression_test(result, plan_path.name), encoding="utf-8")
+    write_output(test_path, regression_test(result, plan_path.name).encode())
     return plan_path, test_path
 
 
@@ -33,9 +45,8 @@ def write_shrunk_run(result: ShrinkResult, directory: Path, attempt: Attempt | N
     """Store the shrunk plan's run, ``attempt`` or a new one, as ``directory/shrunk/``. An older one is replaced."""
     runner = runner_for(result.backend)
     run = directory / SHRUNK_RUN
-    if run.is_dir():
-        shutil.rmtree(run)
-    runner.keep(result.plan, attempt or runner.attempt(result.plan, directory), run)
+    with replacing_run(run):
+        runner.keep(result.plan, attempt or runner.attempt(result.plan, directory), run)
     write_shrink_facts(result, run)
     return run
 
