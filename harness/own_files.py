@@ -15,6 +15,7 @@ from typing import Any, TypeVar, overload
 
 import harness
 from harness.errors import UserError
+from harness.trust import admit_file
 
 Base = TypeVar("Base")
 
@@ -96,6 +97,7 @@ def _load(path: Path) -> ModuleType:
         text = path.read_bytes()
     except OSError as error:
         raise UserError(f"{path}: {error.strerror}; expected FILE.py or FILE.py:Class") from error
+    admit_file(path)
     digest = hashlib.sha256(str(path.resolve()).encode() + text).hexdigest()
     name = f"_own_{path.stem}_{digest[:16]}"
     if name in sys.modules:

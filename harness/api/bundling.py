@@ -15,15 +15,22 @@ from harness.record.results import SHRUNK_PLAN, SHRUNK_RUN
 from harness.record.store import find_run
 from harness.runs.bundle_file import PLANS, SUFFIX, is_bundle
 from harness.runs.execute import execute
-from harness.runs.stored_code import announce_code_of_run
+from harness.runs.stored_code import admit_plan
 from harness.stored.plans import load_plan
 from harness.temporary import TemporaryDirectory
+from harness.trust import reading
 from harness.workers.interrupt import interruptible
 from nemesis.plan import PlanError
 
 
 def bundle(
-    run: PathLike, *, out: PathLike | None = None, image: bool = False, add: Sequence[PathLike] = (), trial: bool = True
+    run: PathLike,
+    *,
+    out: PathLike | None = None,
+    image: bool = False,
+    add: Sequence[PathLike] = (),
+    trial: bool = True,
+    trust: bool = False,
 ) -> Bundle:
     """Write one file that another person can replay or retest: the run's plan and shrunk plan, the system file, the
     files that the run opened, versions and a description. Secrets are left out.
@@ -31,7 +38,7 @@ def bundle(
     ``run`` may also be a plan file. If it has no run beside it, it is run first.
     ``out`` is a file or a directory; by default the current directory. ``image`` includes the container images, and
     ``add`` more files and directories. With ``trial``, it raises UserError unless the bundle starts in an empty
-    directory.
+    directory. The plan's code is executed, so it must be code that you have run here before, unless you pass ``trust``.
     """
     path = Path(run)
     if not (path / "plan.json").is_file() and (path / SHRUNK_PLAN).is_file():  # the output of `torture shrink PLAN`
@@ -47,12 +54,12 @@ def bundle(
     for extra in added:
         if not extra.exists():
             raise UserError(f"--add {extra}: no such file or directory")
-    with ExitStack() as stack:
+    with reading(trust=trust), ExitStack() as stack:
         if directory is None:
             directory = _record(path, stack.enter_context(TemporaryDirectory()))
-        else:
-            announce_code_of_run(directory)
         shrunk = path if not is_whole_run and _is_shrunk(path) else directory / SHRUNK_PLAN
+        for plan in filter(Path.is_file, (directory / "plan.json", shrunk)):
+            admit_plan(load_plan(plan))
         return publish(directory, added, file, image, trial, shrunk)
 
 
@@ -72,6 +79,7 @@ def _recorded_run(path: Path) -> Path | None:
 def _record(path: Path, scratch: Path) -> Path:
     """A bundle needs a verdict, and the list of the files that the run opens."""
     plan = given_plan(None, {"plan": path}, Listener())
+    admit_plan(plan)
     backend = plan.reproducer.backend if plan.reproducer else deterministic_backend(plan)
     with interruptible():
         return execute(plan, scratch, backend=backend, directory=scratch / path.stem, report=False).directory

@@ -1,5 +1,6 @@
 """The public function ``check``."""
 
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -10,13 +11,15 @@ from harness.errors import UserError
 from harness.own_files import errors_of
 from harness.record.results import CheckResult
 from harness.record.store import find_run
-from harness.runs.checking import check_run, render
+from harness.runs.checking import check_stored_run, render
 from harness.runs.result import RunResult
-from harness.runs.stored_code import announce_code_of_run
+from harness.trust import reading
 
 
-def check(target: PathLike, **options: Any) -> RunResult | CheckResult:
+def check(target: PathLike, *, trust: bool = False, **options: Any) -> RunResult | CheckResult:
     """Check a recorded run again, which returns a ``RunResult``; or check a history file from another tool.
+
+    The code of a run is executed only if you have run it here before, or with ``trust``.
 
     For a history, ``options`` are those of ``torture check``, such as ``model="register"``, ``level="serializable"`` or
     ``fields={"start": "call_ms"}``, and the result has ``verdict``, ``summary`` and ``violations``.
@@ -31,9 +34,12 @@ def check(target: PathLike, **options: Any) -> RunResult | CheckResult:
             raise UserError(str(error)) from error
     refuse_history_options(list(options))
     directory = find_run(path)
-    announce_code_of_run(directory)
-    result = RunResult(directory, check_run(directory))
-    render(directory)
+    warnings: list[str] = []
+    with reading(trust=trust):
+        result = RunResult(directory, check_stored_run(directory, warnings))
+        render(directory)
+    for warning in warnings:
+        print(f"warning: {warning}", file=sys.stderr)
     return result
 
 

@@ -15,7 +15,7 @@ from harness.campaigns.earlier import EarlierCampaign, load_earlier
 from harness.campaigns.memory import CampaignMemory
 from harness.errors import UserError
 from harness.record.search_files import Search, read_search
-from harness.redaction.masking import concealed_arguments
+from harness.redaction.arguments import masked_words
 from harness.systems.loading.find import DEFAULT_SYSTEM
 from nemesis.plan import SystemUsed
 
@@ -102,7 +102,7 @@ def _command_line(options: Mapping[str, Any]) -> str:
             values = list(value) if name == "settings" else [",".join(map(str, value)) or "none"]
         for one in values:
             words += [flags([name]), _spelled(one)]
-    return shlex.join(concealed_arguments(words))
+    return shlex.join(masked_words(words))
 
 
 def _spelled(value: object) -> str:

@@ -30,6 +30,7 @@ from harness.record import explanation
 from harness.record.campaign_database import ROWS, STARTING, CampaignDatabase, remove_false_starts
 from harness.record.results import SHRUNK_PLAN, SHRUNK_RUN, read_results, write_results
 from harness.record.store import LATEST, environment, link_latest, new_run_directory, write_environment, write_plan
+from harness.runs.stored_code import remember_code
 from harness.workers.deadline import OutOfTime
 from harness.workers.interrupt import deferred_interrupts
 from harness.workers.pool import WorkerDied, call_within_deadline
@@ -267,6 +268,7 @@ class CampaignStore:
 
     def _keep_run(self, task: Task, row: RunRow, kept: Path) -> None:
         plan = row.plan or task.make_plan()
+        remember_code(plan)  # the run may have been on another machine
         if self._runner.in_memory and row.rule:  # such a run is recorded by running it again
             shutil.rmtree(kept, ignore_errors=True)
             self._runner.keep(plan, Attempt(row.rule, row.sentence), kept)

@@ -15,7 +15,7 @@ from harness.record.campaign_verdict import KILLED, RUNNING
 from harness.record.explanation import FILE as EXPLANATION
 from harness.record.explanation import run_to_explain
 from harness.record.results import SHRUNK_RUN
-from harness.runs.checking import check_run, render, render_campaign
+from harness.runs.checking import check_stored_run, render, render_campaign
 from harness.temporary import remove_leftovers
 
 SCRATCH = "running"
@@ -133,11 +133,11 @@ def write_all_reports(directory: Path) -> list[str]:
 
 def _checked_again(runs: Sequence[Path]) -> list[str]:
     """Check the records whose results a kill or a full disk has prevented."""
-    warnings = []
+    warnings: list[str] = []
     for run in runs:
         if (run / "history").is_dir() and not (run / "results.json").is_file():
             try:
-                check_run(run)
+                check_stored_run(run, warnings)
             except Exception as error:
                 warnings.append(f"{run} could not be checked: {error}")
     return warnings

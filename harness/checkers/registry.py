@@ -34,6 +34,7 @@ from harness.plugins.registry import plugin_for
 from harness.record.results import CheckResult, Verdict
 from harness.record.rows import RecordedRun
 from harness.record.unmasked_checks import with_unmasked_checks
+from harness.trust import UntrustedCode
 from nemesis.plan import Plan
 
 Check = Callable[[Case], CheckResult]
@@ -99,6 +100,8 @@ def guarded(name: str, about: str, check: Callable[[Case], Result], case: Case) 
     """Run one checker. If it raises, the result is ERROR with the traceback in its stats, never a pass."""
     try:
         return check(case)
+    except UntrustedCode as error:
+        return CheckResult(name, Verdict.INCONCLUSIVE, str(error), about=about)
     except Exception as error:
         summary = f"the checker raised {type(error).__name__}: {error}"
         return CheckResult(

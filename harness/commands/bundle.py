@@ -8,7 +8,7 @@ import msgspec
 
 from harness.commands.control_characters import one_line
 from harness.commands.help import Command
-from harness.commands.options import PATH, json_option
+from harness.commands.options import PATH, json_option, trust_option
 from harness.commands.output import emit_result
 
 EXAMPLES = {
@@ -22,13 +22,16 @@ EXAMPLES = {
 @click.option("--image", is_flag=True, help="Include the container images.")
 @click.option("--add", type=PATH, multiple=True, help="Include this file or directory too. Repeatable.")
 @click.option("--no-trial", is_flag=True, help="Do not check that the bundle starts in an empty directory.")
+@trust_option
 @json_option
-def command(run: Path, out: Path | None, image: bool, add: tuple[Path, ...], no_trial: bool, as_json: bool) -> int:
+def command(
+    run: Path, out: Path | None, image: bool, add: tuple[Path, ...], no_trial: bool, trust: bool, as_json: bool
+) -> int:
     """Write one file that another person can replay or retest. It holds the plan and the shrunk plan of a run (default:
     store/latest), the system file, the files that the run opened, versions and a description. Secrets are left out."""
     from harness.api.bundling import bundle
 
-    written = bundle(run, out=out, image=image, add=add, trial=not no_trial)
+    written = bundle(run, out=out, image=image, add=add, trial=not no_trial, trust=trust)
     if as_json:
         return emit_result(0, msgspec.to_builtins(written), verdict=None)
     click.echo(written.description)

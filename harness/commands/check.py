@@ -11,13 +11,14 @@ import click
 
 from harness.commands.control_characters import one_line
 from harness.commands.help import Command
-from harness.commands.options import FILE, PATH, Choice, Name, given_flags, json_option
+from harness.commands.options import FILE, PATH, Choice, Name, given_flags, json_option, trust_option
 from harness.commands.output import emit, emit_result, print_headline
 from harness.commands.wrapping import wrapped
 from harness.consistency_levels import ISOLATION, LEVELS
 from harness.errors import UserError
 from harness.own_files import errors_of, is_own_file
 from harness.record.results import EXIT_CODES, CheckResult
+from harness.trust import reading
 
 MAX_LINE = 2000
 """Longer lines of an explanation are cut; ``--json`` has them in full."""
@@ -106,8 +107,9 @@ EXAMPLES = {
 @click.option("--encoding", metavar="NAME", help="Encoding of a file that is not Unicode, such as cp1252.")
 @click.option("--steps", type=click.IntRange(1), help="Search budget. If it runs out, the verdict is INCONCLUSIVE.")
 @click.option("--export", type=FILE, help="Also write a run's history as FILE.edn or FILE.jsonl.")
+@trust_option
 @json_option
-def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> int:
+def command(path: Path, as_json: bool, export: Path | None, trust: bool, **options: Any) -> int:
     """Check a stored run again (default: store/latest), or check a history that another tool recorded.
 
     A history can be Jepsen's history.edn, log or store folder, JSON, CSV, or a report of etcd's robustness tests, and
@@ -124,7 +126,8 @@ def command(path: Path, as_json: bool, export: Path | None, **options: Any) -> i
         return _check_file(path, as_json, options)
     if path.suffix and not path.exists():
         raise UserError(f"no such file: {path}")
-    return _check_stored_run(path, as_json, export, options)
+    with reading(trust=trust):
+        return _check_stored_run(path, as_json, export, options)
 
 
 def _check_stored_run(path: Path, as_json: bool, export: Path | None, options: dict[str, Any]) -> int:
@@ -132,16 +135,14 @@ def _check_stored_run(path: Path, as_json: bool, export: Path | None, options: d
     from harness.checkers.histories.export import export_run
     from harness.commands.run_output import print_verdict, summary
     from harness.record.store import find_run
-    from harness.runs.checking import check_run, render
-    from harness.runs.stored_code import announce_code_of_run
+    from harness.runs.checking import check_stored_run, render
 
     directory = find_run(path)
     refuse_history_options(given_flags(*(name for name, value in options.items() if value != "auto")))
-    announce_code_of_run(directory)
     if export is not None:
         export_run(directory, export)
     warnings: list[str] = []
-    results = check_run(directory, warnings)
+    results = check_stored_run(directory, warnings)
     warnings += render(directory)
     if as_json:
         emit(summary(results, directory) | {"warnings": warnings})

@@ -6,12 +6,11 @@ from typing import Any
 
 import click
 
-from harness.ownership import claim_outputs, list_outputs
-from harness.commands.output import print_warnings
 from harness.commands.help import Command
 from harness.commands.options import DIRECTORY, FILE, Duration, comparisons_option, jobs_option, json_option, only_with
-from harness.commands.output import emit_result
+from harness.commands.output import emit_result, print_warnings
 from harness.commands.progress import Terminal
+from harness.ownership import claim_outputs, list_outputs
 
 SECTIONS = {
     "Virtual time": "--virtual --plans --salts --jobs",

@@ -101,6 +101,11 @@ def _reserve_stdout(context: click.Context, parameter: click.Parameter, as_json:
     return as_json
 
 
+def trust_option(function: Function) -> Function:
+    text = "Execute the code that the run contains or names, even if you have not run it here before."
+    return click.option("--trust", is_flag=True, help=text)(function)
+
+
 def json_option(function: Function) -> Function:
     about = "Print one JSON object, and nothing else, on standard output."
     return click.option("--json", "as_json", is_flag=True, callback=_reserve_stdout, help=about)(function)

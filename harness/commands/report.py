@@ -6,10 +6,11 @@ import click
 import msgspec
 
 from harness.commands.help import Command
-from harness.commands.options import PATH, json_option
+from harness.commands.options import PATH, json_option, trust_option
 from harness.commands.output import emit_result, print_warnings
 from harness.errors import UserError
 from harness.record.campaign_verdict import FINISHED
+from harness.trust import reading
 
 EXAMPLES = {
     "Write the report of the newest campaign again.": "torture report store/campaign/latest",
@@ -19,17 +20,22 @@ EXAMPLES = {
 @click.command(cls=Command, examples=EXAMPLES)
 @click.argument("run", type=PATH, default="store/latest")
 @click.option("--baseline", type=PATH, metavar="RUN", help="Another run to compare with, side by side.")
+@trust_option
 @json_option
-def command(run: Path, baseline: Path | None, as_json: bool) -> int:
+def command(run: Path, baseline: Path | None, trust: bool, as_json: bool) -> int:
     """Write the report of a run or a campaign (default: store/latest) again. The verdict does not change.
 
     Given the JSON file of a kill matrix, such as docs/kill-matrix.json, it writes a page beside that file.
     """
+    with reading(trust=trust):
+        return _report(run, baseline, as_json)
+
+
+def _report(run: Path, baseline: Path | None, as_json: bool) -> int:
     from harness.record.campaign_database import is_campaign
     from harness.record.results import read_results
     from harness.record.store import find_run
-    from harness.runs.checking import check_run, render
-    from harness.runs.stored_code import announce_code_of_run
+    from harness.runs.checking import check_stored_run, render
 
     if run.is_file() and run.suffix == ".json":
         from harness.devtools.kill_matrix.page import write_page
@@ -39,12 +45,10 @@ def command(run: Path, baseline: Path | None, as_json: bool) -> int:
     if is_campaign(run):
         return _report_campaign(run, as_json)
     directory = find_run(run)
-    if (directory / "results.json").is_file():
-        results = read_results(directory)
-    else:
-        announce_code_of_run(directory)
-        results = check_run(directory)
-    warnings = render(directory, None if baseline is None else find_run(baseline))
+    warnings: list[str] = []
+    is_checked = (directory / "results.json").is_file()
+    results = read_results(directory) if is_checked else check_stored_run(directory, warnings)
+    warnings += render(directory, None if baseline is None else find_run(baseline))
     return _finish(as_json, results.verdict, directory, directory / "report.html", warnings)
 
 

@@ -29,6 +29,7 @@ from harness.make_torture.progress import PartProgress
 from harness.make_torture.screen import COLUMNS, brief, result_screen
 from harness.make_torture.system_parts import as_words, given_options, system_parts
 from harness.record.results import EXIT_INTERRUPTED
+from harness.redaction.output import write_masked
 from harness.runs.result import RunResult
 from harness.systems.loading import find
 from harness.workers.interrupt import INTERRUPTS, deferred_interrupts
@@ -196,7 +197,7 @@ def _saved_traceback(part: Part, error: BaseException) -> Path | None:
     path = part.store / f"error-{part.title.replace(' ', '-')}.txt"
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text("".join(traceback.format_exception(error)), encoding="utf-8", errors="backslashreplace")
+        write_masked(path, "".join(traceback.format_exception(error)).encode(errors="backslashreplace"))
     except OSError:
         traceback.print_exception(error)
         return None

@@ -20,7 +20,7 @@ from harness.profiling.earlier import DEFAULT_WORKLOAD
 from harness.profiling.plans import cell_plan, why_unavailable
 from harness.profiling.service import service_of
 from harness.record.profile import HEALTHY, Cell, CellRun, Profile, Service, Setup
-from harness.redaction.masking import concealed_arguments
+from harness.redaction.arguments import masked_words
 from harness.runs.checking import move_run, render
 from harness.systems.loading.from_plan import named_system
 from harness.text.lists import joined
@@ -242,7 +242,7 @@ class Profiler:
 def system_text(plan: Plan) -> str:
     system = named_system(plan)
     settings = [f"{name}={value}" for name, value in system.settings.items()]
-    words = [system.name, *concealed_arguments([*system.arguments, *settings])]
+    words = [system.name, *masked_words([*system.arguments, *settings])]
     if plan.mutant is not None:
         words.append(f"with {plan.mutant.id}")
     return " ".join(words)

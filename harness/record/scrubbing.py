@@ -20,8 +20,8 @@ from harness.record.observations import DISK_AT_START
 from harness.record.rows import FaultEvent, Operation, Row, RowWriter, read_rows
 from harness.record.search_files import SITES
 from harness.record.unmasked_logs import has_unmasked_logs
-from harness.redaction.credentials import PRIVATE_KEY, private_keys_in
 from harness.redaction.masking import Mask
+from harness.redaction.output import evident_secrets
 from harness.redaction.secret_files import has_secret_name, likely_secret_files, secrets_in_files
 from nemesis.triggers.file_names import NUMBER
 
@@ -33,12 +33,11 @@ _DISKS = (Path("data"), DISK_AT_START)
 
 
 def secrets_in_record(directory: Path) -> dict[str, str]:
-    """Value -> name: the secrets in files on the nodes' disks, and the private keys that were logged or sent."""
+    """Value -> name: the secrets in files on the nodes' disks, and the keys and tokens that were logged or sent."""
     on_disks = (file for disk in _disks(directory) for file in likely_secret_files(disk) if not file.is_symlink())
     secrets = secrets_in_files(on_disks)
     for file in [*_regular_files(directory / "logs"), *directory.glob(str(WIRE))]:
-        for key in private_keys_in(file.read_bytes()):
-            secrets.setdefault(key, PRIVATE_KEY)
+        secrets = evident_secrets(file.read_bytes()) | secrets
     return secrets
 
 

@@ -19,7 +19,7 @@ from harness.record.campaign_database import is_campaign
 from harness.record.own_commit import own_commit
 from harness.record.profile import is_profile
 from harness.record.rows import DECIDED_KINDS, AgentEvent, FaultEvent, Operation, RowWriter
-from harness.redaction.masking import concealed_arguments
+from harness.redaction.arguments import masked_words
 from harness.stored.backend_names import migrated_environment
 from harness.stored.plans import encode_recorded, load_plan, running_version
 from nemesis.plan import Plan
@@ -98,7 +98,7 @@ def environment() -> dict[str, Any]:
         "system": f"{platform.system()} {platform.release()}",
         "machine": platform.machine(),
         "cpus": os.cpu_count(),
-        "command": " ".join(["torture", *concealed_arguments(sys.argv[1:])]),
+        "command": " ".join(["torture", *masked_words(sys.argv[1:])]),
         **_versions(),
     }
 

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator
 from functools import lru_cache
 from typing import NamedTuple
 
+from harness.redaction.provider_tokens import JSON_WEB_TOKEN, TOKEN, provider_tokens_in
 from harness.redaction.url_tokens import tokens_in_urls
 
 _WORD_BREAK = re.compile(r"[^A-Za-z0-9]+|(?<=[a-z])(?=[A-Z])")
@@ -95,6 +96,12 @@ def is_secret_name(name: str) -> bool:
     return bool(_HAS_SECRET_WORD.search(words) or _ENDS_IN_SECRET_WORD.search(words)) and not names_setting(words)
 
 
+def is_credential_name(name: str) -> bool:
+    """Stricter than ``is_secret_name``, for the options of a command and the keys of a file."""
+    words = normalized(name)
+    return bool(_ENDS_IN_SECRET_WORD.search(words)) and not names_setting(words) and words != "KEY"
+
+
 def names_setting(name: str) -> bool:
     return bool(_NAMES_SETTING.search(normalized(name)))
 
@@ -162,12 +169,14 @@ def _candidates(text: str) -> Iterator[Credential]:
     for pattern in _NAMED_VALUES:
         for match in pattern.finditer(text):
             name = normalized(match["name"])
-            if _ENDS_IN_SECRET_WORD.search(name) and not names_setting(name) and name != "KEY":
+            if is_credential_name(name):
                 start, end = _value_span(match)
                 following = _NEXT_SETTING.search(text, start, end + _NAME_LETTERS_MAX) if match["bare"] else None
                 yield Credential(start, min(end, following.start()) if following else end, name)
     for pattern in _PLACED_VALUES:
         yield from (Credential(*_value_span(match), "PASSWORD") for match in pattern.finditer(text))
+    for token in (*provider_tokens_in(text), *JSON_WEB_TOKEN.finditer(text)):
+        yield Credential(*token.span(), TOKEN)
     yield from (Credential(start, end, "URL_TOKEN") for start, end in tokens_in_urls(text))
 
 

@@ -24,11 +24,14 @@ from harness.redaction.credentials import (
     looks_random,
     names_setting,
 )
+from harness.redaction.provider_tokens import provider_tokens_in
 from harness.redaction.secret_spellings import FRAGMENT_BYTES, Spelling, spellings_of
 from harness.redaction.url_secrets import has_url_secrets
 
 PLACEHOLDER = re.compile(r"\$\{secret:([^{}]+)\}")
 SHELL_VARIABLE = re.compile(r"\w*PATH|HOME|USER|HOSTNAME|(OLD)?PWD|LANG|LC_\w+|TERM|TZ|PYTEST_\w+|GIT_CONFIG_KEY_\d+|_")
+ARGUMENT_PREFIX = "TORTURE_SECRET_"
+"""Begins the name of a variable that holds a secret from a system's arguments."""
 LONG_FRAGMENT_BYTES = 12
 """A fragment of this length is masked even if it looks like ordinary text."""
 CONTEXT_BYTES = 64
@@ -47,6 +50,8 @@ _LAST_WORD = re.compile(r"""(?<=[\s"',])[^\s"',]{1,100}\Z""")
 
 def looks_secret(name: str, value: str, *, used: bool) -> bool:
     """``used``: whether the system refers to the variable. The shell's other variables need more evidence."""
+    if name.startswith(ARGUMENT_PREFIX) or any(provider_tokens_in(value)):
+        return can_be_secret(value)
     if not can_be_secret(value) or SHELL_VARIABLE.fullmatch(name):
         return False
     if is_secret_name(name):
@@ -353,18 +358,13 @@ def _pattern_for(secret: bytes) -> bytes:
     return re.escape(secret)
 
 
-def concealed_arguments(arguments: Sequence[str]) -> tuple[str, ...]:
-    """Arguments for a plan to store. The shell may have expanded a secret in them, as in ``--password=$PASSWORD``."""
-    values = {word for argument in arguments for word in re.split(r"[\s=]", argument)}
-    used = [name for name, value in os.environ.items() if value in values and is_secret_name(name)]
-    return tuple(map(Mask(shell_secrets(used), reversible=True).text, arguments))
-
-
 def reveal(text: str, variables: Mapping[str, str] = os.environ) -> str:
     """Replace the placeholders in a stored text with today's values. Raises UserError."""
 
     def value_of(placeholder: re.Match[str]) -> str:
         name = placeholder[1]
+        if name not in variables and name.startswith(ARGUMENT_PREFIX):
+            raise UserError(f"the secret in the plan's argument {text!r} was not stored; set the variable {name} to it")
         if name not in variables:
             raise UserError(f"the plan needs the variable {name}, whose value was not stored; set it in your shell")
         return variables[name]

@@ -8,16 +8,19 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import IO, Any, NamedTuple, TypeVar
 
 from harness.errors import UserError
 from harness.own_files import file_of
 from harness.record.own_commit import git_environment
+from harness.redaction.output import write_masked
+from harness.redaction.secret_files import likely_secret_files
 from harness.regression.checkout import check_out
 from harness.regression.confined_build import INSTALL_ADVICE, TRUST_VARIABLE, confined, discarded_code
 from harness.regression.repository import Commit, Repository
@@ -143,11 +146,19 @@ class PrivateTree(AbstractContextManager["PrivateTree"]):
 
 
 def run_build(command: str, place: Place, log: Path, also_writable: Sequence[Path] = ()) -> Built:
-    """Run a shell command that may change only the tree, with its output in ``log``. Raises BuildFailed."""
+    """Run a shell command that may change only the tree, with its masked output in ``log``. Raises BuildFailed."""
     began_ns = time.time_ns()
-    with TemporaryDirectory() as scratch:
+    log.parent.mkdir(parents=True, exist_ok=True)
+    with TemporaryDirectory() as scratch, tempfile.TemporaryFile() as output:
         words = confined(place.relocated(command), [place.tree, *also_writable], scratch)
-        code = _exit_code(words, place, log)
+        try:
+            code = _exit_code(words, place, output)
+        except subprocess.TimeoutExpired:
+            raise BuildFailed(f"the build did not end within {BUILD_LIMIT_S // 3600} hours; see {log}") from None
+        finally:
+            output.seek(0)
+            files = [*likely_secret_files(place.original), *likely_secret_files(place.tree)]
+            write_masked(log, output.read(), command=command, files=files)
         discarded = discarded_code(scratch)
     if code == 0:
         return Built(began_ns, discarded)
@@ -157,22 +168,18 @@ def run_build(command: str, place: Place, log: Path, also_writable: Sequence[Pat
     raise BuildFailed(failure)
 
 
-def _exit_code(words: Sequence[str], place: Place, log: Path) -> int:
-    log.parent.mkdir(parents=True, exist_ok=True)
-    with log.open("wb") as output:
-        process = subprocess.Popen(
-            words,
-            cwd=place.directory,
-            env=place.environment(),
-            stdin=subprocess.DEVNULL,
-            stdout=output,
-            stderr=output,
-            start_new_session=True,
-        )
+def _exit_code(words: Sequence[str], place: Place, output: IO[bytes]) -> int:
+    process = subprocess.Popen(
+        words,
+        cwd=place.directory,
+        env=place.environment(),
+        stdin=subprocess.DEVNULL,
+        stdout=output,
+        stderr=output,
+        start_new_session=True,
+    )
     try:
         return process.wait(BUILD_LIMIT_S)
-    except subprocess.TimeoutExpired:
-        raise BuildFailed(f"the build did not end within {BUILD_LIMIT_S // 3600} hours; see {log}") from None
     finally:
         with suppress(ProcessLookupError, PermissionError):
             os.killpg(process.pid, signal.SIGKILL)

@@ -4,6 +4,7 @@ import os
 import shlex
 import shutil
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -29,6 +30,7 @@ from harness.record.store import read_environment
 from harness.runs import early_end
 from harness.runs.disturbances import blames_full_disk
 from harness.stored.plans import load_plan
+from harness.trust import refusals, remember_admitted
 
 _INDEX_TITLE = b"<title>Runs in "
 PICTURES_VARIABLE = "TORTURE_PICTURES"
@@ -41,6 +43,41 @@ def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
     If ``warnings`` is given, a failure to write the results is appended to it instead of raised, and the verdict still
     holds. ``errors`` are harness errors that the caller knows of, but that a full disk may have kept out of the record.
     """
+    results = _results_of(directory, errors)
+    remember_admitted()
+    _store(directory, results, warnings)
+    return results
+
+
+def check_stored_run(directory: Path, warnings: list[str]) -> Results:
+    """Like ``check_run``, for a run that anybody may have recorded. Call it within ``reading``.
+
+    If code was refused, nothing is written and the run cannot pass. A stored FAIL stands unless the check is complete.
+    """
+    with refusals() as refused:
+        results = _results_of(directory, ())
+    if refused:
+        warnings.append(f"the check is incomplete: {refused[0]}")
+    is_complete = not refused and results.verdict in (Verdict.PASS, Verdict.FAIL)
+    if not is_complete and (failure := _stored_failure(directory)):
+        why = "" if refused else f": {results.sentence}"
+        warnings.append(f"this is the stored verdict, because the run could not be checked in full{why}")
+        return failure
+    if not refused:
+        _store(directory, results, warnings)
+    elif results.verdict is not Verdict.FAIL:
+        results = _without_failures(results, str(refused[0]))
+    return results
+
+
+def _stored_failure(directory: Path) -> Results | None:
+    with suppress(OSError, UserError):
+        results = read_results(directory)
+        return results if results.verdict is Verdict.FAIL else None
+    return None
+
+
+def _results_of(directory: Path, errors: Sequence[str]) -> Results:
     plan = load_plan(directory / "plan.json")
     environment = read_environment(directory)
     rows = [row for row in RecordedRun(directory).faults() if not row.is_planned]
@@ -68,6 +105,10 @@ def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
         results = _without_failures(results, "the disk was full")
     if not any(row.kind == "aborted" and row.evidence.get("disturbed") for row in rows):  # else they are consequences
         results = with_harness_errors(results, all_errors)
+    return results
+
+
+def _store(directory: Path, results: Results, warnings: list[str] | None) -> None:
     try:
         write_results(directory, results)
     except OSError as error:
@@ -75,7 +116,6 @@ def check_run(directory: Path, warnings: list[str] | None = None, errors: Sequen
             raise
         again = f"torture check {shlex.quote(str(directory))}"
         warnings.append(f"results.json could not be written: {error.strerror}; free some disk space, then run: {again}")
-    return results
 
 
 def move_run(source: Path, directory: Path) -> None:

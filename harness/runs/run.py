@@ -44,6 +44,7 @@ from harness.runs.progress import Progress, ServedDuringFaults, Status
 from harness.runs.run_secrets import scrub_keeping_verdict, scrub_opened_files, secrets_of_run
 from harness.runs.scheduling import check_supported, scheduler_for
 from harness.runs.stall_detector import StallDetector
+from harness.runs.stored_code import remember_code
 from harness.runs.supervisor import Supervisor
 from harness.runs.variables import with_variables
 from harness.runs.watchdog import Aborted, Watchdog
@@ -163,6 +164,7 @@ def record_run(
         link_latest(store, directory)
     facts = environment() | {"backend": entry.name}
     mask = Mask(secrets_of(plan))
+    remember_code(plan)
     with writing_to(directory):
         directory.mkdir(parents=True, exist_ok=True)
         write_plan(directory, plan)

@@ -1,12 +1,17 @@
-"""The notice that a command is about to run code from a stored plan. See docs/reference/trust.md."""
+"""The code in a stored plan: the notice before it runs, and whether it is the user's own. See docs/reference/trust.md."""
 
+import shlex
 import sys
 from pathlib import Path
 from typing import Any
 
-from harness.own_files import is_own_file
-from harness.stored.plans import open_plan
-from nemesis.plan import read_plan_bytes
+import msgspec
+
+from harness.own_files import file_of, is_own_file
+from harness.systems.loading.find import admit_system
+from harness.systems.loading.from_plan import system_used
+from harness.trust import admit, admit_file, remember_admitted
+from nemesis.plan import Plan
 
 
 def announce_code(written: dict[str, Any], path: Path | str, *, own_system: bool = False) -> dict[str, Any]:
@@ -33,7 +38,26 @@ def announce_code(written: dict[str, Any], path: Path | str, *, own_system: bool
     return written
 
 
-def announce_code_of_run(directory: Path) -> None:
-    """Call this before a stored run is checked again, which loads its checkers and its workload."""
-    path = directory / "plan.json"
-    open_plan(read_plan_bytes(path), str(path), lambda written: announce_code(written, path))
+def remember_code(plan: Plan) -> None:
+    """The user runs this plan, so commands that only read its record may load its code."""
+    _admit_inputs(plan)
+    remember_admitted()
+
+
+def admit_plan(plan: Plan) -> None:
+    """Call this within ``reading``, before a plan is run. Raises UntrustedCode."""
+    _admit_inputs(plan)
+    used = system_used(plan)
+    workload = used.workload.partition("@")[0]
+    if is_own_file(workload):
+        admit_file(file_of(workload))
+    admit_system(used)
+
+
+def _admit_inputs(plan: Plan) -> None:
+    """Arguments can name any program, as those of the system ``maelstrom`` do."""
+    if plan.system and plan.system.arguments:
+        arguments = plan.system.arguments
+        admit(f"the arguments {shlex.join(arguments)!r}", "arguments", plan.system.name, *arguments)
+    if plan.mutant and (plan.mutant.texts or ".py" in plan.mutant.id):
+        admit(f"the planted bug {plan.mutant.id!r}", "planted bug", msgspec.json.encode(plan.mutant).decode())

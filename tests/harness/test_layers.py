@@ -38,6 +38,7 @@ LAYERS = (
     {"harness.systems"},
     {"harness.workloads", "harness.maelstrom"},
     {"harness.redaction", "harness.own_files"},
+    {"harness.ownership", "harness.trust"},
     {"harness.abridging", "harness.errors", "harness.consistency_levels", "harness.files", "harness.temporary"},
     {"harness.stored"},
     {"nemesis"},

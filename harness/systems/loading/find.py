@@ -26,13 +26,15 @@ import msgspec
 
 from harness.errors import UserError
 from harness.hidden_packages import SIBLINGS
-from harness.redaction.masking import concealed_arguments, reveal
+from harness.redaction.arguments import concealed_arguments
+from harness.redaction.masking import reveal
 from harness.systems.loading.declared import invalid_declarations, invalid_settings
 from harness.systems.loading.pickling import unpickled
 from harness.systems.settings import Between, allows
 from harness.systems.system import System
 from harness.systems.validation.member_checks import invalid_class, invalid_members
 from harness.systems.validation.member_types import unusable_values
+from harness.trust import admit
 from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import SystemUsed
 from nemesis.suggest import did_you_mean
@@ -106,6 +108,7 @@ def _named(text: str) -> SystemUsed:
 
 def load(used: SystemUsed) -> System:
     """The system that a plan names. Raises SystemMistake."""
+    admit_system(used)
     if used.pickled:
         system = unpickled(used)
         _must_be_complete(type(system), Path(type(system).__module__))
@@ -126,6 +129,16 @@ def load(used: SystemUsed) -> System:
     except Exception as error:
         raise SystemMistake(f"{_where(error, file)}: {class_.__name__}() fails: {_summary(error)}") from error
     return _with_settings(system, used)
+
+
+def admit_system(used: SystemUsed) -> None:
+    """Raises UntrustedCode. The place of a system file counts too, because it imports the modules beside it."""
+    if used.pickled:
+        admit(f"the pickled system {used.name!r}", "pickle", used.pickled)
+    elif used.text is not None:
+        path, _, class_name = used.name.partition(".py:")
+        file = Path(path + ".py" if class_name else used.name)
+        admit(f"the plan's copy of {str(file)!r}", "system", used.text, str(located(file, used)))
 
 
 def defines_machine(used: SystemUsed) -> bool:

@@ -11,7 +11,8 @@ import sys
 from pathlib import Path
 
 from harness.errors import UserError
-from harness.redaction.masking import concealed_arguments, reveal
+from harness.redaction.arguments import concealed_arguments
+from harness.redaction.masking import reveal
 from harness.systems.loading.secret_pickle import dumps_without_secrets, loads_with_secrets
 from harness.systems.system import System
 from nemesis.plan import SystemUsed

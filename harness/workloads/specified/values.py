@@ -21,6 +21,7 @@ from uuid import UUID
 
 import msgspec
 
+from harness.trust import admit
 from harness.workloads.specified.declarations import ANY
 
 RAISED = "<raised>"
@@ -114,9 +115,21 @@ def _class_name(class_: type) -> str:
 
 
 def _find_class(name: str, owner: type) -> Any:
+    """The name may come from somebody else's history, so it must lead to an enumeration or to a class of data."""
     module_name, _, path = name.partition(":")
+    if module_name and module_name not in sys.modules:
+        admit(f"the module {module_name!r}", "module", module_name)
     module = importlib.import_module(module_name) if module_name else sys.modules[owner.__module__]
-    return reduce(getattr, path.split("."), module)
+    class_: Any = reduce(getattr, path.split("."), module)
+    if not isinstance(class_, type) or not (issubclass(class_, Enum) or _holds_data(class_)):
+        raise TypeError(f"{name} is neither an enumeration nor a class of data")
+    return class_
+
+
+def _holds_data(class_: type) -> bool:
+    """Whether ``_fields`` can read its instances."""
+    attributes = ("__dataclass_fields__", "__attrs_attrs__", "_fields", "__struct_fields__", "model_fields")
+    return any(hasattr(class_, attribute) for attribute in attributes)
 
 
 def decode(value: Any, owner: type) -> Any:

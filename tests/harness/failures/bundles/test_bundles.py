@@ -96,7 +96,6 @@ def test_failure_replays_elsewhere_without_its_secrets(tmp_path, monkeypatch, ca
     assert files_with_secrets(project / "store") == []
     assert "runs code" not in capsys.readouterr().err
     assert harness.check(run).verdict == "FAIL"
-    assert "runs code" in capsys.readouterr().err
 
     bundle = harness.bundle(run, out=tmp_path, trial=False)
     files = {name.removeprefix("files/") for name in bundle.contents if name.startswith("files/")}
