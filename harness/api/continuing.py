@@ -4,6 +4,7 @@ import os
 import re
 import shlex
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -15,7 +16,7 @@ from harness.campaigns.earlier import EarlierCampaign, load_earlier
 from harness.campaigns.memory import CampaignMemory
 from harness.errors import UserError
 from harness.record.search_files import Search, read_search
-from harness.redaction.arguments import masked_words
+from harness.redaction.arguments import concealed_arguments, masked_words
 from harness.systems.loading.find import DEFAULT_SYSTEM
 from nemesis.plan import SystemUsed
 
@@ -84,12 +85,21 @@ def _hand_on(
     elif system is None and "plan" not in given:
         search.system = DEFAULT_SYSTEM
     else:
-        search.system = system if isinstance(system, str) else ""
+        search.system = _without_secrets(system) if isinstance(system, str) else ""
     search.known = "" if known is None else os.fspath(known)
     storable = dict(options)
     if not isinstance(given.get("plan", ""), str | os.PathLike):
         del storable["plan"]
     search.options = msgspec.to_builtins(storable, enc_hook=str)
+
+
+def _without_secrets(system: str) -> str:
+    with suppress(ValueError):  # a file's name may have a single quote
+        words = tuple(shlex.split(system))
+        concealed = (*words[:1], *concealed_arguments(words[1:]))
+        if concealed != words:
+            return shlex.join(concealed)
+    return system
 
 
 def _command_line(options: Mapping[str, Any]) -> str:

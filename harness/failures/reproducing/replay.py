@@ -110,7 +110,9 @@ def replay_plan(
     changed: tuple[str, ...] = ()
     kept = ""
     mismatch = ""
-    keep_record = run is not None and not plan_runner.in_memory and os.access(run, os.W_OK) and can_hold_run(run / REPLAY)
+    keep_record = (
+        run is not None and not plan_runner.in_memory and os.access(run, os.W_OK) and can_hold_run(run / REPLAY)
+    )
     with tempfile.TemporaryDirectory(prefix=".replay-", dir=run if keep_record else None) as scratch:
         attempts = list(_attempts(plan_runner, plan, Path(scratch), rule, tries))
         last = attempts[-1]
