@@ -1,0 +1,138 @@
+"""The harness deletes and replaces only what it has written."""
+
+import ast
+import json
+import tomllib
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+import harness
+from harness.checkers.histories.export import export_run
+from harness.errors import UserError
+from harness.ownership import LIST, claim_outputs, write_output
+from harness.record.campaign_database import STARTING, remove_false_starts
+from harness.record.own_commit import PACKAGE_ROOT
+from harness.record.replacing import RUN_ENTRIES
+from harness.runs.checking import index_store
+from tests.harness.runs.small_project import needs_boxes, write_project
+
+MINE = "a week of notes"
+DELETING = {"rmtree", "unlink", "rename", "renames", "removedirs", "move"}
+
+
+def deletes(call):
+    function = ast.unparse(call.func)
+    name = function.rpartition(".")[2]
+    is_path_replace = (
+        function.endswith(".replace") and len(call.args) == 1 and not call.keywords
+    )  # that of str takes two
+    return name in DELETING or function in ("os.remove", "os.replace") or is_path_replace
+
+
+def deleting_calls():
+    """File -> how many of its calls delete or move a file."""
+    calls = Counter()
+    for package in ("harness", "nemesis", "reports"):
+        for file in (PACKAGE_ROOT / package).rglob("*.py"):
+            text = file.read_text()
+            if any(f"{name}(" in text for name in (*DELETING, ".remove", ".replace")):
+                found = [node for node in ast.walk(ast.parse(text)) if isinstance(node, ast.Call) and deletes(node)]
+                calls[str(file.relative_to(PACKAGE_ROOT))] = len(found)
+    return +calls
+
+
+def test_every_deleting_call_has_a_reason():
+    """If this fails, make sure that the new call cannot reach a user's file, and count it under its reason."""
+    reasons = tomllib.loads(Path(__file__).with_name("deleting_calls.toml").read_text())
+    reviewed = sum(map(Counter, reasons.values()), Counter())
+    assert deleting_calls() - reviewed == {}
+
+
+def test_output_is_replaced_until_it_is_edited(tmp_path):
+    for version in (b"one", b"two", b"three"):
+        assert claim_outputs(tmp_path, ["out"], "--out") == []
+        write_output(tmp_path / "out", version)
+    (tmp_path / "out").write_text(MINE)
+    with pytest.raises(UserError, match="--out"):
+        claim_outputs(tmp_path, ["out"], "--out", holds_results=True)
+    (tmp_path / LIST).unlink()
+    assert claim_outputs(tmp_path, ["out"], "--out", holds_results=True)
+    assert (tmp_path / "out.~1~").read_text() == MINE
+
+
+@pytest.fixture(scope="module")
+def failing_plan(tmp_path_factory):
+    store = tmp_path_factory.mktemp("store")
+    run = harness.run(backend="simulator", faults="none", duration="200ms", rate=30, seed=1, mutant="A03", store=store)
+    assert run.verdict == "FAIL"
+    return (run.directory / "plan.json").read_text()
+
+
+def shrink(target="bug.json", **options):
+    return harness.shrink(target, budget=2, explain=False, **options)
+
+
+@pytest.fixture
+def _beside_plan(failing_plan, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("bug.json").write_text(failing_plan)
+
+
+@pytest.mark.usefixtures("_beside_plan")
+@pytest.mark.parametrize(
+    "name", ["shrunk", "shrunk/notes", "shrunk/plan.json", "shrunk/logs/mine", "shrunk.json", "test_shrunk.py"]
+)
+def test_shrink_keeps_a_file_of_the_user(name):
+    Path(name).parent.mkdir(parents=True, exist_ok=True)
+    Path(name).write_text(MINE)
+    with pytest.raises(UserError, match="--out"):
+        shrink()
+    assert Path(name).read_text() == MINE
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("_beside_plan")
+def test_shrink_replaces_its_own_results_but_not_its_input_or_notes():
+    shrink()
+    Path("shrunk/notes").write_text(MINE)
+    Path("shrunk/explanation.json").write_text("of the earlier plan")
+    shrink("shrunk.json")
+    assert Path("shrunk/notes").read_text() == MINE
+    assert not Path("shrunk/explanation.json").exists()
+    assert {entry.name for entry in Path().iterdir()} == {"bug.json", "shrunk", "shrunk.json", "test_shrunk.py", LIST}
+    with pytest.raises(UserError, match="holds the input"):
+        shrink("shrunk/plan.json", out=".")
+
+
+@needs_boxes
+@pytest.mark.slow
+def test_replay_and_export_keep_files_of_the_user(tmp_path, monkeypatch):
+    monkeypatch.chdir(write_project(tmp_path))
+    run = harness.run("system.py", plan="bug.json", backend="virtual").directory
+    harness.explain(run)
+    assert {entry.name for entry in run.iterdir()} <= RUN_ENTRIES
+    (run / "replay").mkdir()
+    (run / "replay/plan.json").write_text(MINE)
+    harness.replay(run)
+    assert (run / "replay/plan.json").read_text() == MINE
+
+    for _ in range(2):
+        export_run(run, Path("history.jsonl"))
+    assert json.loads(Path("history.jsonl").read_text().splitlines()[0])
+    Path("history.jsonl").write_text(MINE)
+    with pytest.raises(UserError, match="--export"):
+        export_run(run, Path("history.jsonl"))
+
+
+def test_store_in_a_directory_of_the_user_keeps_its_files(tmp_path):
+    names = ("index.html", "latest", f"campaign/mine/{STARTING}")
+    for name in names:
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(MINE)
+    harness.run(backend="simulator", faults="none", duration="100ms", rate=30, seed=1, store=tmp_path)
+    remove_false_starts(tmp_path / "campaign")
+    assert [(tmp_path / name).read_text() for name in names] == [MINE] * len(names)
+    (tmp_path / "index.html").unlink()
+    assert index_store(tmp_path) == index_store(tmp_path) == []
