@@ -9,7 +9,7 @@ import msgspec
 
 from harness.own_files import file_of, is_own_file
 from harness.systems.loading.find import admit_system
-from harness.systems.loading.from_plan import system_used
+from harness.systems.loading.from_plan import named_system, system_used
 from harness.trust import admit, admit_file, remember_admitted
 from nemesis.plan import Plan
 
@@ -56,8 +56,8 @@ def admit_plan(plan: Plan) -> None:
 
 def _admit_inputs(plan: Plan) -> None:
     """Arguments can name any program, as those of the system ``maelstrom`` do."""
-    if plan.system and plan.system.arguments:
-        arguments = plan.system.arguments
-        admit(f"the arguments {shlex.join(arguments)!r}", "arguments", plan.system.name, *arguments)
+    used = named_system(plan)
+    if used.arguments:
+        admit(f"the arguments {shlex.join(used.arguments)!r}", "arguments", used.name, *used.arguments)
     if plan.mutant and (plan.mutant.texts or ".py" in plan.mutant.id):
         admit(f"the planted bug {plan.mutant.id!r}", "planted bug", msgspec.json.encode(plan.mutant).decode())

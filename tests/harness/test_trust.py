@@ -111,7 +111,7 @@ def test_history_names_no_function_and_no_new_module(marker, monkeypatch):
 
 @pytest.fixture(scope="module")
 def sender(tmp_path_factory):
-    """A project with three runs that need its code: a checker passes, a checker fails, and a specification fails."""
+    """A project with three runs that need its code: a checker passes, a checker fails, and a specification passes."""
     folder = write_project(tmp_path_factory.mktemp("sender"), MARKS + CHECKER)
     (folder / "model.py").write_text(MARKS + MODEL)
     (folder / "calm.py").write_text((folder / "system.py").read_text() + "Forgetful.excluded_faults = ('power',)")
@@ -119,7 +119,7 @@ def sender(tmp_path_factory):
     for name, words, variables, code in (
         ("passed", ("--system", "calm.py"), {}, 0),
         ("failed", ("--system", "calm.py"), {"COMPLAINT": "no"}, 1),
-        ("specified", ("--system", "system.py", "--workload", "model.py"), {}, 1),
+        ("specified", ("--system", "system.py", "--workload", "model.py"), {}, 0),
     ):
         done = torture(folder, *common, *words, XDG_CACHE_HOME=str(folder / "cache"), **variables)
         assert done.returncode == code, done.stdout + done.stderr
@@ -139,7 +139,7 @@ def command(capsys):
 
 @needs_boxes
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "exit_code"), [("passed", 3), ("failed", 1), ("specified", 1)])
+@pytest.mark.parametrize(("name", "exit_code"), [("passed", 3), ("failed", 1), ("specified", 3)])
 def test_received_run_is_read_without_its_code(name, exit_code, sender, marker, command):
     shutil.copytree(sender / name, "store/sent/run")
     Path("store/latest").symlink_to("sent/run")
