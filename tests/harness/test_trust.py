@@ -155,7 +155,7 @@ def test_received_run_is_read_without_its_code(name, exit_code, sender, marker, 
         "bundle store/latest/plan.json",
         "events",
         "list",
-        "known known.txt store/latest",
+        "known known.txt",
         "compare store/latest store/latest",
     ):
         command(words)
