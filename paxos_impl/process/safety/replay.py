@@ -37,7 +37,7 @@ from paxos_impl.storage.log import Checkpoint, Log, StorageFault
 
 
 class EffectUnknown(HistoryDiffers):
-    """The directory cannot tell whether this code changes history. A running majority can."""
+    """The directory cannot tell whether this code changes history. That is moot if a majority already runs it."""
 
 
 class ReadOnlyFiles:
@@ -66,7 +66,7 @@ def check_directory(
     config: Config,
     directory: Path,
     others: Iterable[Path] = (),
-    is_majority_running: Callable[[], bool] = lambda: False,
+    majority_runs_code: Callable[[], bool] = lambda: False,
 ) -> None:
     """Raises SetupError if the code must not continue this directory, or OSError.
 
@@ -82,7 +82,7 @@ def check_directory(
         try:
             try_replay(parts, config, files, logs)
         except (HistoryDiffers, StateMachineError, OSError) as error:
-            if not (isinstance(error, EffectUnknown) and is_majority_running()):
+            if not (isinstance(error, EffectUnknown) and majority_runs_code()):
                 return str(error).encode(errors="backslashreplace")
         return b""
 

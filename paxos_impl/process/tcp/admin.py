@@ -127,7 +127,14 @@ class Admin(Console):
 
 
 class Newcomer(Admin):
-    """A node that is about to join."""
+    """A node that is about to join, or to start again."""
+
+    def majority_runs(self, code: str) -> bool:
+        """Whether most members run the code with this digest."""
+        members = self.status().members
+        answers = self._ask_all(self._addresses, time.monotonic() + self._timeout_s)
+        running = {finding.name for hello, finding in answers.values() if hello and hello.code == code}
+        return len(running.intersection(members)) > len(members) / 2
 
     def enrol(self, address: str) -> Roster:
         """Get a number from the leader, so that two newcomers get different ones. Raises SetupError."""

@@ -46,6 +46,7 @@ class Admission:
         identity: Identity,
         directory: Path,
         class_names: tuple[str, ...] = (),
+        code: str = "",
     ) -> None:
         self.node = node
         self.founders = len(identity.agents)
@@ -60,6 +61,7 @@ class Admission:
         self._identity = identity
         self._directory = directory
         self._class_names = class_names
+        self._code = code
         self._members = hashlib.sha256(",".join(self.addresses[: self.founders]).encode()).hexdigest()[:16]
         self._met_before = set(identity.peer_disks)
         self._positions: dict[int, LogPosition] = {}
@@ -89,6 +91,7 @@ class Admission:
             sighting=self._sighting_of(receiver),
             adaptive=True,
             founders=self.founders,
+            code=self._code,
         )
 
     def problem_with(self, hello: Hello) -> str | None:

@@ -32,7 +32,7 @@ from paxos_impl.process.safety.parts import make_parts
 from paxos_impl.process.safety.replay import check_directory
 from paxos_impl.process.safety.signals import DeferredSignals
 from paxos_impl.process.tcp.addresses import Address, parse_address, parse_addresses
-from paxos_impl.process.tcp.admin import Admin, Newcomer
+from paxos_impl.process.tcp.admin import Newcomer
 from paxos_impl.process.tcp.admission import Admission, ClockBehind
 from paxos_impl.process.tcp.client_network import DEFAULT_CLUSTER
 from paxos_impl.process.tcp.credentials import Secret, credentials_of
@@ -110,13 +110,14 @@ def serve(
     if isinstance(accepting, Secret):
         accepting.establish()
     calling = peer_ssl or accepting
+    peers = Newcomer(roster.addresses, cluster=cluster, ssl=peer_ssl, secret=secret, timeout_s=_INQUIRY_S)
     with ExitStack() as cleanup:
         listener = cleanup.enter_context(_listen(where))
         with _using(path):
             make_directory(path)
             cleanup.enter_context(closing(DirectoryLock(path)))
             identity = open_identity(path, cluster, name, founders, rejoin or roster.has_served)
-            check_directory(parts, config, path, (), partial(_is_majority_running, roster, cluster, peer_ssl, secret))
+            check_directory(parts, config, path, (), partial(peers.majority_runs, code.digest))
         record.save()
         if not identity.addresses:
             identity.addresses = roster.addresses
@@ -130,7 +131,7 @@ def serve(
         while True:
             with _using(path):
                 incarnation = begin_incarnation(path, identity)
-            admission = Admission(node, everyone, identity, path, code.names)
+            admission = Admission(node, everyone, identity, path, code.names, code.digest)
             wiring = Wiring(admission)
             monitor = _ServerMonitor(name, where, wiring.on_ready, signals)
             timeout_s = config.election_timeout_ns / 1e9
@@ -184,11 +185,6 @@ def _find_roster(own: str, given: list[str], directory: Path, newcomer: Newcomer
             raise SetupError(f"{directory} belongs to {identity.agent}, at another address; join with an empty one")
         return roster
     return newcomer.enrol(own)
-
-
-def _is_majority_running(roster: Roster, cluster: str, ssl: SSLContext | None, secret: str | None) -> bool:
-    admin = Admin(roster.addresses, cluster=cluster, ssl=ssl, secret=secret, timeout_s=_INQUIRY_S)
-    return any(admin.status().leader for _ in range(2))  # this node may have been the leader until just now
 
 
 def _check_arguments(has_peers: bool, cluster: str, ssl: SSLContext | None, peer_ssl: SSLContext | None) -> None:

@@ -78,6 +78,8 @@ class Hello(msgspec.Struct, frozen=True, omit_defaults=True, tag="paxos-hello"):
     """The sender can decode ``ADAPTIVE_MESSAGES``."""
     founders: int = 0
     """With how many nodes the cluster was created."""
+    code: str = ""
+    """The digest of the state machine's code."""
 
     def identifies_cluster(self) -> bool:
         """Whether it names the directories of most founders, as that of every node which has ever led does."""

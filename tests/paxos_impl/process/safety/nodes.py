@@ -61,18 +61,32 @@ class Nodes(HandCluster):
         self.nodes = self.nodes[:3]
         self.oracles = SimpleNamespace(observe=lambda *_: None)
         self.seq = 0
+        self.last_parts = {}
         self.run(machine, 0, 1, 2)
         self.session = self.open(self.leader(), CLIENT)
 
     def run(self, machine, *nodes, accept_replay=""):
-        """Start these nodes as a server does, and give them time for an election."""
-        self.parts = make_parts(machine, Settings(accept_replay=accept_replay))
+        """Start these nodes as a server does, and give them time for an election.
+
+        If one node is refused while the others serve, do as it says: start its earlier code, and stop it cleanly.
+        """
+        parts = make_parts(machine, Settings(accept_replay=accept_replay))
+        digests = [self.learner(node.id).code.digest for node in self.nodes if node]
         for node in nodes:
             try:
-                try_replay(self.parts, self.configs[node], copy.deepcopy(self.disks[node]))
+                try_replay(parts, self.configs[node], copy.deepcopy(self.disks[node]))
             except EffectUnknown:
-                if self.nodes.count(None) > 1:
+                if len(digests) < 2:
                     raise
+                if digests.count(parts.store.code.digest) < 2:
+                    self._start_with(self.last_parts[node], node)
+                    self.stop(node)
+                    try_replay(parts, self.configs[node], copy.deepcopy(self.disks[node]))
+        self._start_with(parts, *nodes)
+
+    def _start_with(self, parts, *nodes):
+        self.parts = parts
+        self.last_parts |= dict.fromkeys(nodes, parts)
         self.start(*nodes)
         self.pass_time(SECOND_NS)
 

@@ -114,7 +114,7 @@ def test_changed_code_never_votes_after_rejoining(machine):
         nodes.run(doubling(machine), 2)
     assert not nodes.events("rejoined")
     nodes.kill(2)
-    nodes.run(edited(machine, EDITION=3), 2)
+    nodes.run_accepted(edited(machine, EDITION=3), 2)
     assert not reasons_for_stopping(nodes)
     assert nodes.events("rejoined")
 

@@ -11,11 +11,13 @@ from multiprocessing.context import ForkProcess
 import pytest
 
 from harness.paxos.meters.tcp_cluster import TcpCluster
-from paxos_impl import Admin, Cluster, KeyValueStore, SetupError
+from paxos_impl import Admin, Cluster, KeyValueStore, SetupError, serve
 from paxos_impl.process import cluster as cluster_module
 from paxos_impl.process import descriptors
+from paxos_impl.process.files import DirectoryFiles
 from paxos_impl.process.identity import DirectoryLock
 from paxos_impl.process.safety import forked, signals
+from paxos_impl.process.safety.history import History, Owner
 from paxos_impl.process.safety.snapshots import CheckedSnapshots
 from tests.paxos_impl.library.one_store import OneStore
 from tests.paxos_impl.process.safety.nodes import Till, edited
@@ -104,13 +106,27 @@ def test_closing_waits_for_a_slow_save(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
-def test_killed_server_takes_a_higher_version_while_the_others_serve(tmp_path, monkeypatch):
+@pytest.mark.parametrize("version", [1, 2])
+def test_killed_server_takes_changed_code_only_if_a_majority_runs_it(tmp_path, monkeypatch, version):
+    """Otherwise a second changed server could outvote the last one that has the acknowledged state."""
     monkeypatch.setattr(CheckedSnapshots, "examine", lambda *_: None)  # as between two examinations
+    changed = edited(Till, code_version=version, edition="second")
     with TcpCluster(Till, directory=tmp_path, settings=None) as servers, servers.client(60) as client:
-        admin = Admin(list(servers.addresses.values()))
+        addresses = list(servers.addresses.values())
+        admin = Admin(addresses)
+
+        def restart():
+            servers.restart("r0")
+            wait_until(lambda: admin.status().health == "healthy", "the server has started")
+
         client.call("tip", 5)
         wait_until(lambda: all(node.lag == 0 for node in admin.status().nodes), "all have the command")
-        servers.machine = edited(Till, code_version=2)
-        servers.restart("r1" if admin.status().leader == "r0" else "r0")
-        wait_until(lambda: admin.status().health == "healthy", "the server has started")
+        servers.kill("r0")
+        with pytest.raises(SetupError, match="was not saved"):
+            serve(changed, addresses[0], addresses, tmp_path / "r0")
+        restart()
         assert client.call("add") == 5
+        servers.kill("r0")
+        with closing(DirectoryFiles(tmp_path / "r0")) as files:  # as if it had gone ahead, and must now go back
+            History(files).set_owner(Owner("Till", 1, "other code"))
+        restart()

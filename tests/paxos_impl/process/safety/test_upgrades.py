@@ -13,6 +13,7 @@ from paxos_impl.library.stores import HistoryDiffers
 from paxos_impl.messages import MALFORMED, Command, Request
 from paxos_impl.process.safety import slices
 from paxos_impl.process.safety.history import FILE_NAME, History, Results
+from paxos_impl.process.safety.parts import make_parts
 from paxos_impl.process.safety.replay import EffectUnknown
 from tests.paxos_impl.process.safety.nodes import CLIENT, SECOND_NS, Nodes, Till, edited, examine_in_a_millisecond
 
@@ -51,7 +52,8 @@ def test_killed_followers_do_not_outvote_the_leader_that_refuses(operation):
         nodes.run(Doubling, 0)
     with pytest.raises(EffectUnknown):
         nodes.run(Doubling, 1, 2)
-    nodes.start(1, 2)  # as if the leader had died just after they had asked for it
+    nodes.parts = make_parts(Doubling, None)
+    nodes.start(1, 2)  # as if a gap in their votes had hidden the command from the trial
     nodes.pass_time(SECOND_NS)
     assert nodes.leader() is None
     nodes.stop(1, 2)

@@ -31,7 +31,7 @@ class Disk:
     def _start(self):
         self._observer = ObservedDisk(self.ledger, self.panel, lambda: self.appends.append(1), lambda: None)
         self._observer.install()
-        self.files = DirectoryFiles(self.directory)
+        self.files = DirectoryFiles(self.directory, os.listdir)
 
     def stop(self):
         self.files.close()
