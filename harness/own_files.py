@@ -6,7 +6,6 @@
 import difflib
 import hashlib
 import sys
-import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -16,6 +15,7 @@ from typing import Any, TypeVar, overload
 import harness
 from harness.errors import UserError
 from harness.trust import admit_file
+from paxos_impl.source_modules import importing_from, line_of, run_as_module
 
 Base = TypeVar("Base")
 
@@ -102,19 +102,12 @@ def _load(path: Path) -> ModuleType:
     name = f"_own_{path.stem}_{digest[:16]}"
     if name in sys.modules:
         return sys.modules[name]
-    module = sys.modules[name] = ModuleType(name)
-    module.__file__ = str(path.resolve())
-    directory = str(path.resolve().parent)
-    sys.path.append(directory)  # for the modules beside it
     try:
-        exec(compile(text, str(path), "exec"), vars(module))
+        with importing_from(str(path.resolve().parent), first=False):
+            return run_as_module(name, text, str(path), __file__=str(path.resolve()))
     except (Exception, SystemExit) as error:
-        del sys.modules[name]
-        raise UserError(f"{path}{_line_of(error, path)} cannot be loaded: {type(error).__name__}: {error}") from error
-    finally:
-        if sys.path[-1] == directory:
-            sys.path.pop()
-    return module
+        where = f"{path}{line_of(error, str(path))}"
+        raise UserError(f"{where} cannot be loaded: {type(error).__name__}: {error}") from error
 
 
 @contextmanager
@@ -126,15 +119,7 @@ def errors_of(name: str) -> Iterator[None]:
     except UserError:
         raise
     except Exception as error:
-        line = _line_of(error, path) if is_own_file(name) else ""
+        line = line_of(error, str(path)) if is_own_file(name) else ""
         if not line:
             raise
         raise UserError(f"{path}{line}: {type(error).__name__}: {error}") from error
-
-
-def _line_of(error: BaseException, path: Path) -> str:
-    """Returns ", line N" for the innermost frame in ``path``, or "" if the traceback does not pass through it."""
-    if isinstance(error, SyntaxError):
-        return f", line {error.lineno}" if error.filename == str(path) else ""
-    lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(path)]
-    return f", line {lines[-1]}" if lines else ""

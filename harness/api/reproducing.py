@@ -47,6 +47,7 @@ from harness.runs.bundle_file import is_bundle
 from harness.runs.checking import render
 from harness.runs.plan_file import plan_path
 from harness.temporary import TemporaryDirectory
+from harness.text.times import planned_span
 from harness.workers.deadline import OutOfTime, deadline, seconds_left
 from harness.workers.interrupt import interruptible, note_interrupt
 from harness.workers.pool import WorkerDied, call_within_deadline
@@ -276,7 +277,7 @@ def _faults(plan: Plan) -> str:
 def _length(plan: Plan) -> str:
     if plan.calls:
         return f", {count(len(plan.calls), 'call')}"
-    return "" if plan.steps else f", {plan.duration_ns / 1e9:.3g} s"
+    return "" if plan.steps else f", {planned_span(plan.duration_ns)}"
 
 
 def _report_progress(

@@ -38,6 +38,7 @@ from harness.trust import admit
 from harness.workloads.specified.loading import is_state_machine
 from nemesis.plan import SystemUsed
 from nemesis.suggest import did_you_mean
+from paxos_impl.source_modules import importing_from, line_of, run_as_module
 
 FOLDER = Path(__file__).parents[1] / "bundled"
 BUNDLED = (
@@ -240,23 +241,17 @@ def _module(file: Path, text: str, path_here: Path) -> ModuleType:
     name = f"torture_system_{file.stem}_{hashlib.sha256(text.encode()).hexdigest()[:16]}"
     if name in sys.modules and sys.modules[name].__file__ == str(path_here):
         return sys.modules[name]
-    module = ModuleType(name)
-    module.__file__ = str(path_here)  # a node, which runs in its own folder, may be told to run this file
-    vars(module)[_NAMED_AS] = str(file)
-    sys.modules[name] = module  # where pickle and inspect look for its classes
+    attributes = {
+        "__file__": str(path_here),  # a node, which runs in its own folder, may be told to run this file
+        _NAMED_AS: str(file),
+    }
     # Tracebacks must quote the plan's copy of the text, and not what is in the file today.
     linecache.cache[str(file)] = (len(text), None, text.splitlines(keepends=True), str(file))
-    directory = str(path_here.resolve().parent)
-    sys.path.insert(0, directory)
     try:
-        exec(compile(text, str(file), "exec"), vars(module))
+        with importing_from(str(path_here.resolve().parent), first=True):
+            return run_as_module(name, text, str(file), **attributes)
     except (Exception, SystemExit) as error:
-        del sys.modules[name]
         raise SystemMistake(f"{_where(error, file)}: {_summary(error)}{_import_advice(error)}") from error
-    finally:
-        if directory in sys.path:
-            sys.path.remove(directory)
-    return module
 
 
 def _import_advice(error: BaseException) -> str:
@@ -276,10 +271,7 @@ def _import_advice(error: BaseException) -> str:
 
 def _where(error: BaseException, file: Path) -> str:
     """The file, and the line in it that led to the error."""
-    if isinstance(error, SyntaxError) and error.filename == str(file):
-        return f"{file}, line {error.lineno}"
-    lines = [frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(file)]
-    return f"{file}, line {lines[-1]}" if lines else str(file)
+    return f"{file}{line_of(error, str(file))}"
 
 
 def _summary(error: BaseException) -> str:
