@@ -1,7 +1,11 @@
 """A run that needed a fault which the machine cannot inject is no pass."""
 
+from types import SimpleNamespace
+
 import pytest
 
+from harness.record.campaign_verdict import campaign_verdict
+from harness.record.excuses import DATA_ELSEWHERE, Excuse
 from harness.record.results import Verdict
 from harness.record.rows import CHANGED_FILES, NOT_TESTED
 from harness.systems.loading.declared import TRUSTED_NOTE
@@ -36,3 +40,17 @@ def test_missing_fault_decides_the_verdict_if_the_system_needs_it(
     results = run.results()
     assert results.verdict is verdict, results.sentence
     assert ("install the device" in results.sentence) == (verdict is Verdict.INCONCLUSIVE)
+
+
+@pytest.mark.parametrize(("rule", "verdict"), [(DATA_ELSEWHERE, "INCONCLUSIVE"), ("fault/no-effect", "PASS")])
+def test_one_run_with_data_elsewhere_leaves_its_campaign_without_a_pass(rule, verdict):
+    campaign = SimpleNamespace(
+        runs=100,
+        undecided=[SimpleNamespace(rule="INCONCLUSIVE", count=1)],
+        excused=[Excuse(rule, "example")],
+        findings=[],
+        failures=0,
+        trouble="",
+        interrupted=False,
+    )
+    assert campaign_verdict(campaign) == verdict
