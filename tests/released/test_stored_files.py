@@ -199,7 +199,7 @@ def test_consensus_plan_fails_in_the_same_way(torture):
 
 @pytest.mark.slow
 @needs_virtual_time
-@stored_by("ddf44876", "b5b8071f")
+@stored_by("ddf44876", "b5b8071f", "25add78d")
 def test_consensus_campaign_gets_a_report_and_continues(stored, torture, read):
     assert read("report", CONSENSUS_CAMPAIGN)["warnings"] == []
     options = ("--duration", "5s", "--runs", "1", "--jobs", "1", "--store", "searched")

@@ -45,9 +45,6 @@ class Setup(msgspec.Struct, frozen=True, tag=True):
     started_ns: int
     paths: tuple[str, ...]
     """The harness's ``sys.path``."""
-    user: int = 0
-    group: int = 0
-    """Unused: each ``Start`` names the node's user."""
     sync_calls: bool = False
     """Whether sync(2) and syncfs(2) can be forwarded to the simulated disks."""
     shared: tuple[str, ...] = ()
