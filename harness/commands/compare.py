@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from harness.commands.help import Command
-from harness.commands.options import DIRECTORY, FILE, Duration, comparisons_option, jobs_option, json_option, only_with
+from harness.commands.options import DIRECTORY, FILE, Duration, comparisons_option, jobs_option, json_option
 from harness.commands.output import emit_result, print_warnings
 from harness.commands.progress import Terminal
 from harness.ownership import claim_outputs, list_outputs
@@ -18,12 +18,18 @@ SECTIONS = {
     "Calibration": "--calibrate --runs-file --comparisons",
 }
 OUTPUTS = ("gate.json", "summary.md", "junit.xml", "compare.png", "report.html", "report.css")
+NEEDS = {"--calibrate": "--runs-file --comparisons"}
+EXCLUDES = {
+    "--calibrate": "--no-wall --virtual --hard-wall --plans --salts --out",
+    "--no-virtual": "--plans --salts",
+    "--no-wall": "--pairs --duration --hard-wall",
+}
 EXAMPLES = {
     "Compare the working tree with the branch main.": "torture compare main .",
 }
 
 
-@click.command(cls=Command, sections=SECTIONS, examples=EXAMPLES)
+@click.command(cls=Command, sections=SECTIONS, examples=EXAMPLES, needs=NEEDS, excludes=EXCLUDES)
 @click.argument("base", required=False)
 @click.argument("head", required=False)
 @click.option("--pairs", type=click.IntRange(5, 200), default=32, help="Number of pairs of real-time runs.")
@@ -78,7 +84,6 @@ def command(
 
     progress = Terminal(quiet=as_json).step
     duration_ns = options.pop("duration")
-    only_with("--calibrate", runs is not None, "runs_file", "comparisons")
     if runs is not None:
         if base is not None:
             raise click.UsageError("--calibrate compares the working tree with itself; leave BASE and HEAD out")

@@ -191,15 +191,6 @@ def given_flags(*names: str) -> list[str]:
     return [parameter.opts[0] for parameter in context.command.params if parameter.name in given]
 
 
-def only_with(option: str, given: bool, *names: str) -> None:
-    """The parameters ``names`` require ``option``.
-
-    Raise a usage error if any of them was used and ``given`` is false.
-    """
-    if not given and (misplaced := given_flags(*names)):
-        raise click.UsageError(f"{', '.join(misplaced)}: only with {option}")
-
-
 def explain_option(what: str) -> Callable[[Function], Function]:
     return click.option(
         "--explain/--no-explain", default=True, help=f"Whether to explain {what}, as `torture explain` does."

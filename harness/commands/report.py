@@ -37,6 +37,8 @@ def _report(run: Path, baseline: Path | None, as_json: bool) -> int:
     from harness.record.store import find_run
     from harness.runs.checking import check_stored_run, render
 
+    if baseline is not None and (is_campaign(run) or (run.is_file() and run.suffix == ".json")):
+        raise click.UsageError(f"--baseline compares two runs, but {run} is not a single run; leave it out")
     if run.is_file() and run.suffix == ".json":
         from harness.devtools.kill_matrix.page import write_page
         from harness.devtools.kill_matrix.record import read_recorded

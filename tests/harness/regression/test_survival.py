@@ -109,7 +109,7 @@ def test_base_gets_its_whole_search_only_if_the_change_misses_a_situation(
 
     def search_change(*_):
         reach = Reach(runs=4, runs_on_change=4, real_runs=0, lines=0, missed=())
-        return Searched((), "", reach, reached(times), "", {}, [], "")
+        return Searched((), "", reach, reached(times), "", {}, [], "", {})
 
     def search_base(_build, _seed, budget_s, _max_runs):
         return reached(int(OFTEN * budget_s / (BASE_SHARE * whole_budget_s)))

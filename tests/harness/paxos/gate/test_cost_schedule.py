@@ -11,7 +11,7 @@ from harness.paxos.gate import cost_schedule, scenarios
 from harness.paxos.gate.cost_schedule import CostSchedule
 from harness.paxos.gate.costs import CostStage
 from harness.paxos.gate.revision import Answer
-from harness.paxos.gate.session import Moment, Session
+from harness.paxos.gate.session import Moment, Session, Violated
 from harness.paxos.gate.sources import Scope
 from harness.paxos.meters.requests import SYNCS, Checked, Failed
 from harness.regression.changed_lines import Line
@@ -36,9 +36,9 @@ class ScriptedRevision:
 def judged(monkeypatch, tmp_path):
     monkeypatch.setattr(cost_schedule, "why_no_virtual_time", lambda: None)
 
-    def judge(executing, *, is_complete, path="paxos_impl/storage/log.py", base=SAMPLE):
+    def judge(executing, *, is_complete, path="paxos_impl/storage/log.py", base=SAMPLE, head=SAMPLE):
         monkeypatch.setattr(CostStage, "probe", lambda _, name: Answer(Checked(), {0} if name in executing else (), 0))
-        revisions = map(ScriptedRevision, (SAMPLE, None, base))
+        revisions = map(ScriptedRevision, (head, None, base))
         scope = Scope([path], [Line(path, 1, "f", changed=True)], is_confined=True)
         with ThreadPoolExecutor(1) as threads:
             session = Session(
@@ -78,6 +78,15 @@ def test_with_a_budget_the_verdict_counts_what_was_skipped(judged):
 def test_change_to_the_event_loop_is_not_measured_in_the_simulator(judged):
     result = judged(NAMES, is_complete=True, path="paxos_impl/process/host.py")
     assert measured(result) == set(NAMES[len(scenarios.SIMULATED) :])
+
+
+@pytest.mark.parametrize("rule", ["agreement/two-values", "liveness/no-progress"])
+def test_measuring_run_that_breaks_a_rule_fails_the_gate(judged, rule):
+    with pytest.raises(Violated) as violated:
+        judged(
+            [scenarios.REAL[0].name], is_complete=True, head=Failed(rule, "it broke"), path="paxos_impl/process/a.py"
+        )
+    assert violated.value.outcome.rule == rule
 
 
 def test_scenario_that_the_base_cannot_run_is_no_pass(judged):
