@@ -273,8 +273,11 @@ def test_printed_page_shows_the_plots_and_every_step(browser: Any, illustrated: 
         "document.querySelector('details').open = false; window.unfolded = -1; addEventListener('beforeprint',"
         " () => { unfolded = document.querySelectorAll('details:not([open])').length; })"
     )
+    folded = "document.querySelectorAll('details:not([open])').length"
+    before = browser.run(folded)
+    assert before > 0
     browser.call("Page.printToPDF")
-    assert browser.run("[unfolded, document.querySelectorAll('details:not([open])').length]") == [0, 1]
+    assert browser.run(f"[unfolded, {folded}]") == [0, before]
 
 
 @pytest.mark.sampled
